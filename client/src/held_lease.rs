@@ -22,7 +22,7 @@ pub struct HeldLease {
 impl Conclave {
     /// Grants a lease, and renews it at a third of `ttl`, which is 500 ms to 365 days.
     ///
-    /// A cluster's first lease switches it to data format 4, which cannot be undone.
+    /// A lease switches a cluster of data format 3 to format 4, which cannot be undone.
     ///
     /// # Errors
     ///

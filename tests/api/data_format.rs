@@ -1,12 +1,91 @@
-//! The switch to data format 4, and keys with a leading slash before and after it.
+//! The data format of a new cluster, the switch to format 4, and keys with a leading slash before
+//! and after the switch.
 
 use conclave_tests::api::leases::{
     HOUR_MS, all_keys, assert_format, grant_eventually, grant_request,
 };
+use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Request, TestNode};
+use conclave_tests::{Cluster, Request, TestNode, run_node, wait_closely_for};
 
 const SWITCH: &str = "/api/cluster/format";
+
+async fn in_format_3(nodes: usize) -> Cluster {
+    let builder = Cluster::builder().args(&["-initial-format", "3"]);
+    builder.nodes(nodes).start().await
+}
+
+/// Prepares three nodes that found a cluster together.
+async fn founders() -> Cluster {
+    let mut cluster = Cluster::builder().prepare().await;
+    let list: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
+    for node in cluster.nodes_mut() {
+        node.add_args(["-cluster", &list.join(",")]);
+    }
+    cluster
+}
+
+#[tokio::test]
+async fn a_node_alone_has_the_newest_format_once_it_is_ready() {
+    for flag in ["-inmem=false", "-inmem=true"] {
+        let cluster = Cluster::builder().nodes(1).args(&[flag]).start().await;
+        assert_eq!(cluster[0].status_number("format").await, 4, "{flag}");
+    }
+}
+
+#[tokio::test]
+async fn the_first_lease_is_granted_although_a_founder_died_at_the_founding() {
+    let mut cluster = founders().await;
+    cluster.nodes_mut().iter_mut().for_each(TestNode::spawn);
+    // The third founder can get the founding record from either of the first two.
+    let dead = wait_closely_for("two founders", RECOVERED_WITHIN, async || {
+        let has_identity = |node: &usize| cluster[*node].data_dir().join("node.json").exists();
+        (0..3).filter(has_identity).nth(1).ok_or("fewer".to_owned())
+    })
+    .await;
+    cluster[dead].kill();
+    let survivor = &mut cluster[(dead + 1) % 3];
+    survivor.wait_ready().await;
+    assert_eq!(survivor.status_number("format").await, 4);
+    grant_eventually(survivor, HOUR_MS).await;
+}
+
+#[tokio::test]
+async fn one_founder_can_choose_an_older_format() {
+    let mut cluster = founders().await;
+    cluster[1].set_env(&[("CONCLAVE_INITIAL_FORMAT", "3")]);
+    cluster.nodes_mut().iter_mut().for_each(TestNode::spawn);
+    cluster.wait_formed(&[0, 1, 2], RECOVERED_WITHIN).await;
+    cluster.assert_converged().await;
+    for node in cluster.nodes() {
+        node.put("/api/keys/%2Fa", "1").await.expect_status(400);
+        assert_format(node, 3).await;
+    }
+}
+
+#[tokio::test]
+async fn an_existing_cluster_keeps_its_format() {
+    let mut cluster = in_format_3(1).await;
+    let node = &mut cluster[0];
+    node.kill();
+    node.set_args(node.usual_args());
+    node.start().await;
+    node.put("/api/keys/%2Fa", "1").await.expect_status(400);
+    assert_format(node, 3).await;
+}
+
+#[tokio::test]
+async fn an_unknown_initial_format_is_refused() {
+    for format in ["2", "5", "newest"] {
+        let exit = run_node(
+            &["config", "-initial-format", format],
+            &[],
+            RECOVERED_WITHIN,
+        )
+        .await;
+        exit.assert_refused(&["initial-format", "from 3 to 4"]);
+    }
+}
 
 /// Requests with the key `/a` that work after the switch, in this order, with their status.
 fn native_requests() -> Vec<(Request, u16)> {
@@ -62,7 +141,7 @@ async fn assert_still_refused(node: &TestNode) {
 
 #[tokio::test]
 async fn a_key_with_a_leading_slash_needs_the_switch_and_does_not_cause_it() {
-    let cluster = Cluster::single().await;
+    let cluster = in_format_3(1).await;
     let node = &cluster[0];
     node.put("/api/keys/a", "plain").await.expect_status(201);
     for (request, _) in native_requests() {
@@ -87,7 +166,7 @@ async fn a_key_with_a_leading_slash_needs_the_switch_and_does_not_cause_it() {
 
 #[tokio::test]
 async fn only_a_valid_grant_or_an_explicit_request_switches_the_format() {
-    let cluster = Cluster::single().await;
+    let cluster = in_format_3(1).await;
     let node = &cluster[0];
     for request in [
         Request::put("/api/keys/a?lease=1", "v"),
@@ -99,20 +178,21 @@ async fn only_a_valid_grant_or_an_explicit_request_switches_the_format() {
     }
     assert_eq!(node.get("/api/leases").await.json()["count"], 0);
     node.send(&grant_request(1)).await.expect_status(400);
-    for body in [r#"{"format":3}"#, r#"{"format":5}"#, ""] {
+    for body in [r#"{"format":-1}"#, r#"{"format":5}"#, ""] {
         node.post(SWITCH, body).await.expect_status(400);
     }
-    assert_format(node, 3).await;
-    for _ in 0..2 {
-        let switched = node.post(SWITCH, r#"{"format":4}"#).await;
-        assert_eq!(switched.expect_status(200).json()["format"], 4);
-        assert_format(node, 4).await;
+    for (requested, format) in [(3, 3), (4, 4), (4, 4), (3, 4)] {
+        let answer = node
+            .post(SWITCH, &format!(r#"{{"format":{requested}}}"#))
+            .await;
+        assert_eq!(answer.expect_status(200).json()["format"], format);
+        assert_format(node, format).await;
     }
 }
 
 #[tokio::test]
 async fn the_format_stays_while_a_member_is_down() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = in_format_3(3).await;
     let leader = cluster.leader().await;
     let (follower, down) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster[down].kill();

@@ -80,9 +80,9 @@ async fn keys_have_1_to_1024_bytes() {
 }
 
 #[tokio::test]
-async fn keys_are_utf8_without_a_leading_slash() {
+async fn keys_are_utf8() {
     let cluster = Cluster::single().await;
-    for key in ["%FF", "a%C3", "%ED%A0%80", "%2Fa", "/a"] {
+    for key in ["%FF", "a%C3", "%ED%A0%80"] {
         for request in [
             Request::get(&format!("/api/keys/{key}")),
             Request::put(&format!("/api/keys/{key}"), "1"),

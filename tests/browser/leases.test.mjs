@@ -14,7 +14,7 @@ let page;
 let complaints;
 
 before(async () => {
-  [node, browser] = await Promise.all([startNode('node0'), launch()]);
+  [node, browser] = await Promise.all([startNode('node0', ['-initial-format', '3']), launch()]);
   ({ page, complaints } = await open(browser, 'about:blank', { bypassCSP: true, allow: [/status of 40[04]/] }));
   page.setDefaultTimeout(15_000);
 });

@@ -4,7 +4,7 @@
 # shellcheck source=tests/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
 etcd_export=$(dirname "$0")/../golden/import/etcd.json
-node 0; conclave ready --wait 30s
+node 0 -initial-format 3; conclave ready --wait 30s
 is_absent() { local code=0; conclave get "$1" >/dev/null 2>&1 || code=$?; [ $code = 1 ]; }
 
 # Neither a key nor an import switches the format.
@@ -15,8 +15,10 @@ prints 0 conclave ls --count
 prints '' conclave leases
 exits 64 '' conclave format 9
 prints 3 conclave format
+prints 3 conclave format 3
 prints 4 conclave format 4
 prints 4 conclave format 4
+prints 4 conclave format 3
 prints 4 conclave format
 
 first=$(conclave put /a slash); conclave put a plain >/dev/null

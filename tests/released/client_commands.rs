@@ -24,10 +24,10 @@ const FILES: [(&str, &str); 10] = [
     ("exit.sh", "exit 7"),
     ("killed.sh", "kill -TERM $$"),
     ("fenced.sh", "\"$1\" unlock l && \"$1\" put fenced never"),
-    ("broken.sh", "\"$1\" unlock l && exec sleep 20"),
+    ("broken.sh", "\"$1\" unlock l >&2 && exec sleep 20"),
     (
         "revoked.sh",
-        "\"$1\" leases revoke \"$CONCLAVE_LEASE\" && exec sleep 20",
+        "\"$1\" leases revoke \"$CONCLAVE_LEASE\" >&2 && exec sleep 20",
     ),
 ];
 /// A line that `conclave export` of version 0.3.0 wrote.

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use anyhow::anyhow;
+use anyhow::{Context as _, anyhow};
 use conclave_shared::api::cluster::DiskState;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
@@ -143,6 +143,7 @@ async fn start_node(
     let (options, began) = (config.raft_options, clock::now());
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
+    let has_founding_log = write_founding_log(config, &storage, &identity).await?;
     let (addresses, events) = (Addresses::default(), Events::default());
     let disk = disk::of(config)?;
     let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
@@ -178,7 +179,9 @@ async fn start_node(
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.
-    if identity.formation == Formation::Formed {
+    if has_founding_log {
+        raft.trigger().elect(false).await?;
+    } else if identity.formation == Formation::Formed {
         let formed = consensus.form(founders(config, &identity)).await;
         formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
     }
@@ -209,6 +212,19 @@ async fn start_node(
         recorder,
         multi: multi.clone(),
     })
+}
+
+/// Writes a founder's first log entries. Returns true if the node must then start an election.
+async fn write_founding_log(
+    config: &Config,
+    storage: &Storage,
+    identity: &Identity,
+) -> anyhow::Result<bool> {
+    if identity.formation != Formation::Formed {
+        return Ok(false);
+    }
+    let written = storage.write_founding_log(founders(config, identity), identity.format);
+    written.await.context("cannot form the cluster")
 }
 
 /// Loads the snapshot and replays the log on a consensus thread instead of the main thread. The

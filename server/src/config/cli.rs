@@ -11,13 +11,15 @@ use conclave_shared::limits;
 
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
-    address, dead_after, duration, host_name, memory_limit, refuse_secret_text, round_trip, size,
+    address, data_format, dead_after, duration, host_name, memory_limit, refuse_secret_text,
+    round_trip, size,
 };
 use super::{Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat};
 use crate::memory::MemoryLimit;
 use crate::platform;
 use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
+use crate::state::HIGHEST_FORMAT;
 use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
@@ -58,8 +60,8 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
 
-    /// Serve etcd's API on this address, such as localhost:2379. This switches the cluster to data
-    /// format 4, which version 0.2.0 cannot read [default: off].
+    /// Serve etcd's API on this address, such as localhost:2379. This switches an older cluster to
+    /// data format 4, which version 0.2.0 cannot read [default: off].
     #[arg(long, env = "CONCLAVE_ETCD_ADDR", value_name = "HOST:PORT")]
     etcd_addr: Option<String>,
 
@@ -141,6 +143,12 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_EXPECT", value_name = "N", default_value_t = 3,
           value_parser = clap::value_parser!(u64).range(1..=limits::VOTERS as u64))]
     expect: u64,
+
+    /// Data format of a new cluster; 3 lets nodes of version 0.2.0 join. The cluster gets the lowest
+    /// format of its founders. An existing cluster keeps its format.
+    #[arg(long, env = "CONCLAVE_INITIAL_FORMAT", value_name = "N", default_value_t = HIGHEST_FORMAT,
+          value_parser = data_format)]
+    initial_format: u8,
 
     /// Give up joining after this time.
     #[arg(long, env = "CONCLAVE_JOIN_TIMEOUT", value_name = "TIME", default_value = "30s",
@@ -319,6 +327,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         join,
         join_timeout: flags.join_timeout,
         forming,
+        initial_format: flags.initial_format,
         data_dir,
         env: flags.env,
         raft_options,

@@ -66,6 +66,7 @@ impl SettingType {
             TypeId::of::<u64>(),
             TypeId::of::<u32>(),
             TypeId::of::<u16>(),
+            TypeId::of::<u8>(),
             TypeId::of::<usize>(),
         ]) {
             Self::Number

@@ -95,6 +95,8 @@ pub struct Config {
     pub join_timeout: Duration,
     /// How an empty node bootstraps without `join`.
     pub forming: FormationMode,
+    /// The newest data format of a cluster that this node founds.
+    pub initial_format: u8,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
     pub env: String,

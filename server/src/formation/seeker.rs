@@ -49,6 +49,7 @@ pub enum SeekerStep {
 #[derive(Debug)]
 struct ReceivedPledge {
     member: Member,
+    format: u8,
     last_contact: Instant,
 }
 
@@ -67,6 +68,8 @@ enum SeekerActivity {
 pub struct Seeker<L> {
     me: Member,
     group: Group,
+    /// The newest data format that this node accepts for a new cluster.
+    format: u8,
     kept: SeekerState,
     ledger: L,
     held: BTreeMap<DirectoryId, ReceivedPledge>,
@@ -82,6 +85,7 @@ impl<L: PledgeStore> Seeker<L> {
     pub fn start(
         me: Member,
         group: Group,
+        format: u8,
         kept: Option<SeekerState>,
         mut ledger: L,
     ) -> io::Result<Self> {
@@ -96,6 +100,7 @@ impl<L: PledgeStore> Seeker<L> {
         Ok(Self {
             me,
             group,
+            format,
             kept,
             ledger,
             held: BTreeMap::new(),
@@ -116,6 +121,7 @@ impl<L: PledgeStore> Seeker<L> {
             from: self.kept.directory,
             member: self.me.clone(),
             group: Some(self.group.clone()),
+            format: self.format,
             pledge: Some((self.kept.pledge.leader, self.kept.pledge.attempt)),
         }
     }
@@ -156,6 +162,7 @@ impl<L: PledgeStore> Seeker<L> {
         if self.held.len() < PLEDGES {
             let held = ReceivedPledge {
                 member: member.clone(),
+                format: question.format,
                 last_contact: now,
             };
             self.held.insert(question.from, held);
@@ -357,9 +364,13 @@ impl<L: PledgeStore> Seeker<L> {
     fn found(&self, now: Instant) -> Founding {
         let mut others: Vec<_> = self.fresh(now).collect();
         others.sort_by_key(|(id, member)| self.key(*id, member));
+        others.truncate(limits::VOTERS - 1);
+        let pledges = others.iter().filter_map(|(id, _)| self.held.get(id));
+        let format = pledges.map(|held| held.format).fold(self.format, u8::min);
         let all = std::iter::once((self.kept.directory, &self.me)).chain(others);
-        let founders = (FIRST_ID..).zip(all.take(limits::VOTERS));
+        let founders = (FIRST_ID..).zip(all);
         Founding {
+            format: Some(format),
             cluster: ClusterId::random(),
             attempt: self.kept.pledge.attempt,
             founders: founders

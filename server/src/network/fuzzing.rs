@@ -236,6 +236,7 @@ pub(crate) mod tests {
             replace: false,
         };
         let question = FormRequest {
+            format: 0,
             from: DirectoryId([3; 16]),
             member: member(),
             group: Some(Group::List(vec!["localhost:11000".to_owned()])),

@@ -336,6 +336,16 @@ pub(super) async fn receive_control<T: DeserializeOwned>(
     Ok((message, SyncReport { slowest, running }))
 }
 
+/// Receives a message of cluster formation, and the data format after it. Versions before 0.4.0
+/// neither send nor read the format.
+pub(super) async fn receive_with_format<T: DeserializeOwned>(
+    connection: &mut Connection,
+) -> io::Result<(T, Option<u8>)> {
+    let frame = receive_frame(connection).await?;
+    let (message, rest) = split(&frame)?;
+    Ok((message, rest.first().copied()))
+}
+
 async fn receive_frame(connection: &mut Connection) -> io::Result<BytesMut> {
     let frame = connection.next().await;
     frame.unwrap_or_else(|| Err(io::ErrorKind::UnexpectedEof.into()))
@@ -353,7 +363,7 @@ pub(super) struct FirstFrame<T> {
     pub(super) message: T,
     pub(super) introduction: Option<Introduction>,
     announcement: Option<Announcement>,
-    highest_format: u8,
+    pub(super) highest_format: u8,
 }
 
 impl<T: DeserializeOwned> FirstFrame<T> {
@@ -378,7 +388,7 @@ impl<T: DeserializeOwned> FirstFrame<T> {
         (self.highest_format < format).then(|| {
             format!(
                 "the cluster has data format {format}, and `{peer}` runs a version that reads only \
-                 format {}: upgrade `{peer}`",
+                 format {0}: upgrade `{peer}`, or found a new cluster with -initial-format {0}",
                 self.highest_format
             )
         })

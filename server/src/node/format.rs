@@ -10,13 +10,17 @@ use super::members::add::unexpected;
 use super::{Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
 use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
-use crate::state::{FIRST_FORMAT, LEASE_FORMAT, LeaseRefusal, Op};
+use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, LeaseRefusal, Op};
 use crate::{clock, runtime};
 
 /// Longest wait for the leader to switch.
 const SWITCH_WAIT: Duration = Duration::from_secs(20);
 /// Pause between the attempts of a node that needs the switch.
 const RETRY: Duration = Duration::from_millis(500);
+/// How long a founder tries to switch a cluster that was founded together with earlier versions.
+const FOUNDING_TIMEOUT: Duration = Duration::from_secs(30);
+/// The log index of the switch in a cluster that starts in [`LEASE_FORMAT`].
+const FOUNDING_SWITCH_INDEX: u64 = 1;
 
 impl Node {
     /// Returns the data format that this node has applied.
@@ -65,6 +69,59 @@ impl Node {
         }
     }
 
+    /// Makes sure that the cluster has `format` or a newer one, and returns the cluster's format.
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` for a format that this version lacks; else as [`Self::raise_format`].
+    pub async fn require_format(&self, format: u8) -> Result<u8, ServiceError> {
+        if format > HIGHEST_FORMAT {
+            return Err(ServiceError::InvalidArgument(format!(
+                "`format` is {format}; the newest data format of this version is {HIGHEST_FORMAT}"
+            )));
+        }
+        if format >= LEASE_FORMAT {
+            self.raise_format().await?;
+        } else {
+            self.has_lease_format().await?;
+        }
+        Ok(self.format())
+    }
+
+    /// Switches a cluster that this node has just founded, unless a member is too old. Founders of
+    /// version 0.3.0 read [`LEASE_FORMAT`], but their first log entries lack the switch.
+    pub async fn raise_format_after_founding(self) {
+        let attempts = async {
+            while self.try_switch_after_founding().await.is_err() {
+                runtime::sleep(RETRY).await;
+            }
+        };
+        if runtime::timeout(FOUNDING_TIMEOUT, attempts).await.is_err() {
+            tracing::warn!(
+                "not all founders were reachable within {FOUNDING_TIMEOUT:?}, so the cluster may \
+                 have data format {FIRST_FORMAT}. Once they are, run: conclave format {LEASE_FORMAT}"
+            );
+        }
+    }
+
+    async fn try_switch_after_founding(&self) -> Result<(), ServiceError> {
+        self.wait_applied(FOUNDING_SWITCH_INDEX, self.leader_wait())
+            .await?;
+        if self.format() >= LEASE_FORMAT {
+            return Ok(());
+        }
+        for id in self.facts().members.keys() {
+            // Further attempts would switch the cluster as soon as that member is upgraded.
+            if *id != self.0.consensus.id()
+                && let Ok(status) = self.ask_peer(*id).await
+                && status.highest_format < Some(LEASE_FORMAT)
+            {
+                return Ok(());
+            }
+        }
+        self.raise_format().await
+    }
+
     async fn raise_format_at(&self, leader: Leader) -> Result<u64, ServiceError> {
         // An earlier version would close the connection at a request that it cannot decode.
         let status = self.ask_peer(leader.id).await;
@@ -84,6 +141,9 @@ impl Node {
     pub(super) async fn raise_format_here(&self) -> Result<u64, ServiceError> {
         let applied = || self.0.consensus.published().position().applied_index;
         let checked = self.leading()?;
+        // A new cluster's first leader may not have applied the founders' switch yet.
+        self.wait_applied(FOUNDING_SWITCH_INDEX, self.leader_wait())
+            .await?;
         if self.format() >= LEASE_FORMAT {
             return Ok(applied());
         }

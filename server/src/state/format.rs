@@ -1,7 +1,7 @@
 //! The cluster's data format, which decides the commands that may be in the log.
 //!
-//! A cluster starts with [`FIRST_FORMAT`]. `Op::RaiseFormat` raises it for ever, once every member
-//! can read the newer format.
+//! An empty state has [`FIRST_FORMAT`]. `Op::RaiseFormat` raises it for ever, once every member can
+//! read the newer format. A new cluster's log begins with that command.
 
 use super::{Key, LeaseId, Op, Put, TxnCondition, TxnOp};
 

@@ -116,6 +116,7 @@ impl FoundingEntry {
             })
         };
         Ok(Founding {
+            format: None,
             cluster,
             attempt: self.attempt,
             founders: self
@@ -505,6 +506,7 @@ mod tests {
             formation: Formation::Formed,
             directory: Some(DirectoryId([9; 16])),
             founding: Some(Founding {
+                format: None,
                 cluster: ClusterId([7; 16]),
                 attempt: u64::MAX,
                 founders: vec![Founder {

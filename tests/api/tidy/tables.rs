@@ -19,7 +19,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("runtime", &[]),
     ("raft", &["state", "runtime"]),
     // Pure logic, with no network or disk I/O.
-    ("formation", &["raft"]),
+    ("formation", &["raft", "state"]),
     ("discovery", &[]),
     ("events", &["state", "runtime", "clock"]),
     ("history", &["events", "state", "clock", "runtime", "util"]),
@@ -104,7 +104,9 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     (
         "config",
-        &["raft", "util", "storage", "security", "memory", "platform"],
+        &[
+            "raft", "state", "util", "storage", "security", "memory", "platform",
+        ],
     ),
     ("telemetry", &["config"]),
     (

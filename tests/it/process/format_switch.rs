@@ -1,18 +1,21 @@
-//! The switch to data format 4: under load while the leader is killed, and during an upgrade from
-//! version 0.2.0.
+//! The switch to data format 4: on slow disks, under load while the leader is killed, and during an
+//! upgrade from version 0.2.0.
 //!
 //! The upgrade needs that version in `CONCLAVE_EARLIER_BIN`; `cargo xtask rolling 725153f` builds
 //! it and runs these tests.
 
 use std::path::Path;
+use std::time::Duration;
 
 use conclave_tests::api::leases::{
-    HOUR_MS, assert_format, attach, grant_eventually, grant_request, lease, stored_format,
+    HOUR_MS, assert_format, attach, grant, grant_eventually, grant_request, lease, stored_format,
 };
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
+use conclave_tests::faults::native::has_compiler;
+use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::report::measured;
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::tools::contents;
 use conclave_tests::{Cluster, TestNode, Writers, settings, wait_closely_for, wait_for};
 use serde_json::json;
@@ -148,18 +151,56 @@ async fn upgrade_and_switch(mut cluster: Cluster, earlier: &Path) {
     ));
 }
 
+/// Prepares three nodes for data format 3. Earlier versions ignore the variable.
+async fn in_format_3(binary: Option<&Path>) -> Cluster {
+    let mut cluster = Cluster::builder().binary(binary).prepare().await;
+    for node in cluster.nodes_mut() {
+        node.set_env(&[("CONCLAVE_INITIAL_FORMAT", "3")]);
+    }
+    cluster
+}
+
+#[tokio::test]
+async fn the_switch_causes_no_election_on_slow_disks() {
+    if !has_compiler() {
+        return skipped("a disk that is slow needs a C compiler");
+    }
+    let mut cluster = in_format_3(None).await;
+    let disks = StalledDisk::of_all(&mut cluster);
+    cluster.form().await;
+    let leader = &cluster[cluster.leader().await];
+    assert_format(leader, 3).await;
+    disks
+        .iter()
+        .for_each(|disk| disk.slow_down(Duration::from_secs(1)));
+    leader.put("/api/keys/a", "1").await.expect_status(201);
+    let term = leader.status_number("term").await;
+    grant(leader, HOUR_MS).await;
+    for node in cluster.nodes() {
+        assert_format(node, 4).await;
+        assert_eq!(node.status_number("term").await, term);
+    }
+}
+
 #[tokio::test]
 async fn the_switch_waits_for_every_upgrade_and_survives_a_leader_kill() {
     let earlier = settings::earlier_binary();
-    let cluster = Cluster::builder().binary(earlier.as_deref());
-    let mut cluster = cluster.start().await;
+    let mut cluster = in_format_3(earlier.as_deref()).await;
+    cluster.form().await;
     // Only a server from before format 4 reports no format.
     let is_old = cluster[0].status().await["highest_format"].is_null();
-    if let Some(earlier) = earlier.filter(|_| is_old) {
-        return upgrade_and_switch(cluster, &earlier).await;
+    if let Some(earlier) = earlier.as_deref().filter(|_| is_old) {
+        return upgrade_and_switch(cluster, earlier).await;
     }
     let writers = Writers::start(&cluster.addresses(), CLIENTS);
     settle(&cluster, &writers).await;
+    if earlier.is_some() {
+        for node in [0, 1] {
+            restart(&mut cluster, node, None).await;
+            settle(&cluster, &writers).await;
+        }
+    }
+    assert_format(&cluster[0], 3).await;
     switch_and_kill_the_leader(&mut cluster, &writers).await;
     assert_nothing_lost(&cluster, writers).await;
 }

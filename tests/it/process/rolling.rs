@@ -11,6 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use conclave_tests::api::leases::assert_format;
 use conclave_tests::campaign::Campaign;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::cluster::run::run_node;
@@ -275,11 +276,32 @@ async fn versions_discover_each_other(earlier: &Path) {
     measured("both versions find each other by multicast DNS");
 }
 
+/// Founders of both versions get the newest data format that both read, whichever version
+/// coordinates the founding or has the majority.
+async fn versions_found_a_cluster(earlier: &Path) {
+    for old in [&[0][..], &[2], &[0, 1], &[1, 2]] {
+        let mut cluster = Cluster::builder().prepare().await;
+        let list: Vec<_> = cluster.nodes().iter().map(|it| it.http_address()).collect();
+        for (index, node) in cluster.nodes_mut().iter_mut().enumerate() {
+            node.set_binary(old.contains(&index).then_some(earlier));
+            node.add_args(["-cluster", &list.join(",")]);
+            node.spawn();
+        }
+        cluster.wait_formed(&[0, 1, 2], READY_WITHIN).await;
+        let format = cluster[old[0]].status().await["highest_format"].as_u64();
+        for new in (0..3).filter(|node| !old.contains(node)) {
+            assert_format(&cluster[new], format.unwrap_or(3)).await;
+        }
+        cluster.assert_converged().await;
+    }
+}
+
 #[tokio::test]
 async fn a_rolling_restart_loses_nothing() {
     let earlier = settings::earlier_binary();
     let earlier = earlier.as_deref();
     if let Some(server) = earlier {
+        versions_found_a_cluster(server).await;
         versions_discover_each_other(server).await;
         for order in [
             RestartOrder::LeaderFirst,

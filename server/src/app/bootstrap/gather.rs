@@ -14,6 +14,8 @@ use crate::app::running::{RunningNode, start};
 use crate::config::{FormationMode, HostPort};
 use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::raft::Member;
+use crate::runtime;
+use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
 use crate::storage::{Formation, Identity, Storage};
 
 /// Pause between polling rounds.
@@ -58,7 +60,10 @@ pub(super) async fn gather(
     mut storage: Storage,
 ) -> anyhow::Result<Option<RunningNode>> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
-    let sought = parts.presence.seek(group, kept, path).await;
+    let sought = parts
+        .presence
+        .seek(group, parts.config.initial_format, kept, path)
+        .await;
     sought.context("cannot write to the data directory")?;
     parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);
@@ -75,10 +80,7 @@ pub(super) async fn gather(
             SeekerStep::Again => continue,
             SeekerStep::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
             SeekerStep::Found(founding) | SeekerStep::Adopt(founding) => {
-                let identity = identity(parts, &kept, founding)?;
-                save_identity(parts.directory, &identity)?;
-                parts.presence.member(&identity);
-                return start(parts, storage, identity).await.map(Some);
+                return found(parts, storage, &kept, founding).await.map(Some);
             }
             SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
@@ -106,6 +108,25 @@ pub(super) async fn gather(
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Starts this node as a founding member.
+async fn found(
+    parts: &NodeParts<'_>,
+    storage: Storage,
+    kept: &SeekerState,
+    founding: Founding,
+) -> anyhow::Result<RunningNode> {
+    let format = founding.format.unwrap_or(parts.config.initial_format);
+    let identity = identity(parts, kept, founding)?;
+    save_identity(parts.directory, &identity)?;
+    parts.presence.member(&identity);
+    let mut started = start(parts, storage, identity).await?;
+    if format > FIRST_FORMAT {
+        let raising = started.node.clone().raise_format_after_founding();
+        started.tasks.push(runtime::spawn(raising));
+    }
+    Ok(started)
 }
 
 /// Reports what this node is waiting for in the log and over HTTP, if it has changed.
@@ -143,7 +164,10 @@ fn identity(
         "forming cluster {} with members {}", founding.cluster, names.join(", ")
     );
     Ok(Identity {
-        format: crate::state::FIRST_FORMAT,
+        format: founding
+            .format
+            .unwrap_or(FIRST_FORMAT)
+            .clamp(FIRST_FORMAT, HIGHEST_FORMAT),
         cluster: founding.cluster,
         id,
         name: parts.config.name.clone(),

@@ -119,7 +119,7 @@ async fn found(
     own: Option<DirectoryId>,
 ) -> anyhow::Result<RunningNode> {
     let identity = Identity {
-        format: crate::state::FIRST_FORMAT,
+        format: parts.config.initial_format,
         cluster: ClusterId::random(),
         id: 1,
         name: parts.config.name.clone(),

@@ -115,12 +115,13 @@ impl Presence {
     pub(super) async fn seek(
         &self,
         group: Group,
+        format: u8,
         kept: Option<SeekerState>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
         let (state, member) = (self.state.clone(), self.member.clone());
         runtime::blocking(move || {
-            let seeker = Seeker::start(member, group, kept, FormationFile(directory))?;
+            let seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
             *state.lock() = PresenceState::Seeking(Box::new(seeker));
             Ok(())
         })
@@ -176,7 +177,10 @@ fn founding_for(
 ) -> Option<Founding> {
     let founding = identity.founding.as_ref()?;
     let founder = founding.founder(asking)?;
-    (!is_nobodys(founder.id)).then(|| founding.clone())
+    (!is_nobodys(founder.id)).then(|| Founding {
+        format: Some(identity.format),
+        ..founding.clone()
+    })
 }
 
 #[cfg(test)]
@@ -197,6 +201,7 @@ mod tests {
         let founding = Founding {
             cluster,
             attempt: 5,
+            format: Some(crate::state::FIRST_FORMAT),
             founders: vec![founder(1), founder(2)],
         };
         let identity = Identity {

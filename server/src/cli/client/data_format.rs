@@ -11,9 +11,9 @@ use super::terminal::print_line;
 use crate::cli::tool::ToolError;
 
 pub(super) const HELP: &str = "\
-Data format 4 adds leases and keys that start with /. The switch keeps all data. It needs admin, and
-every member must be reachable and run version 0.3.0 or later. It cannot be undone: version 0.2.0
-can no longer run on the cluster's data, or join it.
+Data format 4 adds leases and keys that start with /. New clusters start in it. The switch of an
+older cluster keeps all data. It needs admin, and every member must be reachable and run version
+0.3.0 or later. It cannot be undone: 0.2.0 can no longer run on the cluster's data, or join it.
 
 Examples:
   conclave format
@@ -29,7 +29,8 @@ pub(super) const WITH_LEADING_SLASHES: u8 = 4;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DataFormatFlags {
-    /// Switch the cluster to this data format, for good [default: only print the format].
+    /// Switch the cluster to this data format, for good, unless it has this or a newer one
+    /// [default: only print the format].
     #[arg(value_name = "NUMBER")]
     format: Option<u8>,
     #[command(flatten)]
@@ -39,7 +40,8 @@ pub(in crate::cli) struct DataFormatFlags {
 pub(super) async fn run(flags: DataFormatFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let format = match flags.format {
-        None => current(&cluster).await?,
+        // Every cluster has these formats, and version 0.3.0 refuses a request for them.
+        None | Some(..=UNREPORTED) => current(&cluster).await?,
         Some(format) => {
             let request = cluster.request("POST", "/api/cluster/format");
             let request = request.header("content-type", "application/json");

@@ -18,7 +18,7 @@ pub(super) const HELP: &str = "\
 The key is stored under a lease, which is renewed while COMMAND runs and revoked at its end. COMMAND
 gets CONCLAVE_LEASE, CONCLAVE_ADDR and the credentials. It is stopped if the lease is lost.
 
-A cluster's first lease switches it to data format 4, which cannot be undone: see conclave format.
+A lease switches a cluster of data format 3 to 4, which cannot be undone: see conclave format.
 
 Examples:
   conclave hold services/web/a 10.0.0.5:8080 -- ./web-server

@@ -15,7 +15,6 @@ use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::{members, render};
 use crate::node::{ChangeRequest, JoinRequest, MemberRef};
-use crate::state::LEASE_FORMAT;
 
 /// Prefix of the routes that have a member's name in the path.
 const MEMBERS: &str = "/api/cluster/members/";
@@ -145,15 +144,8 @@ pub(crate) async fn raise_format(
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
     let DataFormat { format } = body::read_json(&edge, &parts.headers, body).await?;
-    if format != LEASE_FORMAT {
-        return Err(Failure::invalid(format!(
-            "`format` is {format}; this version can switch only to format {LEASE_FORMAT}"
-        )));
-    }
-    edge.node_for_write(Need::Admin)
-        .await?
-        .raise_format()
-        .await?;
+    let node = edge.node_for_write(Need::Admin).await?;
+    let format = node.require_format(format).await?;
     render::json(StatusCode::OK, &DataFormat { format })
 }
 

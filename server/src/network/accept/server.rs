@@ -234,7 +234,7 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
     if hello.purpose == Purpose::Form
         && let Some(answer) = server.forming.load_full()
     {
-        return form::answer(connection, &answer).await;
+        return form::answer(connection, first.highest_format, &answer).await;
     }
     match &*phase {
         ServerPhase::Starting(why) => {

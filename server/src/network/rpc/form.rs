@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use crate::formation::{FormRequest, Reply};
+use crate::formation::{FormRequest, FormationState, Founding, Reply};
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
-    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose, receive,
-    send, within,
+    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose,
+    receive_with_format, send, within,
 };
 use crate::security::NodeSecurity;
+use crate::state::FIRST_FORMAT;
 
 /// Handles formation requests in every phase of the node.
 pub type FormHandler = Arc<dyn Fn(FormRequest) -> BoxFuture<'static, Reply> + Send + Sync>;
@@ -47,8 +48,12 @@ pub async fn ask_forming(
         if let Some(reason) = refusal {
             return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
         }
-        send::<FormFrame>(&mut connection, question).await?;
-        receive::<FormReply>(&mut connection).await
+        send(&mut connection, &(question, question.format)).await?;
+        let (mut reply, format) = receive_with_format::<FormReply>(&mut connection).await?;
+        if let Some(founding) = founding_in(&mut reply) {
+            founding.format = format;
+        }
+        Ok(reply)
     };
     // TLS adds one round trip to the three of this exchange.
     within(
@@ -62,12 +67,27 @@ pub async fn ask_forming(
     .await
 }
 
+/// Answers one request. A sender that names no data format accepts the `highest_format` of its
+/// handshake.
 pub(in crate::network) async fn answer(
     mut connection: Connection,
+    highest_format: u8,
     answer: &FormHandler,
 ) -> io::Result<()> {
     send(&mut connection, &HelloAck::Welcome).await?;
-    let question: FormFrame = within(HANDSHAKE, receive(&mut connection)).await?;
-    let reply: FormReply = answer(question).await;
-    send(&mut connection, &reply).await
+    let received = receive_with_format::<FormFrame>(&mut connection);
+    let (mut question, format) = within(HANDSHAKE, received).await?;
+    question.format = format.unwrap_or(highest_format).max(FIRST_FORMAT);
+    let mut reply: FormReply = answer(question).await;
+    match founding_in(&mut reply).and_then(|founding| founding.format) {
+        Some(format) => send(&mut connection, &(reply, format)).await,
+        None => send(&mut connection, &reply).await,
+    }
+}
+
+fn founding_in(reply: &mut Reply) -> Option<&mut Founding> {
+    match &mut reply.state {
+        FormationState::Member { founding, .. } => founding.as_mut(),
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+    }
 }

@@ -1,0 +1,110 @@
+//! The first log entries of a cluster that starts in a newer data format than the first.
+//!
+//! Each founder writes them before Raft starts, in term 0: the membership, as openraft's
+//! `initialize` would, and then one switch for each format. So whichever founder leads first commits
+//! the format ahead of all requests, and has to ask no other founder.
+//!
+//! Raft takes entries with equal term and index to be equal. These entries must therefore be the
+//! same on every founder and in every version. A founder may lack the later ones, like any follower.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use openraft::RaftLogReader as _;
+use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
+
+use super::Storage;
+use crate::raft::{Entry, LogId, Member, NodeId, Payload};
+use crate::state::{Command, FIRST_FORMAT, Op, RequestId};
+
+impl Storage {
+    /// Writes the first entries durably, or those that a crash has left out. Returns false and
+    /// writes nothing if the format needs no switch, or if Raft has run on this storage.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub async fn write_founding_log(
+        &self,
+        founders: BTreeMap<NodeId, Member>,
+        format: u8,
+    ) -> io::Result<bool> {
+        let mut log = self.log.clone();
+        if format == FIRST_FORMAT
+            || log.read_vote().await?.is_some()
+            || self.snapshots.current()?.is_some()
+        {
+            return Ok(false);
+        }
+        let last = log.get_log_state().await?.last_log_id;
+        let mut missing = entries(founders, format);
+        missing.retain(|entry| Some(entry.log_id) > last);
+        if !missing.is_empty() {
+            log.blocking_append(missing)
+                .await
+                .map_err(io::Error::other)?;
+        }
+        Ok(true)
+    }
+}
+
+fn entries(founders: BTreeMap<NodeId, Member>, format: u8) -> Vec<Entry> {
+    let switches = (FIRST_FORMAT + 1..=format).map(|it| Payload::Normal(Arc::new(switch(it))));
+    let payloads = std::iter::once(Payload::Membership(founders.into())).chain(switches);
+    let entry = |(index, payload)| Entry {
+        log_id: LogId::new_term_index(0, index),
+        payload,
+    };
+    (0..).zip(payloads).map(entry).collect()
+}
+
+fn switch(format: u8) -> Command {
+    Command {
+        log_time_ms: 0,
+        wall_time_ms: 0,
+        request_id: RequestId::of(0, format.into()),
+        taken_at: 0,
+        origin: "".into(),
+        client: None,
+        guard: None,
+        op: Op::RaiseFormat { format },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::Vote;
+    use crate::storage::codec;
+
+    fn founders() -> BTreeMap<NodeId, Member> {
+        [(1, Member::default())].into()
+    }
+
+    #[test]
+    fn the_switch_has_the_same_bytes_in_every_version() {
+        let bytes = codec::encode(&switch(4)).unwrap();
+        assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-4\0\0\0\0\x0c\x04");
+    }
+
+    #[tokio::test]
+    async fn an_interrupted_founding_log_is_completed() {
+        for written in 0..=2 {
+            let mut storage = Storage::in_memory();
+            let before = entries(founders(), 4).into_iter().take(written);
+            storage.log.blocking_append(before).await.unwrap();
+            assert!(storage.write_founding_log(founders(), 4).await.unwrap());
+            let after = storage.log.try_get_log_entries(..).await.unwrap();
+            assert_eq!(after, entries(founders(), 4));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_voted_gets_no_founding_log() {
+        let mut storage = Storage::in_memory();
+        storage.log.save_vote(&Vote::new(1, 1)).await.unwrap();
+        assert!(!storage.write_founding_log(founders(), 4).await.unwrap());
+        assert_eq!(storage.log.try_get_log_entries(..).await.unwrap(), []);
+    }
+}
