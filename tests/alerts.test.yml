@@ -36,3 +36,22 @@ tests:
       - {eval_time: 9m, alertname: ConclaveMemoryFull, exp_alerts: []}
       - {eval_time: 9m, alertname: ConclaveMemoryFullSoon, exp_alerts: [{exp_labels: {severity: warning, job: a}}]}
       - {eval_time: 15m, alertname: ConclaveMemoryFull, exp_alerts: [{exp_labels: {severity: critical, job: a}}]}
+  - name: a disk hangs and recovers
+    interval: 1m
+    input_series:
+      - {series: 'conclave_disk_stalled_seconds{job="a",instance="n"}', values: 0 30 90 0}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: ConclaveDiskStalled, exp_alerts: [{exp_labels: {severity: critical, job: a, instance: n}}]}
+      - {eval_time: 3m, alertname: ConclaveDiskStalled, exp_alerts: []}
+  - name: a node diverges and is replaced
+    interval: 1m
+    input_series:
+      - {series: 'conclave_state_differing_members{job="a",instance="m"}', values: 0 1 0}
+      - {series: 'conclave_state_differing_members{job="a",instance="n"}', values: 0 2 0}
+      - {series: 'conclave_state_diverged{job="a",instance="m"}', values: 0 0 0}
+      - {series: 'conclave_state_diverged{job="a",instance="n"}', values: 0 1 0}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ConclaveReplicasDiffer, exp_alerts: [{exp_labels: {severity: critical, job: a}}]}
+      - {eval_time: 1m, alertname: ConclaveNodeDiverged, exp_alerts: [{exp_labels: {severity: critical, job: a, instance: n}}]}
+      - {eval_time: 2m, alertname: ConclaveReplicasDiffer, exp_alerts: []}
+      - {eval_time: 2m, alertname: ConclaveNodeDiverged, exp_alerts: []}

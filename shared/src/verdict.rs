@@ -3,6 +3,9 @@
 //! The verdict is one node's view. A node that is cut off looks like a lost majority, unless the
 //! caller also reaches the other members directly.
 
+mod divergence;
+mod stalled_disks;
+
 use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Role};
 
 /// Time without contact after which a member counts as unreachable, in milliseconds.
@@ -82,10 +85,7 @@ impl HealthVerdict {
             );
         }
         let members = MemberViews { status, cluster };
-        if is_cut_off(status) || members.voters_up() < members.majority() {
-            return members.without_majority(direct);
-        }
-        members.refusal().unwrap_or_else(|| members.working())
+        members.with_divergence(members.availability(direct))
     }
 
     /// Appends a problem that does not stop writes.
@@ -147,6 +147,14 @@ impl<'a> MemberViews<'a> {
         std::iter::once(self.status).chain(others.filter(move |it| it.node != self.status.node))
     }
 
+    /// The status of a member, if it responded.
+    fn status_of(self, member: &'a MemberStatus) -> Option<&'a NodeStatus> {
+        if member.address.id == self.status.id {
+            return Some(self.status);
+        }
+        member.status.as_ref()
+    }
+
     fn leader(self) -> Option<&'a NodeStatus> {
         let name = self.status.leader.as_ref()?;
         let mut statuses = self.statuses();
@@ -155,9 +163,14 @@ impl<'a> MemberViews<'a> {
 
     /// The sorted names of the voters, or learners, that neither the node nor its leader reaches.
     fn down(self, voters: bool) -> Vec<&'a str> {
+        self.names(&|member| member.address.voter == voters && !self.is_up(member))
+    }
+
+    /// The sorted names of the members that meet a condition.
+    fn names(self, condition: &dyn Fn(&'a MemberStatus) -> bool) -> Vec<&'a str> {
         let mut names: Vec<&str> = Vec::new();
         for member in &self.cluster.members {
-            if member.address.voter == voters && !self.is_up(member) {
+            if condition(member) {
                 let name = member.address.node.as_str();
                 names.insert(names.partition_point(|other| *other < name), name);
             }
@@ -172,6 +185,24 @@ impl<'a> MemberViews<'a> {
         member.reachable
             || *name == self.status.node
             || followers.any(|it| it.node == *name && it.last_ack_ms.is_some_and(is_recent))
+    }
+
+    /// The verdict on which requests the cluster serves.
+    fn availability(self, direct: &[&NodeStatus]) -> HealthVerdict {
+        if self.voters_up() < self.majority() {
+            return self.without_majority(direct);
+        }
+        if let Some(verdict) = self.blocked_by_disks() {
+            return verdict;
+        }
+        if !is_cut_off(self.status) {
+            return self.refusal().unwrap_or_else(|| self.working());
+        }
+        // A node cannot follow a new leader until its disk has synced the new term.
+        if self.status.disk_stalled_ms.is_some() {
+            return self.working();
+        }
+        self.without_majority(direct)
     }
 
     fn without_majority(self, direct: &[&NodeStatus]) -> HealthVerdict {
@@ -258,6 +289,7 @@ impl<'a> MemberViews<'a> {
     /// The verdict on a cluster that takes writes.
     fn working(self) -> HealthVerdict {
         let mut verdict = self.failure_tolerance();
+        self.warn_of_stalled_disks(&mut verdict);
         let learners = listed(&self.down(false), "and");
         if !learners.is_empty() {
             let problem = format!("Learner {learners} is unreachable.");
@@ -290,7 +322,7 @@ impl<'a> MemberViews<'a> {
 
     fn failure_tolerance(self) -> HealthVerdict {
         let (all, down) = (self.voters(), self.down(true));
-        let spare = self.voters_up() - self.majority();
+        let spare = self.voters_syncing().saturating_sub(self.majority());
         let up = format!("{} of {all} voters up", self.voters_up());
         let healthy = |tone, label, headline| HealthVerdict::new("healthy", tone, label, headline);
         if down.is_empty() {

@@ -25,7 +25,7 @@ pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response
 /// `stale` reads is enough.
 pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let is_stale = read_level(&mut Params::parse(uri.query())?)? == ReadLevel::Stale;
-    let mut checks = Vec::with_capacity(5);
+    let mut checks = Vec::with_capacity(6);
     checks.push(if edge.is_draining() {
         HealthCheck::failed("accepting", "the node is stopping")
     } else {
@@ -46,6 +46,7 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
                         "the node has not caught up with a leader since it started",
                     ),
                 });
+                checks.push(disk(&status));
             }
         }
     }
@@ -108,6 +109,16 @@ fn of_status(status: &NodeStatus, waiting: Option<String>) -> [HealthCheck; 2] {
         _ => member(status),
     };
     [leader, role]
+}
+
+fn disk(status: &NodeStatus) -> HealthCheck {
+    match status.disk_stalled_ms {
+        None => HealthCheck::passed("disk"),
+        Some(ms) => HealthCheck::failed(
+            "disk",
+            format!("syncing or applying the log has been stalled for {ms} ms"),
+        ),
+    }
 }
 
 fn member(status: &NodeStatus) -> HealthCheck {

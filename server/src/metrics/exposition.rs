@@ -100,6 +100,10 @@ families! {
         "On a leader: voters that have been unreachable for 10 s.";
     REVISION = Gauge "conclave_state_revision", "",
         "Revision of this node's state.";
+    DIFFERING = Gauge "conclave_state_differing_members", "",
+        "Members whose state differed from this node's at the latest comparison.";
+    DIVERGED = Gauge "conclave_state_diverged", "",
+        "1 if this node's state differs from the state of a majority of the voters.";
     KEYS = Gauge "conclave_state_keys", "",
         "Number of keys on this node.";
     BYTES = Gauge "conclave_state", "bytes",
@@ -126,6 +130,8 @@ families! {
         "Space that the node keeps free on the disk of the data directory.";
     DISK_SLOW = Gauge "conclave_disk_slow_sync", "seconds",
         "Longest recent or running sync of this node's log; 0 unless one took at least 250 ms.";
+    DISK_STALLED = Gauge "conclave_disk_stalled", "seconds",
+        "Time without progress in syncing or applying the log; 0 unless it is several seconds.";
     MEMORY_LIMIT = Gauge "conclave_memory_limit", "bytes",
         "This node's memory limit.";
     MEMORY_USED = Gauge "conclave_memory_used", "bytes",
@@ -368,6 +374,13 @@ impl Scrape {
     fn state(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let status = self.status.as_ref();
         page.gauge(&REVISION, status.map(|status| status.revision))?;
+        let differing = status.map(|status| {
+            let comparisons = status.state_comparisons.iter();
+            comparisons.filter(|it| !it.equal).count() as u64
+        });
+        page.gauge(&DIFFERING, differing)?;
+        let diverged = status.map(|status| u64::from(status.diverged.contains(&status.id)));
+        page.gauge(&DIVERGED, diverged)?;
         page.gauge(&KEYS, status.map(|status| status.keys))?;
         page.gauge(&BYTES, status.map(|status| status.bytes))?;
         page.gauge(&LEASES, status.map(|status| status.leases))?;
@@ -393,7 +406,9 @@ impl Scrape {
         page.gauge(&DISK_FREE, disk.map(|disk| disk.free_bytes))?;
         page.gauge(&DISK_RESERVE, disk.map(|disk| disk.reserve_bytes))?;
         let slow = self.status.as_ref().map(|it| it.slow_sync_ms.unwrap_or(0));
-        page.gauge(&DISK_SLOW, slow.map(seconds))
+        page.gauge(&DISK_SLOW, slow.map(seconds))?;
+        let stalled = self.status.as_ref().map(|it| it.disk_stalled_ms);
+        page.gauge(&DISK_STALLED, stalled.map(|ms| seconds(ms.unwrap_or(0))))
     }
 
     fn memory(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {

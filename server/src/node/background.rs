@@ -1,5 +1,5 @@
 //! Background tasks of every node: log state changes, maintain the membership, build snapshots,
-//! advance log time and renew lock sessions and leases.
+//! advance log time, compare replicas, and renew lock sessions and leases.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ pub struct BackgroundTasks {
     _beats: Task,
     _claims: [Task; 2],
     _renewals: Task,
+    _comparisons: Task,
 }
 
 impl BackgroundTasks {
@@ -46,6 +47,7 @@ impl BackgroundTasks {
             _ticks: runtime::spawn(super::leader::expiry::keep_ticking(node.clone())),
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
+            _comparisons: runtime::spawn(node.clone().keep_comparing()),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
                 runtime::spawn(super::locks::keep_claims(node.clone())),

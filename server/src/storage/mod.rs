@@ -25,6 +25,7 @@ pub(crate) mod fuzzing;
 mod golden_tests;
 mod group_commit;
 mod heartbeat;
+mod high_water;
 mod layout;
 mod log_facts;
 mod log_queue;
@@ -35,6 +36,7 @@ mod moving;
 #[cfg(not(feature = "simulation"))]
 mod offline;
 mod published;
+mod recent_hashes;
 mod snapshot_file;
 mod snapshot_install;
 mod snapshots;

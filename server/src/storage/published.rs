@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
 
+use super::recent_hashes::RecentHashes;
 use crate::events::{Events, TAIL_BYTES};
 use crate::raft::{Membership, NodeId};
 use crate::state::{
@@ -20,6 +21,15 @@ const RECORD_BYTES: u64 = 256;
 pub(super) struct PublishedData {
     pub(super) view: StateView,
     pub(super) requests: Requests,
+    hashes: RecentHashes,
+}
+
+impl PublishedData {
+    /// Updates the view's hash, and records it as the hash at `index`.
+    pub(super) fn record_hash(&mut self, index: u64) {
+        self.view.requests_hash = self.requests.hash();
+        self.hashes.record(index, self.view.hash());
+    }
 }
 
 /// The applied state and its changes, as readers see them.
@@ -63,6 +73,12 @@ impl PublishedState {
     #[must_use]
     pub fn position(&self) -> Position {
         self.read(StateView::position)
+    }
+
+    /// Returns the state's hash at a log index; `None` unless that entry was applied recently.
+    #[must_use]
+    pub fn hash_at(&self, index: u64) -> Option<u64> {
+        self.live.read().hashes.at(index)
     }
 
     /// Returns the stream of applied changes.

@@ -15,6 +15,7 @@ use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 
+use super::high_water::HighWaterMarks;
 use super::published::{PublishedData, PublishedState};
 use super::snapshot_file::{Contents, SnapshotFile};
 use super::{DiskSpace, IncomingSnapshot, LogStore, Snapshot, Snapshots, Wal, approximate_size};
@@ -47,6 +48,7 @@ pub struct StateMachine {
     paced_until: u64,
     disk: DiskSpace,
     metrics: Metrics,
+    high_water: HighWaterMarks,
     /// Injected defect: added to the applied index that the view reports.
     #[cfg(feature = "simulation")]
     ahead: u64,
@@ -65,6 +67,7 @@ impl StateMachine {
             paced_until: 0,
             disk: DiskSpace::default(),
             metrics: Metrics::default(),
+            high_water: HighWaterMarks::default(),
             #[cfg(feature = "simulation")]
             ahead: 0,
         }
@@ -115,16 +118,19 @@ impl StateMachine {
             tail,
         } = contents;
         self.applied = meta.last_log_id;
+        let applied = self.applied.map_or(0, |id| id.index());
         self.membership = meta.last_membership;
         self.published.note_membership(&self.membership);
         {
             let mut live = self.published.live.write();
+            self.high_water
+                .check_snapshot(applied, &live.view.state, &state);
             live.view.state = state;
             live.requests = requests;
+            live.record_hash(applied);
             self.stamp(&mut live);
         }
         self.published.applied.notify_waiters();
-        let applied = self.applied.map_or(0, |id| id.index());
         self.published.events.restore(floor, tail, applied);
     }
 
@@ -183,7 +189,7 @@ impl StateMachine {
         live: &mut PublishedData,
         sets: &mut Vec<ChangeSet>,
     ) -> Outcome {
-        let index = entry.log_id.index();
+        let (index, earlier_sets) = (entry.log_id.index(), sets.len());
         let state = &mut live.view.state;
         let outcome = match entry.payload {
             EntryPayload::Blank => Outcome::Nothing,
@@ -213,6 +219,9 @@ impl StateMachine {
                 Outcome::Nothing
             }
         };
+        self.high_water
+            .check_entry(index, state, &sets[earlier_sets..]);
+        live.record_hash(index);
         self.applied = Some(entry.log_id);
         outcome
     }
@@ -224,7 +233,6 @@ impl StateMachine {
         let applied_index = applied_index + self.ahead;
         live.view.applied_index = applied_index;
         live.view.applied_term = self.applied.map_or(0, |id| id.leader_id.term);
-        live.view.requests_hash = live.requests.hash();
         live.view.oldest_outcome = live.requests.oldest();
     }
 }

@@ -70,13 +70,27 @@ pub struct FollowerProgress {
     pub behind: bool,
 }
 
-/// A hash of the replicated state at one revision. Nodes at the same revision have the same hash.
+/// A hash of the replicated state. Nodes with the same `applied_index` have the same hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct StateHash {
     pub revision: u64,
     /// 16 hexadecimal digits.
     pub hash: String,
+}
+
+/// A node's latest comparison of its state hash with another member's.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct StateComparison {
+    /// Name of the other member.
+    pub node: String,
+    /// Raft id of the other member.
+    pub id: u64,
+    /// The log index at which both hashes were taken.
+    pub index: u64,
+    /// False if the hashes differ: at least one of the two nodes has wrong data.
+    pub equal: bool,
 }
 
 /// Whether a disk has enough free space.
@@ -166,6 +180,13 @@ pub struct NodeStatus {
     /// Log index of the oldest write outcome retained for detecting retries; null if there is none.
     pub oldest_outcome: Option<u64>,
     pub state_hash: StateHash,
+    /// The latest comparison with each other member. Versions before 0.4.0 report none.
+    #[serde(default)]
+    pub state_comparisons: Vec<StateComparison>,
+    /// Raft ids of the members whose state differs from the state of a majority of the voters. May
+    /// include this node.
+    #[serde(default)]
+    pub diverged: Vec<u64>,
     /// On a leader: time since it sent the latest heartbeat round that a quorum acknowledged.
     pub quorum_ack_age_ms: Option<u64>,
     /// On a leader: how long commits have been stalled although a majority responds to heartbeats.
@@ -224,6 +245,10 @@ pub struct NodeStatus {
     /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
     #[serde(default)]
     pub slow_sync_ms: Option<u64>,
+    /// How long a sync of this node's log, or applying the log, has made no progress. Null unless
+    /// that has lasted several seconds.
+    #[serde(default)]
+    pub disk_stalled_ms: Option<u64>,
     /// Whether the node requires TLS and tokens. Null for older versions, which support neither.
     #[serde(default)]
     pub security: Option<super::access::SecurityMode>,
@@ -279,7 +304,7 @@ pub struct QuorumStatus {
 pub enum MemberState {
     Ok,
     /// Reachable, but far behind in the log or not receiving entries: see
-    /// [`FollowerProgress::behind`].
+    /// [`FollowerProgress::behind`]. Also a member whose status has `disk_stalled_ms`.
     Behind,
     /// Did not respond to this status request.
     Unreachable,

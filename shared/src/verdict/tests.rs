@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::api::cluster::{DiskStatus, MemoryStatus};
+use crate::api::cluster::{DiskStatus, MemoryStatus, StateComparison};
 
 /// The status of node `at` in a healthy cluster that `node0` leads.
 fn status(at: u64, voters: u64) -> NodeStatus {
@@ -162,4 +162,65 @@ fn disks_memory_and_stalled_commits_are_seen_from_a_follower() {
         memory(100).advice,
         "Delete keys, or raise -memory-limit on node1."
     );
+}
+
+#[test]
+fn a_stalled_disk_counts_as_a_failure() {
+    let with = |mut reached: Vec<NodeStatus>, stalled: &[usize]| {
+        for at in stalled {
+            reached[*at].disk_stalled_ms = Some(6_000);
+        }
+        let found = verdict(&reached, &[]);
+        format!("{}: {}", found.tone.as_str(), found.headline)
+    };
+    assert_eq!(
+        with(first(5, 5), &[1]),
+        "warn: The disk of node1 is stalled."
+    );
+    assert_eq!(
+        with(first(4, 5), &[1]),
+        "warn: node4 is down. One more failure stops all writes. The disk of node1 is stalled."
+    );
+    assert_eq!(
+        with(first(3, 3), &[0]),
+        "danger: The disk of node0 is stalled. Writes may wait for a new leader."
+    );
+    assert_eq!(
+        with(first(3, 3), &[1, 2]),
+        "danger: The disks of node1 and node2 are stalled. No majority can store writes."
+    );
+    assert_eq!(
+        with(
+            vec![leaderless(status(1, 3)), status(0, 3), status(2, 3)],
+            &[0]
+        ),
+        "warn: The disk of node1 is stalled. One more failure stops all writes."
+    );
+}
+
+#[test]
+fn a_difference_is_shown_while_both_nodes_are_members() {
+    let with = |up, id, diverged: &[u64]| {
+        let mut reached = first(up, 3);
+        reached[1].diverged = diverged.to_vec();
+        reached[1].state_comparisons = vec![StateComparison {
+            node: "node2".to_owned(),
+            id,
+            index: 9,
+            equal: false,
+        }];
+        let found = verdict(&reached, &[]);
+        format!("{}: {}", found.kind, found.headline)
+    };
+    let named = "diverged: The data on node2 differs from the majority's.";
+    assert_eq!(with(3, 2, &[2]), named);
+    assert_eq!(
+        with(2, 2, &[2]),
+        format!("{named} node2 is down. One more failure stops all writes.")
+    );
+    assert_eq!(
+        with(3, 2, &[]),
+        "diverged: The data differs between node1 and node2. No majority is known to agree."
+    );
+    assert!(with(3, 7, &[7]).starts_with("healthy"), "a replaced node2");
 }

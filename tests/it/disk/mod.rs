@@ -4,6 +4,7 @@ mod broken_snapshots;
 mod damage;
 mod disk_full;
 mod failed_sync;
+mod health_reports;
 mod history_limits;
 mod large_snapshots;
 mod leases;

@@ -341,11 +341,11 @@ impl Cluster {
     }
 
     /// Waits until all running nodes have the same applied index and state hash, and checks that
-    /// none has panicked. Every cluster test ends with this call.
+    /// none has panicked or reported a different state. Every cluster test ends with this call.
     ///
     /// # Panics
     ///
-    /// The nodes differ, or one has panicked.
+    /// The nodes differ, or one has panicked or reported a difference.
     pub async fn assert_converged(&self) {
         wait_for("equal states on all nodes", SETTLED_WITHIN, async || {
             let statuses = self.statuses().await?;
@@ -372,6 +372,11 @@ impl Cluster {
             assert!(
                 !log.contains("panicked at"),
                 "{} has panicked:\n{log}",
+                node.name()
+            );
+            assert!(
+                !log.contains("differs from this node's at log index"),
+                "{} has reported a different state:\n{log}",
                 node.name()
             );
         }

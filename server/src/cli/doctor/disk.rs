@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use conclave_shared::NodeStatus;
@@ -15,11 +16,15 @@ use crate::clock;
 const ROUNDS: usize = 200;
 const RECORD: [u8; 512] = [0x5a; 512];
 const LONGEST: Duration = Duration::from_secs(5);
+/// Longest wait for the sync test, whose last sync may never end.
+const SYNC_TEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Sync time (p99) above which the check warns. Every write waits for a sync.
 const SLOW: Duration = Duration::from_millis(10);
 /// Sync time (median) above which the check fails. The cluster still works, but a client gets
 /// fewer than ten writes per second.
 const TOO_SLOW: Duration = Duration::from_millis(100);
+
+const STALL_ADVICE: &str = "check the volume and the kernel log";
 
 const MIB: u64 = 1 << 20;
 const LITTLE: u64 = 1 << 30;
@@ -32,11 +37,17 @@ pub(super) fn examine(dir_info: &DirectoryInfo) -> Vec<Finding> {
     }
 }
 
-/// Returns a warning if a running node reports slow syncs.
+/// Returns a finding if a running node reports slow or stalled syncs.
 pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
+    let what = format!("disk of `{}`", status.node);
+    if let Some(ms) = status.disk_stalled_ms {
+        let text =
+            format!("syncing or applying the log has been stalled for {ms} ms; {STALL_ADVICE}");
+        return Some(Finding::fail(what, text));
+    }
     let ms = status.slow_sync_ms?;
     Some(Finding::warn(
-        format!("disk of `{}`", status.node),
+        what,
         format!("a recent sync took {ms} ms; check for throttling or other load on the disk"),
     ))
 }
@@ -66,7 +77,7 @@ fn space(path: &Path) -> Finding {
 
 fn sync(path: &Path) -> Finding {
     const WHAT: &str = "disk sync";
-    let mut times = match measure(path) {
+    let mut times = match measure_in_time(path) {
         Ok(times) => times,
         Err(error) => {
             let text = format!("cannot write to `{}`: {error}", path.display());
@@ -99,6 +110,17 @@ fn sync(path: &Path) -> Finding {
     } else {
         Finding::ok(WHAT, text)
     }
+}
+
+/// Measures on a thread that is left behind if the disk hangs: a sync cannot be cancelled.
+fn measure_in_time(path: &Path) -> io::Result<Vec<Duration>> {
+    let (sender, result) = mpsc::sync_channel(1);
+    let path = path.to_owned();
+    std::thread::Builder::new().spawn(move || drop(sender.send(measure(&path))))?;
+    result.recv_timeout(SYNC_TEST_TIMEOUT).unwrap_or_else(|_| {
+        let text = format!("a sync is stalled; {STALL_ADVICE}");
+        Err(io::Error::new(io::ErrorKind::TimedOut, text))
+    })
 }
 
 /// Measures how long each append and its sync take.

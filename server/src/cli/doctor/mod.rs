@@ -7,6 +7,7 @@ mod memory;
 mod multicast;
 mod network;
 mod paths;
+mod replicas;
 mod security;
 
 use clap::Parser;
@@ -169,6 +170,7 @@ pub(super) async fn examine(config: &Config) -> Findings {
     let running = members::running_here(&client, config).await;
     checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(running.as_ref().and_then(memory::of_node));
+    checks.extend(running.as_ref().and_then(replicas::of_node));
     checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
     checks.extend(members::examine(&client, config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);

@@ -2,6 +2,7 @@
 
 mod lag;
 pub(super) mod quorum;
+mod replicas;
 mod stalled_apply;
 mod stalled_commits;
 mod stalled_followers;
@@ -24,6 +25,7 @@ pub(super) struct HealthState {
     elected: Mutex<Option<(u64, Instant)>>,
     /// The leader's view of its members.
     attention: Mutex<quorum::QuorumMonitor>,
+    replicas: Mutex<replicas::ReplicaComparisons>,
     recent_log: Mutex<lag::RecentLog>,
     commits: stalled_commits::Commits,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
@@ -37,6 +39,7 @@ impl HealthState {
         Self {
             elected: Mutex::new(None),
             attention: Mutex::default(),
+            replicas: Mutex::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
             commits: stalled_commits::Commits::default(),
             multi_summary: OnceLock::new(),

@@ -64,6 +64,7 @@ impl Node {
         let view = inner.consensus.published().read(StateStats::of);
         let leads = self.is_leader(&facts);
         let age = |duration: Option<Duration>| duration.map(clock::millis);
+        let (state_comparisons, diverged) = self.state_comparisons(&facts);
         NodeStatus {
             node: inner.name.to_string(),
             id: inner.consensus.id(),
@@ -84,17 +85,15 @@ impl Node {
                 revision: view.revision,
                 hash: format!("{:016x}", view.hash),
             },
+            state_comparisons,
+            diverged,
             quorum_ack_age_ms: age(inner.consensus.quorum_age()),
             commit_stalled_ms: age(self.commit_stalled_for()),
             leader_contact_age_ms: age((!leads)
                 .then(|| self.contact().since_last_contact())
                 .flatten()),
             followers: self.follower_progress(&facts),
-            members: facts
-                .members
-                .iter()
-                .map(|(id, m)| address(&facts, *id, m))
-                .collect(),
+            members: addresses(&facts),
             foreign_peers: inner.foreign_peers.shown(),
             watchers: inner.options.metrics.watchers(),
             locks: view.locks,
@@ -110,6 +109,7 @@ impl Node {
             multi: inner.health.multi_summary.get().map(|source| source()),
             slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
                 .filter(|ms| *ms > 0),
+            disk_stalled_ms: age(self.disk_stalled_for()),
             security: Some(match inner.options.secret_id {
                 Some(_) => SecurityMode::Secured,
                 None => SecurityMode::Open,
@@ -195,7 +195,9 @@ impl Node {
         let voters = facts.voters.len() as u64;
         let behind = behind(&members);
         for member in members.iter_mut().filter(|member| member.reachable) {
-            if behind.contains(&member.address.id) {
+            // A stalled disk has no state of its own: earlier clients reject an unknown one.
+            let stalled = member.status.as_ref().and_then(|it| it.disk_stalled_ms);
+            if stalled.is_some() || behind.contains(&member.address.id) {
                 member.state = MemberState::Behind;
             }
         }
@@ -290,6 +292,11 @@ fn mark_dead(members: &mut [MemberStatus]) {
             member.state = MemberState::Dead;
         }
     }
+}
+
+fn addresses(facts: &Facts) -> Vec<MemberAddress> {
+    let members = facts.members.iter();
+    members.map(|(id, it)| address(facts, *id, it)).collect()
 }
 
 fn address(facts: &Facts, id: NodeId, member: &Member) -> MemberAddress {

@@ -235,7 +235,7 @@ fn serving_view(
     if let Some(own) = &view.status {
         let seat = seat_of(sources, own);
         let mut word = word(seat, own);
-        if view.state == MemberState::Behind {
+        if view.state == MemberState::Behind && own.disk_stalled_ms.is_none() {
             word.push_str(", behind");
         }
         let more = old();
@@ -337,6 +337,13 @@ fn notes(
 ) -> Vec<String> {
     let mut notes = Vec::new();
     notes.extend(difference(sources, member, view, probe));
+    let stalled = view.and_then(|view| view.status.as_ref()?.disk_stalled_ms);
+    notes.extend(stalled.map(|ms| format!("The disk has been stalled for {}.", age(ms))));
+    let views = sources.cluster.iter().flat_map(|cluster| &cluster.members);
+    let mut statuses = views.filter_map(|view| view.status.as_ref());
+    if statuses.any(|status| status.diverged.contains(&member.id)) {
+        notes.push("The data differs from the majority's. Replace this node.".to_owned());
+    }
     let older = |other: &&MemberAddress| other.node == member.node && other.id < member.id;
     if let Some(older) = sources.status.members.iter().find(older) {
         notes.push(format!("About to replace id {}.", older.id));

@@ -1,0 +1,66 @@
+//! The verdict on members whose states differ at the same log index.
+
+use super::{HealthVerdict, MemberViews, Tone, listed};
+use crate::api::cluster::{MemberStatus, NodeStatus};
+
+impl MemberViews<'_> {
+    /// Adds a difference between replicas to `other`. A verdict that requests fail stays first.
+    pub(super) fn with_divergence(self, other: HealthVerdict) -> HealthVerdict {
+        let Some(divergence) = self.divergence() else {
+            return other;
+        };
+        let (mut first, second) = match other.kind {
+            "healthy" => return divergence,
+            "degraded" => (divergence, other),
+            _ => (other, divergence),
+        };
+        first.tone = Tone::Danger;
+        first.headline = format!("{} {}", first.headline, second.headline);
+        first.advice = format!("{} {}", first.advice, second.advice);
+        first
+    }
+
+    fn divergence(self) -> Option<HealthVerdict> {
+        let verdict =
+            |headline| HealthVerdict::new("diverged", Tone::Danger, "Replicas differ", headline);
+        let diverged = self.names(&|member| {
+            self.any_status(&|status| status.diverged.contains(&member.address.id))
+        });
+        if !diverged.is_empty() {
+            let names = listed(&diverged, "and");
+            let headline = format!("The data on {names} differs from the majority's.");
+            return Some(verdict(headline).advising(
+                &format!("Requests are served, but answers from {names} may be wrong."),
+                &format!(
+                    "Remove {names} from the cluster, then rejoin with an empty data directory."
+                ),
+            ));
+        }
+        let members = &self.cluster.members;
+        let differing = self.names(&|one| members.iter().any(|other| self.differ(one, other)));
+        if differing.is_empty() {
+            return None;
+        }
+        let names = listed(&differing, "and");
+        let headline = format!("The data differs between {names}. No majority is known to agree.");
+        Some(verdict(headline).advising(
+            "Requests are served, but answers may be wrong.",
+            "If this lasts with all voters up, copy every data directory before you replace a node.",
+        ))
+    }
+
+    fn any_status(self, condition: &dyn Fn(&NodeStatus) -> bool) -> bool {
+        let members = self.cluster.members.iter();
+        members.filter_map(|it| self.status_of(it)).any(condition)
+    }
+
+    /// Returns true if either member reports a difference from the other.
+    fn differ(self, one: &MemberStatus, other: &MemberStatus) -> bool {
+        let (one, other) = (one.address.id, other.address.id);
+        let pairs = [(one, other), (other, one)];
+        self.any_status(&|status| {
+            let mut comparisons = status.state_comparisons.iter();
+            comparisons.any(|it| !it.equal && pairs.contains(&(status.id, it.id)))
+        })
+    }
+}
