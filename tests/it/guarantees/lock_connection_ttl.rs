@@ -1,10 +1,10 @@
-//! Locks held by a connection for longer than their TTL, and through a killed node.
+//! Locks held by a connection for longer than their TTL, and through outages.
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::Cluster;
-use conclave_tests::api::locks::{LATE, SOON, connect, connection, page};
+use conclave_tests::api::locks::{LATE, SOON, connect, connection, page, waiting};
 use conclave_tests::sse::SseItem;
+use conclave_tests::{Cluster, wait_for};
 
 /// The TTL of an open connection's claim.
 const CONNECTION_TTL: Duration = Duration::from_secs(10);
@@ -53,4 +53,57 @@ async fn a_connection_whose_node_is_killed_loses_its_lock_in_time() {
     waiter.expect("granted", CONNECTION_TTL + LATE).await;
     let took = killed.elapsed();
     assert!(took <= CONNECTION_TTL + LATE, "{took:?}");
+}
+
+#[tokio::test]
+async fn holder_and_waiter_outlast_an_outage_that_ends_before_their_ttl() {
+    /// Covers the renewals at one and two thirds of the TTL, and their waits for a leader.
+    const OUTAGE: Duration = Duration::from_millis(8_100);
+    let cluster = Cluster::builder().nodes(2).start().await;
+    let (leader, follower) = (cluster.leader().await, cluster.followers().await[0]);
+    let mut holder = connect(&cluster[leader], &connection("l")).await;
+    holder.expect("granted", SOON).await;
+    let mut waiter = connect(&cluster[leader], &connection("l")).await;
+    waiter.expect("not_granted", SOON).await;
+    let began = Instant::now();
+    let mut assert_held_until = async |end: Duration| loop {
+        match holder.next(end.saturating_sub(began.elapsed())).await {
+            SseItem::Event(event) if event.name == "ping" => {}
+            SseItem::Silence => break,
+            other => panic!("{other:?} after {:?}", began.elapsed()),
+        }
+    };
+    cluster[follower].pause();
+    assert_held_until(OUTAGE).await;
+    cluster[follower].resume();
+    assert_held_until(CONNECTION_TTL + Duration::from_millis(500)).await;
+    drop(holder);
+    waiter.expect("granted", SOON).await;
+}
+
+#[tokio::test]
+async fn a_waiter_keeps_its_position_while_a_frozen_leader_has_its_renewal() {
+    let cluster = Cluster::start().await;
+    let (leader, node) = (
+        &cluster[cluster.leader().await],
+        &cluster[cluster.followers().await[0]],
+    );
+    node.post("/api/locks/l", r#"{"ttl_ms": 60000}"#)
+        .await
+        .expect_status(200);
+    // The wait ends before a new leader is elected, with a renewal that hangs for longer than the TTL.
+    let claim = r#"{"owner": "next", "ttl_ms": 4500, "wait_ms": 700}"#;
+    let freeze = async {
+        wait_for("a waiter", SOON, async || {
+            waiting(node, "l")
+                .await
+                .pop()
+                .ok_or_else(|| "none".to_owned())
+        })
+        .await;
+        leader.pause();
+    };
+    let (answer, ()) = tokio::join!(node.post("/api/locks/l", claim), freeze);
+    answer.expect_status(423);
+    assert_eq!(waiting(node, "l").await, ["next"]);
 }

@@ -28,7 +28,10 @@ pub use hold::Hold;
 const IDLE: Duration = Duration::from_secs(1);
 /// Shortest interval between renewal checks, so that renewals are batched.
 const TOGETHER: Duration = Duration::from_millis(50);
-/// Pause before a renewal or a release that found no leader is tried again.
+/// Longest interval between attempts at a renewal. An attempt does not wait for the previous one,
+/// which a frozen leader may keep until the claim has expired.
+const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Pause before a request for one claim that found no leader is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
 const TAKE: usize = 256;
@@ -59,7 +62,7 @@ struct RenewedClaim {
     number: u64,
     lock: LockName,
     ttl: Duration,
-    /// When the next renewal is due.
+    /// When the next renewal, or the next attempt at it, is due.
     due: Instant,
     /// When the last successful acquire or renewal was sent. The claim lasts at least one TTL from
     /// then.
@@ -161,21 +164,22 @@ impl Node {
                 Outcome::LockGranted { session, .. } if !is_fresh => session,
                 _ => return Ok(answer),
             };
-            let mut is_last = false;
-            if is_fresh {
-                let mut keeping =
-                    self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting);
+            let mut keeping = is_fresh
+                .then(|| self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting));
+            if let Some(keeping) = &mut keeping {
                 // The local view may be stale. The renewal below returns the real state and
                 // restarts the TTL.
                 let (Ok(_) | Err(runtime::Elapsed)) =
                     runtime::timeout(left, keeping.changed(ClaimState::Waiting)).await;
-                is_last = keeping.is_superseded();
-                confirmed = keeping.confirmed().unwrap_or(confirmed);
             }
             let asked = clock::now();
-            match self.as_it_stands(&lock, session, &answer.meta).await {
+            // The guard goes on renewing, because this attempt may hang for longer than the TTL.
+            let current = self.as_it_stands(&lock, session, &answer.meta).await;
+            let is_last = keeping.as_ref().is_some_and(RenewalGuard::is_superseded);
+            confirmed = keeping.and_then(|it| it.confirmed()).unwrap_or(confirmed);
+            match current {
                 Ok(now) if is_last => return Ok(now),
-                Ok(now) => (answer, confirmed) = (now, asked),
+                Ok(now) => (answer, confirmed) = (now, asked.max(confirmed)),
                 // The renewal failed. Retry for up to one TTL, then return `LockQueued` anyway: the
                 // client needs the session id, even if the claim may have expired.
                 Err(error) if matches!(answer.value, Outcome::LockQueued { .. }) => {
@@ -363,7 +367,7 @@ impl ClaimRenewer {
             }
             if kept.due <= now + TOGETHER {
                 due.push((kept.lock.clone(), *session));
-                kept.due = now + kept.ttl / 3;
+                kept.due = now + MAX_RETRY_INTERVAL.min(kept.ttl / 6);
             }
             let look = kept.due.min(lost_at);
             next = next.min(look.saturating_duration_since(now));
@@ -384,6 +388,7 @@ impl ClaimRenewer {
                     kept.note(ClaimState::Lost);
                 } else {
                     kept.confirmed = kept.confirmed.max(at);
+                    kept.due = kept.confirmed + kept.ttl / 3;
                 }
             }
         }
@@ -426,6 +431,18 @@ mod tests {
         };
         keeper.claims.lock().insert(SessionId(7), kept);
         cursor
+    }
+
+    #[test]
+    fn a_renewal_is_repeated_until_one_attempt_is_confirmed() {
+        let keeper = ClaimRenewer::default();
+        let _cursor = claim(&keeper, Duration::from_secs(3));
+        keeper.claims.lock().get_mut(&SessionId(7)).unwrap().due = clock::now();
+        let (batch, next) = keeper.take_due();
+        assert_eq!((batch.len(), next), (1, MAX_RETRY_INTERVAL));
+
+        keeper.confirm(&batch, &[], clock::now());
+        assert_eq!(keeper.take_due(), (Vec::new(), IDLE));
     }
 
     #[test]
