@@ -179,3 +179,34 @@ async fn the_smallest_member_limits_both_key_spaces_and_nothing_else() {
         .expect_status(200);
     node.put("/api/keys/a", "1").await.expect_status(201);
 }
+
+#[tokio::test]
+async fn multi_master_keys_from_a_partition_leave_room_for_locks_and_leases() {
+    let flags = ["-memory-limit", "64MiB"];
+    let cluster = Cluster::builder()
+        .nodes(2)
+        .args(&flags)
+        .links()
+        .start()
+        .await;
+    cluster.links().isolate(0);
+    for node in cluster.nodes() {
+        fill(node, &format!("/api/multi/keys/{}", node.name()), 1 << 20).await;
+    }
+    cluster.links().heal();
+    for node in cluster.nodes() {
+        wait_for("keys 8 MiB above the capacity", SOON, async || {
+            let memory = node.status().await["memory"].clone();
+            (memory["used_bytes"].as_u64() > Some(16 * MIB))
+                .then_some(())
+                .ok_or_else(|| memory.to_string())
+        })
+        .await;
+    }
+    let node = &cluster[cluster.leader().await];
+    assert_problem(&node.put("/api/keys/a", "1").await, 507, "memory_full");
+    node.post("/api/locks/job", "{}").await.expect_status(200);
+    node.post("/api/leases", r#"{"ttl_ms": 9000}"#)
+        .await
+        .expect_status(201);
+}

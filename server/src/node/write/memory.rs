@@ -19,6 +19,8 @@ use crate::raft::NodeId;
 use crate::state::{Command, Op};
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
+/// Locks and leases may each take this much however large the keys are: multi-master keys from a
+/// partition, or a lowered limit, can put the keys far above the capacity.
 const LOCK_BYTES: u64 = 8 << 20;
 /// Revocations up to this size are never refused.
 const REVOCATION_BYTES: usize = 4 << 10;
@@ -130,9 +132,15 @@ impl Node {
             // A retry must get its first outcome, not "never applied".
             let is_retry = published.settled(&command.request_id).is_some();
             let state = published.read(|view| view.state.clone());
-            match is_revocation || is_retry || !state.grows_by(command) {
-                true => Ok(()),
-                false => Err(full),
+            let has_own_room = match op {
+                Op::AcquireLock { .. } => state.lock_footprint() + pending < LOCK_BYTES,
+                Op::GrantLease { .. } => state.lease_footprint() + pending < LOCK_BYTES,
+                _ => false,
+            };
+            if is_revocation || is_retry || has_own_room || !state.grows_by(command) {
+                Ok(())
+            } else {
+                Err(full)
             }
         })
     }

@@ -366,8 +366,19 @@ impl State {
     /// Estimates the memory that keys, leases and locks take, in bytes.
     #[must_use]
     pub fn footprint(&self) -> u64 {
-        let leases = self.leases.len() as u64 * LEASE_BYTES;
-        self.keys.footprint() + leases + self.locks.claims() as u64 * CLAIM_BYTES
+        self.keys.footprint() + self.lease_footprint() + self.lock_footprint()
+    }
+
+    /// Returns the leases' part of [`Self::footprint`], without their keys.
+    #[must_use]
+    pub fn lease_footprint(&self) -> u64 {
+        self.leases.len() as u64 * LEASE_BYTES
+    }
+
+    /// Returns the locks' part of [`Self::footprint`].
+    #[must_use]
+    pub fn lock_footprint(&self) -> u64 {
+        self.locks.claims() as u64 * CLAIM_BYTES
     }
 
     /// Returns a digest of all keys, records, leases, locks and claims, kept incrementally: the wrapping
