@@ -8,7 +8,7 @@ use std::time::Duration;
 use conclave_shared::api::access::Permission;
 use conclave_shared::{ReadLevel, limits};
 
-use super::{Caller, Gateway, GatewayError, Need};
+use super::{Caller, Gateway, GatewayError, Need, wide_deletes};
 use crate::clock;
 use crate::multi::{Multi, MultiWrite};
 use crate::node::{
@@ -214,7 +214,12 @@ impl Gateway {
             Op::RevokeLease(access) => access.user = self.lease_user(),
             _ => {}
         }
-        Ok(node.write_if(request, revisions).await?)
+        let is_split = self.shared.is_secured && wide_deletes::split(&mut request.op);
+        let mut answer = node.write_if(request, revisions).await?;
+        if is_split {
+            wide_deletes::join(&mut answer.value);
+        }
+        Ok(answer)
     }
 
     /// Returns the name that a lease's owner must have for this caller to renew it, revoke it or see

@@ -8,6 +8,7 @@ mod caller;
 mod error;
 mod guarded;
 mod need;
+mod wide_deletes;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};

@@ -178,6 +178,50 @@ impl Batch {
         })
     }
 
+    /// Returns the spans that any branch deletes.
+    pub fn deletes(&self) -> impl Iterator<Item = &Span> {
+        self.steps.iter().filter_map(|step| match step {
+            Step::Delete { span, .. } => Some(span),
+            Step::If { .. } | Step::Put(_) | Step::Range(_) => None,
+        })
+    }
+
+    /// Returns the batch with two deletes in place of each one. Both `parts` of a span must lie
+    /// within it. The added steps do not count against the limits.
+    #[must_use]
+    pub fn with_split_deletes(&self, parts: impl Fn(&Span) -> [Span; 2]) -> Self {
+        let is_delete = |step: &&Step| matches!(step, Step::Delete { .. });
+        let new_length = |branch: &[Step]| branch.len() + branch.iter().filter(is_delete).count();
+        let mut steps = Vec::new();
+        for (at, step) in self.steps.iter().enumerate() {
+            match step.clone() {
+                Step::If {
+                    comparisons,
+                    then,
+                    or_else,
+                } => {
+                    let [then, or_else, _] = branches(&self.steps[at + 1..], then, or_else);
+                    steps.push(Step::If {
+                        comparisons,
+                        then: new_length(then),
+                        or_else: new_length(or_else),
+                    });
+                }
+                Step::Delete {
+                    span,
+                    return_previous,
+                } => {
+                    steps.extend(parts(&span).map(|span| Step::Delete {
+                        span,
+                        return_previous,
+                    }));
+                }
+                other @ (Step::Range(_) | Step::Put(_)) => steps.push(other),
+            }
+        }
+        Self { steps }
+    }
+
     /// Returns true if any branch puts or deletes.
     #[must_use]
     pub fn may_write(&self) -> bool {

@@ -36,6 +36,43 @@ impl Comparable<Key> for KeyBytes<'_> {
 }
 
 impl Span {
+    /// Contains no key.
+    pub const EMPTY: Self = Self::Key(Bytes::new());
+
+    /// Returns the span of the keys that start with `prefix`.
+    #[must_use]
+    pub fn of_prefix(prefix: &str) -> Self {
+        Self::Range {
+            start: Bytes::copy_from_slice(prefix.as_bytes()),
+            end: Some(after_prefix(prefix)),
+        }
+    }
+
+    /// Returns the parts before and after the keys that start with `prefix`, which the span must
+    /// overlap.
+    #[must_use]
+    pub fn around(&self, prefix: &str) -> [Self; 2] {
+        let Self::Range { start, end } = self else {
+            return [Self::EMPTY, Self::EMPTY];
+        };
+        let first = Bytes::copy_from_slice(prefix.as_bytes());
+        let before = if *start < first {
+            Self::Range {
+                start: start.clone(),
+                end: Some(first),
+            }
+        } else {
+            Self::EMPTY
+        };
+        [
+            before,
+            Self::Range {
+                start: after_prefix(prefix),
+                end: end.clone(),
+            },
+        ]
+    }
+
     /// Returns the lower bound.
     #[must_use]
     pub const fn start(&self) -> &Bytes {
@@ -86,6 +123,15 @@ impl Span {
             Self::Range { start, end } => start.len() + end.as_ref().map_or(0, Bytes::len),
         }
     }
+}
+
+/// Returns a bound directly above the keys that start with `prefix`.
+fn after_prefix(prefix: &str) -> Bytes {
+    let mut bound = prefix.as_bytes().to_vec();
+    // UTF-8 never has the byte 0xff.
+    let last = bound.pop().map_or(0xff, |byte| byte + 1);
+    bound.push(last);
+    bound.into()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The etcd API in its JSON form. `cargo xtask clients` runs real programs over gRPC.
 
 mod keys;
+mod revocations;
 mod security;
 mod streams;
 

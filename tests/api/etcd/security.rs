@@ -9,7 +9,7 @@ use super::{base64, below, pair, put, with};
 
 const DENIED: (u64, &str) = (7, "etcdserver: permission denied");
 
-async fn secured() -> ServedCluster {
+pub(super) async fn secured() -> ServedCluster {
     ServedCluster::start(Cluster::builder().nodes(1).secured()).await
 }
 
@@ -19,7 +19,7 @@ fn token(served: &ServedCluster, description: &str) -> String {
     secret.token(&format!("create {description}"))
 }
 
-fn client(served: &ServedCluster, description: &str) -> JsonClient {
+pub(super) fn client(served: &ServedCluster, description: &str) -> JsonClient {
     served
         .client(0)
         .header("Authorization", &token(served, description))

@@ -9,13 +9,14 @@ pub(super) mod proposals;
 mod renewals;
 mod request_ids;
 pub(super) mod revision_lists;
+mod revocations;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
-use tokio::sync::Semaphore;
+use tokio::sync::{RwLock, Semaphore};
 
 use super::consensus::{Consensus, Leader, ProposeError};
 use super::{
@@ -44,6 +45,8 @@ pub(super) struct WriteState {
     proposals: Proposals,
     request_ids: RequestIds,
     renewals: RenewalQueue,
+    /// Shared by proposals of revocations; exclusive for a delete that could include one.
+    revocation_order: RwLock<()>,
     /// The highest log index of a forwarded write that this node has answered.
     answered: AtomicU64,
 }
@@ -62,6 +65,7 @@ impl WriteState {
             proposals,
             request_ids: RequestIds::new(options.secret_id.is_some()),
             renewals: RenewalQueue::default(),
+            revocation_order: RwLock::new(()),
             answered: AtomicU64::new(0),
         }
     }
@@ -125,6 +129,7 @@ impl Node {
             Box::pin(self.prepare_format(&request.op)).await?;
         }
         let Answer { value: view, meta } = self.view(&options).await?;
+        self.check_revocations_kept(&request.op, &view.state)?;
         let proposal = self.own_proposal(request.op);
         let command = Command {
             log_time_ms: view.state.log_time_ms(),
@@ -170,6 +175,18 @@ impl Node {
     /// Proposes on this node. Fails with `NoLeader` unless this node is a leader with a quorum, and
     /// with `DiskFull` if there is no disk space for the entry.
     pub(super) async fn propose(
+        &self,
+        proposal: Proposal,
+        room: Option<MemoryPermit>,
+    ) -> Result<Answer<Outcome>, ServiceError> {
+        if self.concerns_revocations(&proposal.op) {
+            // Boxed, so that the rare case does not enlarge the future of every write.
+            return Box::pin(self.propose_keeping_revocations(proposal, room)).await;
+        }
+        self.propose_now(proposal, room).await
+    }
+
+    async fn propose_now(
         &self,
         proposal: Proposal,
         room: Option<MemoryPermit>,

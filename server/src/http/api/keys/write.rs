@@ -175,11 +175,11 @@ async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<R
     let deletion = frame.request(Op::DeletePrefix {
         prefix: prefix.to_string(),
     });
-    let answer = edge
+    let node = edge
         .node_for_read(Need::Request(&deletion), &options)
-        .await?
-        .view(&options)
         .await?;
+    let answer = node.view(&options).await?;
+    node.check_revocations_kept(&deletion.op, &answer.value.state)?;
     let (view, text) = (answer.value, prefix.clone());
     let revision = view.state.revision();
     // Counting scans the whole prefix: keep it off the connection thread.
