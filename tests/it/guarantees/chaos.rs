@@ -1,9 +1,10 @@
 //! Overlapping faults under every kind of load, verified by all checkers.
 //!
-//! By default a secured cluster gets the first faults of each random seed that once failed.
+//! By default a secured cluster gets a hung disk on its leader, and then the first faults of each
+//! random seed that once failed.
 //! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CHAOS_SECONDS=3600` extends the
-//! run to an hour, split into parts of three minutes. With either, disks are slow at times, and
-//! only `CONCLAVE_TEST_SECRET` secures the cluster.
+//! run to an hour, split into parts of three minutes. With either, disks are slow or hang at
+//! times, and only `CONCLAVE_TEST_SECRET` secures the cluster.
 
 use std::env;
 use std::path::PathBuf;
@@ -31,7 +32,7 @@ async fn no_promise_breaks_while_faults_of_all_kinds_overlap() {
     let chaos = match (&seeds[..], env::var_os(CHAOS_SECONDS)) {
         ([_, _, ..], None) => Chaos::of_openings(&seeds, contender).secured(),
         _ => Chaos::new(seeds[0], contender)
-            .slow_disks()
+            .disk_tracks()
             .length(Duration::from_secs(seconds)),
     };
     let record = chaos.run().await;

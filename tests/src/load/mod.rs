@@ -7,6 +7,7 @@ pub mod increments;
 pub mod lock_contenders;
 pub mod marks;
 pub mod multi_values;
+pub mod observers;
 pub mod repeats;
 pub mod stale_reads;
 pub mod stalled;

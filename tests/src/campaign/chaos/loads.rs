@@ -11,6 +11,7 @@ use crate::cluster::{Cluster, TestNode};
 use crate::load::increments::{self, CounterTally, Increments};
 use crate::load::lock_contenders::{ContenderEntry, Contenders, Contest};
 use crate::load::multi_values::{self, MultiValues};
+use crate::load::observers::{ClientObservation, Observers};
 use crate::load::watched_writes::WatchedWrites;
 use crate::load::writers::{WriteLog, Writers};
 use crate::sse::Subscription;
@@ -47,6 +48,7 @@ pub(super) struct Loads {
     contenders: Contenders,
     watched: WatchedWrites,
     multi: MultiValues,
+    observers: Observers,
     watchers: Vec<Watcher>,
 }
 
@@ -145,6 +147,7 @@ impl Loads {
             // Avoid nodes that may be wiped: they would lose writes that are not yet replicated.
             multi: MultiValues::start(&folder, &addresses[..KEEPERS], MULTI_MASTER, seed),
             watched: WatchedWrites::start_below(&watched, &addresses, WATCHED, WATCHED_PACE, seed),
+            observers: Observers::start(&folder, &addresses),
             watchers: plans.map(|plan| Watcher::start(&addresses, plan)).collect(),
             addresses,
             leg,
@@ -156,9 +159,15 @@ impl Loads {
         self.registers.answered()
     }
 
+    /// Returns the number of acknowledged writes that show whether the cluster makes progress.
+    pub(super) fn acknowledged(&self) -> u64 {
+        self.writers.acknowledged() + self.observers.acknowledged()
+    }
+
     /// Stops all clients except the watchers.
     pub(super) async fn stop(self) -> LoadReports {
         let resumes = self.watchers.iter().map(Watcher::resumes).sum();
+        let observations = self.observers.stop().await;
         let (registers, writers, tally, (entries, stops), watched, multi) = tokio::join!(
             self.registers.stop(),
             self.writers.stop(),
@@ -177,6 +186,7 @@ impl Loads {
             stops,
             watched,
             multi,
+            observations,
             watchers: self.watchers,
             resumes,
         }
@@ -196,6 +206,7 @@ pub(super) struct LoadReports {
     pub(super) stops: usize,
     pub(super) watched: Vec<WriteIntent>,
     pub(super) multi: Vec<multi_values::ClientWrites>,
+    pub(super) observations: Vec<ClientObservation>,
     pub(super) watchers: Vec<Watcher>,
     pub(super) resumes: u64,
 }

@@ -1,12 +1,11 @@
-//! Faults of a node's machine: a slow disk and a wrong clock.
+//! Faults of a node's machine: a slow or hung disk, and a wrong clock.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::plan::{ChaosFault, Class};
 use super::stage::ChaosRig;
 use crate::campaign::nemesis::within;
 use crate::faults::clocks::shows;
-use crate::faults::stalled_disk::StalledDisk;
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
@@ -15,18 +14,58 @@ const SYNC_MS: (usize, usize) = (400, 2_000);
 /// Maximum clock offset, in seconds.
 const HOUR: usize = 3_600;
 
+/// The faults of one disk, which two tracks set independently.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct DiskFaults {
+    sync_time: Option<Duration>,
+    is_hung: bool,
+}
+
 impl ChaosRig<'_> {
+    fn change_disks(&self, nodes: &[usize], mut change: impl FnMut(&mut DiskFaults)) {
+        for &node in nodes {
+            let (disk, faults) = (&self.disks[node], &mut self.disk_faults.borrow_mut()[node]);
+            change(faults);
+            if faults.is_hung {
+                disk.stop();
+            } else if let Some(time) = faults.sync_time {
+                disk.slow_down(time);
+            } else {
+                disk.go_on();
+            }
+        }
+    }
+
+    pub(super) async fn hung_disk(&self, event: &ChaosFault) -> bool {
+        let Some(node) = self.choose(event).await else {
+            return false;
+        };
+        self.change_disks(&[node], |disk| disk.is_hung = true);
+        wait::pass(event.lasts).await;
+        self.next_write().await;
+        self.change_disks(&[node], |disk| disk.is_hung = false);
+        true
+    }
+
+    pub(super) async fn hung_disks(&self, event: &ChaosFault) -> bool {
+        let nodes: Vec<_> = (0..self.disks.len()).collect();
+        self.change_disks(&nodes, |disk| disk.is_hung = true);
+        wait::pass(event.lasts).await;
+        self.change_disks(&nodes, |disk| disk.is_hung = false);
+        true
+    }
+
     pub(super) async fn slow_disks(&self, event: &ChaosFault) -> bool {
         let mut random = Random::new(event.choice);
         let mut nodes = self.members();
         if event.class == Class::SlowDisk {
             nodes = vec![nodes[random.below(nodes.len())]];
         }
-        for node in nodes {
-            self.disks[node].slow_down(within(SYNC_MS, &mut random));
-        }
+        self.change_disks(&nodes, |disk| {
+            disk.sync_time = Some(within(SYNC_MS, &mut random))
+        });
         wait::pass(event.lasts).await;
-        self.disks.iter().for_each(StalledDisk::go_on);
+        self.change_disks(&nodes, |disk| disk.sync_time = None);
         true
     }
 

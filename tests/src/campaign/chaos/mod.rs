@@ -1,15 +1,20 @@
 //! Chaos campaigns: concurrent faults under all workloads, for a configurable time.
 //!
 //! The cluster has five nodes and a spare that joins and leaves. Tracks of faults run in parallel:
-//! kills, pauses, partitions, degraded links, clock offsets, membership changes and slow disks. The quorum may
-//! be lost, but every fault is eventually undone. A campaign runs in rounds called legs. Each leg
+//! kills, pauses, partitions, degraded links, clock offsets, membership changes and slow or hung disks.
+//! The quorum may be lost, but every fault is eventually undone.
+//!
+//! A campaign runs in rounds called legs. Each leg
 //! is planned from its own random seed and begins without faults. At its end all faults are healed,
 //! the results are checked, and the keys are deleted to bound memory use. Legs use consecutive
 //! seeds, so a leg can be rerun alone.
 
+mod degraded_links;
+mod liveness;
 mod loads;
 mod machines;
 mod members;
+mod monitor;
 mod plan;
 mod pool;
 mod record;
@@ -27,8 +32,8 @@ use loads::{Leg, Loads};
 use plan::ChaosPlan;
 pub use plan::Class;
 pub use record::ChaosRecord;
-use stage::ChaosRig;
 pub use stage::FaultPeriod;
+use stage::{ChaosRig, FaultReport};
 
 /// Number of permanent members, not counting the spare node.
 const NODES: usize = 5;
@@ -51,7 +56,7 @@ pub struct Chaos {
     /// If not empty, the faults are the first ones of each of these seeds.
     openings: Vec<u64>,
     is_secured: bool,
-    has_slow_disks: bool,
+    has_disk_tracks: bool,
     length: Duration,
     contender: PathBuf,
 }
@@ -64,7 +69,7 @@ impl Chaos {
             seed,
             openings: Vec::new(),
             is_secured: false,
-            has_slow_disks: false,
+            has_disk_tracks: false,
             length: Duration::from_secs(20),
             contender,
         }
@@ -97,10 +102,10 @@ impl Chaos {
         self
     }
 
-    /// Adds a track of slow disks, which needs a C compiler.
+    /// Adds the tracks of slow and of hung disks.
     #[must_use]
-    pub const fn slow_disks(mut self) -> Self {
-        self.has_slow_disks = true;
+    pub const fn disk_tracks(mut self) -> Self {
+        self.has_disk_tracks = true;
         self
     }
 
@@ -117,11 +122,12 @@ impl Chaos {
         }
         let mut cluster = cluster.prepare().await;
         let clocks = wall_clocks(&mut cluster);
-        let disks = match self.has_slow_disks {
-            true => StalledDisk::of_all(&mut cluster),
-            false => Vec::new(),
-        };
-        let lacking = [("clocks", clocks.is_empty()), ("disks", disks.is_empty())];
+        let disks = StalledDisk::of_all(&mut cluster);
+        let lacking = [
+            ("clocks", clocks.is_empty()),
+            ("disks", !self.has_disk_tracks),
+            ("hung disks", !self.has_disk_tracks),
+        ];
         let without: Vec<_> = lacking.iter().filter(|it| it.1).map(|it| it.0).collect();
         cluster.form_of(NODES).await;
         let began = Instant::now();
@@ -184,8 +190,13 @@ async fn run(
     )
     .await;
 
-    let (happened, gave_up) = ChaosRig::new(cluster, clocks, disks).perform(plan).await;
-    let healed = Instant::now();
+    let rig = ChaosRig::new(cluster, clocks, disks);
+    let FaultReport {
+        happened,
+        gave_up,
+        healed,
+        pauses,
+    } = rig.perform(plan, || loads.acknowledged()).await;
     record.note_faults(plan, &happened);
     record.gave_up += gave_up;
     for node in 0..NODES {
@@ -194,7 +205,9 @@ async fn run(
     let stopped = loads.stop().await;
     cluster.assert_converged().await;
     record.converged.push(healed.elapsed());
-    stopped.check(plan, &happened, cluster, record).await;
+    stopped
+        .check(plan, &happened, &pauses, cluster, record)
+        .await;
     say(&format!(
         "after {} legs:\n{}",
         record.legs + 1,

@@ -59,6 +59,12 @@ pub enum Class {
     SlowDisk,
     /// The syncs of all nodes take up to 2 s.
     SlowDisks,
+    /// No sync of the leader ends. The fault goes on until the other nodes acknowledge a write.
+    HungLeaderDisk,
+    /// The same on another node.
+    HungOtherDisk,
+    /// No sync of any node ends.
+    HungDisks,
 }
 
 impl Class {
@@ -73,6 +79,7 @@ impl Class {
             Self::LostLarge | Self::ClosedPort => (1_000, 5_000),
             Self::Clock => (1_000, 4_000),
             Self::SlowDisk | Self::SlowDisks => (4_000, 15_000),
+            Self::HungLeaderDisk | Self::HungOtherDisk | Self::HungDisks => (3_000, 10_000),
             Self::Add | Self::Remove => (500, 3_000),
             Self::Wipe | Self::Transfer | Self::Forgotten => (0, 0),
         }
@@ -110,7 +117,8 @@ pub(super) struct FaultTrack {
 /// Each round is shuffled; a class may be listed more than once.
 type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
-const KINDS: [TrackSpec; 7] = [
+/// A new track goes last, so that a random seed keeps the faults of the other tracks.
+const KINDS: [TrackSpec; 8] = [
     (
         "kills",
         (2_000, 6_000),
@@ -164,7 +172,25 @@ const KINDS: [TrackSpec; 7] = [
         (3_000, 12_000),
         &[Class::SlowDisk, Class::SlowDisks],
     ),
+    (
+        "hung disks",
+        (8_000, 20_000),
+        &[
+            Class::HungLeaderDisk,
+            Class::HungOtherDisk,
+            Class::HungDisks,
+        ],
+    ),
 ];
+
+/// Every leg begins with this fault alone. Among the tracks, a kill or a pause would soon replace a
+/// leader that does not make way by itself. The fault lasts until a revocation has arrived.
+pub(super) const FIRST_FAULT: ChaosFault = ChaosFault {
+    gap: Duration::ZERO,
+    class: Class::HungLeaderDisk,
+    lasts: Duration::from_secs(4),
+    choice: 0,
+};
 
 /// All fault tracks of a leg.
 #[derive(Debug)]
@@ -200,16 +226,19 @@ impl ChaosPlan {
         plan
     }
 
+    fn faults(&self) -> impl Iterator<Item = &ChaosFault> {
+        let of_tracks = self.streams.iter().flat_map(|stream| &stream.events);
+        of_tracks.chain([&FIRST_FAULT])
+    }
+
     /// Returns the number of planned faults of a class.
     pub(super) fn count(&self, class: Class) -> usize {
-        let events = self.streams.iter().flat_map(|stream| &stream.events);
-        events.filter(|event| event.class == class).count()
+        self.faults().filter(|event| event.class == class).count()
     }
 
     /// Returns the classes that are planned, each once.
     pub(super) fn classes(&self) -> Vec<Class> {
-        let events = self.streams.iter().flat_map(|stream| &stream.events);
-        let mut classes: Vec<_> = events.map(|event| event.class).collect();
+        let mut classes: Vec<_> = self.faults().map(|event| event.class).collect();
         classes.sort_unstable();
         classes.dedup();
         classes

@@ -8,6 +8,7 @@ use super::stage::FaultPeriod;
 use crate::history::{CallHistory, CheckSummary, Counts};
 use crate::load::increments::CounterTally;
 use crate::load::lock_contenders::Fence;
+use crate::load::observers::{ClientObservation, ObservationKind};
 use crate::load::writers::WriteLog;
 use crate::spread::Spread;
 
@@ -60,6 +61,10 @@ pub struct ChaosRecord {
     /// For each fault, the longest gap between acknowledged writes that overlaps it.
     pub pauses: Vec<Duration>,
     pub longest_pause: Duration,
+    /// The longest gap during which one healthy majority could talk.
+    pub longest_healthy_pause: Duration,
+    /// The number of reads, events and writes that were judged in one history.
+    pub observations: BTreeMap<ObservationKind, usize>,
     /// For each leg, the time from the end of the last fault until the nodes converged.
     pub converged: Vec<Duration>,
     /// Responses per second of the history-recording clients in the fault-free start of a leg; the
@@ -97,6 +102,12 @@ impl ChaosRecord {
         let faults: Vec<_> = happened.iter().map(|one| (one.began, one.ended)).collect();
         self.pauses.extend(log.longest_pauses(&faults));
         self.longest_pause = self.longest_pause.max(log.longest_pause());
+    }
+
+    pub(super) fn note_observations(&mut self, history: &[ClientObservation]) {
+        for observation in history {
+            *self.observations.entry(observation.kind).or_default() += 1;
+        }
     }
 
     pub(super) fn note_increments(&mut self, tally: &CounterTally) {
@@ -138,6 +149,12 @@ impl ChaosRecord {
             self.overlapping > Duration::ZERO,
             "no two faults overlapped:\n{told}"
         );
+        for kind in ObservationKind::ALL {
+            assert!(
+                self.observations.contains_key(&kind),
+                "no {kind:?}:\n{told}"
+            );
+        }
         let clients = [self.unique, self.fence.grants, self.delivered];
         assert!(
             clients.iter().all(|count| *count > 0)
@@ -194,6 +211,11 @@ impl ChaosRecord {
             format!(
                 "{} events of {} changes delivered, {} resumes, {} announced gaps, 0 violations",
                 self.delivered, self.changes, self.resumes, self.gaps
+            ),
+            format!("one history of {:?}: 0 outdated", self.observations),
+            format!(
+                "writes paused beside a healthy majority for up to {:.1?}",
+                self.longest_healthy_pause
             ),
             format!(
                 "longest write gap per fault: {}; at any time at most {:.1} s",

@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use super::plan::{ChaosFault, ChaosPlan, Class, FaultTrack};
+use super::liveness::WritePauses;
+use super::machines::DiskFaults;
+use super::plan::{ChaosFault, ChaosPlan, Class, FIRST_FAULT, FaultTrack};
 use super::pool::ClientPool;
 use crate::campaign::nemesis::CutShape;
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::WallClock;
-use crate::faults::links::{DialRule, Links};
+use crate::faults::links::Links;
 use crate::faults::stalled_disk::StalledDisk;
 use crate::http::Request;
 use crate::random::Random;
@@ -26,17 +28,6 @@ use crate::wait::{self, before_retry};
 const LED_WITHIN: Duration = Duration::from_secs(10);
 /// Timeout for a status request; a paused node never responds.
 const STATUS_WITHIN: Duration = Duration::from_millis(400);
-/// Longest delay of a slow link, milliseconds per direction.
-const DELAY_MS: usize = 150;
-/// Probability that a lossy link loses a chunk.
-const LOSS: f64 = 0.2;
-/// A throttled link carries `LEAST_RATE` bytes per second, plus a random part of `MORE_RATE`.
-const LEAST_RATE: u64 = 125_000;
-const MORE_RATE: usize = 1_000_000;
-/// Largest chunk that passes when large packets are lost, in bytes.
-const LARGEST: usize = 1_400;
-/// Interval between resets of all connections.
-const RESET_EVERY: Duration = Duration::from_millis(700);
 
 /// The class of an injected fault, and when it was active.
 #[derive(Debug, Clone, Copy)]
@@ -47,14 +38,30 @@ pub struct FaultPeriod {
     pub ended: Instant,
 }
 
+/// What the faults of a leg did.
+#[derive(Debug)]
+pub(super) struct FaultReport {
+    pub(super) happened: Vec<FaultPeriod>,
+    /// The number of abandoned joins.
+    pub(super) gave_up: usize,
+    pub(super) healed: Instant,
+    pub(super) pauses: WritePauses,
+}
+
 /// The cluster and the state of its faults.
 #[derive(Debug)]
 pub(super) struct ChaosRig<'a> {
     cluster: RefCell<&'a mut Cluster>,
-    links: Links,
+    pub(super) links: Links,
     pub(super) clients: ClientPool,
     pub(super) clocks: &'a [WallClock],
     pub(super) disks: &'a [StalledDisk],
+    pub(super) disk_faults: RefCell<Vec<DiskFaults>>,
+    /// The node that is frozen.
+    pub(super) paused: Cell<Option<usize>>,
+    /// Set while all connections are reset repeatedly.
+    pub(super) is_resetting: Cell<bool>,
+    pub(super) pauses: RefCell<WritePauses>,
     /// Indexes of nodes that are currently not members. Faults do not kill, pause or start them.
     away: RefCell<BTreeSet<usize>>,
     happened: RefCell<Vec<FaultPeriod>>,
@@ -81,6 +88,10 @@ impl<'a> ChaosRig<'a> {
             clients: ClientPool::default(),
             clocks,
             disks,
+            disk_faults: RefCell::new(vec![DiskFaults::default(); disks.len()]),
+            paused: Cell::new(None),
+            is_resetting: Cell::new(false),
+            pauses: RefCell::default(),
             away: RefCell::new([spare].into()),
             happened: RefCell::default(),
             gave_up: Cell::new(0),
@@ -89,14 +100,32 @@ impl<'a> ChaosRig<'a> {
         }
     }
 
-    /// Injects and undoes all planned faults. Returns the faults that occurred and the number of
-    /// abandoned joins.
+    /// Injects and undoes all planned faults. `acknowledged` counts the acknowledged writes.
     ///
     /// # Panics
     ///
     /// A node exits unexpectedly, or a membership change times out.
-    pub(super) async fn perform(self, plan: &ChaosPlan) -> (Vec<FaultPeriod>, usize) {
+    pub(super) async fn perform(
+        self,
+        plan: &ChaosPlan,
+        acknowledged: impl Fn() -> u64,
+    ) -> FaultReport {
+        let healed = tokio::select! {
+            never = self.monitor(acknowledged) => never,
+            healed = Box::pin(self.inject_all(plan)) => healed,
+        };
+        FaultReport {
+            happened: self.happened.take(),
+            gave_up: self.gave_up.get(),
+            healed,
+            pauses: self.pauses.take(),
+        }
+    }
+
+    /// Returns the moment at which the last fault ended.
+    async fn inject_all(&self, plan: &ChaosPlan) -> Instant {
         self.links.seed(plan.seed);
+        self.inject(&FIRST_FAULT).await;
         let streams = plan.streams.iter().map(|stream| self.stream(stream));
         let mut streams: Vec<_> = streams.map(Box::pin).collect();
         std::future::poll_fn(|context| {
@@ -107,27 +136,31 @@ impl<'a> ChaosRig<'a> {
             }
         })
         .await;
-        drop(streams);
         self.links.heal();
-        (self.happened.into_inner(), self.gave_up.get())
+        let healed = Instant::now();
+        self.next_write().await;
+        healed
     }
 
     async fn stream(&self, stream: &FaultTrack) {
         for event in &stream.events {
-            wait::pass(event.gap).await;
-            while self.is_on_hold.get() {
-                before_retry().await;
-            }
-            let began = Instant::now();
-            if self.event(event).await {
-                let ended = Instant::now();
-                let class = event.class;
-                self.happened.borrow_mut().push(FaultPeriod {
-                    class,
-                    began,
-                    ended,
-                });
-            }
+            self.inject(event).await;
+        }
+    }
+
+    /// Waits for a fault's turn, and records the fault if it takes effect.
+    async fn inject(&self, event: &ChaosFault) {
+        wait::pass(event.gap).await;
+        while self.is_on_hold.get() || self.pauses.borrow().holds_back_faults(Instant::now()) {
+            before_retry().await;
+        }
+        let began = Instant::now();
+        if self.event(event).await {
+            self.happened.borrow_mut().push(FaultPeriod {
+                class: event.class,
+                began,
+                ended: Instant::now(),
+            });
         }
     }
 
@@ -156,6 +189,8 @@ impl<'a> ChaosRig<'a> {
             Class::ClosedPort => self.closed_port(event).await,
             Class::Clock => self.clock(event).await,
             Class::SlowDisk | Class::SlowDisks => self.slow_disks(event).await,
+            Class::HungLeaderDisk | Class::HungOtherDisk => self.hung_disk(event).await,
+            Class::HungDisks => self.hung_disks(event).await,
             Class::Add => self.add(event).await,
             Class::Remove => self.remove(event).await,
             Class::Wipe => self.wipe(event).await,
@@ -190,7 +225,9 @@ impl<'a> ChaosRig<'a> {
         }
         let process = self.node(node).process_id();
         self.node(node).pause();
+        self.paused.set(Some(node));
         wait::pass(event.lasts).await;
+        self.paused.set(None);
         // Another fault may have killed the node during the pause.
         let is_same = !self.has_ended(node) && self.node(node).process_id() == process;
         if is_same {
@@ -271,95 +308,13 @@ impl<'a> ChaosRig<'a> {
         true
     }
 
-    async fn slow(&self, event: &ChaosFault) -> bool {
-        let mut random = Random::new(event.choice);
-        for (from, to) in self.all_links() {
-            let ms = u64::try_from(random.below(DELAY_MS)).unwrap_or(0);
-            self.links.delay(from, to, Duration::from_millis(ms));
-        }
-        wait::pass(event.lasts).await;
-        for (from, to) in self.all_links() {
-            self.links.delay(from, to, Duration::ZERO);
-        }
-        true
-    }
-
-    async fn flaky(&self, event: &ChaosFault) -> bool {
-        for (from, to) in self.all_links() {
-            self.links.loss(from, to, LOSS);
-        }
-        wait::pass(event.lasts).await;
-        for (from, to) in self.all_links() {
-            self.links.loss(from, to, 0.0);
-        }
-        true
-    }
-
-    async fn reset(&self, event: &ChaosFault) -> bool {
-        let began = Instant::now();
-        while began.elapsed() < event.lasts {
-            for (one, other) in self.all_links().filter(|(one, other)| one < other) {
-                self.links.reset(one, other);
-            }
-            wait::pass(RESET_EVERY.min(event.lasts)).await;
-        }
-        true
-    }
-
-    async fn narrow(&self, event: &ChaosFault) -> bool {
-        let mut random = Random::new(event.choice);
-        for (from, to) in self.all_links() {
-            let more = u64::try_from(random.below(MORE_RATE)).unwrap_or(0);
-            self.links.rate(from, to, Some(LEAST_RATE + more));
-        }
-        wait::pass(event.lasts).await;
-        for (from, to) in self.all_links() {
-            self.links.rate(from, to, None);
-        }
-        true
-    }
-
-    async fn lost_large(&self, event: &ChaosFault) -> bool {
-        let Some(leader) = self.leader().await else {
-            return false;
-        };
-        let others = || self.all_links().filter(|(from, _)| *from == leader);
-        for (from, to) in others() {
-            self.links.largest(from, to, Some(LARGEST));
-        }
-        wait::pass(event.lasts).await;
-        for (from, to) in others() {
-            self.links.largest(from, to, None);
-        }
-        true
-    }
-
-    async fn closed_port(&self, event: &ChaosFault) -> bool {
-        let Some(leader) = self.leader().await else {
-            return false;
-        };
-        let others = || self.all_links().filter(|(_, to)| *to == leader);
-        let mut random = Random::new(event.choice);
-        let closed = if random.one_in(2) {
-            DialRule::Refused
-        } else {
-            DialRule::Dropped
-        };
-        for (from, to) in others() {
-            self.links.dials(from, to, closed);
-            self.links.reset(from, to);
-        }
-        wait::pass(event.lasts).await;
-        for (from, to) in others() {
-            self.links.dials(from, to, DialRule::Pass);
-        }
-        true
-    }
-
     /// Returns the target of a fault; `None` if the target is the leader and there is none.
-    async fn choose(&self, event: &ChaosFault) -> Option<usize> {
+    pub(super) async fn choose(&self, event: &ChaosFault) -> Option<usize> {
         let leader = self.leader().await;
-        if matches!(event.class, Class::KillLeader | Class::PauseLeader) {
+        if matches!(
+            event.class,
+            Class::KillLeader | Class::PauseLeader | Class::HungLeaderDisk
+        ) {
             return leader;
         }
         let members = self.members();
@@ -418,14 +373,8 @@ impl<'a> ChaosRig<'a> {
         self.away.borrow_mut().remove(&node);
     }
 
-    fn node_count(&self) -> usize {
+    pub(super) fn node_count(&self) -> usize {
         self.cluster.borrow().nodes().len()
-    }
-
-    fn all_links(&self) -> impl Iterator<Item = (usize, usize)> + use<> {
-        let nodes = self.node_count();
-        let pairs = (0..nodes).flat_map(move |from| (0..nodes).map(move |to| (from, to)));
-        pairs.filter(|(from, to)| from != to)
     }
 
     pub(super) fn node(&self, node: usize) -> Ref<'_, TestNode> {

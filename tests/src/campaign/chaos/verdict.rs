@@ -1,6 +1,7 @@
 //! Checks a leg on the healed cluster, running the checker of each workload.
 
 use super::NODES;
+use super::liveness::WritePauses;
 use super::loads::{Leg, LoadReports};
 use super::plan::ChaosPlan;
 use super::record::{ChaosRecord, Streams};
@@ -8,9 +9,9 @@ use super::stage::FaultPeriod;
 use crate::cluster::Cluster;
 use crate::history::{self, SearchLimits};
 use crate::load::lock_contenders::{ContenderEntry, Fence, judge};
-use crate::load::multi_values;
 use crate::load::watched_writes::wait_expired;
 use crate::load::writers::WriteLog;
+use crate::load::{multi_values, observers};
 use crate::sse::Subscription;
 use crate::watch::{ReferenceLog, Watcher, WriteIntent, check};
 
@@ -27,11 +28,16 @@ impl LoadReports {
         self,
         plan: &ChaosPlan,
         happened: &[FaultPeriod],
+        pauses: &WritePauses,
         cluster: &Cluster,
         record: &mut ChaosRecord,
     ) {
         let leg = self.leg;
-        let mut wrong = Vec::new();
+        let mut wrong = Vec::from_iter(pauses.violation());
+        record.longest_healthy_pause = record.longest_healthy_pause.max(pauses.longest);
+        super::say(&at_longest_healthy_pause(pauses, happened));
+        record.note_observations(&self.observations);
+        wrong.extend(observers::violations(&self.observations));
 
         record.operations += self.registers.history.counts();
         let history = self.registers.settle(&cluster.addresses()).await;
@@ -91,6 +97,18 @@ fn at_longest_pause(log: &WriteLog, happened: &[FaultPeriod]) -> String {
     format!(
         "{longest:.1?} without an acknowledged write, during: {}",
         met.collect::<Vec<_>>().join(", ")
+    )
+}
+
+/// Describes the faults around the longest gap beside a healthy majority.
+fn at_longest_healthy_pause(pauses: &WritePauses, happened: &[FaultPeriod]) -> String {
+    let near = happened
+        .iter()
+        .filter(|one| pauses.is_near_longest(one.began, one.ended));
+    let classes: Vec<_> = near.map(|one| one.class).collect();
+    format!(
+        "{:.1?} without a write beside a healthy majority, during or after: {classes:?}",
+        pauses.longest
     )
 }
 

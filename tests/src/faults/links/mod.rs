@@ -261,6 +261,11 @@ impl Links {
         self.0.shared.rules.send_modify(Rules::heal);
     }
 
+    /// Returns true if one direction has no rule.
+    pub(crate) fn is_faultless(&self, from: usize, to: usize) -> bool {
+        self.0.shared.rules.borrow().rule(from, to) == Rule::default()
+    }
+
     fn change(&self, pairs: &[(usize, usize)], change: impl Fn(&mut Rule)) {
         self.0.shared.rules.send_modify(|rules| {
             for (from, to) in pairs {

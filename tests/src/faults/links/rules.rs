@@ -15,7 +15,7 @@ pub enum DialRule {
 }
 
 /// The rule of one direction.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Rule {
     pub(super) cut: bool,
     pub(super) delay: Duration,
