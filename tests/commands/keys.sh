@@ -41,7 +41,7 @@ prints '2\td/e/f' eval 'conclave ls -rl d/e | cut -f 2,4'
 prints 2 conclave ls --count
 exits 65 '1 MiB' conclave put big --file <(head -c 1048577 /dev/zero)
 exits 66 absent conclave put a --file absent
-exits 64 '' conclave put /a 1
+exits 64 '' conclave put '' 1
 prints 2 conclave del --prefix d/ --dry-run
 prints 2 conclave del --prefix d/
 
@@ -53,8 +53,7 @@ prints 2 conclave get --multi m/c
 prints 'a/\nc' conclave ls --multi m/
 conclave del --multi m/c; exits 1 'no key' conclave get --multi m/c
 
-exits 65 "nothing was imported: the key \`/app/binary\` starts with" conclave import "$exports/etcd.json"
-grep -q -- --strip-prefix out
+prints 3 conclave import "$exports/etcd.json" --dry-run
 exits 65 "entry 2: the key \`/x\` would replace" conclave import - --strip-prefix / <<<'{"key":"x","value":""} {"key":"/x","value":""}'
 exits 1 'no key' conclave get x
 prints 3 conclave import "$exports/etcd.json" --from etcd --strip-prefix /

@@ -10,6 +10,7 @@ is_absent() { local code=0; conclave get "$1" >/dev/null 2>&1 || code=$?; [ $cod
 # Neither a key nor an import switches the format.
 exits 64 format conclave put /a 1
 exits 65 'conclave format 4' conclave import "$etcd_export" --dry-run
+grep -q -- --strip-prefix out
 exits 65 "nothing was imported: the key \`/b\`" conclave import - <<<'{"key":"b","value":""} {"key":"/b","value":""}'
 prints 0 conclave ls --count
 prints '' conclave leases
