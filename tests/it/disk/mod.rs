@@ -6,6 +6,7 @@ mod disk_full;
 mod failed_sync;
 mod health_reports;
 mod history_limits;
+mod hung_leaders;
 mod large_snapshots;
 mod leases;
 mod multi_backup;
