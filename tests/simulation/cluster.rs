@@ -218,8 +218,24 @@ impl SimCluster {
         config
     }
 
+    /// Reports a violation if this node's process has ever found that another replica differs.
+    pub(crate) fn check_comparisons(&self, id: NodeId) {
+        if let Some(found) = self
+            .network
+            .process(id)
+            .and_then(|it| it.node.first_state_difference())
+        {
+            self.context
+                .checks
+                .lock()
+                .wrong
+                .push(format!("node {id} reported a different replica: {found:?}"));
+        }
+    }
+
     /// Crashes a node: stops its process and may lose its unsynced writes.
     pub(crate) async fn crash(&self, id: NodeId) {
+        self.check_comparisons(id);
         let process = self.network.stop(id);
         {
             let mut machines = self.machines.lock();

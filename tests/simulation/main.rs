@@ -29,6 +29,7 @@ mod lock_checks;
 mod lockers;
 mod members;
 mod network;
+mod panics;
 mod raft_checks;
 mod raft_links;
 mod random;
@@ -116,7 +117,8 @@ struct SimResult {
 fn simulate(seed: u64, sabotage: Sabotage) -> SimResult {
     mutants::choose(sabotage.mutant());
     let mut runtime = openraft_rt_sim::SimRuntime::with_seed(seed);
-    let (mut run, remains) = runtime.block_on(live(seed, sabotage));
+    let ((mut run, remains), panics) = panics::during(|| runtime.block_on(live(seed, sabotage)));
+    run.wrong.extend(panics);
     mutants::choose(None);
     drop(runtime);
     // Leaked nodes would keep their snapshot files open and exhaust the file descriptors.
@@ -165,6 +167,10 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     let views = last_views(&cluster).await;
     runtime::sleep(LOOK).await;
     let history = cluster.context.ledger.history().await;
+    cluster
+        .ids()
+        .into_iter()
+        .for_each(|id| cluster.check_comparisons(id));
     let (notes, raft) = (notes.lock(), cluster.context.checks.lock());
     wrong.extend_from_slice(&raft.wrong);
     wrong.extend(checks::check(&notes, &views, &history));
