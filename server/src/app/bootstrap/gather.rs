@@ -60,6 +60,13 @@ pub(super) async fn gather(
     mut storage: Storage,
 ) -> anyhow::Result<Option<RunningNode>> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
+    // Founders before 0.4.0 name no format. After a restart of this node their cluster may be weeks
+    // old, and must keep its format.
+    let fallback_format = if kept.is_some() {
+        FIRST_FORMAT
+    } else {
+        parts.config.initial_format
+    };
     let sought = parts
         .presence
         .seek(group, parts.config.initial_format, kept, path)
@@ -80,7 +87,10 @@ pub(super) async fn gather(
             SeekerStep::Again => continue,
             SeekerStep::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
             SeekerStep::Found(founding) | SeekerStep::Adopt(founding) => {
-                return found(parts, storage, &kept, founding).await.map(Some);
+                let format = founding.format.unwrap_or(fallback_format);
+                return found(parts, storage, &kept, founding, format)
+                    .await
+                    .map(Some);
             }
             SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
@@ -110,14 +120,14 @@ pub(super) async fn gather(
     }
 }
 
-/// Starts this node as a founding member.
+/// Starts this node as a founding member of a cluster that is to have `format`.
 async fn found(
     parts: &NodeParts<'_>,
     storage: Storage,
     kept: &SeekerState,
     founding: Founding,
+    format: u8,
 ) -> anyhow::Result<RunningNode> {
-    let format = founding.format.unwrap_or(parts.config.initial_format);
     let identity = identity(parts, kept, founding)?;
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
