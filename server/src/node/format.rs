@@ -46,7 +46,7 @@ impl Node {
         let at_leader = |leader| self.raise_format_at(leader);
         let raised = self.here_or_at_leader(Routing::Forward, |_| deadline, here, at_leader);
         match raised.await {
-            Ok(index) => self.wait_applied(index, self.leader_wait()).await,
+            Ok(index) => self.wait_applied(index, self.apply_wait()).await,
             // The caller's own request was not sent, so its outcome is not unknown.
             Err(
                 ServiceError::OutcomeUnknown { reason, .. }

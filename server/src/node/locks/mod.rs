@@ -28,9 +28,10 @@ pub use hold::Hold;
 const IDLE: Duration = Duration::from_secs(1);
 /// Shortest interval between renewal checks, so that renewals are batched.
 const TOGETHER: Duration = Duration::from_millis(50);
-/// Longest interval between attempts at a renewal. An attempt does not wait for the previous one,
-/// which a frozen leader may keep until the claim has expired.
-const MAX_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// Interval between attempts at a renewal near the deadline; earlier it is a sixth of the time left.
+/// An attempt does not wait for the previous one, which a frozen leader may keep until the claim has
+/// expired.
+const LAST_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause before a request for one claim that found no leader is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
@@ -367,7 +368,8 @@ impl ClaimRenewer {
             }
             if kept.due <= now + TOGETHER {
                 due.push((kept.lock.clone(), *session));
-                kept.due = now + MAX_RETRY_INTERVAL.min(kept.ttl / 6);
+                let shortest = LAST_RETRY_INTERVAL.min(kept.ttl / 6);
+                kept.due = now + shortest.max((lost_at - now) / 6);
             }
             let look = kept.due.min(lost_at);
             next = next.min(look.saturating_duration_since(now));
@@ -439,7 +441,7 @@ mod tests {
         let _cursor = claim(&keeper, Duration::from_secs(3));
         keeper.claims.lock().get_mut(&SessionId(7)).unwrap().due = clock::now();
         let (batch, next) = keeper.take_due();
-        assert_eq!((batch.len(), next), (1, MAX_RETRY_INTERVAL));
+        assert_eq!((batch.len(), next), (1, LAST_RETRY_INTERVAL));
 
         keeper.confirm(&batch, &[], clock::now());
         assert_eq!(keeper.take_due(), (Vec::new(), IDLE));

@@ -144,7 +144,7 @@ impl Node {
         if let Ok(result) = runtime::timeout(limit, read.as_mut()).await {
             return result;
         }
-        // Computed only now, because the monitor has one lock for all readers.
+        // Computed only now, so that it includes the sync that this read has waited for.
         let allowance = self.0.consensus.syncs().allowance();
         let limit = limit + allowance;
         match runtime::timeout(allowance, read).await {
@@ -396,7 +396,7 @@ impl Node {
     }
 
     /// Returns the longest wait until a committed entry is applied. A revocation is synced first.
-    fn apply_wait(&self) -> Duration {
+    pub(super) fn apply_wait(&self) -> Duration {
         self.leader_wait() + self.0.consensus.syncs().allowance()
     }
 

@@ -164,7 +164,7 @@ impl SpanStream {
     ) -> Result<Result<(i64, u64), WatchRefusal>, ServiceError> {
         if let Some(index) = self.node.answered_index() {
             self.node
-                .wait_applied(index, self.node.leader_wait())
+                .wait_applied(index, self.node.apply_wait())
                 .await?;
         }
         if id.is_some_and(|id| self.watches.contains_key(&id)) {

@@ -132,9 +132,12 @@ impl Node {
             // A retry must get its first outcome, not "never applied".
             let is_retry = published.settled(&command.request_id).is_some();
             let state = published.read(|view| view.state.clone());
+            // Multi-master keys never count against locks and leases.
+            let capacity = self.smallest_limit(facts).map_or(0, |(_, it)| it.capacity);
+            let excess = (state.footprint() + pending).saturating_sub(capacity);
             let has_own_room = match op {
-                Op::AcquireLock { .. } => state.lock_footprint() + pending < LOCK_BYTES,
-                Op::GrantLease { .. } => state.lease_footprint() + pending < LOCK_BYTES,
+                Op::AcquireLock { .. } => excess.min(state.lock_footprint() + pending) < LOCK_BYTES,
+                Op::GrantLease { .. } => excess.min(state.lease_footprint() + pending) < LOCK_BYTES,
                 _ => false,
             };
             if is_revocation || is_retry || has_own_room || !state.grows_by(command) {
