@@ -242,6 +242,7 @@ impl Gateway {
         match self.unchecked_node() {
             Err(_starting) => Some("the node is starting"),
             Ok(_) if self.is_draining() => Some("the node is stopping"),
+            Ok(node) if node.disk_stalled_for().is_some() => Some("the disk is stalled"),
             Ok(node) if !node.has_leader() => Some("there is no leader"),
             Ok(node) if !node.has_caught_up() => Some("the node is catching up"),
             Ok(node) if node.format() < LEASE_FORMAT => {

@@ -31,7 +31,7 @@ pub(in crate::cli) struct StatusFlags {
     connection: ClusterFlags,
 }
 
-/// Exits with 1 if the cluster takes no writes.
+/// Exits with 1 if the cluster takes no writes, or its replicas differ.
 pub(super) async fn status(flags: StatusFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let (own, response) = loop {
@@ -91,7 +91,10 @@ fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
     let applied = |member: &MemberStatus| Some(member.status.as_ref()?.applied_index);
     let newest = view.members.iter().filter_map(applied).max().unwrap_or(0);
     let row = |member: &MemberStatus| {
+        let mut statuses = view.members.iter().filter_map(|it| it.status.as_ref());
+        let has_diverged = statuses.any(|it| it.diverged.contains(&member.address.id));
         let state = match member.state {
+            MemberState::Ok | MemberState::Behind if has_diverged => "diverged",
             MemberState::Ok => "ok",
             MemberState::Behind => "behind",
             MemberState::Unreachable => "unreachable",
