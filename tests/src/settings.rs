@@ -18,7 +18,7 @@ pub const PAUSES: &str = "CONCLAVE_TEST_PAUSES";
 pub const SNAPSHOT_KILLS: &str = "CONCLAVE_TEST_SNAPSHOT_KILLS";
 pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
-const SECRET: &str = "CONCLAVE_TEST_SECRET";
+pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 

@@ -22,7 +22,10 @@ use tokio::process::{Child, Command};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::cluster::conclave;
 use crate::random::Random;
+use crate::secured::secret_at;
+use crate::settings;
 use crate::wait::{self, wait_for};
 pub use contender::{Contender, LockLoss};
 pub use entry::{ContenderAction, ContenderEntry};
@@ -188,7 +191,13 @@ impl Drop for Contenders {
 
 impl Contest {
     fn spawn(&self, number: usize) -> io::Result<Child> {
-        Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        if let Some(secret) = self.addresses.first().and_then(|it| secret_at(it)) {
+            // The process makes its own token.
+            command.env(settings::SECRET, &secret.file);
+            command.env("CONCLAVE_BIN", conclave());
+        }
+        command
             .arg(self.addresses.join(","))
             .args([&self.lock, &self.guarded])
             .arg(&self.cell)
