@@ -73,13 +73,15 @@ use workload::{Notes, SimClient};
 /// Default number of runs; `CONCLAVE_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 200;
 /// Random seeds that once failed. Every run repeats them.
-const ONCE_FAILED: [u64; 8] = [
+const ONCE_FAILED: &[u64] = &[
+    24,
     83,
     708,
     715,
     3_548,
     5_129,
     5_512,
+    168_462_622,
     2_657_752_665,
     2_657_755_135,
 ];
@@ -266,7 +268,10 @@ fn every_promise_holds_for_every_seed() {
             let count = setting("CONCLAVE_SIM_SEEDS").unwrap_or(SEEDS);
             let usual = first_seed();
             let usual = usual..usual + count;
-            let further = ONCE_FAILED.into_iter().filter(|seed| !usual.contains(seed));
+            let further = ONCE_FAILED
+                .iter()
+                .copied()
+                .filter(|seed| !usual.contains(seed));
             usual.clone().chain(further).collect()
         }
     };
