@@ -238,3 +238,22 @@ pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: 
     }
     is_written.load(Ordering::SeqCst)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::assumptions::with_cluster;
+
+    /// The second attempt reaches the leader just before it falls silent.
+    #[test]
+    fn a_client_that_waits_for_each_answer_writes_within_10_s_of_a_stall() {
+        with_cluster(3, async |cluster| {
+            let (began, follower) = (clock::now(), cluster.network.process(2).unwrap().node);
+            cluster.set_disks(&[1], DiskCondition::ApplyHung);
+            while follower.write(WriteRequest::own(Op::Tick)).await.is_err() {
+                assert!(clock::since(began) < Duration::from_secs(9));
+            }
+            assert!(clock::since(began) < Duration::from_secs(10));
+        });
+    }
+}

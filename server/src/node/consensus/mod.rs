@@ -23,6 +23,7 @@ use openraft::metrics::RaftServerMetrics;
 use openraft::rt::WatchReceiver;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::read::staleness::Freshness;
 use super::write::disk::FullDisks;
@@ -106,6 +107,8 @@ pub struct Consensus {
     announced: Arc<AtomicU64>,
     /// Number of transfers that are waiting for their target to catch up.
     pauses: Arc<AtomicUsize>,
+    /// Ends the waits of all submitted commands.
+    abandoned: Arc<Notify>,
     syncs: SyncMonitor,
     round_trips: RoundTrips,
     first_quorum: Arc<Mutex<silence::FirstQuorum>>,
@@ -147,6 +150,7 @@ impl Consensus {
             win_delay: Arc::new(Duration::default),
             announced: Arc::default(),
             pauses: Arc::default(),
+            abandoned: Arc::default(),
             syncs: SyncMonitor::default(),
             round_trips: RoundTrips::default(),
             first_quorum: Arc::default(),

@@ -13,11 +13,22 @@ use crate::state::Command;
 use crate::storage::WriterRole;
 
 impl Consensus {
+    /// Stops waiting for the outcomes of submitted commands. A former leader with a stalled disk
+    /// never learns them, and its clients should turn to the new leader.
+    pub(in crate::node) fn abandon_proposals(&self) {
+        self.abandoned.notify_waiters();
+    }
+
     /// Submits commands to Raft as one batch. The stream yields one outcome per command, in order.
     pub(in crate::node) async fn submit(&self, commands: Vec<Command>) -> Outcomes {
         let count = commands.len();
-        self.syncs.wait_for_room().await;
-        if self.pauses.load(Ordering::SeqCst) > 0 {
+        let mut abandoned = Box::pin(self.abandoned.clone().notified_owned());
+        let has_room = tokio::select! {
+            biased;
+            () = self.syncs.wait_for_room() => true,
+            () = &mut abandoned => false,
+        };
+        if !has_room || self.pauses.load(Ordering::SeqCst) > 0 {
             return Box::pin(stream::iter(vec![Err(ProposeError::Busy); count]));
         }
         let bytes = commands.iter().map(|command| command.op.bytes()).sum();
@@ -26,7 +37,7 @@ impl Consensus {
         };
         let commands = commands.into_iter().map(Arc::new);
         match self.raft.client_write_many(commands).await {
-            Ok(outcomes) => Box::pin(outcomes.map(move |outcome| {
+            Ok(outcomes) => Box::pin(outcomes.take_until(abandoned).map(move |outcome| {
                 // The disk space stays reserved until all outcomes are known.
                 let _admitted = &admitted;
                 match outcome {

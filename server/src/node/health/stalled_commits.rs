@@ -153,7 +153,10 @@ impl Node {
                 self.set_silent(false);
             }
             (watch.waits_since, watch.is_reported) = (None, false);
-            watch.is_disk_stalled = false;
+            let was_stalled = std::mem::take(&mut watch.is_disk_stalled);
+            if was_stalled || self.0.consensus.syncs().stalled_for().is_some() {
+                self.0.consensus.abandon_proposals();
+            }
             return false;
         }
         let (log, last) = self.leaders_log(facts);

@@ -139,12 +139,15 @@ async fn gather(
 }
 
 async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
-    // The stream ends early when Raft stops.
+    // The stream ends early when Raft stops, or when the proposals are abandoned.
     let mut outcomes = outcomes.fuse();
     for writer in writers {
         let outcome = outcomes.next().await;
-        let outcome =
-            outcome.unwrap_or_else(|| Err(ProposeError::Unknown("raft has stopped".to_owned())));
+        let outcome = outcome.unwrap_or_else(|| {
+            Err(ProposeError::Unknown(
+                "raft has stopped, or the disk is stalled".to_owned(),
+            ))
+        });
         // Sending fails only if the writer has stopped waiting.
         drop(writer.answer.send(outcome));
     }
