@@ -144,8 +144,7 @@ async fn start_node(
     let raft_config = openraft_config(&identity.cluster.to_string(), &options)
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
     let has_founding_log = write_founding_log(config, &storage, &identity).await?;
-    let (addresses, events) = (Addresses::default(), Events::default());
-    let disk = disk::of(config)?;
+    let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
     let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
         .measured(metrics.clone())
@@ -157,8 +156,7 @@ async fn start_node(
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
     let (id, log) = (identity.id, storage.log.clone());
-    let build = Raft::build(id, Arc::new(raft_config), network, log, machine);
-    let raft = recover(build).await?;
+    let raft = recover(Raft::build(id, raft_config.into(), network, log, machine)).await?;
     outlast_lease(&storage.log, &published, id, began + options.lease()).await?;
     let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
         .on_disk(disk.clone(), full_disks)

@@ -77,15 +77,18 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// Builds the status of `node0` in a cluster of that many voters.
-    pub(crate) fn status(role: Role, voters: u64) -> NodeStatus {
-        let member = |n| MemberAddress {
+    fn member(n: u64) -> MemberAddress {
+        MemberAddress {
             node: format!("node{n}"),
             id: n + 1,
             http: format!("localhost:{}", 11_000 + n),
             raft: format!("localhost:{}", 12_000 + n),
             voter: true,
-        };
+        }
+    }
+
+    /// Builds the status of `node0` in a cluster of that many voters.
+    pub(crate) fn status(role: Role, voters: u64) -> NodeStatus {
         let follower = |n| FollowerProgress {
             node: format!("node{n}"),
             id: n + 1,
