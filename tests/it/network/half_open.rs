@@ -57,7 +57,9 @@ async fn connect(from: &TestNode, address: &str, hello: &[u8]) -> anyhow::Result
 
 #[tokio::test]
 async fn connections_of_a_peer_that_vanished_do_not_keep_it_out() {
-    let mut cluster = Cluster::start().await;
+    // The handshake names no data format, so it counts as format 3.
+    let builder = Cluster::builder().args(&["-initial-format", "3"]);
+    let mut cluster = builder.start().await;
     let leader = cluster.leader().await;
     let node = cluster.followers().await[0];
     let (from, to) = (cluster[leader].status().await, cluster[node].status().await);
