@@ -178,11 +178,9 @@ impl SimCluster {
         if self.plan.sabotage != Sabotage::NoSilence && bound.unwrap_or(true) {
             runtime::sleep(options.lease()).await;
         }
-        let mut consensus =
-            Consensus::new(raft.clone(), id, &options, published).monitoring(log.monitor);
-        if self.plan.sabotage != Sabotage::OwnLease {
-            consensus = consensus.among(reported.others.clone());
-        }
+        let mut consensus = Consensus::new(raft.clone(), id, &options, published)
+            .monitoring(log.monitor)
+            .among(self.round_trips(&reported));
         consensus.win_delay = self.win_delay();
         drop(links.consensus.set(consensus.clone()));
         raft.run();
@@ -200,6 +198,18 @@ impl SimCluster {
             let process = SimNode::new(number, node, (raft, consensus), snapshots, reported);
             self.network.start(id, process);
         }
+    }
+
+    /// Returns the members' round-trip settings as a node's leases count them.
+    fn round_trips(&self, reported: &Rtts) -> RoundTrips {
+        if self.plan.sabotage != Sabotage::OwnLease {
+            return reported.others.clone();
+        }
+        let assumed = RoundTrips::default();
+        for id in self.ids().into_iter().chain(1..=self.plan.size) {
+            assumed.note(id, Some(reported.own));
+        }
+        assumed
     }
 
     fn win_delay(&self) -> Arc<dyn Fn() -> Duration + Send + Sync> {
@@ -293,6 +303,18 @@ impl SimCluster {
             .filter_map(led_term)
             .max()
             .map(|(_, id)| id)
+    }
+
+    /// Returns whether two nodes have had a quorum so recently that their leases could overlap.
+    pub(crate) fn has_two_recent_leaders(&self) -> bool {
+        let running = self
+            .ids()
+            .into_iter()
+            .filter_map(|id| self.network.process(id));
+        let ages = running.filter_map(|process| process.consensus.quorum_age());
+        ages.filter(|age| *age < self.election_timeout() / 2)
+            .count()
+            > 1
     }
 
     /// Returns the newest term that a running node has synced.

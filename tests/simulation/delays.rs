@@ -48,20 +48,25 @@ impl DelayPoint {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Delays {
     points: Arc<[DelayPoint]>,
+    has_begun: Arc<AtomicBool>,
     /// Fault injection has ended.
     calm: Arc<AtomicBool>,
 }
 
 impl Delays {
-    /// Switches on about half of the points.
+    /// Chooses about half of the points. They delay nothing before [`Self::begin`].
     pub(crate) fn random() -> Self {
         Self {
             points: DelayPoint::ALL
                 .into_iter()
                 .filter(|_| random::once_in(2))
                 .collect(),
-            calm: Arc::default(),
+            ..Self::default()
         }
+    }
+
+    pub(crate) fn begin(&self) {
+        self.has_begun.store(true, Ordering::SeqCst);
     }
 
     /// Ends all delays.
@@ -77,7 +82,10 @@ impl Delays {
     /// of times in a run, so they delay rarely.
     pub(crate) fn strikes(&self, point: DelayPoint) -> bool {
         let percent = if point.is_in_election() { 70 } else { 2 };
-        !self.is_calm() && self.points.contains(&point) && random::below(100) < percent
+        self.has_begun.load(Ordering::SeqCst)
+            && !self.is_calm()
+            && self.points.contains(&point)
+            && random::below(100) < percent
     }
 
     /// Returns the delay of this pass of `point`, which is usually zero.

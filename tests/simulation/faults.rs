@@ -103,14 +103,17 @@ impl FaultMix {
 /// Starts most runs with a fault of several steps. These faults need a healthy cluster, which is
 /// rare later in a run.
 pub(crate) async fn open(cluster: &SimCluster) {
-    let staged = [
-        SimFault::CutOffAndForget,
-        SimFault::CloseAndIsolate,
-        SimFault::ReturnDuringElection,
-    ];
     runtime::sleep(Duration::from_millis(random::below(500))).await;
-    if !random::once_in(4) {
-        inject(cluster, random::pick(&staged)).await;
+    let opening = random::below(4);
+    // These two need an election that is faster than a lease.
+    match opening {
+        0 => inject(cluster, SimFault::CutOffAndForget).await,
+        1 => inject(cluster, SimFault::CloseAndIsolate).await,
+        _ => {}
+    }
+    cluster.context.delays.begin();
+    if opening == 2 {
+        inject(cluster, SimFault::ReturnDuringElection).await;
     }
 }
 

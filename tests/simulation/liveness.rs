@@ -58,11 +58,8 @@ pub(crate) async fn heal_one_majority(cluster: &SimCluster) -> Option<String> {
     }
     let within = STALL_TIMEOUT + FAILOVER_TIMEOUTS * cluster.election_timeout();
     let resumes = writes_resume(cluster, &healthy, within).await;
-    // Only node 1 starts with the membership here, and faults may have kept it from all others.
-    let mut running = healthy.iter().filter_map(|id| cluster.network.process(*id));
-    let is_founded = running.any(|process| !process.consensus.facts().voters.is_empty());
     // A membership change that had already begun may have taken the majority away.
-    (!resumes && is_founded && can_commit(cluster, &healthy))
+    (!resumes && can_commit(cluster, &healthy))
         .then(|| format!("the healthy majority {healthy:?} took no write for {within:?}"))
 }
 

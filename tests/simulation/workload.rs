@@ -152,7 +152,12 @@ impl SimClient {
     pub(crate) async fn keep_reading(self, end: Instant) {
         let client = Arc::new(self);
         while clock::now() < end {
-            runtime::sleep(Duration::from_millis(random::below(80))).await;
+            let pause_ms = if client.cluster.has_two_recent_leaders() {
+                8
+            } else {
+                80
+            };
+            runtime::sleep(Duration::from_millis(random::below(pause_ms))).await;
             let (client, level) = (client.clone(), random::pick(&LEVELS));
             runtime::detach(async move {
                 if random::once_in(3) {
