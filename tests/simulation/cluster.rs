@@ -171,8 +171,9 @@ impl SimCluster {
         let mut log = disk.open();
         let config = Arc::new(self.config(&options));
         let built = Raft::build(id, config, links.clone(), log.clone(), state_machine).await;
-        let Ok(raft) = built else {
-            return; // crashed again meanwhile
+        let raft = match built {
+            Ok(raft) => raft,
+            Err(error) => return assert!(!endpoint.is_alive(), "node {id} cannot start: {error}"),
         };
         let bound = may_be_bound(&mut log, &published, id).await;
         if self.plan.sabotage != Sabotage::NoSilence && bound.unwrap_or(true) {
@@ -251,7 +252,10 @@ impl SimCluster {
             let mut machines = self.machines.lock();
             if let Some(machine) = machines.get_mut(&id) {
                 machine.background_tasks = None;
-                machine.disk.crash();
+                let snapshot = machine.snapshots.current().expect("a readable snapshot");
+                machine
+                    .disk
+                    .crash(snapshot.and_then(|(meta, _)| meta.last_log_id));
                 machine.round_trip = self.plan.round_trip;
             }
         }

@@ -157,12 +157,21 @@ impl SimDisk {
 
     /// Invalidates the running process's handle. Keeps the synced writes and a prefix of the
     /// unsynced ones.
-    pub(crate) fn crash(&self) {
+    ///
+    /// A real node syncs its log before it stores a snapshot, whose last entry is `snapshot`. So the
+    /// prefix includes the truncation of any entry that the snapshot contradicts.
+    pub(crate) fn crash(&self, snapshot: Option<LogId>) {
         let mut inner = self.inner.lock();
         let survives = random::below(inner.pending.len() as u64 + 1) as usize;
         let pending = std::mem::take(&mut inner.pending);
-        for change in pending.into_iter().take(survives) {
-            inner.durable.lock().make(change);
+        for (position, change) in pending.into_iter().enumerate() {
+            let mut durable = inner.durable.lock();
+            let contradicts =
+                |id: LogId| durable.entries.contains_key(&id.index()) && !durable.has(id);
+            if position >= survives && !snapshot.is_some_and(contradicts) {
+                break;
+            }
+            durable.make(change);
         }
         inner.waiting.clear();
         inner.is_syncing = false;

@@ -84,6 +84,7 @@ const ONCE_FAILED: &[u64] = &[
     168_462_622,
     2_657_752_665,
     2_657_755_135,
+    3_230_338_305,
     3_904_221_860,
 ];
 /// Virtual time after the faults, within which all nodes must converge.

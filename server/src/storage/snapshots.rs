@@ -197,7 +197,11 @@ impl Snapshots {
     }
 
     /// Returns the current snapshot. Only its header is verified.
-    pub(super) fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, or its header is damaged.
+    pub fn current(&self) -> io::Result<Option<(SnapshotMeta, SnapshotFile)>> {
         let file = match &*self.store {
             SnapshotStore::Memory(current) => current.lock().clone(),
             SnapshotStore::Directory(directory) => loop {
