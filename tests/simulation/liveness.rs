@@ -241,6 +241,33 @@ mod tests {
     use super::*;
     use crate::assumptions::with_cluster;
 
+    /// The target cannot catch up, or no follower can win.
+    #[test]
+    fn a_transfer_that_fails_after_a_slow_sync_stops_writes_for_less_than_10_s() {
+        let faults: [fn(&SimCluster); 3] = [
+            |cluster| cluster.set_disks(&[3], DiskCondition::Hung),
+            |cluster| faults::isolate(cluster, 3),
+            |cluster| (2..=3).for_each(|id| cluster.network.wall_in(id)),
+        ];
+        for fault in faults {
+            with_cluster(3, async |cluster| {
+                let leader = cluster.network.process(1).unwrap().node;
+                cluster.set_disks(&[2], DiskCondition::Slow(Duration::from_secs(3)));
+                leader.write(WriteRequest::own(Op::Tick)).await.unwrap();
+                runtime::sleep(Duration::from_secs(7)).await;
+                cluster.set_disks(&[2], DiskCondition::Healthy);
+                fault(cluster);
+                leader.write(WriteRequest::own(Op::Tick)).await.unwrap();
+
+                let (began, name) = (clock::now(), cluster.member(3).name);
+                leader.transfer_leader(Some(name)).await.unwrap_err();
+                leader.write(WriteRequest::own(Op::Tick)).await.unwrap();
+                let pause = clock::since(began);
+                assert!((5..10).contains(&pause.as_secs()), "{pause:?}");
+            });
+        }
+    }
+
     /// The second attempt reaches the leader just before it falls silent.
     #[test]
     fn a_client_that_waits_for_each_answer_writes_within_10_s_of_a_stall() {

@@ -20,6 +20,9 @@ use crate::runtime;
 
 /// Interval between checks that the target has the whole log.
 const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
+/// Most time by which slow syncs extend each of a transfer's two waits, during which no write is
+/// accepted. It covers the target's running sync and one more.
+const MAX_SYNC_ALLOWANCE: Duration = Duration::from_secs(5);
 /// How long the target of a failed transfer is not chosen automatically. Each attempt interrupts
 /// the service.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
@@ -141,7 +144,8 @@ impl Node {
     /// Returns the name of the new leader, or what the target has failed to do.
     async fn run_transfer(&self, term: u64, target: NodeId) -> Result<String, String> {
         let consensus = &self.0.consensus;
-        let timeout = || self.0.options.raft.election_max + consensus.syncs().allowance();
+        let allowance = || consensus.syncs().allowance().min(MAX_SYNC_ALLOWANCE);
+        let timeout = || self.0.options.raft.election_max + allowance();
         let pause = consensus.pause_proposals();
         let caught_up = async {
             while !consensus.has_whole_log(target).await && self.facts().term == term {
