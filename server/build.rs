@@ -1,8 +1,8 @@
 //! Embeds the built dashboard as a table of bytes for `http::dashboard`. The files come from `dashboard/`, which is part
 //! of the source, or from the folder that `CONCLAVE_UI_DIST` names.
 //!
-//! Nothing is compressed here: the dashboard's build leaves `.br` and `.gz` copies, and `dashboard/` has only
-//! these of most files.
+//! `dashboard/` has only a brotli copy of most files. The gzip copies are made here, because browsers accept brotli only
+//! over HTTPS and from `localhost`.
 
 #![expect(
     clippy::disallowed_methods,
@@ -19,6 +19,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use flate2::{Compression, write::GzEncoder};
 use sha2::{Digest, Sha256};
 
 /// Names the folder of another built dashboard.
@@ -34,14 +35,27 @@ fn main() -> Result<()> {
     println!("cargo::rerun-if-env-changed={FOLDER}");
     println!("cargo::rerun-if-changed={}", folder.display());
     println!("cargo::rerun-if-changed=build.rs");
-    let files = files_below(&folder, "")?;
+    let mut files = files_below(&folder, "")?;
     if !files.contains_key(PAGE) {
         bail!(
             "no built dashboard in {}: it has no {PAGE}",
             folder.display()
         );
     }
+    for (name, brotli) in files.clone() {
+        if let Some(name) = name.strip_suffix(".br") {
+            let gzip = out.join(format!("{}.gz", name.replace('/', "-")));
+            write_gzip(&brotli, &gzip).with_context(|| format!("compressing {name}"))?;
+            files.insert(format!("{name}.gz"), gzip);
+        }
+    }
     fs::write(out.join("dashboard_files.rs"), table(&files)?).context("writing the table of files")
+}
+
+fn write_gzip(brotli: &Path, gzip: &Path) -> Result<()> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+    brotli_decompressor::BrotliDecompress(&mut fs::File::open(brotli)?, &mut encoder)?;
+    Ok(fs::write(gzip, encoder.finish()?)?)
 }
 
 /// Returns the served files below a folder by their names.
@@ -78,8 +92,7 @@ fn table(files: &BTreeMap<String, PathBuf>) -> Result<String> {
     };
     for name in files.keys().map(plain).collect::<BTreeSet<_>>() {
         let gzip = format!("{name}.gz");
-        let content = files.get(&name).or_else(|| files.get(&gzip));
-        let content = content.with_context(|| format!("only a brotli copy of {name}"))?;
+        let content = files.get(&name).unwrap_or_else(|| &files[&gzip]);
         let bytes = fs::read(content).with_context(|| name.clone())?;
         let digest = Sha256::digest(&bytes);
         build.update(name.as_bytes());

@@ -24,12 +24,25 @@ pub enum ErrorKind {
     Refused,
 }
 
+/// What is wrong with the server at an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorCause {
+    /// The address is a node's Raft port.
+    RaftPort,
+    /// The server's certificate is not from the trusted secret.
+    OtherSecret,
+    /// The error response came from a proxy or another program.
+    NotANode,
+}
+
 /// A failed call.
 #[derive(Debug, Clone)]
 pub struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
     pub(crate) request_id: Option<String>,
+    cause: Option<ErrorCause>,
     refusal: Option<Box<Refusal>>,
 }
 
@@ -49,8 +62,14 @@ impl Error {
             kind,
             message: message.into(),
             request_id: None,
+            cause: None,
             refusal: None,
         }
+    }
+
+    pub(crate) const fn caused_by(mut self, cause: ErrorCause) -> Self {
+        self.cause = Some(cause);
+        self
     }
 
     pub(crate) fn unavailable(message: impl Into<String>) -> Self {
@@ -63,7 +82,8 @@ impl Error {
             return Self::unavailable(match status.is_server_error() {
                 true => format!("{from} returned {status}"),
                 false => format!("{from} returned {status} and may not be a Conclave node"),
-            });
+            })
+            .caused_by(ErrorCause::NotANode);
         };
         refusal.json = String::from_utf8_lossy(body).trim_end().to_owned();
         let (kind, message) = match status.as_u16() {
@@ -75,6 +95,7 @@ impl Error {
             _ => (ErrorKind::Refused, refusal.detail.clone()),
         };
         Self {
+            cause: (refusal.code == "wrong_port").then_some(ErrorCause::RaftPort),
             refusal: Some(Box::new(refusal)),
             ..Self::new(kind, message)
         }
@@ -90,6 +111,12 @@ impl Error {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         self.kind
+    }
+
+    /// Returns what is wrong with the server, if the client could tell.
+    #[must_use]
+    pub const fn known_cause(&self) -> Option<ErrorCause> {
+        self.cause
     }
 
     /// Returns the API's error code, such as `precondition_failed`, if a node responded.

@@ -14,6 +14,7 @@ use crate::{Conclave, Error, ErrorKind, Request, Result, WriteRequest};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Lease {
+    /// The id, with which keys are attached and the lease is renewed.
     pub id: u64,
     /// Time until the lease ends, unless it is renewed.
     pub ttl: Duration,

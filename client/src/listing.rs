@@ -12,6 +12,7 @@ use crate::{Conclave, Record, Request, Result};
 pub struct Page {
     /// The revision that this page shows.
     pub revision: u64,
+    /// The keys of this page, in order.
     pub records: Vec<Record>,
     /// With [`Listing::folders`]: the prefixes up to the next `/`.
     pub folders: Vec<String>,

@@ -16,11 +16,13 @@ use crate::{Conclave, Error, ReadLevel, Request, Result};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Record {
+    /// The whole name, with its folders.
     pub key: String,
     /// Empty in a listing without values.
     pub value: Bytes,
     /// Size of the value in bytes.
     pub size: u64,
+    /// The media type that the value was stored with.
     pub content_type: String,
     /// Revision of the write that created the key.
     pub create_revision: u64,

@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::address::Address;
-use crate::{Error, ErrorKind, Result};
+use crate::{Error, ErrorCause, ErrorKind, Result};
 
 /// The name in every node's certificate, whatever address the node is reached at.
 const NODE_NAME: &str = "conclave.internal";
@@ -79,22 +79,24 @@ impl Verifier {
     }
 
     fn explain(&self, error: &io::Error, address: &Address) -> Error {
-        let text = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
-            Some(rustls::Error::InvalidCertificate(_)) if self.is_of_secret => format!(
+        let denied = |text: String| Error::new(ErrorKind::Denied, text);
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) if self.is_of_secret => denied(format!(
                 "{address} has another secret, or is a proxy whose certificate is not trusted"
-            ),
-            Some(rustls::Error::InvalidCertificate(reason)) => {
-                format!("the certificate of {address} cannot be verified: {reason}")
-            }
+            ))
+            .caused_by(ErrorCause::OtherSecret),
+            Some(rustls::Error::InvalidCertificate(reason)) => denied(format!(
+                "the certificate of {address} cannot be verified: {reason}"
+            )),
             Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-                format!("{address} has no secret: it answered without TLS")
+                denied(format!("{address} has no secret: it answered without TLS"))
             }
-            Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
-                format!("{address} is a Raft port, which does not speak HTTP")
-            }
-            _ => return Error::unavailable(format!("{address}: {error}")),
-        };
-        Error::new(ErrorKind::Denied, text)
+            Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => denied(
+                format!("{address} is a Raft port, which does not speak HTTP"),
+            )
+            .caused_by(ErrorCause::RaftPort),
+            _ => Error::unavailable(format!("{address}: {error}")),
+        }
     }
 }
 

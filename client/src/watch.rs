@@ -7,13 +7,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use conclave_shared::NodeStatus;
+use conclave_shared::sse::{SseMessage, SseParser, TooLong};
 use conclave_shared::verdict::is_cut_off;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::error::parse;
-use crate::events::{Event, EventParser};
 use crate::{Conclave, Error, ErrorKind, Record, Response, Result};
 
 /// Time without any event after which a node is left. It sends a heartbeat every 2 s.
@@ -27,6 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Update {
+    /// One key has changed.
     Change(Box<Change>),
     /// The whole state of the prefixes. It replaces everything that came before.
     Reset(State),
@@ -38,8 +39,11 @@ pub enum Update {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeKind {
+    /// The key was created or got a new value.
     Put,
+    /// The key was deleted.
     Delete,
+    /// The key has expired.
     Expire,
 }
 
@@ -57,8 +61,11 @@ impl fmt::Display for ChangeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Change {
+    /// What has happened to the key.
     pub kind: ChangeKind,
+    /// The whole name of the key.
     pub key: String,
+    /// The revision of the change. The changes of one transaction share it.
     pub revision: u64,
     /// The new record of a put, unless the watch is without values.
     pub record: Option<Record>,
@@ -70,7 +77,9 @@ pub struct Change {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct State {
+    /// The revision after which the watch continues.
     pub revision: u64,
+    /// The keys, which replace all that the watch has shown before.
     pub records: Vec<Record>,
 }
 
@@ -99,7 +108,7 @@ struct Watcher {
 /// The stream from one node.
 struct NodeStream {
     response: Response,
-    parser: EventParser,
+    parser: SseParser,
     /// The updates of an incomplete revision.
     pending: Vec<Update>,
     heartbeats_cut_off: u32,
@@ -259,7 +268,7 @@ impl Watcher {
         }
         Ok(NodeStream {
             response: request.download().send().await?,
-            parser: EventParser::default(),
+            parser: SseParser::default(),
             pending: Vec::new(),
             heartbeats_cut_off: 0,
         })
@@ -273,10 +282,11 @@ impl Watcher {
             .chunk_within(SILENCE)
             .await?
             .ok_or_else(ended)?;
-        node.parser.push(&chunk)?;
-        while let Some(event) = node.parser.next() {
-            let id = event.id;
-            match event.name.as_str() {
+        let too_long = |TooLong| Error::unavailable("an event is larger than 32 MiB");
+        for event in node.parser.push(&chunk).map_err(too_long)? {
+            // The revision up to which everything has been sent.
+            let id = event.id.as_ref().and_then(|id| id.parse().ok());
+            match event.event.as_str() {
                 "put" => node.add(ChangeKind::Put, event)?,
                 "delete" => node.add(ChangeKind::Delete, event)?,
                 "expire" => node.add(ChangeKind::Expire, event)?,
@@ -311,7 +321,7 @@ impl Watcher {
 }
 
 impl NodeStream {
-    fn add(&mut self, kind: ChangeKind, event: Event) -> Result<()> {
+    fn add(&mut self, kind: ChangeKind, event: SseMessage) -> Result<()> {
         let body: ChangeBody<'_> = parse(event.data.as_bytes())?;
         let record = body.record.map(|it| Record::parse(it.get())).transpose()?;
         let (key, revision) = (body.key, body.revision);
@@ -329,7 +339,7 @@ impl NodeStream {
     }
 
     /// Fails for a node that has lost its leader: its stream would stay open, without changes.
-    fn check_health(&mut self, heartbeat: &Event) -> Result<()> {
+    fn check_health(&mut self, heartbeat: &SseMessage) -> Result<()> {
         let status = parse::<HeartbeatBody>(heartbeat.data.as_bytes()).map(|it| it.status);
         let is_lost =
             status.is_ok_and(|it| is_cut_off(&it) || it.role == conclave_shared::Role::Removed);

@@ -18,6 +18,7 @@ const SETTLING_PARTS: u32 = 5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Written {
+    /// The revision from which on the write is visible.
     pub revision: u64,
     /// False for a transaction that has done its `else`.
     pub succeeded: bool,

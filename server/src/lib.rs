@@ -57,6 +57,8 @@ pub mod raft;
 pub mod runtime;
 #[cfg(not(feature = "simulation"))]
 pub mod security;
+#[cfg(not(feature = "simulation"))]
+pub mod serving;
 pub mod state;
 pub mod storage;
 #[cfg(not(feature = "simulation"))]

@@ -8,6 +8,7 @@ pub mod api;
 pub mod etag;
 pub mod limits;
 pub mod read_level;
+pub mod sse;
 pub mod verdict;
 
 pub use api::cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};

@@ -34,7 +34,7 @@ use std::time::Duration;
 use crate::app;
 use crate::cli::parse::{Invocation, Tool};
 use crate::config::{self, CompatEnvironment, ConfigError, LogFormat, SecretError};
-use crate::http::Threads;
+use crate::serving::Threads;
 use crate::telemetry;
 use crate::util::text::escape_controls;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -43,6 +43,10 @@ use tokio_util::sync::CancellationToken;
 pub use client::completion_script;
 use tool::{Report, ToolError};
 pub use usage::command_lines;
+
+/// The first line of a node and of the demo, in a debug build.
+const UNOPTIMISED: &str =
+    "this build is not optimised: do not measure it, and use --release for real work";
 
 /// Exit statuses for a wrong command line, an output that cannot be written and a wrong
 /// configuration file, as BSD's `sysexits.h` defines them.
@@ -144,6 +148,9 @@ pub fn main() -> ExitCode {
     };
     if let Some(note) = note {
         tracing::warn!("{note}");
+    }
+    if cfg!(debug_assertions) {
+        tracing::info!("{UNOPTIMISED}");
     }
     allow_files();
     let format = config.log_format;

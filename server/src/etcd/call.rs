@@ -16,9 +16,9 @@ use super::access::EtcdClient;
 use super::error;
 use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
-use crate::gateway::Need;
-use crate::http::{BudgetShare, Edge, SMALL_BYTES};
+use crate::gateway::{Need, ReadNeed};
 use crate::node::{Answer, NodeStamp, WriteRequest};
+use crate::serving::{BudgetShare, Edge, SMALL_BYTES};
 use crate::state::{Op, Outcome};
 
 /// Responses up to this size are encoded on the connection's thread.
@@ -209,7 +209,7 @@ impl EtcdCall {
         replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
     ) -> Result<ReplyStream, Status> {
         let (edge, needs_leader) = (self.edge.clone(), self.needs_leader);
-        let node = edge.node(Need::AnyData)?;
+        let node = edge.local_reader(ReadNeed::AnyData)?;
         let end = async move {
             let token_ended = async {
                 loop {

@@ -40,7 +40,7 @@ pub(super) async fn members(
         client_urls: etcd.map(url).into_iter().collect(),
         is_learner: !member.voter,
     };
-    let members = call.edge.node(Need::Status)?.etcd_members().await;
+    let members = call.edge.status_view()?.etcd_members().await;
     let members = members.into_iter().map(member).collect();
     call.reply(&MemberListResponse {
         header: present(call)?,
@@ -49,7 +49,7 @@ pub(super) async fn members(
 }
 
 pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<EncodedReply, Status> {
-    let node = call.edge.node(Need::Status)?;
+    let node = call.edge.status_view()?;
     let (status, leader) = (node.status(), node.leader_id());
     call.reply(&StatusResponse {
         header: present(call)?,
@@ -71,7 +71,7 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
 
 /// Lists `NOSPACE` while the memory or this node's disk is full. The alarm ends by itself.
 pub(super) fn alarms(call: &EtcdCall, request: &AlarmRequest) -> Result<EncodedReply, Status> {
-    let status = call.edge.node(Need::Status)?.status();
+    let status = call.edge.status_view()?.status();
     if request.action != GET {
         return Err(error::unsupported("raising or clearing an alarm"));
     }

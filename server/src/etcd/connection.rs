@@ -19,15 +19,17 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::{Code, Status};
+use tracing::Instrument as _;
+use tracing::field::Empty;
 
 use super::access::{EtcdClient, refusal_code};
 use super::call::{Answered, EtcdCall, MessageEncoding};
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::clock;
-use crate::http::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
 use crate::metrics::{self, Level, Method, RequestLabels, Route};
 use crate::security::{MaybeTls, client_token, starts_with_tls};
+use crate::serving::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -83,9 +85,17 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
         .keep_alive_interval(PING_INTERVAL)
         .keep_alive_timeout(PING_TIMEOUT)
         .auto_date_header(false);
-    let service = hyper::service::service_fn(|request| {
+    let service = hyper::service::service_fn(|request: Request<Incoming>| {
+        let span = tracing::debug_span!(
+            "request",
+            path = request.uri().path(),
+            request_id = Empty,
+            call_id = Empty
+        );
         // Boxed, because hyper moves this large future several times.
-        Box::pin(answer(edge.clone(), client.clone(), request)).map(Ok::<_, Infallible>)
+        Box::pin(answer(edge.clone(), client.clone(), request))
+            .instrument(span)
+            .map(Ok::<_, Infallible>)
     });
     let mut connection = Box::pin(builder.serve_connection(TokioIo::new(stream), service));
     let ended = match stop.run_until_cancelled(connection.as_mut()).await {
@@ -176,7 +186,7 @@ async fn answer(
     let code = handled.as_ref().map_or_else(Status::code, |_| Code::Ok);
     let status = error::http_status(code).as_u16();
     if let Some(audit) = audit {
-        audit.finish_with(status, handled.as_ref().err().and_then(refusal_code));
+        audit.finish(status, handled.as_ref().err().and_then(refusal_code));
     }
     let (response, level) = handled.unwrap_or_else(|status| match is_grpc {
         true => (status.into_http(), None),
@@ -189,6 +199,7 @@ async fn answer(
         level: Level::from(level),
         status: metrics::Status::of(status),
     };
+    tracing::debug!("answered a call of the etcd API with {code:?}");
     edge.metrics().request(labels, clock::since(began));
     response
 }

@@ -17,7 +17,7 @@ use tonic::{Code, Status, Streaming};
 use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
 use super::error;
 use super::methods::{MethodHandler, MethodRow};
-use crate::http::BudgetShare;
+use crate::serving::BudgetShare;
 
 /// A message begins with a flag for compression, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;

@@ -16,7 +16,7 @@ use tonic::{Code, Status};
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
 use super::methods::{MethodHandler, MethodRow};
 use super::{cluster, error};
-use crate::http::check_browser;
+use crate::serving::browser;
 
 /// Largest body: a request in base64, with room for the names of its fields.
 const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + (256 << 10);
@@ -26,8 +26,8 @@ pub(super) async fn answer(
     row: Option<&MethodRow>,
     request: Request<Incoming>,
 ) -> Result<Answered, Status> {
-    check_browser(&call.edge, &request)
-        .map_err(|failure| error::own(Code::PermissionDenied, failure.detail()))?;
+    browser::check(&call.edge, &request)
+        .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
     let (parts, body) = request.into_parts();
     let row = match (row, &parts.method, parts.uri.path()) {
         (Some(row), &Method::POST, _) => row,

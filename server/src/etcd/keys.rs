@@ -16,9 +16,9 @@ use super::messages::keys::{
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::{error, steps};
-use crate::gateway::Need;
-use crate::http::PageTurn;
+use crate::gateway::ReadNeed;
 use crate::node::{NodeStamp, ReadOptions, ServiceError};
+use crate::serving::PageTurn;
 use crate::state::{
     Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
 };
@@ -161,7 +161,7 @@ async fn read(
 ) -> Result<(BatchOutcome, u64), Status> {
     let node = call
         .edge
-        .node_for_read(Need::Batch(&batch), &ReadOptions::level(level))
+        .reader(ReadNeed::Batch(&batch), &ReadOptions::level(level))
         .await?;
     let limit = call.reply_limit();
     let take_turn = async {

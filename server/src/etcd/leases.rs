@@ -14,7 +14,7 @@ use super::messages::cluster::{EmptyRequest, EmptyResponse};
 use super::messages::leases::{
     LeaseGrantRequest, LeaseLeasesResponse, LeaseRequest, LeaseResponse, LeaseStatus,
 };
-use crate::gateway::{GatewayError, Need};
+use crate::gateway::{GatewayError, Need, ReadNeed};
 use crate::node::{ReadOptions, ServiceError, StateView};
 use crate::state::{LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
@@ -100,7 +100,7 @@ async fn renew(call: EtcdCall, bytes: Bytes) -> Result<EncodedReply, Status> {
 
 async fn current_view(call: &EtcdCall) -> Result<Arc<StateView>, Status> {
     let options = ReadOptions::level(ReadLevel::Consistent);
-    let node = call.edge.node_for_read(Need::AnyData, &options).await?;
+    let node = call.edge.reader(ReadNeed::AnyData, &options).await?;
     Ok(node.view(&options).await?.value)
 }
 

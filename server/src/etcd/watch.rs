@@ -13,7 +13,7 @@ use super::messages::watch::{
     KeyEvent, NO_DELETE, NO_PUT, WatchCreateRequest, WatchResponse, WatchStreamRequest,
 };
 use super::{error, steps};
-use crate::gateway::{GatewayError, Need};
+use crate::gateway::{GatewayError, Need, ReadNeed};
 use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
 use crate::state::{Change, KeyChange, Span};
 
@@ -31,7 +31,7 @@ pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStr
     let watch = EtcdWatch {
         call: call.clone(),
         requests: Some(requests),
-        watches: call.edge.node(Need::AnyData)?.span_stream()?,
+        watches: call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?,
     };
     call.guarded(stream::unfold(watch, |mut watch| async {
         Some((watch.next().await, watch))

@@ -1,24 +1,17 @@
-//! The only methods through which an API reaches the node and the multi-master store. Each checks
-//! the caller's permission first.
+//! Checks the caller's permission and token. The node and the multi-master store that these checks
+//! return stay inside the gateway: APIs use `operations`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use conclave_shared::api::access::Permission;
 use conclave_shared::{ReadLevel, limits};
 
-use super::{Caller, Gateway, GatewayError, Need, wide_deletes};
+use super::{Caller, Gateway, GatewayError, Need};
 use crate::clock;
 use crate::multi::{Multi, MultiWrite};
-use crate::node::{
-    Answer, JoinOutcome, Node, ReadOptions, RevisionList, ServiceError, WriteRequest,
-};
+use crate::node::{Node, ReadOptions, ServiceError};
 use crate::security::VerifiedToken;
-use crate::state::{LeaseAccess, LeaseId, Op, Outcome};
-
-/// Pause between attempts to reach a leader.
-const RETRY: Duration = Duration::from_millis(100);
 
 impl Gateway {
     /// Returns a clone that carries the caller of one request to a secured node.
@@ -114,7 +107,7 @@ impl Gateway {
     }
 
     /// Returns the node for a request that works without a leader.
-    pub(crate) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+    pub(super) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         // Load the node before authorising. Otherwise a node attached between the two steps would
         // be returned without a revocation check.
         let node = self.unchecked_node();
@@ -123,14 +116,14 @@ impl Gateway {
     }
 
     /// Returns the node for a request that needs a leader but changes nothing.
-    pub(crate) async fn node_with_leader(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+    pub(super) async fn node_with_leader(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.node(need)?;
         self.confirm_token(&node).await?;
         Ok(node)
     }
 
     /// Returns the node for a read at any level.
-    pub(crate) async fn node_for_read(
+    pub(super) async fn node_for_read(
         &self,
         need: Need<'_>,
         options: &ReadOptions,
@@ -150,7 +143,7 @@ impl Gateway {
 
     /// Returns the node for a stream, and waits at most `limit` for a node that is starting.
     /// Cancel safe.
-    pub(crate) async fn node_for_stream(
+    pub(super) async fn node_for_stream(
         &self,
         need: Need<'_>,
         limit: Option<Duration>,
@@ -176,69 +169,15 @@ impl Gateway {
     }
 
     /// Returns the node for a change that goes through the leader.
-    pub(crate) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
+    pub(super) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.writable_node(need)?;
         self.confirm_token(&node).await?;
         Ok(node)
     }
 
-    /// As [`Self::node_for_write`], but keeps retrying while the token's revocation check fails
-    /// because there is no leader.
-    pub(crate) async fn node_for_patient_write(
-        &self,
-        need: Need<'_>,
-    ) -> Result<Arc<Node>, GatewayError> {
-        loop {
-            match self.node_for_write(need).await {
-                Err(GatewayError::Service(ServiceError::NoLeader { .. })) => {
-                    tokio::time::sleep(RETRY).await
-                }
-                result => return result,
-            }
-        }
-    }
-
-    /// Checks a write's permissions, adds the token name to its client label and its lease, and
-    /// applies it.
-    pub(crate) async fn write(
-        &self,
-        mut request: WriteRequest,
-        revisions: Option<RevisionList>,
-    ) -> Result<Answer<Outcome>, GatewayError> {
-        let node = self.node_for_write(Need::Request(&request)).await?;
-        request.client = self.client_label(request.client);
-        match &mut request.op {
-            Op::GrantLease { owner, .. } => {
-                *owner = self.token().map(|it| it.claims.name.as_str().into())
-            }
-            Op::RevokeLease(access) => access.user = self.lease_user(),
-            _ => {}
-        }
-        let is_split = self.shared.is_secured && wide_deletes::split(&mut request.op);
-        let mut answer = node.write_if(request, revisions).await?;
-        if is_split {
-            wide_deletes::join(&mut answer.value);
-        }
-        Ok(answer)
-    }
-
-    /// Returns the name that a lease's owner must have for this caller to renew it, revoke it or see
-    /// its keys; `None` if the caller may do that with every lease.
-    pub(crate) fn lease_user(&self) -> Option<Arc<str>> {
-        let claims = &self.token()?.claims;
-        (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
-    }
-
-    /// Renews a lease of the caller, and returns its TTL in milliseconds.
-    pub(crate) async fn renew_lease(&self, id: LeaseId) -> Result<Answer<u64>, GatewayError> {
-        let node = self.node_for_write(Need::AnyWrite).await?;
-        let user = self.lease_user();
-        Ok(node.renew_lease(LeaseAccess { id, user }).await?)
-    }
-
     /// Returns the multi-master store. The store opens before the node has started, but a revocable
     /// token can access keys only afterwards, because the node holds the revocations.
-    pub(crate) async fn multi(&self, need: Need<'_>) -> Result<&Multi, GatewayError> {
+    pub(super) async fn multi(&self, need: Need<'_>) -> Result<&Multi, GatewayError> {
         self.authorize(need)?;
         if let Some(token) = self.token()
             && let Some(key) = &token.revocation_key
@@ -253,7 +192,7 @@ impl Gateway {
     }
 
     /// Returns the multi-master store for a write or a delete.
-    pub(crate) async fn multi_for_write(&self, write: &MultiWrite) -> Result<&Multi, GatewayError> {
+    pub(super) async fn multi_for_write(&self, write: &MultiWrite) -> Result<&Multi, GatewayError> {
         let node = self.writable_node(Need::Write(&write.key))?;
         if node.is_removed() {
             return Err(ServiceError::Removed.into());
@@ -263,12 +202,6 @@ impl Gateway {
             Err(full) if multi.state().await?.grows_by(write) => Err(full.into()),
             Ok(()) | Err(_) => Ok(multi),
         }
-    }
-
-    /// Moves this node to the cluster of `peers`.
-    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, GatewayError> {
-        self.node_for_write(Need::Admin).await?;
-        Ok(self.request_move(peers).await?)
     }
 }
 

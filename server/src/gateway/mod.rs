@@ -7,7 +7,9 @@
 mod caller;
 mod error;
 mod guarded;
+mod handles;
 mod need;
+mod operations;
 mod wide_deletes;
 
 use std::fmt;
@@ -26,7 +28,7 @@ use crate::state::LEASE_FORMAT;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
-pub(crate) use need::Need;
+pub(crate) use need::{Need, ReadNeed};
 
 /// A request to move this node into another cluster.
 #[derive(Debug)]
@@ -199,7 +201,7 @@ impl Gateway {
         self.shared.draining.is_cancelled()
     }
 
-    /// Returns the node without a permission check. Handlers get it through `guarded`.
+    /// Returns the node without a permission check.
     ///
     /// # Errors
     ///

@@ -34,6 +34,32 @@ pub(crate) enum Need<'a> {
     Admin,
 }
 
+/// The needs that give a handle for reading data. [`Need::Status`] is not among them.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ReadNeed<'a> {
+    Keys(&'a str),
+    Locks(&'a str),
+    Changes(&'a Filter),
+    Batch(&'a Batch),
+    /// The keys that a write would change.
+    DryRun(&'a WriteRequest),
+    /// Leases, and streams that check each of their watches.
+    AnyData,
+}
+
+impl<'a> From<ReadNeed<'a>> for Need<'a> {
+    fn from(need: ReadNeed<'a>) -> Self {
+        match need {
+            ReadNeed::Keys(prefix) => Self::Read(prefix),
+            ReadNeed::Locks(prefix) => Self::ReadLock(prefix),
+            ReadNeed::Changes(filter) => Self::Watch(filter),
+            ReadNeed::Batch(batch) => Self::Batch(batch),
+            ReadNeed::DryRun(request) => Self::Request(request),
+            ReadNeed::AnyData => Self::AnyData,
+        }
+    }
+}
+
 impl Need<'_> {
     /// Checks that the token allows the action. Returns the text for the audit log if the action is
     /// audited.

@@ -25,9 +25,9 @@ use http::{
     },
 };
 
-use super::edge::Edge;
 use super::error::Failure;
 use super::headers::names_tag;
+use crate::serving::Edge;
 
 /// Identifies the embedded dashboard build: a digest of its files.
 pub(crate) const UI_BUILD: &str = EMBEDDED.build;
@@ -439,7 +439,7 @@ mod tests {
     #[tokio::test]
     async fn the_routes_answer_head_with_the_length_and_without_the_body() {
         let request = http::Request::head("/ui/").body(Body::empty()).unwrap();
-        let edge = Edge::new(crate::http::HttpOptions::default(), "localhost:11000");
+        let edge = Edge::new(crate::serving::HttpOptions::default(), "localhost:11000");
         let answer = tower::ServiceExt::oneshot(crate::http::service(edge), request)
             .await
             .unwrap()

@@ -15,6 +15,7 @@ use super::headers::{self, NO_STORE};
 use crate::gateway::GatewayError;
 use crate::metrics::ACCESS_REFUSALS;
 use crate::node::{AnswerMeta, ServiceError};
+use crate::serving::RequestRefusal;
 use crate::state::RequestId;
 
 /// Default retry delay.
@@ -169,6 +170,12 @@ impl From<ServiceError> for Failure {
             }
             _ => Self::new(code, error.to_string()),
         }
+    }
+}
+
+impl From<RequestRefusal> for Failure {
+    fn from(refusal: RequestRefusal) -> Self {
+        Self::new(refusal.code, refusal.detail)
     }
 }
 

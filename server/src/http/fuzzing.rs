@@ -13,8 +13,9 @@ use tower::ServiceExt as _;
 
 use super::request::params::{Params, decode_path};
 use super::request::{conditions, extract, form, json};
-use super::{Edge, HttpOptions, RequestService, service};
+use super::{RequestService, service};
 use crate::node::read::listing::Cursor;
+use crate::serving::{Edge, HttpOptions};
 
 /// A request as the fuzzer writes it: `METHOD target`, lines of `name: value`, an empty line, the
 /// body.

@@ -8,13 +8,13 @@ use conclave_shared::{NodeStatus, ReadLevel, Role};
 use http::header::{ACCEPT, RETRY_AFTER};
 use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 
-use super::edge::Edge;
 use super::error::Failure;
 use super::render;
 use super::request::extract::read_level;
 use super::request::params::Params;
 use crate::gateway::Need;
 use crate::metrics::{CONTENT_TYPE, old_text};
+use crate::serving::Edge;
 
 /// Returns 200 whenever the process can respond, even during startup or without a quorum.
 pub(crate) async fn livez(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn readiness_says_which_check_failed() {
-        let edge = Edge::new(crate::http::HttpOptions::default(), "localhost:11000");
+        let edge = Edge::new(crate::serving::HttpOptions::default(), "localhost:11000");
         let uri = "/readyz?verbose".parse().unwrap();
         let fine = answer(&edge, &uri, &[HealthCheck::passed("a")]).unwrap();
         assert_eq!(fine.status(), 200);

@@ -6,12 +6,10 @@
 
 mod access;
 mod api;
-mod browser;
-mod budget;
 mod compat;
 mod connection;
+mod cors;
 mod dashboard;
-mod edge;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -22,8 +20,10 @@ mod json_text;
 mod measure;
 mod members;
 mod multi;
+mod pages;
 mod render;
 mod request;
+mod request_log;
 mod routes;
 mod routing;
 mod service;
@@ -35,15 +35,6 @@ mod random_input;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use access::AuditEntry;
-pub use browser::host_check::HostCheck;
-pub(crate) use budget::{BudgetShare, PageTurn, SMALL_BYTES};
-pub(crate) use connection::listener::accept_clients;
-pub use connection::listener::serve;
-pub use connection::options::HttpOptions;
-pub(crate) use connection::stream::ClientStream;
-pub use connection::threads::Threads;
+pub use connection::serve;
 pub(crate) use dashboard::UI_BUILD;
-pub use edge::Edge;
-pub(crate) use service::check_browser;
 pub use service::{RequestService, service};

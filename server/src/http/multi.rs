@@ -4,16 +4,16 @@ use conclave_shared::ErrorCode;
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Response};
 
-use super::edge::Edge;
 use super::error::Failure;
 use super::headers::{self, IDEMPOTENCY_KEY, LOCK, TTL};
 use super::render;
 use super::request::extract;
 use super::request::params::Params;
-use crate::gateway::Need;
+use crate::gateway::GatewayError;
 use crate::multi::{
     self, ChangeId, Content, Error, MultiOutcome, MultiState, MultiWrite, Sibling, distinct,
 };
+use crate::serving::Edge;
 use crate::state::Key;
 
 /// The hint for features that multi-master keys do not support.
@@ -66,7 +66,7 @@ pub(crate) fn finish_read(params: Params<'_>) -> Result<(), Failure> {
 /// Checks the permission to read `prefix`, and returns this node's copy of all multi-master keys.
 /// The result is not filtered, so the handler must read only keys that start with `prefix`.
 pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failure> {
-    Ok(edge.multi(Need::Read(prefix)).await?.state().await?)
+    Ok(edge.multi_state(prefix).await?)
 }
 
 /// Parses `Conclave-Context` into the ids of the values that a write replaces; `None` without that
@@ -100,8 +100,8 @@ pub(crate) async fn write(
         context,
         content,
     };
-    match edge.multi_for_write(&write).await?.write(write).await {
-        Err(Error::NotFound) => Err(not_found(key)),
+    match edge.multi_write(write).await {
+        Err(GatewayError::Multi(Error::NotFound)) => Err(not_found(key)),
         written => Ok(written?),
     }
 }

@@ -5,7 +5,6 @@ use std::any::Any;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
@@ -14,17 +13,15 @@ use http::header::LOCATION;
 use http::{HeaderValue, Method, Request, Uri};
 use tower::{Layer as _, Service};
 use tower_http::catch_panic::{CatchPanic, CatchPanicLayer};
-use tracing::Level;
 
-use super::access::{AuditEntry, SecuredClient};
-use super::browser::cors::MemberOrigin;
-use super::browser::cross_site;
-use super::edge::Edge;
-use super::error::{Failure, LeaderLocation};
+use super::access::SecuredClient;
+use super::cors::MemberOrigin;
+use super::error::{AccessRefused, Failure, LeaderLocation};
+use super::request_log;
 use super::routes::ROUTER;
 use super::routing::{ResponseFuture, at_once};
-use crate::clock;
 use crate::metrics::Metrics;
+use crate::serving::{AuditEntry, Edge, browser};
 
 /// Maximum length of a redirect's `Location` header.
 const LOCATION_BYTES: usize = 16 << 10;
@@ -57,6 +54,13 @@ impl HttpService {
     pub(crate) fn metrics(&self) -> &Metrics {
         self.edge.metrics()
     }
+
+    fn respond(&self, request: Request<Body>) -> ResponseFuture {
+        match &self.client {
+            None => answer(&self.edge, request, None, false),
+            Some(client) => answer_secured(&self.edge, client, request),
+        }
+    }
 }
 
 impl Service<Request<Body>> for HttpService {
@@ -70,10 +74,10 @@ impl Service<Request<Body>> for HttpService {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         ROUTER.remove_extra_slashes(request.uri_mut());
-        match &self.client {
-            None => answer(&self.edge, request, None, false),
-            Some(client) => answer_secured(&self.edge, client, request),
+        if request_log::is_enabled() {
+            return request_log::traced(request, |request| self.respond(request));
         }
+        self.respond(request)
     }
 }
 
@@ -87,7 +91,10 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
     let edge = edge.with_caller(caller);
     let entry = AuditEntry::new(edge.clone(), &request);
     let answer = answer(&edge, request, refusal, client.is_private());
-    Box::pin(answer.inspect_ok(|response| entry.finish(response)))
+    Box::pin(answer.inspect_ok(|response| {
+        let refusal = response.extensions().get().map(|&AccessRefused(code)| code);
+        entry.finish(response.status().as_u16(), refusal);
+    }))
 }
 
 /// Runs the browser checks and the handler. If `refusal` is set, responds with that error instead,
@@ -100,9 +107,9 @@ fn answer(
     takes_tokens: bool,
 ) -> ResponseFuture {
     if refusal.is_none()
-        && let Err(failure) = check_browser(edge, &request)
+        && let Err(refusal) = browser::check(edge, &request)
     {
-        return at_once(failure);
+        return at_once(Failure::from(refusal));
     }
     let reader = match MemberOrigin::of(edge, &request) {
         Some(reader) if request.method() == Method::OPTIONS => {
@@ -116,16 +123,11 @@ fn answer(
         .uri()
         .query()
         .is_some_and(|query| query.contains("redirect") || query.contains('%'));
-    let is_logged = tracing::enabled!(Level::DEBUG);
-    if !is_redirectable && !is_logged && reader.is_none() {
+    if !is_redirectable && reader.is_none() {
         return dispatch(request);
     }
-    let (method, uri, scheme) = (
-        request.method().clone(),
-        request.uri().clone(),
-        edge.scheme(),
-    );
-    let (start, answer) = (clock::now(), dispatch(request));
+    let (uri, scheme) = (request.uri().clone(), edge.scheme());
+    let answer = dispatch(request);
     Box::pin(async move {
         let mut response = answer.await?;
         if let Some(LeaderLocation(leader)) = response.extensions_mut().remove() {
@@ -134,17 +136,8 @@ fn answer(
         if let Some(reader) = reader {
             reader.admit(response.headers_mut());
         }
-        log(&method, &uri, &response, start);
         Ok(response)
     })
-}
-
-/// Refuses what a browser sends on behalf of another site.
-pub(crate) fn check_browser<B>(edge: &Edge, request: &Request<B>) -> Result<(), Failure> {
-    if let Some(hosts) = &edge.options().host_check {
-        hosts.check(request.headers())?;
-    }
-    cross_site::check(edge, request.method(), request.headers())
 }
 
 fn redirected(mut response: Response, leader: &str, uri: &Uri) -> Response {
@@ -160,18 +153,6 @@ fn redirected(mut response: Response, leader: &str, uri: &Uri) -> Response {
         }
         Err(error) => Failure::internal(&error).into_response(),
     }
-}
-
-fn log(method: &Method, uri: &Uri, response: &Response, start: Instant) {
-    tracing::debug!(
-        http.method = %method,
-        http.path = uri.path(),
-        http.status = response.status().as_u16(),
-        duration_us = u64::try_from(start.elapsed().as_micros()).unwrap_or(u64::MAX),
-        "answered {method} {} with {}",
-        uri.path(),
-        response.status().as_u16(),
-    );
 }
 
 #[expect(

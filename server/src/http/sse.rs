@@ -15,7 +15,6 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
 
-use super::edge::Edge;
 use super::error::Failure;
 use super::json_text;
 use super::request::extract;
@@ -25,6 +24,7 @@ use crate::events::{Filter, Rendering, RingEntry, Selection};
 use crate::gateway::Need;
 use crate::mutants::{self, Mutant};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
+use crate::serving::Edge;
 use crate::state::{Change, ChangeSet};
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -117,10 +117,7 @@ pub(crate) async fn open(
     request: WatchRequest,
     shape: impl EventFormat,
 ) -> Result<Response, Failure> {
-    let node = edge
-        .node_for_stream(Need::Watch(&request.filter), patience.limit(&edge))
-        .await?;
-    let watch = node.watch(request).await?;
+    let watch = edge.watch(request, patience.limit(&edge)).await?;
     Ok(changes(edge, watch, shape))
 }
 

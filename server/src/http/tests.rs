@@ -12,7 +12,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use super::{Edge, HttpOptions, Threads, serve, service};
+use super::{serve, service};
+use crate::serving::{Edge, HttpOptions, Threads};
 
 struct TestReply {
     status: StatusCode,

@@ -16,10 +16,10 @@ use http::HeaderMap;
 use http::header::ACCEPT;
 use tokio::time::Instant;
 
-use super::edge::Edge;
 use super::error::Failure;
 use super::sse;
 use crate::clock;
+use crate::serving::Edge;
 
 const EVENT_STREAM: &str = "text/event-stream";
 /// While a leader is known, how long to wait for a possible error status before responding 200.
@@ -108,7 +108,7 @@ enum WaitStage {
 }
 
 /// Sends comments until `open` completes, then its result. Stops waiting when the node stops or
-/// after [`HttpOptions::stream_wait`](super::HttpOptions::stream_wait).
+/// after [`HttpOptions::stream_wait`](crate::serving::HttpOptions::stream_wait).
 fn wait(edge: Edge, open: OpenFuture) -> impl Stream<Item = Bytes> + Send {
     let until = Instant::from_std(clock::now()) + edge.options().stream_wait;
     let parts = stream::unfold(
@@ -175,7 +175,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::http::HttpOptions;
+    use crate::serving::HttpOptions;
 
     fn accept(lines: &[&str]) -> HeaderMap {
         let lines = lines.iter().map(|line| (ACCEPT, line.parse().unwrap()));

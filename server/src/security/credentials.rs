@@ -24,16 +24,16 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// `holder` names the node that has the secret, for error messages.
+    /// Returns the credentials with which a node calls the others.
     #[must_use]
-    pub fn root(secret: &Secret, holder: &str) -> Self {
+    pub fn root(secret: &Secret) -> Self {
         let roots = crypto::trusting([secret.certificate().clone()]);
         let mut config = tls::client(roots).with_no_client_auth();
         config.alpn_protocols = vec![tls::HTTP.to_vec()];
         Self {
             token: secret.token_key().root(),
             config: Arc::new(config),
-            source: format!("{holder}, which has {}", secret.id()),
+            source: format!("this node, which has {}", secret.id()),
         }
     }
 

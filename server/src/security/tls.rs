@@ -134,7 +134,7 @@ impl NodeSecurity {
         Ok(Self {
             secret_id: secret.id().to_owned(),
             token_key: secret.token_key(),
-            credentials: Credentials::root(secret, "this node"),
+            credentials: Credentials::root(secret),
             certificate: pair.certificate,
             choice,
             https: Arc::new(https),

@@ -55,3 +55,29 @@ fn a_planted_way_past_the_gateway_is_found() {
         assert_eq!(violations(&SourceFile { path, text }).len(), expected);
     }
 }
+
+/// A handle's methods are its permissions only while the node inside it stays private.
+#[test]
+fn the_gateway_gives_out_no_whole_node() {
+    let sources = sources();
+    let mut found = Vec::new();
+    for source in sources
+        .iter()
+        .filter(|it| it.path.starts_with("server/src/gateway"))
+    {
+        let mut is_exported = false;
+        for (line, code) in source.code() {
+            // The last visibility counts: a tuple struct's field follows that of the struct.
+            if let Some((_, rest)) = code.rsplit_once("pub") {
+                is_exported = !rest.starts_with("(super)");
+            }
+            let is_parameter = code.contains("fn attach(") || code.contains("fn set_multi(");
+            let has_node = names(code, "Node") || names(code, "Multi");
+            if names(code, "Deref") || (is_exported && has_node && !is_parameter) {
+                found.push(source.violation(line, "the node must stay inside the gateway"));
+            }
+            is_exported &= !code.ends_with(['{', ';', '}']);
+        }
+    }
+    assert_none(&found);
+}

@@ -80,8 +80,15 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         &["node", "events", "state", "clock", "multi", "security"],
     ),
     (
+        "serving",
+        &[
+            "gateway", "clock", "metrics", "security", "util", "platform",
+        ],
+    ),
+    (
         "http",
         &[
+            "serving",
             "gateway",
             "node",
             "events",
@@ -95,11 +102,10 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "platform",
         ],
     ),
-    // `http` has what both client ports share: the accept loop, the threads and the budget.
     (
         "etcd",
         &[
-            "http", "gateway", "node", "state", "clock", "metrics", "security",
+            "serving", "gateway", "node", "state", "clock", "metrics", "security",
         ],
     ),
     (
@@ -112,8 +118,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "config", "storage", "raft", "clock", "multi", "security", "client", "platform",
-            "listener", "memory", "util",
+            "config", "storage", "raft", "clock", "multi", "security", "platform", "listener",
+            "memory", "util",
         ],
     ),
     ("fuzzing", &["etcd", "http", "network", "storage"]),
@@ -144,6 +150,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "network",
     "node",
     "gateway",
+    "serving",
     "http",
     "etcd",
     "config",
@@ -206,7 +213,7 @@ pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[(
 )];
 
 /// The modules that serve clients.
-pub(super) const APIS: &[&str] = &["http", "etcd"];
+pub(super) const APIS: &[&str] = &["http", "etcd", "serving"];
 
 /// What an API would have to name to reach keys or locks without `gateway`: the types that hold
 /// them, and the calls that hand them to the gateway.

@@ -5,6 +5,7 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc, sync::Arc};
 use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::{access::SecurityMode, events::LeaderChange},
+    sse::SseMessage,
 };
 use leptos::prelude::*;
 use web_sys::{AbortController, Event};
@@ -16,7 +17,6 @@ use crate::{
         connection::StreamStatus,
         live::{
             resume::{Action, Hangup, Inbox, Resume},
-            sse::SseMessage,
             status::{with_leader_change, writes_off},
         },
         news::{Interest, LiveEvent},

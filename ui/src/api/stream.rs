@@ -2,6 +2,7 @@
 //! reconnect.
 
 use conclave_shared::Problem;
+use conclave_shared::sse::{SseMessage, SseParser};
 use gloo_net::http::Response;
 use wasm_bindgen::JsCast;
 use web_sys::{AbortSignal, ReadableStreamDefaultReader};
@@ -10,10 +11,7 @@ use super::{
     Live, Login,
     http::{FetchRequest, UNAUTHORIZED},
 };
-use crate::model::live::{
-    resume::Hangup,
-    sse::{SseMessage, SseParser},
-};
+use crate::model::live::resume::Hangup;
 
 /// HTTP status returned for a resume point that is too old.
 const GONE: u16 = 410;

@@ -151,6 +151,9 @@ pub(super) async fn run() -> CommandResult {
         .prefix("conclave-demo-")
         .tempdir()
         .map_err(ToolError::system)?;
+    if cfg!(debug_assertions) {
+        super::say(crate::cli::UNOPTIMISED);
+    }
     let first = free_ports()?;
     // Declared after the folder, so that the nodes end before it is removed.
     let mut nodes = [0, 1, 2].map(|n| DemoNode {

@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use conclave_shared::{ErrorCode, NodeStatus};
+use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::directory::DirectoryInfo;
 use super::network::targets;
+use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
-use crate::client::{HttpFailure, ToolClient};
 use crate::clock;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
 
-/// Longest wait for a member.
+/// Longest wait for a connection to a member. A request gets as much again.
 const ANSWER: Duration = Duration::from_secs(2);
 /// Tolerated clock skew. Wall clocks only affect displayed times and the age of history.
 const SKEW_MS: i128 = 1_000;
@@ -54,14 +54,13 @@ fn fitting(distance: Duration) -> Duration {
     Duration::from_millis((ms / STEP + 1) * STEP)
 }
 
-async fn ask(client: &ToolClient, node: &HostPort) -> Result<MemberSample, HttpFailure> {
+async fn ask(client: &MemberProbe, node: &HostPort) -> Result<MemberSample, ProbeFailure> {
     let (before, began) = (clock::wall_ms(), clock::now());
-    let answer = client.send(node, "/api/status", None, ANSWER).await?;
+    let answer = client.get(node, "/api/status", 2 * ANSWER).await?;
     let round = clock::millis(clock::since(began));
-    if answer.status == ErrorCode::WrongPort.status() {
-        return Err(HttpFailure::RaftPort(answer.refusal().await));
-    }
-    let status: NodeStatus = answer.json().await.map_err(HttpFailure::Connect)?;
+    let status: NodeStatus = answer.json().map_err(|_other| {
+        ProbeFailure::BadResponse("not a Conclave node, or an incompatible version".to_owned())
+    })?;
     Ok(MemberSample {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),
@@ -71,7 +70,7 @@ async fn ask(client: &ToolClient, node: &HostPort) -> Result<MemberSample, HttpF
 }
 
 /// Returns the status of the node running at the configured HTTP address, if any.
-pub(super) async fn running_here(client: &ToolClient, config: &Config) -> Option<NodeStatus> {
+pub(super) async fn running_here(client: &MemberProbe, config: &Config) -> Option<NodeStatus> {
     ask(client, &config.http)
         .await
         .ok()
@@ -80,7 +79,7 @@ pub(super) async fn running_here(client: &ToolClient, config: &Config) -> Option
 
 /// Checks every member listed in the flags, the running node's status or the last snapshot.
 pub(super) async fn examine(
-    client: &ToolClient,
+    client: &MemberProbe,
     config: &Config,
     running: Option<&NodeStatus>,
     dir_info: &DirectoryInfo,
@@ -123,11 +122,11 @@ pub(super) async fn examine(
                 findings.extend(super::replicas::of_node(&asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
-            Err(HttpFailure::Secret(reason)) => {
+            Err(ProbeFailure::Secret(reason)) => {
                 answered = true;
                 findings.push(Finding::fail(what, reason));
             }
-            Err(HttpFailure::RaftPort(reason)) => {
+            Err(ProbeFailure::RaftPort(reason)) => {
                 answered = true;
                 findings.push(match config.forming {
                     FormationMode::List(_) => {

@@ -7,6 +7,7 @@ mod memory;
 mod multicast;
 mod network;
 mod paths;
+mod probe;
 mod replicas;
 mod security;
 

@@ -6,7 +6,7 @@ use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::Finding;
-use crate::client::ToolClient;
+use super::probe::{MemberProbe, ProbeFailure};
 use crate::clock;
 use crate::config::HostPort;
 
@@ -17,7 +17,7 @@ const LARGE_REQUEST_BYTES: usize = 32 << 10;
 
 /// Returns the problems on the path to a member that has just answered a small request at `http`.
 pub(super) async fn examine(
-    client: &ToolClient,
+    client: &MemberProbe,
     http: &HostPort,
     status: &NodeStatus,
 ) -> Vec<Finding> {
@@ -27,7 +27,7 @@ pub(super) async fn examine(
         problems = raft_port(&raft).await;
     }
     let large = format!("/livez?padding={}", "x".repeat(LARGE_REQUEST_BYTES));
-    if let Err(error) = client.send(http, &large, None, TIMEOUT).await {
+    if let Err(ProbeFailure::NoResponse(error)) = client.get(http, &large, TIMEOUT).await {
         problems.push(format!(
             "small requests arrive, but a large one failed ({error}); check the MTU of the path"
         ));

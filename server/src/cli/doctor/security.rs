@@ -2,16 +2,16 @@
 
 use super::Finding;
 use super::directory::DirectoryInfo;
-use crate::client::ToolClient;
+use super::probe::MemberProbe;
 use crate::clock;
 use crate::config::{Config, SecretPlan};
-use crate::security::{Credentials, CustomCertificate, missing_from_certificate};
+use crate::security::{CustomCertificate, missing_from_certificate};
 
 const WHAT: &str = "security";
 
 /// Returns the findings, and a client for the member checks that logs in with the node's secret.
-pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (ToolClient, Vec<Finding>) {
-    let (mut warnings, mut credentials) = (Vec::new(), None);
+pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe, Vec<Finding>) {
+    let (mut warnings, mut own_secret) = (Vec::new(), None);
     let finding = match config.secret_plan(dir_info.identity.is_none(), &mut warnings) {
         Err(error) => Some(Finding::fail(WHAT, error.to_string())),
         Ok(SecretPlan::Open) => config.insecure.then(|| {
@@ -19,19 +19,20 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (ToolClient,
         }),
         Ok(SecretPlan::Create) => Some(Finding::ok(WHAT, "the node creates the cluster's secret at its first start")),
         Ok(SecretPlan::Use(secret)) => {
-            credentials = Some(Credentials::root(&secret, "this node"));
             let host = &config.http.host;
             if config.data_dir.as_ref().is_some_and(|directory| missing_from_certificate(directory, host)) {
                 warnings.push(format!("the node's certificate is not valid for {host}: restart the node with this -haddr"));
             }
-            Some(Finding::ok(WHAT, format!("secured by the secret {}", secret.id())))
+            let finding = Finding::ok(WHAT, format!("secured by the secret {}", secret.id()));
+            own_secret = Some(secret);
+            Some(finding)
         }
     };
     let warnings = warnings
         .into_iter()
         .map(|warning| Finding::warn(WHAT, warning));
     (
-        ToolClient(credentials),
+        MemberProbe(own_secret),
         finding.into_iter().chain(warnings).collect(),
     )
 }

@@ -8,15 +8,14 @@ use futures::stream;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderValue, Method};
 
-use crate::gateway::Need;
-use crate::http::browser::cross_site;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::headers;
 use crate::http::request::params::Params;
 use crate::multi::state_file;
+use crate::node::Answer;
 use crate::node::read::backup::Backup;
-use crate::node::{Answer, ReadOptions};
+use crate::serving::Edge;
+use crate::serving::browser::cross_site;
 
 /// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that
 /// level. The default level is `consistent`.
@@ -37,11 +36,7 @@ pub(crate) async fn download(
     let Answer {
         value: backup,
         meta,
-    } = edge
-        .node_for_read(Need::Backup, &ReadOptions::level(level))
-        .await?
-        .backup(level)
-        .await?;
+    } = edge.backup(level).await?;
     let length = backup.bytes();
     let body = match *request.method() == Method::HEAD {
         true => Body::empty(),
@@ -60,7 +55,7 @@ pub(crate) async fn download_multi(
 ) -> Result<Response, Failure> {
     cross_site::check_claim(&edge, request.headers())?;
     Params::parse(request.uri().query())?.finish()?;
-    let (state, permit) = edge.multi(Need::Backup).await?.backup().await?;
+    let (state, permit) = edge.multi_backup().await?;
     let records = (state_file::records(state), permit);
     let body = stream::try_unfold(records, |(mut records, permit)| async move {
         let next = tokio::task::spawn_blocking(move || (records.next(), records));

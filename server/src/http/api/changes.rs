@@ -9,14 +9,14 @@ use http::{StatusCode, Uri};
 use super::events::{key_event, lock_event, member_event, prefixes, types};
 use super::history::wall_time;
 use crate::events::Filter;
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::node::ReadOptions;
 use crate::node::read::history::{ChangeCursor, ChangeQuery};
+use crate::serving::Edge;
 use crate::state::{Change, ChangeSet};
 
 /// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&min_revision=`.
@@ -28,7 +28,7 @@ pub(crate) async fn changes(State(edge): State<Edge>, uri: Uri) -> Result<Respon
         ..ReadOptions::level(ReadLevel::Stale)
     };
     params.finish()?;
-    let node = edge.node(Need::Watch(&query.filter))?;
+    let node = edge.local_reader(ReadNeed::Changes(&query.filter))?;
     let turn = edge.budget().page_turn().await?;
     let answer = node.changes(&options, query, recorded).await?;
     let (events, end) = answer.value;

@@ -8,25 +8,24 @@ use conclave_shared::api::cluster::{
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::params::{Params, decode_path};
 use crate::http::{members, render};
 use crate::node::{ChangeRequest, JoinRequest, MemberRef};
+use crate::serving::Edge;
 
 /// Prefix of the routes that have a member's name in the path.
 const MEMBERS: &str = "/api/cluster/members/";
 
 /// `GET /api/status`: this node's status, without contacting other nodes.
 pub(crate) async fn status(State(edge): State<Edge>) -> Result<Response, Failure> {
-    render::json(StatusCode::OK, &edge.node(Need::Status)?.status())
+    render::json(StatusCode::OK, &edge.status_view()?.status())
 }
 
 /// `GET /api/cluster`: every member as this node sees it.
 pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failure> {
-    render::json(StatusCode::OK, &edge.node(Need::Status)?.cluster().await)
+    render::json(StatusCode::OK, &edge.status_view()?.cluster().await)
 }
 
 /// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup.
@@ -62,11 +61,7 @@ pub(crate) async fn add_member(
         replace,
     };
     members::check(&join)?;
-    let joined = edge
-        .node_for_write(Need::Admin)
-        .await?
-        .add_member(join)
-        .await?;
+    let joined = edge.admin().await?.add_member(join).await?;
     render::json(StatusCode::CREATED, &members::join_result(joined))
 }
 
@@ -93,11 +88,7 @@ async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response
         force,
         dry_run,
     };
-    let node = match dry_run {
-        true => edge.node(Need::Admin)?,
-        false => edge.node_for_write(Need::Admin).await?,
-    };
-    let plan = node.change_member(request).await?;
+    let plan = edge.change_member(request).await?;
     render::json(StatusCode::OK, &plan)
 }
 
@@ -128,11 +119,7 @@ pub(crate) async fn transfer(
     {
         return Err(Failure::invalid("`to` is longer than a node name can be"));
     }
-    let leader = edge
-        .node_for_write(Need::Admin)
-        .await?
-        .transfer_leader(transfer.to)
-        .await?;
+    let leader = edge.admin().await?.transfer_leader(transfer.to).await?;
     render::json(StatusCode::OK, &TransferResult { leader })
 }
 
@@ -144,7 +131,7 @@ pub(crate) async fn raise_format(
     let (parts, body) = request.into_parts();
     Params::parse(parts.uri.query())?.finish()?;
     let DataFormat { format } = body::read_json(&edge, &parts.headers, body).await?;
-    let node = edge.node_for_write(Need::Admin).await?;
+    let node = edge.admin().await?;
     let format = node.require_format(format).await?;
     render::json(StatusCode::OK, &DataFormat { format })
 }
@@ -152,7 +139,7 @@ pub(crate) async fn raise_format(
 /// `POST /api/cluster/snapshot`: builds a snapshot of this node's state now.
 pub(crate) async fn snapshot(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     Params::parse(uri.query())?.finish()?;
-    let snapshot_index = edge.node(Need::Admin)?.snapshot().await?;
+    let snapshot_index = edge.snapshot().await?;
     render::json(StatusCode::OK, &SnapshotResult { snapshot_index })
 }
 

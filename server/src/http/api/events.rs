@@ -10,7 +10,6 @@ use conclave_shared::api::events;
 use conclave_shared::{MemberAddress, limits};
 
 use crate::events::{ChangeKind, Filter, Rendering};
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render::{ListDetail, envelope_ref};
 use crate::http::request::extract;
@@ -19,6 +18,7 @@ use crate::http::sse;
 use crate::http::waiting::WaitPolicy;
 use crate::node::watch::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
+use crate::serving::Edge;
 use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName, Record};
 
 /// Maximum number of prefixes per stream.

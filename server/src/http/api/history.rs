@@ -5,14 +5,14 @@ use conclave_shared::{ErrorCode, KeyHistory, KeyVersion, ReadLevel, limits};
 use http::StatusCode;
 use jiff::Timestamp;
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
 use crate::node::ReadOptions;
 use crate::node::read::history::HistoryPoint;
+use crate::serving::Edge;
 use crate::state::{Key, Lifetime, Put};
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
@@ -25,7 +25,7 @@ pub(super) async fn history(
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let node = edge.node_for_read(Need::Read(key), &options).await?;
+    let node = edge.reader(ReadNeed::Keys(key), &options).await?;
     let turn = edge.budget().page_turn().await?;
     let answer = node.versions(&options, key, before, limit).await?;
     let Some(versions) = &answer.value else {
@@ -89,7 +89,7 @@ pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result
     let options = ReadOptions::level(ReadLevel::Consistent);
     let point = HistoryPoint::Revision(revision);
     let answer = edge
-        .node_for_read(Need::Read(key), &options)
+        .reader(ReadNeed::Keys(key), &options)
         .await?
         .get_historical(&options, key, point)
         .await?;

@@ -6,14 +6,14 @@ use conclave_shared::api::lease::{GrantLease, LeaseGrant, LeaseInfo, LeaseList, 
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::{Need, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path};
 use crate::node::{Answer, ServiceError};
+use crate::serving::Edge;
 use crate::state::{self, Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
 const LEASES: &str = "/api/leases/";
@@ -92,7 +92,7 @@ pub(crate) async fn show(State(edge): State<Edge>, uri: Uri) -> Result<Response,
     let options = extract::read_options(&mut params)?;
     params.finish()?;
     let id = id_in(uri.path())?;
-    let node = edge.node_for_read(Need::AnyData, &options).await?;
+    let node = edge.reader(ReadNeed::AnyData, &options).await?;
     let Answer { value: view, meta } = node.view(&options).await?;
     let user = edge.lease_user();
     let render = move || match view.state.leases().get(id) {
@@ -117,7 +117,7 @@ pub(crate) async fn list(State(edge): State<Edge>, uri: Uri) -> Result<Response,
     let start = LeaseId(params.take_number("start")?.unwrap_or(0));
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     params.finish()?;
-    let node = edge.node_for_read(Need::AnyData, &options).await?;
+    let node = edge.reader(ReadNeed::AnyData, &options).await?;
     let Answer { value: view, meta } = node.view(&options).await?;
     let user = edge.lease_user();
     let render = move || {

@@ -20,8 +20,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::search::NameSearch;
 use crate::clock;
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
@@ -29,6 +28,7 @@ use crate::http::request::params::Params;
 use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
+use crate::serving::Edge;
 use crate::state::Key;
 use crate::state::listing::{self, ListEntry, Listing, Page};
 
@@ -48,7 +48,7 @@ pub(crate) async fn list(
     if accepts_lines(headers) {
         query.check_streamable()?;
         let answer = edge
-            .node_for_read(Need::Read(&query.prefix), &options)
+            .reader(ReadNeed::Keys(&query.prefix), &options)
             .await?
             .view(&options)
             .await?;
@@ -83,7 +83,7 @@ pub(crate) async fn children(
     let limit = extract::limit(&mut params)?;
     let requested_at = clock::now();
     let answer = edge
-        .node_for_read(Need::Read(key), &options)
+        .reader(ReadNeed::Keys(key), &options)
         .await?
         .view(&options)
         .await?;
@@ -274,15 +274,11 @@ async fn view(
     query: &Query,
     options: &ReadOptions,
 ) -> Result<Answer<Arc<StateView>>, Failure> {
-    let need = Need::Read(&query.prefix);
+    let need = ReadNeed::Keys(&query.prefix);
     let Some(cursor) = &query.cursor else {
-        return Ok(edge
-            .node_for_read(need, options)
-            .await?
-            .view(options)
-            .await?);
+        return Ok(edge.reader(need, options).await?.view(options).await?);
     };
-    let node = edge.node(need)?;
+    let node = edge.local_reader(need)?;
     if options
         .min_revision
         .is_some_and(|wanted| wanted > cursor.revision)

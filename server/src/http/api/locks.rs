@@ -15,11 +15,7 @@ use http::header::ACCEPT;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 
-use crate::gateway::Need;
-use crate::http::browser::cross_site;
-use crate::http::browser::origin::is_from_a_browser;
-use crate::http::connection::stream::ConnectionFlags;
-use crate::http::edge::Edge;
+use crate::gateway::{Need, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
@@ -28,6 +24,9 @@ use crate::http::waiting::{self, WaitPolicy};
 use crate::http::{headers, render, sse};
 use crate::node::locks::{ClaimRequest, ClaimState, Hold};
 use crate::node::{Answer, ServiceError};
+use crate::serving::browser::cross_site;
+use crate::serving::browser::origin::is_from_a_browser;
+use crate::serving::{ConnectionFlags, Edge};
 use crate::state::{HolderInfo, Lock, LockName, Op, Outcome, Release, SessionId, StateView};
 
 const LOCKS: &str = "/api/locks/";
@@ -75,7 +74,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let options = extract::read_options(&mut params)?;
     params.finish()?;
     let answer = edge
-        .node_for_read(Need::ReadLock(&name), &options)
+        .reader(ReadNeed::Locks(&name), &options)
         .await?
         .view(&options)
         .await?;
@@ -116,7 +115,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
     let options = extract::read_options(&mut params)?;
     params.finish()?;
     let answer = edge
-        .node_for_read(Need::ReadLock(&prefix), &options)
+        .reader(ReadNeed::Locks(&prefix), &options)
         .await?
         .view(&options)
         .await?;
@@ -183,12 +182,8 @@ pub(crate) async fn acquire(
     request.client = edge.client_label(request.client);
     let claim = claim(lock.clone(), &input, request.client.as_deref())?;
     drop(input);
-    if let Some(guard) = &request.guard {
-        edge.authorize(Need::Lock(&guard.lock))?;
-    }
-    let node = edge.node_for_write(Need::Lock(&lock)).await?;
     // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
-    let answer = node.acquire(claim, request).await?;
+    let answer = edge.acquire(claim, request).await?;
     granted(&lock, answer)
 }
 
@@ -341,7 +336,7 @@ async fn hold(
     }
     edge.authorize(Need::Lock(&name))?;
     edge.check_changes()?;
-    if edge.node(Need::Status).is_ok_and(|node| node.is_removed()) {
+    if edge.status_view().is_ok_and(|node| node.is_removed()) {
         return Err(ServiceError::Removed.into());
     }
     let patience = WaitPolicy::of(&request.headers);
@@ -356,20 +351,14 @@ async fn open(
     name: LockName,
     owner: Arc<str>,
 ) -> Result<Response, Failure> {
-    let need = Need::Lock(&name);
-    edge.node_for_stream(need, patience.limit(&edge)).await?;
     let hold = match patience {
         WaitPolicy::Short => {
-            edge.node_for_write(need)
-                .await?
-                .hold(name.clone(), owner)
-                .await?
+            let lock = edge.lock(&name, patience.limit(&edge)).await?;
+            lock.hold(owner).await?
         }
         WaitPolicy::Long => {
-            edge.node_for_patient_write(need)
-                .await?
-                .hold_once_led(name.clone(), owner)
-                .await?
+            let lock = edge.lock_once_led(&name).await?;
+            lock.hold_once_led(owner).await?
         }
     };
     let connection = HoldConnection {

@@ -17,12 +17,12 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::clock;
 use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
 use crate::http::{multi, render};
 use crate::multi::{Content, PeerContact, Sibling, context, distinct};
+use crate::serving::Edge;
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/multi/keys/";
@@ -209,17 +209,17 @@ async fn try_delete(edge: &Edge, request: Request) -> Result<Response, Failure> 
 /// `GET /api/multi`.
 pub(crate) async fn status(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     multi::finish(Params::parse(uri.query())?)?;
-    let multi = edge.multi(Need::Status).await?;
-    let (found, summary) = (multi.state_now(), multi.summary());
+    let multi = edge.multi_status().await?;
+    let (bytes, summary) = (multi.bytes(), multi.summary());
     let member = |contact: PeerContact| MultiPeer {
         node: contact.node,
         last_contact_ms: contact.age.map(clock::millis),
     };
     let status = MultiStatus {
         state: summary.state,
-        reason: found.as_ref().err().map(ToString::to_string),
+        reason: bytes.as_ref().err().map(ToString::to_string),
         keys: summary.keys,
-        bytes: found.map_or(0, |state| state.bytes()),
+        bytes: bytes.unwrap_or(0),
         conflicts: summary.conflicts,
         hash: summary.hash,
         missing: summary.missing,

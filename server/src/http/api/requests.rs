@@ -5,13 +5,12 @@ use axum::response::Response;
 use conclave_shared::{FirstOutcome, RequestOutcome, RequestStatus};
 use http::StatusCode;
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
 use crate::node::ServiceError;
+use crate::serving::Edge;
 use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
 const REQUESTS: &str = "/api/requests/";
@@ -22,7 +21,7 @@ pub(crate) async fn look_up(
     request: Request,
 ) -> Result<Response, Failure> {
     let id = id(request.uri().path())?;
-    let answer = edge.node(Need::Status)?.request_outcome(&id).await?;
+    let answer = edge.status_view()?.request_outcome(&id).await?;
     let body = match &answer.value {
         Some(settled) => render(settled),
         None => RequestOutcome {
@@ -45,15 +44,8 @@ pub(crate) async fn settle(
     let routing = extract::routing(&mut params)?;
     params.finish()?;
     let id = id(uri.path())?;
-    let settled = async {
-        let answer = edge
-            .node_for_write(Need::AnyWrite)
-            .await?
-            .settle(id, routing)
-            .await?;
-        render::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
-    };
-    settled.await
+    let answer = edge.settle(id, routing).await?;
+    render::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
 }
 
 fn id(path: &str) -> Result<RequestId, Failure> {

@@ -7,18 +7,17 @@ use axum::response::Response;
 use conclave_shared::api::metrics::{RANGE_S, STEP_S};
 use http::{StatusCode, Uri};
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
+use crate::serving::Edge;
 
 /// `GET /api/metrics/series?range=15m&step=1s`.
 pub(crate) async fn series(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let mut params = Params::parse(uri.query())?;
     let (range_s, step_s) = window(&mut params)?;
-    let status = edge.node(Need::Status)?.status();
+    let status = edge.status_view()?.status();
     let series = edge.metrics().series(&status, range_s, step_s);
     render::json(StatusCode::OK, &series)
 }

@@ -11,7 +11,6 @@ use http::StatusCode;
 use http::request::Parts;
 
 use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::render::{BINARY, PLAIN};
@@ -19,6 +18,7 @@ use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
 use crate::node::{Answer, AnswerMeta};
+use crate::serving::Edge;
 use crate::state::{KeyCondition, Op, Outcome, Put, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
@@ -44,12 +44,7 @@ pub(crate) async fn transact(
     let op = Op::Transaction(transaction(&input)?);
     let request = frame.request(op);
     let answer = match is_dry_run {
-        true => {
-            edge.node_with_leader(Need::Request(&request))
-                .await?
-                .try_out(request)
-                .await?
-        }
+        true => edge.try_out(request).await?,
         false => edge.write(request, None).await?,
     };
     let Answer { value, meta } = render::applied("", answer)?;

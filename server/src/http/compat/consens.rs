@@ -16,13 +16,13 @@ use axum::response::Response;
 use http::request::Parts;
 use http::{StatusCode, Uri};
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::{Need, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path};
 use crate::http::request::{body, conditions, form};
 use crate::http::{headers, render};
+use crate::serving::Edge;
 use crate::state::{Key, Op, Outcome, Put};
 
 /// Returns the key that a path names.
@@ -36,7 +36,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let (key, headers) = (&key(request.uri())?, request.headers());
     let options = extract::read_options(&mut Params::parse(request.uri().query())?)?;
     let answer = edge
-        .node_for_read(Need::Read(key), &options)
+        .reader(ReadNeed::Keys(key), &options)
         .await?
         .get(&options, key)
         .await?;

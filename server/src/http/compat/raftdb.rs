@@ -20,8 +20,7 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::{Map, Value};
 
-use crate::gateway::Need;
-use crate::http::edge::Edge;
+use crate::gateway::{Need, ReadNeed};
 use crate::http::error::Failure;
 use crate::http::render::{self, PLAIN};
 use crate::http::request::extract::{self, WriteFrame};
@@ -29,6 +28,7 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
 use crate::http::{headers, members};
 use crate::node::{AnswerMeta, JoinRequest};
+use crate::serving::Edge;
 use crate::state::{Key, Op, Outcome, Put, Rejection};
 
 /// Prefix of the routes that have their key in the path.
@@ -103,7 +103,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let key = extract::required_key(uri.path(), KEY, &mut params)?;
     let options = extract::read_options(&mut params)?;
     let answer = edge
-        .node_for_read(Need::Read(&key), &options)
+        .reader(ReadNeed::Keys(&key), &options)
         .await?
         .get(&options, &key)
         .await?;
@@ -179,11 +179,7 @@ pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Result<R
         replace,
     };
     members::check(&join)?;
-    let joined = edge
-        .node_for_write(Need::Admin)
-        .await?
-        .add_member(join)
-        .await?;
+    let joined = edge.admin().await?.add_member(join).await?;
     render::json(StatusCode::OK, &members::join_result(joined))
 }
 

@@ -24,18 +24,17 @@ use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
 use crate::events::{Filter, Rendering};
-use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
 use crate::http::{json_text, render, sse};
 use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
+use crate::serving::Edge;
 use crate::state::{Change, ChangeSet, Key, Record};
 
 /// `GET /api/info`.
 pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {
-    let status = edge.node(Need::Status)?.status();
+    let status = edge.status_view()?.status();
     render::json(StatusCode::OK, &render(&status))
 }
 

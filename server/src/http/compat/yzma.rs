@@ -17,13 +17,13 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form, json};
 use crate::http::{json_text, members, multi, render};
 use crate::multi::{Content, context, distinct};
 use crate::node::JoinOutcome;
+use crate::serving::Edge;
 use crate::state::shared;
 
 /// Maximum number of peers in one request.
@@ -142,7 +142,7 @@ async fn try_join(edge: &Edge, request: Request) -> Result<JoinOutcome, Failure>
 pub(crate) async fn leave(State(edge): State<Edge>, uri: Uri) -> Response {
     let left = async {
         Params::parse(uri.query())?.finish()?;
-        Ok::<_, Failure>(edge.node_for_write(Need::Admin).await?.leave().await?)
+        Ok::<_, Failure>(edge.admin().await?.leave().await?)
     };
     framed(left.await)
 }

@@ -19,15 +19,13 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::head_timer::HeadTimer;
-use super::listener::is_due;
-use super::stream::{ClientStream, ConnectionFlags};
 use crate::clock;
 use crate::http::access::SecuredClient;
-use crate::http::edge::Edge;
 use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
 use crate::metrics::Route;
 use crate::security::{MaybeTls, starts_with_tls};
+use crate::serving::{ClientStream, ConnectionFlags, Edge, is_due};
 
 /// Time that a running request gets to finish after its token has expired or was revoked.
 const TOKEN_GRACE: Duration = Duration::from_secs(1);

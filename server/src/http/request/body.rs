@@ -12,9 +12,8 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::{content_encoding, json};
-use crate::http::budget::{BudgetShare, RequestBudget, SMALL_BYTES};
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
+use crate::serving::{BudgetShare, Edge, RequestBudget, SMALL_BYTES};
 
 /// Limits concurrent decompression. A small body can expand to megabytes.
 static DECODERS: Semaphore = Semaphore::const_new(8);

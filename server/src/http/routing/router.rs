@@ -19,10 +19,10 @@ use http_body::Body as _;
 use super::row::{Needs, ResponseFuture, RouteRow};
 use super::typos;
 use crate::gateway::Need;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::request::params::decode_path;
 use crate::metrics::Route;
+use crate::serving::Edge;
 
 /// The route of the consens API. It matches every path whose first segment is not reserved.
 const FALLBACK: &str = "/{*key}";

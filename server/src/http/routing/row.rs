@@ -12,8 +12,8 @@ use http::Method;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 
 use super::parameters::Parameter;
-use crate::http::edge::Edge;
 use crate::metrics::Route;
+use crate::serving::Edge;
 
 pub(crate) type ResponseFuture = BoxFuture<'static, Result<Response, Infallible>>;
 type MakeSchema = fn(&mut SchemaGenerator) -> Schema;

@@ -16,9 +16,10 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::codec::FramedRead;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument as _;
 
-use super::join;
 use super::reverse::Callbacks;
+use super::{call_log, join};
 use crate::network::Addresses;
 use crate::network::dial::connect::Dialler;
 use crate::network::dial::progress::{LOOKS, Movement};
@@ -145,7 +146,18 @@ impl Peers {
                 "too many requests are queued for this peer".to_owned(),
             ));
         }
-        match tokio::time::timeout(timeout, answered).await {
+        let answer = tokio::time::timeout(timeout, answered).await;
+        // These calls are repeated many times, and each id would stay in the span.
+        let is_refused = matches!(
+            answer,
+            Ok(Ok(
+                Err(CallError::NotSent(_)) | Ok(Err(ServiceError::NoLeader { .. }))
+            ))
+        );
+        if !is_refused {
+            call_log::record_sent(self.dialler.local().id, number);
+        }
+        match answer {
             Ok(Ok(result)) => result,
             Ok(Err(oneshot::error::RecvError { .. })) => {
                 Err(CallError::Lost("this node is stopping".to_owned()))
@@ -370,7 +382,9 @@ pub(in crate::network) async fn serve_calls(
         let (replies, handler) = (replies.clone(), handler.clone());
         // The task needs no timeout: every request has its own deadline.
         tokio::spawn(async move {
-            let result = handler.handle(from, request).await;
+            let span = call_log::span(from, number, &request);
+            let result = handler.handle(from, request).instrument(span.clone()).await;
+            call_log::log_answer(&span, &result);
             // If the peer has disconnected, it must look up the outcome separately.
             drop(replies.send(ReplyFrame { number, result }).await);
             drop(permit);

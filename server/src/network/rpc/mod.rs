@@ -1,5 +1,6 @@
 //! Requests with one answer each: forwarded calls, joins and cluster formation.
 
+mod call_log;
 pub(super) mod calls;
 pub(super) mod form;
 pub(super) mod join;

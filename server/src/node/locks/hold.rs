@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tracing::{Instrument as _, Span};
 
 use super::{AGAIN, ClaimState, RenewalGuard};
 use crate::clock;
@@ -54,12 +55,15 @@ impl Node {
         without_leader: NoLeaderPolicy,
     ) -> Result<Hold, ServiceError> {
         let (claimed, hold) = oneshot::channel();
-        let node = self.clone();
+        let (node, mut span) = (self.clone(), Span::current());
         // Detached, so that a claim that succeeds after the caller has gone is still released.
         runtime::detach(async move {
             let mut id = node.new_request_id();
             let held = loop {
-                let error = match node.claim_to_hold(&lock, &owner, &id).await {
+                // Only the first attempt is in the request's span, which would grow with each one.
+                let span = std::mem::replace(&mut span, Span::none());
+                let attempt = node.claim_to_hold(&lock, &owner, &id).instrument(span);
+                let error = match attempt.await {
                     Ok(Some(hold)) => break Ok(hold),
                     Ok(None) => {
                         id = node.new_request_id();

@@ -28,11 +28,7 @@ pub use hold::Hold;
 const IDLE: Duration = Duration::from_secs(1);
 /// Shortest interval between renewal checks, so that renewals are batched.
 const TOGETHER: Duration = Duration::from_millis(50);
-/// Interval between attempts at a renewal near the deadline; earlier it is a sixth of the time left.
-/// An attempt does not wait for the previous one, which a frozen leader may keep until the claim has
-/// expired.
-const LAST_RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Pause before a request for one claim that found no leader is tried again.
+/// Pause before a failed renewal, acquisition or release is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
 const TAKE: usize = 256;
@@ -54,7 +50,7 @@ pub enum ClaimState {
 pub(super) struct ClaimRenewer {
     claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
     numbers: AtomicU64,
-    added: Notify,
+    rescheduled: Notify,
 }
 
 #[derive(Debug)]
@@ -243,7 +239,7 @@ impl Node {
         keeper.claims.lock().insert(session, kept);
         // Catch up on changes applied before the insert; `follow_claims` handles later ones.
         self.look_up(session);
-        keeper.added.notify_one();
+        keeper.rescheduled.notify_one();
         RenewalGuard {
             keeper,
             session,
@@ -347,7 +343,7 @@ pub(super) async fn keep_claims(node: Node) {
         }
         let wait = next.clamp(TOGETHER, IDLE);
         let (Ok(()) | Err(runtime::Elapsed)) =
-            runtime::timeout(wait, node.0.claims.added.notified()).await;
+            runtime::timeout(wait, node.0.claims.rescheduled.notified()).await;
     }
 }
 
@@ -368,13 +364,24 @@ impl ClaimRenewer {
             }
             if kept.due <= now + TOGETHER {
                 due.push((kept.lock.clone(), *session));
-                let shortest = LAST_RETRY_INTERVAL.min(kept.ttl / 6);
-                kept.due = now + shortest.max((lost_at - now) / 6);
+                // Unless this renewal is confirmed first: on slow disks, renewals must overlap.
+                kept.due = now + kept.ttl / 6;
             }
             let look = kept.due.min(lost_at);
             next = next.min(look.saturating_duration_since(now));
         }
         (due, next)
+    }
+
+    /// Brings the next renewal of these claims forward.
+    fn retry(&self, batch: &[(LockName, SessionId)]) {
+        let (mut claims, due) = (self.claims.lock(), clock::now() + AGAIN);
+        for (_, session) in batch {
+            if let Some(kept) = claims.get_mut(session) {
+                kept.due = kept.due.min(due);
+            }
+        }
+        self.rescheduled.notify_one();
     }
 
     fn confirm(
@@ -398,19 +405,23 @@ impl ClaimRenewer {
 }
 
 async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
-    let began = clock::now();
     let claims = batch.clone();
-    let request = WriteRequest::own(Op::KeepClaims { claims });
-    match node.write(request).await {
-        Ok(Answer {
-            value: Outcome::ClaimsKept { lost },
-            ..
-        }) => node.0.claims.confirm(&batch, &lost, began),
-        Ok(answer) => {
+    match node.write_renewals(Op::KeepClaims { claims }).await {
+        Ok((
+            Answer {
+                value: Outcome::ClaimsKept { lost },
+                ..
+            },
+            began,
+        )) => node.0.claims.confirm(&batch, &lost, began),
+        Ok((answer, _)) => {
             tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal");
         }
-        // `keep_claims` retries. A claim counts as lost if no renewal succeeds within its TTL.
-        Err(error) => tracing::debug!(%error, "lock sessions were not renewed: {error}"),
+        // A claim counts as lost if no renewal succeeds within its TTL.
+        Err(error) => {
+            tracing::debug!(%error, "lock sessions were not renewed: {error}");
+            node.0.claims.retry(&batch);
+        }
     }
 }
 
@@ -436,15 +447,16 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_is_repeated_until_one_attempt_is_confirmed() {
+    fn a_failed_renewal_is_repeated_long_before_the_next_one_is_due() {
         let keeper = ClaimRenewer::default();
         let _cursor = claim(&keeper, Duration::from_secs(3));
         keeper.claims.lock().get_mut(&SessionId(7)).unwrap().due = clock::now();
         let (batch, next) = keeper.take_due();
-        assert_eq!((batch.len(), next), (1, LAST_RETRY_INTERVAL));
+        assert_eq!((batch.len(), next), (1, IDLE));
 
-        keeper.confirm(&batch, &[], clock::now());
-        assert_eq!(keeper.take_due(), (Vec::new(), IDLE));
+        keeper.retry(&batch);
+        let (due, next) = keeper.take_due();
+        assert!(due == batch || next <= AGAIN, "{next:?}");
     }
 
     #[test]

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub use crate::history::{ChangeCursor, ChangeQuery};
-use crate::history::{History, HistoryError, ScanEnd, Versions};
+pub use crate::history::{ChangeCursor, ChangeQuery, ScanEnd, Versions};
+use crate::history::{History, HistoryError};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 use crate::runtime;
 use crate::state::{Change, ChangeSet, Key, Record, StateView};

@@ -6,6 +6,7 @@ mod log_clock;
 pub(super) mod memory;
 mod outcomes;
 pub(super) mod proposals;
+mod renewal_retries;
 mod renewals;
 mod request_ids;
 pub(super) mod revision_lists;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 use tokio::sync::{RwLock, Semaphore};
+use tracing::{Span, field};
 
 use super::consensus::{Consensus, Leader, ProposeError};
 use super::{
@@ -89,6 +91,7 @@ impl Node {
         if let Some(id) = request.request_id {
             proposal.request_id = id;
         }
+        Span::current().record("request_id", field::display(&proposal.request_id));
         proposal.client = request.client;
         proposal.guard = request.guard;
         let deadline = clock::now() + self.leader_wait();

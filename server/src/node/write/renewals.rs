@@ -1,22 +1,16 @@
 //! Renews leases. One command is in flight at a time, and the renewals that arrive meanwhile form
 //! the next one. A renewal is answered after its commit.
 
-use std::time::Duration;
-
 use conclave_shared::limits;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use crate::node::{Answer, Node, ServiceError, WriteRequest};
+use crate::node::{Answer, Node, ServiceError};
 use crate::runtime;
 use crate::state::{LeaseAccess, LeaseRefusal, Op, Outcome};
 
 /// Maximum number of renewals that wait for a command.
 const WAITING: usize = 65_536;
-/// Attempts to commit one command. Renewals are safe to repeat.
-const ATTEMPTS: usize = 3;
-/// Interval between checks for a new term.
-const LOOK: Duration = Duration::from_millis(50);
 
 type Renewed = Result<Answer<u64>, ServiceError>;
 
@@ -72,33 +66,12 @@ impl Node {
                 continue;
             }
             let written = self.write_renewals(Op::RenewLeases { leases }).await;
+            let written = written.map(|(answer, _began)| answer);
             for (at, answer) in answers.into_iter().enumerate() {
                 // Sending fails only if the caller has stopped waiting.
                 drop(answer.send(renewed(&written, at)));
             }
         }
-    }
-
-    /// Commits renewals, and repeats them when the leader changes. A frozen leader would keep them
-    /// for the whole timeout of a write, while its successor expires the leases.
-    async fn write_renewals(&self, op: Op) -> Result<Answer<Outcome>, ServiceError> {
-        for _ in 1..ATTEMPTS {
-            let term = self.0.consensus.facts().term;
-            let new_term = async {
-                while self.0.consensus.facts().term == term {
-                    runtime::sleep(LOOK).await;
-                }
-            };
-            tokio::select! {
-                biased;
-                written = self.write(WriteRequest::own(op.clone())) => match written {
-                    Err(ServiceError::OutcomeUnknown { .. }) => {}
-                    written => return written,
-                },
-                () = new_term => {}
-            }
-        }
-        self.write(WriteRequest::own(op)).await
     }
 }
 

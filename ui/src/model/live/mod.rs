@@ -2,7 +2,6 @@
 
 pub mod recovery;
 pub mod resume;
-pub mod sse;
 pub mod status;
 pub mod tracker;
 pub mod trouble;

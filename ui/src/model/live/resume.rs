@@ -6,9 +6,9 @@
 //! id arrives, and the next connection resumes after the last id.
 
 use conclave_shared::api::events::{Heartbeat, Lagged, Progress};
+use conclave_shared::sse::SseMessage;
 use serde::de::DeserializeOwned;
 
-use super::sse::SseMessage;
 use crate::model::order::sort;
 use crate::model::{
     address::escape,

@@ -1,7 +1,5 @@
 //! Randomised test: every change arrives once or is reported in a gap, however the stream breaks.
 
-use std::hash::{BuildHasher, Hasher, RandomState};
-
 use conclave_shared::api::events::KeyChange;
 
 use super::tests::{hello, keys, put};
@@ -49,9 +47,7 @@ impl FakeLog {
 
 #[test]
 fn every_revision_comes_once_or_in_a_gap_whatever_happens_f_7() {
-    let seed = RandomState::new().build_hasher().finish();
-    for round in 0..300 {
-        let seed = seed.wrapping_add(round);
+    for seed in 0..300 {
         println!("seed {seed}");
         one_life(&mut Prng(seed));
     }

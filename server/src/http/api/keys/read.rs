@@ -4,14 +4,14 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use http::{HeaderMap, StatusCode};
 
-use crate::gateway::Need;
+use crate::gateway::ReadNeed;
 use crate::http::api::{KEYS, history, list};
 use crate::http::compat::tansu;
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
 use crate::http::request::params::Params;
+use crate::serving::Edge;
 use crate::state::Key;
 
 /// `GET|HEAD /api/keys/{key}`, or `?key=`. Lists keys if no key is given.
@@ -53,13 +53,13 @@ async fn read_key(
     let options = extract::read_options(&mut params)?;
     let answer = match moment {
         None => {
-            edge.node_for_read(Need::Read(key), &options)
+            edge.reader(ReadNeed::Keys(key), &options)
                 .await?
                 .get(&options, key)
                 .await?
         }
         Some(point) => {
-            edge.node_for_read(Need::Read(key), &options)
+            edge.reader(ReadNeed::Keys(key), &options)
                 .await?
                 .get_historical(&options, key, point)
                 .await?

@@ -7,15 +7,15 @@ use conclave_shared::{ReadLevel, WriteResult, limits};
 use http::StatusCode;
 use http::request::Parts;
 
-use crate::gateway::Need;
+use crate::gateway::{Need, ReadNeed};
 use crate::http::api::{KEYS, history};
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, form};
 use crate::node::{ReadOptions, RevisionList};
+use crate::serving::Edge;
 use crate::state::{Key, Op, Outcome, Put, listing};
 
 /// `PUT|POST /api/keys/{key}`.
@@ -175,9 +175,7 @@ async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<R
     let deletion = frame.request(Op::DeletePrefix {
         prefix: prefix.to_string(),
     });
-    let node = edge
-        .node_for_read(Need::Request(&deletion), &options)
-        .await?;
+    let node = edge.reader(ReadNeed::DryRun(&deletion), &options).await?;
     let answer = node.view(&options).await?;
     node.check_revocations_kept(&deletion.op, &answer.value.state)?;
     let (view, text) = (answer.value, prefix.clone());

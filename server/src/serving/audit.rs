@@ -7,15 +7,13 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use axum::response::Response;
 use conclave_shared::ErrorCode;
 use http::{HeaderName, HeaderValue, Method, Request, Uri};
 use parking_lot::Mutex;
 
 use crate::clock;
 use crate::gateway::Caller;
-use crate::http::edge::Edge;
-use crate::http::error::AccessRefused;
+use crate::serving::Edge;
 use crate::util::text::escape_controls;
 
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -62,13 +60,8 @@ impl AuditEntry {
         }
     }
 
-    pub(crate) fn finish(self, response: &Response) {
-        let refusal = response.extensions().get().map(|&AccessRefused(code)| code);
-        self.finish_with(response.status().as_u16(), refusal);
-    }
-
     /// `refusal` is set if the response denies access.
-    pub(crate) fn finish_with(mut self, status: u16, refusal: Option<ErrorCode>) {
+    pub(crate) fn finish(mut self, status: u16, refusal: Option<ErrorCode>) {
         self.status = Some(status);
         if let Some(code) = refusal
             && let Some(caller) = self.edge.caller()

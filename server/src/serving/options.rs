@@ -1,9 +1,9 @@
-//! Settings of the HTTP port.
+//! Settings of both client ports.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::http::browser::host_check::HostCheck;
+use super::HostCheck;
 use crate::security::NodeSecurity;
 
 /// Limits of the listener and its connections.

@@ -1,7 +1,7 @@
 //! Incremental parser for server-sent events (WHATWG HTML §9.2.6).
 
-/// Longest line, bytes. A heartbeat of ten members has a few KiB.
-pub const LINE_LIMIT: usize = 4 << 20;
+/// Longest line, bytes. An event has two values of 1.5 MiB, and JSON needs up to six bytes for one.
+pub const LINE_LIMIT: usize = 32 << 20;
 
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -6,13 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::response::Response;
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, limits};
-use http::response::Parts;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::error::Failure;
+use super::RequestRefusal;
 
 /// Bodies up to this size need no reservation.
 pub(crate) const SMALL_BYTES: usize = 16 << 10;
@@ -58,13 +56,13 @@ fn kib(bytes: usize) -> usize {
 async fn acquire(
     from: Option<&Arc<Semaphore>>,
     permits: usize,
-) -> Result<Option<OwnedSemaphorePermit>, Failure> {
+) -> Result<Option<OwnedSemaphorePermit>, RequestRefusal> {
     let Some(semaphore) = from.cloned() else {
         return Ok(None);
     };
     match tokio::time::timeout(WAIT, semaphore.acquire_many_owned(permits as u32)).await {
         Ok(permit) => Ok(permit.ok()),
-        Err(_elapsed) => Err(Failure::new(
+        Err(_elapsed) => Err(RequestRefusal::new(
             ErrorCode::Overloaded,
             "other large requests fill this node's memory for requests",
         )),
@@ -99,7 +97,10 @@ impl RequestBudget {
     /// # Errors
     ///
     /// As [`Self::reserve`].
-    pub(crate) async fn reserve_exactly(&self, bytes: usize) -> Result<BudgetShare, Failure> {
+    pub(crate) async fn reserve_exactly(
+        &self,
+        bytes: usize,
+    ) -> Result<BudgetShare, RequestRefusal> {
         let wanted = kib(bytes.min(self.bytes.unwrap_or(0)));
         acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
     }
@@ -109,7 +110,7 @@ impl RequestBudget {
     /// # Errors
     ///
     /// 429 after [`WAIT`].
-    pub(crate) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, Failure> {
+    pub(crate) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, RequestRefusal> {
         let wanted = kib(COPIES * bytes.min(limits::BODY_BYTES));
         acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
     }
@@ -119,7 +120,7 @@ impl RequestBudget {
     /// # Errors
     ///
     /// As [`Self::reserve`].
-    pub(crate) async fn page_turn(&self) -> Result<PageTurn, Failure> {
+    pub(crate) async fn page_turn(&self) -> Result<PageTurn, RequestRefusal> {
         Ok(PageTurn {
             _permit: acquire(self.pages.as_ref(), 1).await?,
             budget: self.clone(),
@@ -150,45 +151,20 @@ impl BudgetShare {
         self.shrink_to(body.len() / COPIES);
         Bytes::from_owner(HeldBytes { body, _share: self })
     }
-
-    /// Renders a response for which this share was reserved.
-    pub(crate) async fn render(self, render: impl Render) -> Result<Response, Failure> {
-        let (parts, body, share) = rendered(render, self).await?;
-        Ok(Response::from_parts(parts, share.hold(body).into()))
-    }
 }
 
 impl PageTurn {
-    /// Renders a page. A large one then waits for its share of the budget.
-    pub(crate) async fn render(self, render: impl Render) -> Result<Response, Failure> {
-        let (parts, mut body, turn) = rendered(render, self).await?;
-        if body.len() > SMALL_PAGE_BYTES {
-            body = turn.budget.reserve(body.len() / COPIES).await?.hold(body);
+    /// Ends the turn with its page. A large page first waits for its share of the budget.
+    ///
+    /// # Errors
+    ///
+    /// As [`RequestBudget::reserve`].
+    pub(crate) async fn hold(self, page: Bytes) -> Result<Bytes, RequestRefusal> {
+        if page.len() <= SMALL_PAGE_BYTES {
+            return Ok(page);
         }
-        Ok(Response::from_parts(parts, body.into()))
+        Ok(self.budget.reserve(page.len() / COPIES).await?.hold(page))
     }
-}
-
-/// A function that renders a whole response.
-pub(crate) trait Render: FnOnce() -> Result<Response, Failure> + Send + 'static {}
-
-impl<F: FnOnce() -> Result<Response, Failure> + Send + 'static> Render for F {}
-
-/// Renders off the connection thread. `held` moves along, because rendering goes on if the client
-/// disconnects.
-async fn rendered<T: Send + 'static>(
-    render: impl Render,
-    held: T,
-) -> Result<(Parts, Bytes, T), Failure> {
-    let rendered = tokio::task::spawn_blocking(move || (render(), held)).await;
-    let (response, held) = rendered.map_err(|error| Failure::internal(&error))?;
-    let (parts, body) = response?.into_parts();
-    let body = axum::body::to_bytes(body, usize::MAX).await;
-    Ok((
-        parts,
-        body.map_err(|error| Failure::internal(&error))?,
-        held,
-    ))
 }
 
 #[cfg(test)]
@@ -202,8 +178,7 @@ mod tests {
         let budget = RequestBudget::new(Some(0));
         let page = async |bytes: usize| {
             let turn = budget.page_turn().await.unwrap();
-            let render = move || Ok(Response::new(vec![0; bytes].into()));
-            turn.render(render).await.unwrap()
+            turn.hold(vec![0; bytes].into()).await.unwrap()
         };
         let unread = page(1 << 20).await;
         assert!(budget.reserve(8 << 20).now_or_never().is_none());

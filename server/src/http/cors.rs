@@ -15,9 +15,9 @@ use http::header::{
 };
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
 
-use super::origin;
-use crate::http::edge::Edge;
 use crate::http::routes::ROUTER;
+use crate::serving::Edge;
+use crate::serving::browser::origin;
 
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
 const METHODS: &str = "GET, HEAD";
@@ -92,8 +92,8 @@ impl MemberOrigin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::HttpOptions;
     use crate::http::headers::every_name;
+    use crate::serving::HttpOptions;
 
     const PAGE: &str = "http://node0.example:11000";
 

@@ -28,7 +28,7 @@ pub(super) fn host(headers: &HeaderMap) -> &str {
 }
 
 /// Returns true when `origin` is the address that the request was sent to, or a member's address.
-pub(super) fn is_ours(
+pub(crate) fn is_ours(
     gateway: &Gateway,
     own_address: &str,
     headers: &HeaderMap,

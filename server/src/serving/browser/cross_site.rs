@@ -8,11 +8,14 @@ use http::header::ORIGIN;
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::origin;
-use crate::http::edge::Edge;
-use crate::http::error::Failure;
+use crate::serving::{Edge, RequestRefusal};
 
 /// Refuses a state-changing request from another site.
-pub(crate) fn check(edge: &Edge, method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
+pub(crate) fn check(
+    edge: &Edge,
+    method: &Method,
+    headers: &HeaderMap,
+) -> Result<(), RequestRefusal> {
     if matches!(
         *method,
         Method::GET | Method::HEAD | Method::OPTIONS | Method::TRACE
@@ -24,7 +27,7 @@ pub(crate) fn check(edge: &Edge, method: &Method, headers: &HeaderMap) -> Result
 
 /// Refuses a request from another site, whatever its method. Also used for the GET requests that
 /// acquire a lock or build a backup.
-pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failure> {
+pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), RequestRefusal> {
     // A browser never adds a token by itself, so the page that sent one is authorised.
     if edge.token().is_some() {
         return Ok(());
@@ -33,7 +36,7 @@ pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failur
         // Pages cannot forge this header, and it stays correct behind a proxy that changes `Host`.
         Some(b"same-origin") => return Ok(()),
         Some(b"cross-site") => {
-            return Err(Failure::new(
+            return Err(RequestRefusal::new(
                 ErrorCode::CrossSite,
                 "a page of another site sent this request",
             ));
@@ -52,13 +55,13 @@ pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), Failur
         "the page's origin `{page:.300}` matches neither the Host header `{host:.300}` nor a member. \
          A proxy must pass on the browser's Host header with its port; in nginx: proxy_set_header Host $http_host"
     );
-    Err(Failure::new(ErrorCode::CrossSite, detail))
+    Err(RequestRefusal::new(ErrorCode::CrossSite, detail))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::HttpOptions;
+    use crate::serving::HttpOptions;
 
     #[test]
     fn only_own_pages_and_plain_clients_may_change_state() {

@@ -9,7 +9,7 @@ use conclave_shared::ErrorCode;
 use http::HeaderMap;
 
 use super::origin::{self, Authority};
-use crate::http::error::Failure;
+use crate::serving::RequestRefusal;
 
 /// The names under which browsers may reach a node that listens on loopback addresses only.
 #[derive(Debug, Clone)]
@@ -23,7 +23,7 @@ pub struct HostCheck {
 
 impl HostCheck {
     /// Refuses a browser request whose `Host` header has a name that is not allowed.
-    pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), Failure> {
+    pub(crate) fn check(&self, headers: &HeaderMap) -> Result<(), RequestRefusal> {
         if !origin::is_from_a_browser(headers) {
             return Ok(());
         }
@@ -37,7 +37,7 @@ impl HostCheck {
         let detail = format!(
             "browsers may not reach this node as `{name:.255}`; use localhost, or start the node with -hosts {name:.255}"
         );
-        Err(Failure::new(ErrorCode::UnknownHost, detail))
+        Err(RequestRefusal::new(ErrorCode::UnknownHost, detail))
     }
 
     fn allows(&self, name: &str) -> bool {

@@ -59,7 +59,7 @@ impl ConnectionFlags {
     }
 
     /// Records whether the client may still be sending the latest request's body.
-    pub(super) fn set_unread_body(&self, is_unread: bool) {
+    pub(crate) fn set_unread_body(&self, is_unread: bool) {
         self.0.has_unread_body.store(is_unread, Ordering::Release);
     }
 }

@@ -14,12 +14,12 @@ use http::{HeaderMap, Method, StatusCode};
 use parking_lot::Mutex;
 
 use crate::gateway::{Caller, GatewayError};
-use crate::http::edge::Edge;
 use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
 use crate::mutants::{self, Mutant};
 use crate::security::{NodeSecurity, TokenCache};
+use crate::serving::Edge;
 
 /// How often an open connection checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);

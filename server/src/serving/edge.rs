@@ -1,13 +1,13 @@
-//! `Edge`: the state shared by all HTTP handlers. It is the gateway, with what only HTTP needs.
+//! `Edge`: the state shared by all handlers. It is the gateway, with the limits of the client ports.
 
 use std::ops::Deref;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use super::access::RefusalLog;
+use super::audit::RefusalLog;
 use super::budget::RequestBudget;
-use super::connection::options::HttpOptions;
+use super::options::HttpOptions;
 use crate::gateway::{Caller, Gateway};
 use crate::metrics::Metrics;
 

@@ -1,7 +1,7 @@
 //! The listener: accepts connections, limits them, and shuts them down gracefully.
 //!
 //! This accept loop replaces `axum::serve`, which has no header timeout: a client that sends half a
-//! header would hold its connection forever. Only HTTP/1 is served.
+//! header would hold its connection forever.
 
 use std::io;
 use std::sync::Arc;
@@ -13,40 +13,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::requests::HttpConnection;
 use super::threads::Threads;
-use crate::http::edge::Edge;
+use crate::serving::Edge;
 
 /// Pause after an accept error that affects the whole process, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum interval between warnings of the same kind.
 const WARN_EVERY: Duration = Duration::from_secs(10);
-/// How often the state views kept for abandoned paged listings are released.
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
-
-/// Serves HTTP on `threads` until `stop`, then lets running requests finish and returns.
-///
-/// Returns at the latest [`HttpOptions::stop_grace`](super::options::HttpOptions::stop_grace) after `stop`. Dropping the future stops
-/// accepting, but leaves open connections running until they close.
-pub async fn serve(
-    listener: TcpListener,
-    edge: Edge,
-    threads: Arc<Threads>,
-    stop: CancellationToken,
-) {
-    let sweep = async {
-        loop {
-            tokio::time::sleep(SWEEP_EVERY).await;
-            let edge = edge.clone();
-            drop(tokio::task::spawn_blocking(move || edge.sweep()));
-        }
-    };
-    let serve = |edge, stop, socket| HttpConnection { edge, stop }.serve(socket);
-    tokio::select! {
-        () = accept_clients(listener, edge.clone(), threads, stop, serve) => {}
-        () = sweep => {}
-    }
-}
 
 /// Runs `serve` on one of `threads` for each connection, until `stop`. Then waits for them to end.
 pub(crate) async fn accept_clients<Served: Future<Output = ()> + Send + 'static>(
@@ -165,7 +138,7 @@ impl Warnings {
     }
 }
 
-pub(super) fn is_due(last: &mut Option<Instant>) -> bool {
+pub(crate) fn is_due(last: &mut Option<Instant>) -> bool {
     let now = crate::clock::now();
     let due = last.is_none_or(|last| now.duration_since(last) >= WARN_EVERY);
     if due {

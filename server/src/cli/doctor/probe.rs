@@ -1,0 +1,65 @@
+//! Sends the doctor's requests, each to one node, and sorts their failures by the advice that fits.
+
+use std::time::Duration;
+
+use conclave_client::{Conclave, Error, ErrorCause, ErrorKind, Response};
+
+use crate::config::HostPort;
+use crate::security::Secret;
+
+/// Logs in with the node's secret, if it has one.
+pub(super) struct MemberProbe(pub(super) Option<Box<Secret>>);
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ProbeFailure {
+    #[error("{0}")]
+    NoResponse(String),
+    /// A node or a proxy responded, but not with the wanted answer.
+    #[error("{0}")]
+    BadResponse(String),
+    #[error("{0}")]
+    RaftPort(String),
+    /// The two sides have different secrets, or only one has a secret.
+    #[error("{0}")]
+    Secret(String),
+}
+
+impl MemberProbe {
+    pub(super) async fn get(
+        &self,
+        node: &HostPort,
+        path: &str,
+        timeout: Duration,
+    ) -> Result<Response, ProbeFailure> {
+        let mut builder = Conclave::builder(&node.to_string())
+            .direct()
+            .timeout(timeout);
+        if let Some(secret) = &self.0 {
+            builder = builder.token(secret.token_key().root().expose());
+            builder = builder.certificates(secret.certificate_pem());
+        }
+        let sent = async { builder.build()?.request("GET", path).send().await };
+        sent.await.map_err(|error| self.classify(node, &error))
+    }
+
+    fn classify(&self, node: &HostPort, error: &Error) -> ProbeFailure {
+        // The finding already names the address.
+        let mut text = error.to_string().replacen(&format!("{node}: "), "", 1);
+        if let Some((status, code)) = error.status().zip(error.code()) {
+            text = format!("{status} {code}: {text}");
+        }
+        match (error.known_cause(), error.code(), &self.0) {
+            (Some(ErrorCause::RaftPort), ..) => ProbeFailure::RaftPort(text),
+            (Some(ErrorCause::OtherSecret), _, Some(own)) => ProbeFailure::Secret(format!(
+                "{node} has another secret than this node, which has {}",
+                own.id()
+            )),
+            (_, Some("unauthenticated" | "tls_required"), None) => ProbeFailure::Secret(format!(
+                "{node} is secured, and no secret or token was given"
+            )),
+            (Some(ErrorCause::NotANode), ..) | (_, Some(_), _) => ProbeFailure::BadResponse(text),
+            _ if error.kind() == ErrorKind::Denied => ProbeFailure::Secret(text),
+            _ => ProbeFailure::NoResponse(text),
+        }
+    }
+}

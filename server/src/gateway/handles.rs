@@ -1,0 +1,187 @@
+//! The handles that the gateway gives out. Each has only the methods that its permission allows, so
+//! that a write through a handle for the status does not compile.
+//!
+//! The methods are those of [`Node`] and [`Multi`] with the same names.
+
+use std::sync::Arc;
+
+use conclave_shared::api::cluster::MemberPlan;
+use conclave_shared::api::multi::MultiSummary;
+use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
+
+use crate::multi::{self, Multi, PeerContact};
+use crate::node::locks::Hold;
+use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
+use crate::node::watch::spans::SpanStream;
+use crate::node::{Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView};
+use crate::state::{
+    Batch, BatchOutcome, Change, ChangeSet, Key, LockName, Op, Record, Rejection, RequestId,
+    SettledRequest, State,
+};
+
+type ReadResult<T> = Result<Answer<T>, ServiceError>;
+
+/// What every token may see: no key and no lock.
+pub(crate) struct StatusView(pub(super) Arc<Node>);
+
+impl StatusView {
+    pub(crate) fn status(&self) -> NodeStatus {
+        self.0.status()
+    }
+
+    pub(crate) fn leader_id(&self) -> Option<u64> {
+        self.0.leader_id()
+    }
+
+    pub(crate) fn is_removed(&self) -> bool {
+        self.0.is_removed()
+    }
+
+    pub(crate) async fn cluster(&self) -> ClusterStatus {
+        self.0.cluster().await
+    }
+
+    pub(crate) async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {
+        self.0.etcd_members().await
+    }
+
+    pub(crate) async fn request_outcome(
+        &self,
+        id: &RequestId,
+    ) -> ReadResult<Option<SettledRequest>> {
+        self.0.request_outcome(id).await
+    }
+}
+
+/// What every token may see of the multi-master keys.
+pub(crate) struct MultiStatusView<'a>(pub(super) &'a Multi);
+
+impl MultiStatusView<'_> {
+    pub(crate) fn summary(&self) -> MultiSummary {
+        self.0.summary()
+    }
+
+    pub(crate) fn contacts(&self) -> Vec<PeerContact> {
+        self.0.contacts()
+    }
+
+    /// Returns the size of the keys, or why they cannot be read now.
+    pub(crate) fn bytes(&self) -> Result<u64, multi::Error> {
+        Ok(self.0.state_now()?.bytes())
+    }
+}
+
+/// Reads keys, locks and leases. The handler keeps to the names in its [`ReadNeed`](super::ReadNeed).
+pub(crate) struct DataReader(pub(super) Arc<Node>);
+
+impl DataReader {
+    pub(crate) async fn get(
+        &self,
+        options: &ReadOptions,
+        key: &Key,
+    ) -> ReadResult<Option<Arc<Record>>> {
+        self.0.get(options, key).await
+    }
+
+    pub(crate) async fn view(&self, options: &ReadOptions) -> ReadResult<Arc<StateView>> {
+        self.0.view(options).await
+    }
+
+    pub(crate) async fn get_historical(
+        &self,
+        options: &ReadOptions,
+        key: &Key,
+        point: HistoryPoint,
+    ) -> ReadResult<Option<Arc<Record>>> {
+        self.0.get_historical(options, key, point).await
+    }
+
+    pub(crate) async fn versions(
+        &self,
+        options: &ReadOptions,
+        key: &Key,
+        before: Option<u64>,
+        limit: usize,
+    ) -> ReadResult<Option<Versions>> {
+        self.0.versions(options, key, before, limit).await
+    }
+
+    pub(crate) async fn changes<T: Send + 'static>(
+        &self,
+        options: &ReadOptions,
+        query: ChangeQuery,
+        show: fn(&ChangeSet, &Change) -> T,
+    ) -> ReadResult<(Vec<T>, ScanEnd)> {
+        self.0.changes(options, query, show).await
+    }
+
+    pub(crate) fn read_batch(
+        &self,
+        level: ReadLevel,
+        batch: Batch,
+        max_bytes: usize,
+        turn: impl Future<Output = Result<(), ServiceError>> + Send,
+    ) -> impl Future<Output = ReadResult<Result<BatchOutcome, Rejection>>> {
+        self.0.read_batch(level, batch, max_bytes, turn)
+    }
+
+    pub(crate) fn span_stream(&self) -> Result<SpanStream, ServiceError> {
+        self.0.span_stream()
+    }
+
+    pub(crate) async fn cut_off(&self, needs_leader: bool) {
+        self.0.cut_off(needs_leader).await;
+    }
+
+    pub(crate) async fn allow_leading_slash(&self) -> Result<(), ServiceError> {
+        self.0.allow_leading_slash().await
+    }
+
+    pub(crate) fn check_revocations_kept(
+        &self,
+        op: &Op,
+        state: &State,
+    ) -> Result<(), ServiceError> {
+        self.0.check_revocations_kept(op, state)
+    }
+}
+
+/// Takes one lock for a connection.
+pub(crate) struct LockAccess {
+    pub(super) node: Arc<Node>,
+    pub(super) lock: LockName,
+}
+
+impl LockAccess {
+    pub(crate) async fn hold(self, owner: Arc<str>) -> Result<Hold, ServiceError> {
+        self.node.hold(self.lock, owner).await
+    }
+
+    pub(crate) async fn hold_once_led(self, owner: Arc<str>) -> Result<Hold, ServiceError> {
+        self.node.hold_once_led(self.lock, owner).await
+    }
+}
+
+/// Changes the members, the leader and the data format.
+pub(crate) struct Admin(pub(super) Arc<Node>);
+
+impl Admin {
+    pub(crate) async fn add_member(
+        &self,
+        request: JoinRequest,
+    ) -> Result<JoinOutcome, ServiceError> {
+        self.0.add_member(request).await
+    }
+
+    pub(crate) async fn leave(&self) -> Result<MemberPlan, ServiceError> {
+        self.0.leave().await
+    }
+
+    pub(crate) async fn transfer_leader(&self, to: Option<String>) -> Result<String, ServiceError> {
+        self.0.transfer_leader(to).await
+    }
+
+    pub(crate) async fn require_format(&self, format: u8) -> Result<u8, ServiceError> {
+        self.0.require_format(format).await
+    }
+}

@@ -1,0 +1,212 @@
+//! The only methods through which an API reaches the node and the multi-master store. Each chooses
+//! the permission to check, and then runs one operation or returns a narrow handle.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_shared::ReadLevel;
+use conclave_shared::api::access::Permission;
+use conclave_shared::api::cluster::MemberPlan;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::handles::{Admin, DataReader, LockAccess, MultiStatusView, StatusView};
+use super::{Gateway, GatewayError, Need, ReadNeed, wide_deletes};
+use crate::multi::{MultiOutcome, MultiState, MultiWrite};
+use crate::node::locks::ClaimRequest;
+use crate::node::read::backup::Backup;
+use crate::node::watch::{Watch, WatchRequest};
+use crate::node::{
+    Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
+    WriteRequest,
+};
+use crate::state::{LeaseAccess, LeaseId, LockName, Op, Outcome, RequestId, SettledRequest};
+
+/// Pause between attempts to reach a leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+impl Gateway {
+    pub(crate) fn status_view(&self) -> Result<StatusView, GatewayError> {
+        self.node(Need::Status).map(StatusView)
+    }
+
+    /// Returns the handle for a read with these options.
+    pub(crate) async fn reader(
+        &self,
+        need: ReadNeed<'_>,
+        options: &ReadOptions,
+    ) -> Result<DataReader, GatewayError> {
+        self.node_for_read(need.into(), options)
+            .await
+            .map(DataReader)
+    }
+
+    /// Returns the handle for a read that works without a leader.
+    pub(crate) fn local_reader(&self, need: ReadNeed<'_>) -> Result<DataReader, GatewayError> {
+        self.node(need.into()).map(DataReader)
+    }
+
+    /// Opens a stream of changes. Waits at most `limit` for a node that is starting.
+    pub(crate) async fn watch(
+        &self,
+        request: WatchRequest,
+        limit: Option<Duration>,
+    ) -> Result<Watch, GatewayError> {
+        let node = self
+            .node_for_stream(Need::Watch(&request.filter), limit)
+            .await?;
+        Ok(node.watch(request).await?)
+    }
+
+    pub(crate) async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, GatewayError> {
+        let node = self
+            .node_for_read(Need::Backup, &ReadOptions::level(level))
+            .await?;
+        Ok(node.backup(level).await?)
+    }
+
+    /// Evaluates a write as a dry run. It needs the same permissions as the write.
+    pub(crate) async fn try_out(
+        &self,
+        request: WriteRequest,
+    ) -> Result<Answer<Outcome>, GatewayError> {
+        let node = self.node_with_leader(Need::Request(&request)).await?;
+        Ok(node.try_out(request).await?)
+    }
+
+    /// Checks a write's permissions, adds the token name to its client label and its lease, and
+    /// applies it.
+    pub(crate) async fn write(
+        &self,
+        mut request: WriteRequest,
+        revisions: Option<RevisionList>,
+    ) -> Result<Answer<Outcome>, GatewayError> {
+        let node = self.node_for_write(Need::Request(&request)).await?;
+        request.client = self.client_label(request.client);
+        match &mut request.op {
+            Op::GrantLease { owner, .. } => {
+                *owner = self.token().map(|it| it.claims.name.as_str().into())
+            }
+            Op::RevokeLease(access) => access.user = self.lease_user(),
+            _ => {}
+        }
+        let is_split = self.shared.is_secured && wide_deletes::split(&mut request.op);
+        let mut answer = node.write_if(request, revisions).await?;
+        if is_split {
+            wide_deletes::join(&mut answer.value);
+        }
+        Ok(answer)
+    }
+
+    /// Returns the name that a lease's owner must have for this caller to renew it, revoke it or see
+    /// its keys; `None` if the caller may do that with every lease.
+    pub(crate) fn lease_user(&self) -> Option<Arc<str>> {
+        let claims = &self.token()?.claims;
+        (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
+    }
+
+    /// Renews a lease of the caller, and returns its TTL in milliseconds.
+    pub(crate) async fn renew_lease(&self, id: LeaseId) -> Result<Answer<u64>, GatewayError> {
+        let node = self.node_for_write(Need::AnyWrite).await?;
+        let user = self.lease_user();
+        Ok(node.renew_lease(LeaseAccess { id, user }).await?)
+    }
+
+    /// Returns the outcome of a request, or withdraws the request if it has none.
+    pub(crate) async fn settle(
+        &self,
+        id: RequestId,
+        routing: Routing,
+    ) -> Result<Answer<SettledRequest>, GatewayError> {
+        let node = self.node_for_write(Need::AnyWrite).await?;
+        Ok(node.settle(id, routing).await?)
+    }
+
+    /// Requests a lock. `frame` has the request's id, client label and guard.
+    pub(crate) async fn acquire(
+        &self,
+        claim: ClaimRequest,
+        frame: WriteRequest,
+    ) -> Result<Answer<Outcome>, GatewayError> {
+        if let Some(guard) = &frame.guard {
+            self.authorize(Need::Lock(&guard.lock))?;
+        }
+        let node = self.node_for_write(Need::Lock(&claim.lock)).await?;
+        Ok(node.acquire(claim, frame).await?)
+    }
+
+    /// Returns the handle of a lock. Waits at most `limit` for a node that is starting.
+    pub(crate) async fn lock(
+        &self,
+        lock: &LockName,
+        limit: Option<Duration>,
+    ) -> Result<LockAccess, GatewayError> {
+        self.node_for_stream(Need::Lock(lock), limit).await?;
+        Ok(LockAccess {
+            node: self.node_for_write(Need::Lock(lock)).await?,
+            lock: lock.clone(),
+        })
+    }
+
+    /// As [`Self::lock`], but also waits for the leader that the token's revocation check needs. The
+    /// caller limits the wait.
+    pub(crate) async fn lock_once_led(&self, lock: &LockName) -> Result<LockAccess, GatewayError> {
+        loop {
+            match self.lock(lock, None).await {
+                Err(GatewayError::Service(ServiceError::NoLeader { .. })) => {
+                    tokio::time::sleep(RETRY_INTERVAL).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    pub(crate) async fn admin(&self) -> Result<Admin, GatewayError> {
+        self.node_for_write(Need::Admin).await.map(Admin)
+    }
+
+    /// Removes or promotes a member. A dry run also works on a read-only node.
+    pub(crate) async fn change_member(
+        &self,
+        request: ChangeRequest,
+    ) -> Result<MemberPlan, GatewayError> {
+        let node = if request.dry_run {
+            self.node(Need::Admin)?
+        } else {
+            self.node_for_write(Need::Admin).await?
+        };
+        Ok(node.change_member(request).await?)
+    }
+
+    /// Writes a snapshot on this node, and returns its log index.
+    pub(crate) async fn snapshot(&self) -> Result<u64, GatewayError> {
+        Ok(self.node(Need::Admin)?.snapshot().await?)
+    }
+
+    /// Moves this node to the cluster of `peers`.
+    pub(crate) async fn move_to(&self, peers: Vec<String>) -> Result<JoinOutcome, GatewayError> {
+        self.node_for_write(Need::Admin).await?;
+        Ok(self.request_move(peers).await?)
+    }
+
+    pub(crate) async fn multi_status(&self) -> Result<MultiStatusView<'_>, GatewayError> {
+        self.multi(Need::Status).await.map(MultiStatusView)
+    }
+
+    /// Returns the multi-master keys, for a read of those that start with `prefix`.
+    pub(crate) async fn multi_state(&self, prefix: &str) -> Result<MultiState, GatewayError> {
+        Ok(self.multi(Need::Read(prefix)).await?.state().await?)
+    }
+
+    pub(crate) async fn multi_backup(
+        &self,
+    ) -> Result<(MultiState, OwnedSemaphorePermit), GatewayError> {
+        Ok(self.multi(Need::Backup).await?.backup().await?)
+    }
+
+    pub(crate) async fn multi_write(
+        &self,
+        write: MultiWrite,
+    ) -> Result<MultiOutcome, GatewayError> {
+        Ok(self.multi_for_write(&write).await?.write(write).await?)
+    }
+}

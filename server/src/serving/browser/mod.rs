@@ -1,0 +1,19 @@
+//! What pages in a browser may do: which host names, origins and sites are accepted.
+
+pub(crate) mod cross_site;
+mod host_check;
+pub(crate) mod origin;
+
+use http::Request;
+
+use super::{Edge, RequestRefusal};
+
+pub use host_check::HostCheck;
+
+/// Refuses what a browser sends on behalf of another site.
+pub(crate) fn check<B>(edge: &Edge, request: &Request<B>) -> Result<(), RequestRefusal> {
+    if let Some(hosts) = &edge.options().host_check {
+        hosts.check(request.headers())?;
+    }
+    cross_site::check(edge, request.method(), request.headers())
+}

@@ -1,0 +1,22 @@
+//! What the HTTP port and the etcd port share: the accept loop, the threads, the limits, the checks
+//! of browsers and the audit log. Nothing here knows the messages of either API.
+
+mod audit;
+pub(crate) mod browser;
+mod budget;
+mod edge;
+mod listener;
+mod options;
+mod refusal;
+mod stream;
+mod threads;
+
+pub(crate) use audit::AuditEntry;
+pub use browser::HostCheck;
+pub(crate) use budget::{BudgetShare, PageTurn, RequestBudget, SMALL_BYTES};
+pub use edge::Edge;
+pub(crate) use listener::{accept_clients, is_due};
+pub use options::HttpOptions;
+pub(crate) use refusal::RequestRefusal;
+pub(crate) use stream::{ClientStream, ConnectionFlags};
+pub use threads::Threads;
