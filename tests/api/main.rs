@@ -21,6 +21,7 @@ mod ordinary_requests;
 mod permissions;
 mod platform;
 mod read_only;
+mod request_log;
 mod requests;
 mod tidy;
 mod tools;

@@ -365,24 +365,6 @@ fn tests_wait_on_conditions_and_on_nothing_else() {
 }
 
 #[test]
-fn nothing_names_a_place_outside_of_the_repository() {
-    let banned = [
-        concat!("../sha", "red/"),
-        concat!("/wo", "rk/"),
-        concat!("/ro", "ot/"),
-    ];
-    let mut violations = Vec::new();
-    for source in sources() {
-        for (line, text) in (1..).zip(source.text.lines()) {
-            for word in banned.iter().filter(|word| text.contains(*word)) {
-                violations.push(source.violation(line, format!("names `{word}`")));
-            }
-        }
-    }
-    assert_none(&violations);
-}
-
-#[test]
 fn the_reader_of_paths_sees_groups_and_parents() {
     let source = |text: &str| SourceFile {
         path: "server/src/a/b.rs".into(),

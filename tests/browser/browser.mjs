@@ -1,11 +1,10 @@
 // Opens pages in Debian's Chromium and keeps what the browser complains about.
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
 import { serveFrom } from './dist.mjs';
+import { browsers, IS_LONG } from './test.mjs';
 
 // The sandbox needs rights that a container's root has not; the rest keeps the browser off the
 // network.
@@ -18,11 +17,6 @@ const FLAGS = [
   '--disable-component-update',
   '--disable-sync',
 ];
-
-/** Where screenshots go: CONCLAVE_ARTEFACTS, or `target/browser`. */
-export const artefacts =
-  process.env.CONCLAVE_ARTEFACTS ?? fileURLToPath(new URL('../../target/browser', import.meta.url));
-mkdirSync(artefacts, { recursive: true });
 
 /** A name that the browser takes for a host elsewhere. It is this machine. */
 export const ELSEWHERE = 'conclave.test';
@@ -41,6 +35,7 @@ export async function launch(flags = []) {
   const executablePath = process.env.CONCLAVE_CHROMIUM ?? '/usr/bin/chromium-headless-shell';
   const args = [...FLAGS, ...flags, `--host-resolver-rules=MAP ${ELSEWHERE} 127.0.0.1`];
   const browser = await chromium.launch({ executablePath, headless: true, args });
+  browsers.push(browser);
   const folder = process.env.CONCLAVE_UI_DIST;
   const newContext = browser.newContext.bind(browser);
   browser.newContext = async ({ plain, ...options } = {}) => {
@@ -127,11 +122,15 @@ export async function axe(page) {
   return violations.map(({ id, nodes }) => [id, nodes.map(({ html }) => html)]);
 }
 
-/** Calls `look` with a name for each of these widths of the window, in either theme. */
+/**
+ * Calls `look` with a name for each of these sizes of the window. The themes alternate; the long tier
+ * has both themes at each size.
+ */
 export async function eachLook(page, sizes, look) {
-  for (const colorScheme of ['light', 'dark']) {
-    await page.emulateMedia({ colorScheme });
-    for (const [width, height] of sizes) {
+  const themes = ['light', 'dark'];
+  for (const [number, [width, height]] of sizes.entries()) {
+    for (const colorScheme of IS_LONG ? themes : [themes[number % 2]]) {
+      await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height });
       await look(`${colorScheme}-${width}`);
     }
@@ -153,12 +152,11 @@ export async function noSidewaysScroll(page) {
   assert.ok(content <= width, `${content} px of content in ${width} px; too wide:\n${wide.join('\n')}`);
 }
 
-/** Takes pictures of both themes at 360 and 1,440 px, and checks fit and accessibility once in each. */
+/** Checks fit and accessibility at 360 and 1,440 px. */
 export async function inspect(page, name) {
   await eachLook(page, [[360, 740], [1440, 900]], async (look) => {
     await noSidewaysScroll(page);
-    if (['light-360', 'dark-1440'].includes(look)) assert.deepEqual(await axe(page), [], look);
-    await page.screenshot({ path: join(artefacts, `${name}-${look}.png`), animations: 'disabled' });
+    assert.deepEqual(await axe(page), [], `${name} ${look}`);
   });
 }
 

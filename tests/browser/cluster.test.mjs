@@ -1,8 +1,9 @@
 // The cluster that other tests break: cuts cut, and what is healed is whole again.
 import assert from 'node:assert/strict';
-import { after, before, beforeEach, test } from 'node:test';
+import { after, before, beforeEach } from 'node:test';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
+import { test } from './test.mjs';
 
 let cluster;
 let leader;

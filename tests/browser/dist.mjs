@@ -3,7 +3,7 @@
 // which policy; only the files, and the digests of the scripts in them, are the folder's.
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { gunzipSync } from 'node:zlib';
+import { brotliDecompressSync } from 'node:zlib';
 import { extname, join, normalize } from 'node:path';
 
 const TYPES = {
@@ -38,14 +38,14 @@ async function answer(route, folder) {
   const file = join(folder, normalize(`/${isPage ? 'index.html' : name}`));
   const headers = isPage ? await headersOf(origin, file) : {};
   if (!headers) return route.abort('connectionrefused');
-  const packed = `${file}.gz`;
+  const packed = `${file}.br`;
   const isPacked = !existsSync(file) && existsSync(packed);
   if (!isPacked && (!existsSync(file) || !statSync(file).isFile())) {
     return route.fulfill({ status: 404, contentType: 'application/problem+json', body: '{"status":404}' });
   }
   headers['content-type'] = TYPES[extname(file)] ?? 'application/octet-stream';
   headers['cache-control'] = 'no-store';
-  return route.fulfill({ status: 200, headers, body: isPacked ? gunzipSync(readFileSync(packed)) : readFileSync(file) });
+  return route.fulfill({ status: 200, headers, body: isPacked ? brotliDecompressSync(readFileSync(packed)) : readFileSync(file) });
 }
 
 /** The headers of the node's own page, with the digests of this one's scripts; none when it does not answer. */

@@ -1,22 +1,18 @@
 // The screen Events on a real cluster: the log of changes, through everything that breaks its stream.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { after, before, test } from 'node:test';
-import { artefacts, axe, FAULTS, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { axe, eachLook, FAULTS, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { longTest, test } from './test.mjs';
 
-/** The whole measurement of EV-4 takes 30 s; a part of it shows as much. */
-const BURST_S = process.env.FULL ? 30 : 6;
+const BURST_S = 30;
 const PER_SECOND = 1_000;
 /** Changes of one transaction. */
 const BATCH = 100;
-/**
- * Longest task while 1,000 changes a second come, milliseconds. The short run is for any build on any
- * busy machine, where a task's time is also that of others; the full one is for an optimised build alone.
- */
-const LONGEST_TASK_MS = process.env.FULL ? 100 : 500;
+/** Longest task while 1,000 changes a second come, milliseconds. */
+const LONGEST_TASK_MS = 100;
 /** Events that the page keeps, and rows that stand in the document. */
 const [KEPT, IN_DOCUMENT] = [20_000, 80];
 
@@ -204,7 +200,7 @@ test('leaving the screen and coming back loses nothing', async () => {
   await close();
 });
 
-test(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page responsive and its memory bounded`, async () => {
+longTest(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page responsive and its memory bounded`, async () => {
   const { page, complaints, close } = await eventsPage('?prefix=burst/');
   const at = await cluster.leader();
   let written = 0;
@@ -353,23 +349,17 @@ test('G-7 MO the screen breaks no rule of accessibility and fits a desk and a te
   await newest(page, 'look/tail');
   assert.equal(await rows(page).filter({ hasText: 'broken' }).locator('.ev-by').textContent(), 'Held by job-7');
   const opener = rows(page).last().getByRole('button');
-  for (const colorScheme of ['light', 'dark']) {
-    for (const [width, height] of [[1280, 800], [360, 740]]) {
-      await page.emulateMedia({ colorScheme });
-      await page.setViewportSize({ width, height });
-      await following(page);
-      await noSidewaysScroll(page);
-      assert.deepEqual(await axe(page), [], `${colorScheme} ${width}`);
-      await page.screenshot({ path: join(artefacts, `events-${colorScheme}-${width}.png`) });
-      await opener.click();
-      await page.getByTestId('event-detail').waitFor();
-      await noSidewaysScroll(page);
-      assert.deepEqual(await axe(page), [], `opened, ${colorScheme} ${width}`);
-      await page.screenshot({ path: join(artefacts, `events-open-${colorScheme}-${width}.png`) });
-      await opener.click();
-      await page.getByTestId('event-detail').waitFor({ state: 'detached' });
-      await log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight));
-    }
-  }
+  await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
+    await following(page);
+    await noSidewaysScroll(page);
+    assert.deepEqual(await axe(page), [], look);
+    await opener.click();
+    await page.getByTestId('event-detail').waitFor();
+    await noSidewaysScroll(page);
+    assert.deepEqual(await axe(page), [], `opened, ${look}`);
+    await opener.click();
+    await page.getByTestId('event-detail').waitFor({ state: 'detached' });
+    await log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight));
+  });
   await close();
 });

@@ -2,11 +2,11 @@
 // and cut off, and whose answers are replaced.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { after, afterEach, before, test } from 'node:test';
-import { ELSEWHERE, FAULTS, artefacts, axe, eachLook, launch, live, noSidewaysScroll, open, readBar } from './browser.mjs';
+import { after, afterEach, before } from 'node:test';
+import { ELSEWHERE, FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
+import { test } from './test.mjs';
 
 /** Longest wait for what a page is to show, on a busy machine. */
 const SHOWN_WITHIN_MS = 20_000;
@@ -85,7 +85,6 @@ test('F-1 a node that is cut off says so, how old its copy is, and where to look
       await link.waitFor();
       assert.equal(await link.getAttribute('href'), `${cluster.node(id).url}/ui/events?prefix=a%2F`);
     }
-    await page.screenshot({ path: join(artefacts, 'failures-cut-off.png') });
   } finally {
     cluster.heal();
   }
@@ -191,7 +190,6 @@ test('F-6 a node that is killed is said to be lost, tried again, and is live wit
     await eventually('the headline says who goes on', async () =>
       (await page.getByTestId('headline').textContent()) === `${follower} is unreachable. ${leader} is the leader, the cluster works.`);
     assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${cluster.node(leader).url}/ui/`);
-    await page.screenshot({ path: join(artefacts, 'failures-lost.png') });
   } finally {
     await cluster.start(follower);
   }
@@ -402,7 +400,6 @@ test('the bar breaks no rule of accessibility and fits a telephone, in both them
       assert.deepEqual(await axe(page), [], name);
       await noSidewaysScroll(page);
       assert.equal(await page.getByTestId('bar').count(), 1);
-      await page.screenshot({ path: join(artefacts, `failures-bar-${name}.png`) });
     });
   } finally {
     cluster.heal();

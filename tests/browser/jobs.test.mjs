@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { FAULTS, inspect, launch, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { at, edit, fill, find, morning, shows, siteOf } from './jobs.mjs';
@@ -14,6 +14,7 @@ import { press, type } from './keyboard.mjs';
 import { startNginx } from './nginx.mjs';
 import { eventually, makeNode } from './node.mjs';
 import { freePorts } from './ports.mjs';
+import { test } from './test.mjs';
 
 const OPTIONS = { allow: [...FAULTS, /status of (404|412)/], permissions: ['clipboard-read', 'clipboard-write'] };
 

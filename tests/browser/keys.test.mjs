@@ -1,12 +1,13 @@
 // The screen Keys on one real node: the list, the search, making and deleting keys. The value pane has
 // tests of its own.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, axe, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { axe, eachLook, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { IS_LONG, test } from './test.mjs';
 
-const MANY = 100_000;
+const THOUSANDS = IS_LONG ? 100 : 20;
+const MANY = THOUSANDS * 1_000;
 /** Operations of one transaction. */
 const OPS = 128;
 /** Transactions that are sent at a time. */
@@ -15,8 +16,8 @@ const LANES = 16;
 const FIRST_ROWS_MS = 400;
 /** Longest time without rows while the list is scrolled. */
 const BLANK_MS = 100;
-/** From Enter to a key among 100,000. The full run is for an optimised server on an idle machine. */
-const FOUND_MS = process.env.FULL ? 1_000 : 3_000;
+/** From Enter to a key among many. The long tier has an optimised server and an idle machine. */
+const FOUND_MS = IS_LONG ? 1_000 : 3_000;
 /** Most elements for rows; one more may hold the focus. */
 const MOST_ROWS = 80;
 
@@ -250,7 +251,6 @@ test('KV-13 deleting a prefix counts, names, asks for the prefix, and says what 
   assert.equal(await confirm.isDisabled(), true);
   await page.getByTestId('confirm-name').fill('doomed');
   assert.equal(await confirm.isDisabled(), true);
-  await page.screenshot({ path: join(artefacts, 'keys-erase.png') });
   await page.getByTestId('confirm-name').fill('doomed/');
   await confirm.click();
   await page.waitForFunction(() => document.querySelector('[data-testid="erase-said"]')?.textContent === 'Deleted 25 keys.');
@@ -279,7 +279,6 @@ test('KV-16 a new key is completed and checked while it is typed, and created on
   await page.waitForFunction(() => /This name is free/.test(document.querySelector('[data-testid="key-name-said"]').textContent));
   await page.getByTestId('key-value').fill('{"big":9007199254740993}');
   await page.getByTestId('key-ttl').fill('2h');
-  await page.screenshot({ path: join(artefacts, 'keys-create.png') });
   await page.getByTestId('key-create').click();
   await key('app/config/born').waitFor();
   assert.equal(query(page).get('key'), 'app/config/born');
@@ -311,7 +310,6 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
     assert.equal(await key(name).getAttribute('title'), name);
   }
   assert.equal(await page.locator('img').count(), 0);
-  await page.screenshot({ path: join(artefacts, 'keys-hostile.png') });
   await page.getByTestId('view-tree').click();
   await folder('hostile/a/').waitFor();
   await page.goto(`${node.url}/ui/keys?key=${encodeURIComponent('hostile/a//b')}`);
@@ -327,7 +325,7 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
   await close();
 });
 
-test('KV-2 a list of 100,000 keys', async () => {
+test(`KV-2 a list of ${MANY} keys`, async () => {
   const filled = await fill('bulk/', MANY);
   const { page, complaints, close, folder, key, scope } = await openKeys();
   await folder('bulk/').waitFor();
@@ -339,11 +337,11 @@ test('KV-2 a list of 100,000 keys', async () => {
     look();
   }));
   const loading = Date.now();
-  await scope(/of 100,\d{3} loaded|^100,\d{3} keys/);
-  await scope(/^100,\d{3} keys *(Delete.*)?$/);
+  await scope(new RegExp(`of ${THOUSANDS},\\d{3} loaded|^${THOUSANDS},\\d{3} keys`));
+  await scope(new RegExp(`^${THOUSANDS},\\d{3} keys *(Delete.*)?$`));
   const loaded = Date.now() - loading;
   const set = await key('bulk/000003').evaluate(({ ariaSetSize, ariaPosInSet }) => [ariaSetSize, ariaPosInSet]);
-  assert.deepEqual(set, ['100000', '4']);
+  assert.deepEqual(set, [String(MANY), '4']);
   const rowCount = await page.getByTestId('key-list').getAttribute('aria-rowcount');
   assert.ok(Number(rowCount) > MANY, rowCount);
 
@@ -412,7 +410,7 @@ test('KV-2 a list of 100,000 keys', async () => {
   await close();
 });
 
-test('job 2: a key is found among 100,000', async () => {
+test(`job 2: a key is found among ${MANY}`, async () => {
   await put('config/prod/payments/database', 'x');
   const { page, complaints, close } = await open(browser, `${node.url}/ui/`);
   await live(page);
@@ -431,15 +429,14 @@ test('job 2: a key is found among 100,000', async () => {
 test('KV-13 more keys than one request takes are deleted in parts, until somebody says stop', async () => {
   const { page, complaints, close, folder } = await openKeys('?prefix=bulk/');
   await page.getByTestId('prefix-delete').click();
-  await page.waitForFunction(() => /^100,000 keys, deleted in batches/.test(document.querySelector('[data-testid="erase-count"]')?.textContent));
+  await page.getByTestId('erase-count').filter({ hasText: new RegExp(`^${THOUSANDS},000 keys, deleted in batches`) }).waitFor();
   await page.getByTestId('confirm-name').fill('bulk/');
   await page.getByTestId('confirm').click();
   await page.waitForFunction(() => document.querySelector('.keys-erasing progress')?.value > 1_000);
-  await page.screenshot({ path: join(artefacts, 'keys-erasing.png') });
   await page.getByTestId('erase-stop').click();
   const said = page.getByTestId('erase-said');
   await page.waitForFunction(() => /^Stopped/.test(document.querySelector('[data-testid="erase-said"]')?.textContent));
-  const [, deleted] = (await said.textContent()).replaceAll(',', '').match(/^Stopped\. Deleted (\d+) of 100000 keys\.$/);
+  const [, deleted] = (await said.textContent()).replaceAll(',', '').match(`^Stopped\\. Deleted (\\d+) of ${MANY} keys\\.$`);
   const { count } = await call(node, 'GET', '/api/keys?prefix=bulk/&limit=1&count=true&keys=true');
   assert.equal(count, MANY - Number(deleted));
   await page.getByTestId('erase-close').click();
@@ -454,16 +451,11 @@ test('G-7 MO the screen breaks no rule of accessibility and fits, in either them
   const { page, close, key } = await openKeys('?open=app/', { bypassCSP: true });
   /** Checks what the page shows at both sizes, in both themes. */
   const check = async (name) => {
-    for (const colorScheme of ['light', 'dark']) {
-      for (const [width, height] of [[1280, 800], [360, 740]]) {
-        await page.emulateMedia({ colorScheme });
-        await page.setViewportSize({ width, height });
-        await noSidewaysScroll(page);
-        await page.waitForFunction(() => document.getAnimations().length === 0);
-        assert.deepEqual(await axe(page), [], `${name} ${colorScheme} ${width}`);
-        await page.screenshot({ path: join(artefacts, `keys-${name}-${colorScheme}-${width}.png`) });
-      }
-    }
+    await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
+      await noSidewaysScroll(page);
+      await page.waitForFunction(() => document.getAnimations().length === 0);
+      assert.deepEqual(await axe(page), [], `${name} ${look}`);
+    });
   };
   await key('app/main').waitFor();
   await check('list');

@@ -1,11 +1,11 @@
 // The screen Lab against a cluster of real nodes: what each node answers at each level, whole and broken.
 import assert from 'node:assert/strict';
-import { after, before, beforeEach, test } from 'node:test';
+import { after, before, beforeEach } from 'node:test';
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { artefacts, axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
+import { test } from './test.mjs';
 
 const SEEN_WITHIN_MS = 15_000;
 const LEVELS = ['stale', 'default', 'consistent'];
@@ -75,7 +75,6 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
   }
   assert.deepEqual([...chips].map((letters) => letters.length), [3], 'equal values have equal letters');
   await says(page.getByTestId('lab-verdict'), /All 3 nodes that responded return the newest value at every level/);
-  await page.screenshot({ path: join(artefacts, 'lab-light.png') });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -138,7 +137,6 @@ test('LAB-2 a run of fifty writes draws a dot for each node and write', async ()
   await answered(page);
   const stored = await fetch(`${cluster.node(leader).url}/api/keys/lab/probe?level=consistent`);
   assert.equal(await stored.text(), '50');
-  await page.screenshot({ path: join(artefacts, 'lab-run.png'), fullPage: true });
   assert.deepEqual(complaints.filter((text) => !/status of 404/.test(text)), []);
   await close();
 });
@@ -164,7 +162,6 @@ test('LAB-4 the minority of a partition gives its old value at stale and refuses
     }
     await says(cell(page, leader, 'consistent').getByTestId('lab-value'), /^2$/);
     await says(page.getByTestId('lab-verdict'), new RegExp(`^${cutOff} is cut off: stale reads still return an old value, consistent reads are refused`));
-    await page.screenshot({ path: join(artefacts, 'lab-cut.png') });
   } finally {
     cluster.heal();
   }
@@ -200,7 +197,6 @@ test('G-7 MO the screen breaks no rule of accessibility and fits a telephone, in
   await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
     await noSidewaysScroll(page);
     assert.deepEqual(await axe(page), [], look);
-    await page.screenshot({ path: join(artefacts, `lab-${look}.png`), fullPage: true });
   });
   await close();
 });

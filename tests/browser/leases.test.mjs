@@ -2,10 +2,11 @@
 // The tests share one node and run in order, because the first lease changes the data format.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { inspect, launch, live, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { freePort } from './ports.mjs';
+import { test } from './test.mjs';
 
 let node;
 let etcd;

@@ -1,13 +1,13 @@
 // The screen Locks on a real cluster: what it shows of others' locks, and locks that tabs hold.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
+import { IS_LONG, test } from './test.mjs';
 
 /** Hand-overs between two tabs. */
-const HAND_OVERS = process.env.FULL ? 50 : 10;
+const HAND_OVERS = IS_LONG ? 50 : 10;
 /** How often the screen is left while news come. */
 const LEFT = 20;
 /** TTL of a short claim that the form offers, milliseconds. */
@@ -219,7 +219,6 @@ test('LK-4 a tab that is cut off says loudly that it no longer holds its lock, a
   }
   await page.getByTestId('nav-keys').click();
   await page.getByTestId('lock-lost').waitFor();
-  await page.screenshot({ path: join(artefacts, 'locks-lost.png') });
   await breakIt('lost');
   await live(page, await cluster.waitForLeader());
   assert.deepEqual(complaints, []);
@@ -380,14 +379,9 @@ test('G-7 MO the screen breaks no rule of accessibility and fits a desk and a te
   await take(page, 'mine', { ttl: 60_000 });
   await mine(page, 'mine', 'held').waitFor();
   await row(page, 'mine').waitFor();
-  for (const colorScheme of ['light', 'dark']) {
-    for (const [width, height] of [[1280, 800], [360, 740]]) {
-      await page.emulateMedia({ colorScheme });
-      await page.setViewportSize({ width, height });
-      await noSidewaysScroll(page);
-      assert.deepEqual(await axe(page), [], `${colorScheme} ${width}`);
-      await page.screenshot({ path: join(artefacts, `locks-${colorScheme}-${width}.png`), fullPage: true });
-    }
-  }
+  await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
+    await noSidewaysScroll(page);
+    assert.deepEqual(await axe(page), [], look);
+  });
   await close();
 });

@@ -1,9 +1,10 @@
 // Locks that a page's `EventSource` holds, and what a browser does that must take none.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { ELSEWHERE, launch } from './browser.mjs';
 import { listen, plainPage } from './event-source.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 const EVENTS = ['granted', 'not_granted', 'ping', 'lost'];
 /** Between the end of a connection and the next one's grant; the test looks every 50 ms. */

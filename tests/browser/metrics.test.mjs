@@ -1,10 +1,10 @@
 // The screen Metrics on a real cluster: what its charts say is what the node measured.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually } from './node.mjs';
+import { test } from './test.mjs';
 
 const CHARTS = ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'watchers', 'term', 'keys', 'bytes', 'memory'];
 /**
@@ -72,7 +72,6 @@ test('ME-1 every chart says what the node measured', async () => {
   const followers = cluster.ids.filter((id) => id !== node.id);
   for (const follower of followers) await series(page, 'lag', `${follower} lag`).waitFor();
   assert.match(await valueOf(page, 'memory', 'process'), /MiB$/);
-  await page.screenshot({ path: join(artefacts, 'metrics-light.png'), fullPage: true });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -152,7 +151,6 @@ test('ME-3 ME-4 a new leader is marked on every chart, and seconds without figur
   const [term] = await lines(page, 'term');
   assert.ok(term.split('M').length > 2, `the line is in two: ${term}`);
   assert.ok((await gap.last().locator('..').boundingBox()).width > 2);
-  await page.screenshot({ path: join(artefacts, 'metrics-gap.png') });
   node = cluster.node(await cluster.waitForLeader());
   await close();
 });
@@ -243,7 +241,6 @@ test('ME-6 a tick of seven nodes\' figures costs some milliseconds of script', a
   const cost = Math.min(...runs) - shell;
   console.log(`a tick: ${cost.toFixed(2)} ms of script, beside ${shell.toFixed(2)} ms of the rest of the page`);
   assert.ok(cost < SCRIPT_MS, `${runs}`);
-  await page.screenshot({ path: join(artefacts, 'metrics-seven.png'), fullPage: true });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -296,14 +293,9 @@ test('G-6 charts without an answer keep what they have, say why, and try again',
 
 test('MO G-7 the screen fits a telephone and breaks no rule in either theme', async () => {
   const { page, close } = await show('?table=keys', { bypassCSP: true });
-  for (const colorScheme of ['light', 'dark']) {
-    await page.emulateMedia({ colorScheme });
-    for (const [width, height] of [[1280, 800], [360, 740]]) {
-      await page.setViewportSize({ width, height });
-      await noSidewaysScroll(page);
-      assert.deepEqual(await axe(page), [], `${colorScheme} ${width}`);
-      await page.screenshot({ path: join(artefacts, `metrics-${colorScheme}-${width}.png`) });
-    }
-  }
+  await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
+    await noSidewaysScroll(page);
+    assert.deepEqual(await axe(page), [], look);
+  });
   await close();
 });

@@ -1,11 +1,11 @@
 // The screen Nodes against a cluster of real nodes: two sources of evidence, and real changes of members.
 import assert from 'node:assert/strict';
-import { after, before, beforeEach, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, before, beforeEach } from 'node:test';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually, makeNode } from './node.mjs';
 import { freePort } from './ports.mjs';
+import { test } from './test.mjs';
 
 /** Longest time for a page to see what a node knows, and for a probe to be repeated. */
 const SEEN_WITHIN_MS = 15_000;
@@ -86,7 +86,6 @@ test('ND-1 every member has a row with its part, log, addresses and its own dash
     assert.equal(await link.getAttribute('href'), `http://${http}/ui/nodes`);
   }
   await says(row(page, followers[1]), /<?0\.\d s ago/);
-  await page.screenshot({ path: join(artefacts, 'nodes-light.png') });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -104,7 +103,6 @@ test('ND-2 a member that only the browser hears is shown as what it says, and th
     await has(row(page, followers[1]), 'data-heard', 'true');
     for (let n = 0; n < 3; n += 1) await cluster.api('PUT', '/api/keys/while-cut', 'value', leader);
     await says(row(page, cutOff).getByTestId('node-applied'), /[3-9] behind, <?\d+(\.\d)? s/);
-    await page.screenshot({ path: join(artefacts, 'nodes-cut.png') });
   } finally {
     cluster.heal();
   }
@@ -184,7 +182,6 @@ test('ND-3 the details of a node have its facts, its log, its changes and its ra
   assert.deepEqual([raw.node, raw.id], [leader, status.id]);
   await detail.getByTestId('raw-copy').click();
   await says(detail.getByTestId('raw-copy'), /^Copied$/);
-  await page.screenshot({ path: join(artefacts, 'nodes-detail.png'), fullPage: true });
 
   await page.reload();
   await page.getByTestId('node-detail').waitFor();
@@ -241,7 +238,6 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
     assert.equal(await page.getByTestId('confirm').isDisabled(), true);
     await page.getByTestId('member-force').check();
     assert.equal(await page.getByTestId('confirm').isEnabled(), true);
-    await page.screenshot({ path: join(artefacts, 'nodes-force.png') });
     await page.getByTestId('cancel').click();
     await page.getByTestId('confirm').waitFor({ state: 'detached' });
     assert.equal((await cluster.status(leader)).members.length, 3);
@@ -267,7 +263,6 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await page.getByTestId('member-name').fill(gone.slice(0, -1));
   assert.equal(await confirm.isDisabled(), true, 'half a name is none');
   await page.getByTestId('member-name').fill(gone);
-  await page.screenshot({ path: join(artefacts, 'nodes-remove.png') });
   await confirm.click();
   await says(page.getByTestId('toast').last(), new RegExp(`${gone} was removed: 2 of 2 voters`));
   await eventually('it is no member', async () => (await cluster.status(leader)).members.length === 2, SEEN_WITHIN_MS);
@@ -278,7 +273,6 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await cluster.kill(gone);
   await page.getByTestId('member-add').click();
   await says(page.getByTestId('join-progress'), /^Waiting for the node/);
-  await page.screenshot({ path: join(artefacts, 'nodes-add.png') });
   const ports = { http: cluster.node(gone).port, raft: await freePort() };
   second = makeNode(gone, ports, ['-join', `localhost:${cluster.node(leader).port}`]);
   await second.start();
@@ -301,7 +295,6 @@ test('G-7 MO the screen breaks no rule of accessibility and fits a telephone, in
   await looks(async (look) => {
     await noSidewaysScroll(page);
     assert.deepEqual(await axe(page), [], look);
-    await page.screenshot({ path: join(artefacts, `nodes-${look}.png`), fullPage: true });
   });
   await page.getByTestId('member-remove').click();
   await page.getByTestId('plan-text').waitFor();

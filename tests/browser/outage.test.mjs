@@ -1,11 +1,12 @@
 // Job 4: in each outage, one screen says what is wrong, what works and what to do. The tests run in
 // order on one cluster, and leave pictures of both themes at 360 and 1,440 px.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { FAULTS, inspect, launch, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { fill, shows, siteOf } from './jobs.mjs';
 import { startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 const OPTIONS = { allow: [...FAULTS, /CORS policy|ERR_FAILED/], bypassCSP: true };
 

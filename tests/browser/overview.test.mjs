@@ -1,10 +1,10 @@
 // The screen Overview on a real cluster of three, and on a real node without keys.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { FAULTS, artefacts, axe, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 const DESK = { width: 1280, height: 900 };
 const TELEPHONE = { width: 360, height: 740 };
@@ -140,7 +140,6 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
       throw new Error(`${stored} columns of ${early}`);
     });
     await eventually('5 s old', async () => (await seat(page, cut).getAttribute('data-age')) !== null);
-    await page.screenshot({ path: join(artefacts, 'overview-cut-follower.png') });
   } finally {
     cluster.heal();
   }
@@ -241,7 +240,6 @@ test('OV-8 the same facts stand in a table, and the picture has words', async ()
   await page.reload();
   await page.locator('.ov-members').waitFor();
   assert.equal(await page.getByTestId('view-as-table').getAttribute('aria-pressed'), 'true', 'it is in the address');
-  await page.screenshot({ path: join(artefacts, 'overview-table.png') });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -346,13 +344,11 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
     await page.setViewportSize({ width, height: 900 });
     await noSidewaysScroll(page);
     await noOverlap(page, width);
-    await page.screenshot({ path: join(artefacts, `overview-eleven-${width}.png`) });
   }
   await page.setViewportSize(TELEPHONE);
   await noSidewaysScroll(page);
   const height = await page.locator('.ov-rows').evaluate((rows) => rows.getBoundingClientRect().height);
   assert.ok(height <= 120, `a ribbon of ${height} px`);
-  await page.screenshot({ path: join(artefacts, 'overview-eleven-360.png'), fullPage: true });
 
   await page.setViewportSize(DESK);
   await page.evaluate(() => {
@@ -365,7 +361,6 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   await says(page, 'reign', /^Electing, \d\.\d s$/);
   await says(page, 'term', /^Term 9$/);
   await says(page, 'headline', /^No leader: 6 of 7 voters are electing one\. Writes wait\.$/);
-  await page.screenshot({ path: join(artefacts, 'overview-electing.png') });
   await context.close();
 });
 
@@ -379,8 +374,6 @@ test('MO the screen fits a desk and a telephone in both themes', async () => {
     for (const viewport of [DESK, TELEPHONE]) {
       await page.setViewportSize(viewport);
       await noSidewaysScroll(page);
-      const path = join(artefacts, `overview-${colorScheme}-${viewport.width}.png`);
-      await page.screenshot({ path, fullPage: true });
     }
     const heights = await page.getByTestId('ribbon').locator('.ov-rows').evaluate((rows) => rows.getBoundingClientRect().height);
     assert.ok(heights <= 120, `a ribbon of ${heights} px`);
@@ -397,13 +390,8 @@ test('G-7 the screen breaks no rule of accessibility', async () => {
   for (const query of ['', '?view=table']) {
     // The policy would refuse the checker itself; every other test runs under it.
     const { page, close } = await overview(shown, { query, bypassCSP: true });
-    for (const colorScheme of THEMES) {
-      await page.emulateMedia({ colorScheme });
-      for (const viewport of [DESK, TELEPHONE]) {
-        await page.setViewportSize(viewport);
-        assert.deepEqual(await axe(page), [], `${query} ${colorScheme} ${viewport.width}`);
-      }
-    }
+    const sizes = [DESK, TELEPHONE].map(({ width, height }) => [width, height]);
+    await eachLook(page, sizes, async (look) => assert.deepEqual(await axe(page), [], `${query} ${look}`));
     await close();
   }
 });
@@ -425,7 +413,6 @@ test('OV-6 an election is told with its term and its time, and its end moves the
     await hasAttribute(page, 'seal', 'data-shown', 'true');
     for (let n = 0; n < 40; n += 1) await write(n, next);
     await page.locator('.ov-rule').first().waitFor();
-    await page.screenshot({ path: join(artefacts, 'overview-new-term.png') });
   } finally {
     await cluster.start(leader);
   }
@@ -445,7 +432,6 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
     assert.equal(await page.getByTestId('chord').count(), 0, 'no chord without a leader');
     await hasRole(page, leader, 'unreachable');
     assert.equal(await page.getByTestId('seal').getAttribute('data-shown'), 'false');
-    await page.screenshot({ path: join(artefacts, 'overview-cut-off.png') });
   } finally {
     cluster.heal();
   }
@@ -468,10 +454,8 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     assert.match(await text(page, 'curl'), new RegExp(`^curl .* ${node.url}/api/keys/hello$`));
     await hint.getByTestId('copy').click();
     await page.getByText('Copied').waitFor();
-    await page.screenshot({ path: join(artefacts, 'overview-first-run.png') });
     await page.setViewportSize(TELEPHONE);
     await noSidewaysScroll(page);
-    await page.screenshot({ path: join(artefacts, 'overview-first-run-360.png') });
     await page.getByTestId('first-key').click();
     await hint.locator('li[data-done]').waitFor();
     await page.getByTestId('first-close').click();
@@ -485,7 +469,6 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     node.freeze();
     await page.waitForSelector('.overview[data-age="old"]');
     await page.getByTestId('bar-text').getByText(/The data shown is [\d.]+ s old/).waitFor();
-    await page.screenshot({ path: join(artefacts, 'overview-silent-360.png') });
     node.thaw();
     await page.getByTestId('bar').waitFor({ state: 'detached' });
     await close();

@@ -1,9 +1,9 @@
 // The shell round every screen: its palette, its keys, its theme, its rail.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { IS_LONG, test } from './test.mjs';
 
 const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
 const LETTERS = { o: 'overview', n: 'nodes', k: 'keys', l: 'locks', t: 'leases', e: 'events', c: 'lab', m: 'metrics' };
@@ -246,7 +246,8 @@ test('G-7 the keyboard reaches everything: skip link, one title a screen, a ring
 test('G-7 no screen and no layer breaks a rule of accessibility in either theme', async () => {
   for (const colorScheme of ['light', 'dark']) {
     const { page, close } = await show('', { colorScheme, bypassCSP: true, allow: [/404/] });
-    for (const screen of SCREENS) {
+    // Each screen's own file checks it too, with content.
+    for (const screen of IS_LONG ? SCREENS : []) {
       await page.getByTestId(`nav-${screen}`).click();
       await at(page, screen);
       await page.locator('main h1').waitFor();
@@ -255,7 +256,6 @@ test('G-7 no screen and no layer breaks a rule of accessibility in either theme'
     await ask(page, 'no');
     await eventually('it has come in', async () => (await palette(page).evaluate((e) => e.closest('dialog').getAnimations().length)) === 0);
     assert.deepEqual(await axe(page), [], `palette, ${colorScheme}`);
-    await page.screenshot({ path: join(artefacts, `palette-${colorScheme}.png`) });
     await page.keyboard.press('Escape');
     await page.getByTestId('open-shortcuts').click();
     await page.locator('dialog[open] .shortcuts').waitFor();
@@ -279,7 +279,6 @@ test('MO a telephone has a bar of five and a sheet for the rest', async () => {
   await more.tap();
   await lab.waitFor();
   assert.equal(await more.getAttribute('aria-expanded'), 'true');
-  await page.screenshot({ path: join(artefacts, 'shell-more-360.png') });
   await page.keyboard.press('Escape');
   await lab.waitFor({ state: 'hidden' });
   await focused(page, '[data-testid=nav-more]');

@@ -1,9 +1,10 @@
 // A page that asks other members itself: what its policy and their answers let it do, in a browser.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { launch, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 let cluster;
 let stranger;

@@ -6,11 +6,12 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
-import { artefacts, ELSEWHERE, FAULTS, inspect, launch, live, open } from './browser.mjs';
+import { after, before } from 'node:test';
+import { ELSEWHERE, FAULTS, inspect, launch, live, open } from './browser.mjs';
 import { fill } from './jobs.mjs';
 import { eventually, makeNode, startNode } from './node.mjs';
 import { freePort } from './ports.mjs';
+import { test } from './test.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'conclave-secret-'));
 const secret = join(folder, 'secret');
@@ -156,7 +157,6 @@ test('a token for some prefixes asks only for these; logging out releases locks 
   await shows(page, 'key-list', 'first');
   await page.getByTestId('key-search').fill('other');
   await shows(page, 'key-list', 'needs read:other');
-  await page.screenshot({ path: join(artefacts, 'security-prefix.png') });
   await go(page, 'locks');
   await page.getByTestId('lock-name').fill('cron/a');
   await page.getByTestId('lock-take').click();

@@ -1,10 +1,10 @@
 // What is on every screen of the dashboard: the status line, and what it says of the node, the stream
 // and the dashboard itself.
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
-import { after, afterEach, before, test } from 'node:test';
-import { artefacts, axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { after, afterEach, before } from 'node:test';
+import { axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 const SCREENS = ['', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
 /** Tabs that must load at once. */
@@ -101,7 +101,6 @@ test('G-6 a mistake in the program leaves a message and a way to begin anew', as
   await stopped.waitFor();
   assert.equal(await stopped.locator('h1').textContent(), 'The dashboard crashed');
   assert.match(await stopped.locator('pre').textContent(), /no such element/);
-  await page.screenshot({ path: join(artefacts, 'shell-stopped.png') });
   await stopped.getByRole('button', { name: 'Reload the dashboard' }).click();
   await live(page, 'node0');
   assert.equal(await page.locator('main h1').count(), 1);
@@ -235,6 +234,5 @@ test('G-7 MO the status line breaks no rule of accessibility and fits a telephon
   await eachLook(page, [[1280, 800], [800, 600], [360, 740]], async (name) => {
     assert.deepEqual(await axe(page), [], name);
     await noSidewaysScroll(page);
-    await page.screenshot({ path: join(artefacts, `shell-${name}.png`) });
   });
 });

@@ -1,9 +1,10 @@
 // `/api/events` read by a browser's plain `EventSource`, without a line of ours in between.
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { launch } from './browser.mjs';
 import { listen, plainPage } from './event-source.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
 
 const CHANGES = ['put', 'delete', 'expire', 'lock', 'member'];
 const OBSERVATIONS = ['hello', 'leader', 'hb', 'progress', 'lagged', 'reset', 'synced'];

@@ -1,12 +1,13 @@
 // The value pane on a cluster of three real nodes: views, editing, conflicts, lost answers, deletion
 // and history (KV-6 to KV-12, KV-14).
 import assert from 'node:assert/strict';
-import { after, before, test } from 'node:test';
+import { after, before } from 'node:test';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { artefacts, axe, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually, startNode } from './node.mjs';
+import { artefacts, test } from './test.mjs';
 
 let cluster;
 let browser;
@@ -149,7 +150,6 @@ test('KV-6 without a leader the node shows its own copy, says so, and reads agai
     assert.equal(await editor.inputValue(), 'mine to see');
     await editor.fill('a draft');
     await eventually('writes are off', () => page.getByTestId('key-save').isDisabled());
-    await page.screenshot({ path: join(artefacts, 'value-copy.png') });
     await page.getByTestId('key-discard').click();
   } finally {
     for (const id of others) cluster.thaw(id);
@@ -174,7 +174,6 @@ test('KV-7 JSON is checked while it is typed, and formatted without being read',
   await editor.fill('{\n  "id": 1,\n}');
   await says(page, 'value-fault', /^Line 3, column 1: expected a quoted name\.$/);
   assert.equal(await editor.getAttribute('aria-invalid'), 'true');
-  await page.screenshot({ path: join(artefacts, 'value-fault.png') });
   await page.getByTestId('key-save').click();
   await page.getByTestId('confirm').click();
   await saved(page);
@@ -267,7 +266,6 @@ test('KV-9 a change underneath is told in the editor before any save, and by its
   assert.equal(await one.editor.inputValue(), 'one\nmine\n');
   const ticks = async () => (await one.page.getByTestId('value-changed').textContent()) !== text;
   await eventually('its age ticks', ticks);
-  await one.page.screenshot({ path: join(artefacts, 'value-changed.png') });
   await one.page.getByTestId('show-difference').click();
   await one.page.getByTestId('value-compare').waitFor();
   await one.page.getByTestId('compare-back').click();
@@ -292,7 +290,6 @@ test('KV-10 a conflict shows three texts, merges by stretch, and loses none', as
   const stretches = page.getByTestId('compare-stretch');
   assert.equal(await stretches.count(), 3);
   assert.deepEqual(await stretches.evaluateAll((all) => all.map((one) => one.dataset.kind)), ['plain', 'plain', 'conflict']);
-  await page.screenshot({ path: join(artefacts, 'value-compare.png') });
   assert.ok(await page.getByTestId('save-merge').isDisabled(), 'a conflict is the reader\'s to decide');
   await stretches.nth(2).getByTestId('take-theirs').check();
   await page.getByTestId('save-merge').click();
@@ -354,7 +351,6 @@ test('KV-11 a lost answer is asked for, and the save neither doubled nor denied'
   await editor.fill('two');
   await page.getByTestId('key-save').click();
   await says(page, 'value-writing', /^Checking whether this was saved…$/);
-  await page.screenshot({ path: join(artefacts, 'value-asking.png') });
   assert.equal(await editor.inputValue(), 'two');
   assert.equal(await page.getByTestId('toast').count(), 0, 'nothing is claimed meanwhile');
   releaseAsking();
@@ -396,7 +392,6 @@ test('KV-12 a deletion names what it deletes, and can be undone with bytes, type
   await dialog.getByTestId('confirm').waitFor();
   const asked = await dialog.textContent();
   for (const part of ['doomed/<b>', grouped(revision), '9 B']) assert.ok(asked.includes(part), `${part} in ${asked}`);
-  await page.screenshot({ path: join(artefacts, 'value-delete.png') });
   await dialog.getByTestId('confirm').click();
   await says(page, 'value-deleted', /for \d+ s\.$|for \d+ s\.Undo$/);
   assert.equal(await get('doomed/<b>'), undefined);
@@ -462,7 +457,6 @@ test('KV-14 the history lists versions, compares any two, and restores one', asy
   const changed = page.locator('[data-testid="diff"] mark');
   await changed.first().waitFor();
   assert.deepEqual(await changed.allTextContents(), ['8080', '8443']);
-  await page.screenshot({ path: join(artefacts, 'value-history.png'), fullPage: true });
   assert.ok(await rows.nth(0).getByTestId('history-restore').isDisabled());
   await rows.nth(3).getByTestId('history-restore').click();
   await eventually('it is as it was', async () => (await editor.inputValue()) === 'a\nport 8080\nc\n');
@@ -540,15 +534,10 @@ test('G-7 MO the pane breaks no rule of accessibility and fits a telephone, in b
   const { page, editor, close } = await openKey('fit', { bypassCSP: true, query: '&past=open' });
   /** Checks what the pane shows at both sizes, in both themes. */
   const check = async (name) => {
-    for (const colorScheme of ['light', 'dark']) {
-      for (const [width, height] of [[1280, 900], [360, 740]]) {
-        await page.emulateMedia({ colorScheme });
-        await page.setViewportSize({ width, height });
-        await noSidewaysScroll(page);
-        assert.deepEqual(await axe(page), [], `${name} ${colorScheme} ${width}`);
-        await page.screenshot({ path: join(artefacts, `value-${name}-${colorScheme}-${width}.png`), fullPage: true });
-      }
-    }
+    await eachLook(page, [[1280, 900], [360, 740]], async (look) => {
+      await noSidewaysScroll(page);
+      assert.deepEqual(await axe(page), [], `${name} ${look}`);
+    });
   };
   await page.getByTestId('history-difference').waitFor();
   await check('view');

@@ -2,11 +2,11 @@
 // somebody looks at it. The page is never loaded again, and loses nothing of what was written.
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
-import { after, before, test } from 'node:test';
-import { join } from 'node:path';
-import { artefacts, FAULTS, launch, live, open, readBar } from './browser.mjs';
+import { after, before } from 'node:test';
+import { FAULTS, launch, live, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
+import { test } from './test.mjs';
 
 const WRITES = 500;
 const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
@@ -138,7 +138,6 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
     await page.getByTestId('lock-take').waitFor();
     assert.equal(await page.getByTestId('lock-take').isDisabled(), true, 'writes are off');
     assert.ok(await page.getByTestId('lock-take').getAttribute('title'), 'with the reason');
-    await page.screenshot({ path: join(artefacts, 'walk-cut-off.png') });
     await writer.upTo(250);
     await readBar(page);
 

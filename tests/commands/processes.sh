@@ -39,7 +39,8 @@ is_queued() { [ "$(conclave locks job | cut -f 5)" = "$1" ]; }
 eventually is_queued 1
 kill $waiter; ends 143 $waiter; is_queued 0
 kill $holder; ends 143 $holder; is_gone "$(<pid)"
-[ ! -e ran ] && prints '' conclave locks job
+[ ! -e ran ] || fail "a cancelled waiter ran its command"
+prints '' conclave locks job
 
 rm pid
 conclave lock killed -- sh -c 'echo $$ >pid; exec sleep 100' & holder=$!

@@ -29,6 +29,8 @@ mod lock_checks;
 mod lockers;
 mod members;
 mod network;
+#[cfg(test)]
+mod old_members;
 mod panics;
 mod raft_checks;
 mod raft_links;
@@ -82,6 +84,7 @@ const ONCE_FAILED: &[u64] = &[
     5_129,
     5_512,
     168_462_622,
+    777_062_912,
     2_657_752_665,
     2_657_755_135,
     3_230_338_305,

@@ -301,7 +301,15 @@ impl PeerClient for Endpoint {
                 return Err(CallError::NotSent("cannot connect".to_owned()));
             }
             let (from, delays) = (self.id, self.context.delays.clone());
+            let is_old = *self.context.old_member.lock() == Some(to);
             let serve = move |process: SimNode| async move {
+                if is_old && matches!(request, PeerRequest::Status) {
+                    let mut status = process.node.status();
+                    status.highest_format = Some(conclave_server::state::FIRST_FORMAT);
+                    return Ok(PeerReply::Status(
+                        serde_json::to_vec(&status).expect("JSON"),
+                    ));
+                }
                 let reply = process.node.handle(from, request).await;
                 if matches!(reply, Ok(PeerReply::ReadIndex(_))) {
                     delays.pass(DelayPoint::ReadIndexReply).await;

@@ -21,29 +21,7 @@
 //! - [`watch`]: watchers of change streams, and the checker of what they saw.
 //! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
 //!
-//! Environment variables:
-//!
-//! - `CONCLAVE_BIN`: the binary under test. Defaults to `conclave` in the target directory, which
-//!   is built if needed.
-//! - `CONCLAVE_EARLIER_BIN`: the older server that rolling restarts upgrade from. Defaults to the
-//!   binary under test.
-//! - `CONCLAVE_TEST_SECRET`: the absolute path of a secret that secures every node.
-//! - `CONCLAVE_TEST_SEED`: replaces the fixed random seed of a test with a number, or with `new`.
-//! - `CONCLAVE_TEST_PORTABLE`: `1` makes every node use the fallbacks for systems other than Linux.
-//! - `CONCLAVE_TEST_FULL`: `1` runs the long tests at full length (at least ten times the work,
-//!   minutes to hours), with new random seeds. It also enables the etcd tests if etcd is installed.
-//! - `CONCLAVE_TEST_READS`: number of stale reads under faults; 20,000 by default.
-//! - `CONCLAVE_TEST_REQUESTS`: number of random requests; 10,000 by default.
-//! - `CONCLAVE_TEST_CAMPAIGN_SECONDS`: length of the long campaign; 20 by default, and
-//!   60 for etcd.
-//! - `CONCLAVE_TEST_PAUSES`: how often a leader is paused with `default` reads pending; 3 by
-//!   default.
-//! - `CONCLAVE_TEST_SNAPSHOT_KILLS`: how often a snapshot's sender or receiver is killed; 2 by
-//!   default, or 20 with `CONCLAVE_TEST_FULL`, which also enlarges the snapshot.
-//! - `CONCLAVE_TEST_CHAOS_SECONDS`: length of the campaign with several faults at once; by
-//!   default it has the first faults of each fixed random seed.
-//! - `CONCLAVE_RELEASED_RECORD`: makes `--test released` record the responses of `CONCLAVE_BIN` in
-//!   this directory instead of comparing them. `CONCLAVE_RELEASED_COMMIT` is that server's commit.
+//! `docs/development.md` lists the environment variables.
 
 pub mod api;
 pub mod campaign;

@@ -1,4 +1,4 @@
-//! Reads the tests' environment variables. The crate documentation describes each one.
+//! Reads the tests' environment variables. `docs/development.md` describes each one.
 
 use std::env;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ pub const SEED: &str = "CONCLAVE_TEST_SEED";
 /// The random seed of `cargo test` and CI.
 const USUAL_SEED: u64 = 1;
 const FULL: &str = "CONCLAVE_TEST_FULL";
+const LONG: &str = "CONCLAVE_TEST_LONG";
 pub const READS: &str = "CONCLAVE_TEST_READS";
 pub const REQUESTS: &str = "CONCLAVE_TEST_REQUESTS";
 pub const CAMPAIGN_SECONDS: &str = "CONCLAVE_TEST_CAMPAIGN_SECONDS";
@@ -17,6 +18,7 @@ pub const LOCK_SECONDS: &str = "CONCLAVE_TEST_LOCK_SECONDS";
 pub const PAUSES: &str = "CONCLAVE_TEST_PAUSES";
 pub const SNAPSHOT_KILLS: &str = "CONCLAVE_TEST_SNAPSHOT_KILLS";
 pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
+pub(crate) const NODES: &str = "CONCLAVE_TEST_NODES";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
@@ -66,10 +68,16 @@ pub fn number<T: FromStr>(variable: &str, usual: T) -> T {
 /// Returns `full` if `CONCLAVE_TEST_FULL` is enabled, else `usual`.
 #[must_use]
 pub fn rounds(usual: usize, full: usize) -> usize {
-    match env::var(FULL) {
-        Ok(text) if !matches!(text.as_str(), "" | "0") => full,
-        _ => usual,
-    }
+    if is_on(FULL) { full } else { usual }
+}
+
+/// Returns `long` if `CONCLAVE_TEST_LONG` or `CONCLAVE_TEST_FULL` is enabled, else `ci`.
+pub fn by_tier<T>(ci: T, long: T) -> T {
+    if is_on(LONG) || is_on(FULL) { long } else { ci }
+}
+
+fn is_on(variable: &str) -> bool {
+    env::var(variable).is_ok_and(|text| !matches!(text.as_str(), "" | "0"))
 }
 
 /// Finds a program on PATH.

@@ -73,3 +73,17 @@ pub async fn before_retry() {
 pub(crate) async fn pass(time: Duration) {
     sleep(time).await;
 }
+
+/// Lets an injected fault last. Never use this to wait for a result.
+pub async fn keep_fault_for(duration: Duration) {
+    sleep(duration).await;
+}
+
+/// Repeats `check` for `duration`, to see that something does not happen.
+pub async fn observe_for(duration: Duration, mut check: impl AsyncFnMut()) {
+    let end = Instant::now() + duration;
+    while Instant::now() < end {
+        check().await;
+        sleep(POLL).await;
+    }
+}

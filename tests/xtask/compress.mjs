@@ -1,11 +1,11 @@
-// Puts a brotli and a gzip copy next to each file of the dashboard that gains by it, so that the
-// server never compresses at run time. Node brings both codecs; a Rust one would cost every build.
+// Puts a brotli copy next to each file of the dashboard that gains by it, so that the
+// server never compresses at run time. Node brings the encoder; a Rust one would cost every build.
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
+import { brotliCompressSync, constants } from 'node:zlib';
 
 // Formats that are compressed already, and our own output.
-const COMPRESSED = /\.(woff2|png|br|gz)$/;
+const COMPRESSED = /\.(woff2|png|br)$/;
 // Below a packet's size a second copy saves nothing.
 const SMALLEST = 512;
 
@@ -17,5 +17,4 @@ for (const name of readdirSync(dist, { recursive: true })) {
   if (raw.length < SMALLEST) continue;
   const params = { [constants.BROTLI_PARAM_QUALITY]: 11, [constants.BROTLI_PARAM_SIZE_HINT]: raw.length };
   writeFileSync(`${path}.br`, brotliCompressSync(raw, { params }));
-  writeFileSync(`${path}.gz`, gzipSync(raw, { level: 9 }));
 }

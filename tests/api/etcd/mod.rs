@@ -1,5 +1,6 @@
-//! The etcd API in its JSON form. `cargo xtask clients` runs real programs over gRPC.
+//! The etcd API in its JSON form, and its gRPC streams. `cargo xtask clients` runs real programs over gRPC.
 
+mod grpc_streams;
 mod keys;
 mod revocations;
 mod security;

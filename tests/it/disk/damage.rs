@@ -216,7 +216,7 @@ async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut DamageCo
 
 #[tokio::test]
 async fn damage_on_a_stopped_follower_is_refused_by_name_or_without_effect() {
-    let rounds = settings::rounds(6, 300);
+    let rounds = settings::rounds(settings::by_tier(3, 6), 300);
     let mut random = Random::new(settings::seed());
     let mut cluster = Cluster::builder().args(&FLAGS).start().await;
     let mut counts = DamageCounts::default();

@@ -13,8 +13,8 @@ use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, NativeProgram};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
-use conclave_tests::report::{measured, skipped};
-use conclave_tests::settings::{self, rounds};
+use conclave_tests::report::{left_out, measured, skipped};
+use conclave_tests::settings::{self, by_tier, rounds};
 use conclave_tests::{Cluster, Random, wait_for};
 
 /// Size of a node's sparse disk image.
@@ -184,7 +184,7 @@ async fn power_cuts_of_all_nodes_at_once_lose_no_acknowledged_write() {
     }
     let started = Instant::now();
     let mut bench = PowerRig::start(settings::seed()).await;
-    for _ in 0..rounds(4, 100) {
+    for _ in 0..rounds(by_tier(2, 4), 100) {
         bench.round(&[0, 1, 2]).await;
     }
     bench.finish("all nodes", started.elapsed()).await;
@@ -203,7 +203,7 @@ async fn a_power_cut_finds_a_server_that_does_not_sync() {
 async fn power_cuts_find_acknowledgements_before_the_sync() {
     // A cut must come within 20 ms of an acknowledgement, which takes minutes on a busy machine.
     if rounds(0, 1) == 0 {
-        return skipped("power cuts with late syncs run only with CONCLAVE_TEST_FULL=1");
+        return left_out("CONCLAVE_TEST_FULL=1 cargo test --test it");
     }
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("power cuts with late syncs need {what}"));

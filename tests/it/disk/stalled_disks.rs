@@ -3,14 +3,14 @@
 //! skipped.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::report::skipped;
-use conclave_tests::wait::before_retry;
+use conclave_tests::wait::{self, before_retry};
 use conclave_tests::{Cluster, wait_for};
 
 /// How long to check that no leader is elected. Long enough for several elections.
@@ -65,15 +65,10 @@ async fn a_vote_that_is_not_synced_elects_nobody() {
     // Neither follower can be elected without the vote of the node whose disk is stalled.
     disks[others[0]].stop();
     cluster[leader].kill();
-    let until = Instant::now() + WATCHED;
-    wait_for("the end of the observation", 2 * WATCHED, async || {
+    wait::observe_for(WATCHED, async || {
         for &node in &others {
-            let status = cluster[node].try_status().await?;
+            let status = cluster[node].status().await;
             assert_ne!(status["role"], "leader", "elected by one disk: {status}");
-        }
-        match Instant::now() >= until {
-            true => Ok(()),
-            false => Err("not yet".to_owned()),
         }
     })
     .await;

@@ -7,12 +7,13 @@
 use std::path::Path;
 use std::time::Duration;
 
-use conclave_tests::campaign::{Campaign, FaultKind, System, find_stale_read};
+use conclave_tests::campaign::{Campaign, System, find_stale_read};
 use conclave_tests::etcd::{
     self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
 };
+use conclave_tests::faults::plan::Class;
 use conclave_tests::history::{self, SearchLimits};
-use conclave_tests::report::{measured, skipped};
+use conclave_tests::report::{left_out, measured};
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
@@ -25,13 +26,18 @@ pub(super) const WATCHED_ANSWERS_A_SECOND: u64 = 150;
 const RESUMES_A_MINUTE: u64 = 200;
 /// Extra time after the faults for the watchers to reach the required number of reconnections.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
-const KINDS: [FaultKind; 2] = [FaultKind::Kill, FaultKind::Pause];
+const KINDS: [Class; 4] = [
+    Class::KillLeader,
+    Class::KillOther,
+    Class::PauseLeader,
+    Class::PauseOther,
+];
 
 #[tokio::test]
 async fn etcd_is_judged_as_its_documents_say() {
     let binary = match etcd::binary() {
         Some(binary) if rounds(0, 1) == 1 => binary,
-        _ => return skipped("etcd is judged only with CONCLAVE_TEST_FULL=1 and `etcd` on PATH"),
+        _ => return left_out("cargo xtask etcd"),
     };
     let seconds = number(CAMPAIGN_SECONDS, 60);
     let seed = seed();

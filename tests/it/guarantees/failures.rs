@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
 use conclave_tests::report::measured;
-use conclave_tests::settings::rounds;
+use conclave_tests::settings::{by_tier, rounds};
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Request, Writers, wait_for};
 
@@ -351,7 +351,7 @@ async fn a_follower_that_is_back_answers_at_consistent_at_once() {
     let leader = cluster.leader().await;
     let writers = Writers::start(&cluster.addresses_of(&[leader]), 2);
     let mut times = Vec::new();
-    for _ in 0..rounds(8, 50) {
+    for _ in 0..rounds(by_tier(4, 8), 50) {
         writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
         cluster[follower].kill();
         writers.wait_acknowledged(50, RECOVERED_WITHIN).await;

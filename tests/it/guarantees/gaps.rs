@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::report::measured;
-use conclave_tests::settings::{self, rounds};
+use conclave_tests::settings::{self, by_tier, rounds};
 use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Writers};
 
@@ -43,7 +43,7 @@ async fn measure_pauses(binary: Option<&Path>) -> Spread {
     let mut cluster = Cluster::builder().binary(binary).alone().start().await;
     let mut pauses = Vec::new();
     let mut kept = None;
-    for _ in 0..rounds(8, 200) {
+    for _ in 0..rounds(by_tier(3, 8), 200) {
         let mut addresses = cluster.addresses();
         // One client per node measures its own write pause; the longest counts.
         let mut clients = Vec::new();

@@ -3,16 +3,14 @@
 //!
 //! CI makes 5,000 increments; `CONCLAVE_TEST_FULL=1` makes 100,000.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_tests::load::increments::{CounterPlan, CounterTally, Increments};
 use conclave_tests::report::measured;
-use conclave_tests::{Cluster, Links, Random, settings, wait_for};
+use conclave_tests::{Cluster, Links, Random, settings, wait};
 
 /// Longest wait for the increments, or for a part of them, on a busy machine.
 const COUNTED_WITHIN: Duration = Duration::from_secs(180);
-/// Upper bound on the duration of a fault.
-const RECOVERED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Maximum runs until both ways of resolving an unknown outcome have occurred: retrying the request
 /// and settling its id. Which requests a fault hits is random.
@@ -40,7 +38,7 @@ async fn increments_count_once_each_whatever_is_cut() {
 /// and checks that each increment applies exactly once.
 async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> CounterTally {
     let rounds = settings::rounds(1, 20);
-    let wanted = 5_000 * rounds as u64;
+    let wanted = settings::by_tier(2_000, 5_000) * rounds as u64;
     let plan = CounterPlan {
         seed: random.number(),
         prefix: format!("counter/{run}/"),
@@ -122,15 +120,7 @@ impl CounterFault {
             Self::Reset => {}
             Self::KillLeader => cluster[leader].kill(),
         }
-        let until = Instant::now() + hold;
-        wait_for("the end of the fault", RECOVERED_WITHIN, async || {
-            if Instant::now() >= until {
-                Ok(())
-            } else {
-                Err("not yet".to_owned())
-            }
-        })
-        .await;
+        wait::keep_fault_for(hold).await;
         // Held messages are sometimes delivered late and sometimes dropped.
         if matches!(self, Self::Reset) || random.one_in(2) {
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {

@@ -3,8 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_tests::campaign::Nemesis;
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::faults::Faults;
+use conclave_tests::faults::plan::{Class, Schedule};
 use conclave_tests::http::assert_is_problem;
 use conclave_tests::load::stale_reads::{Readers, RegisterWriter, age_of, judge};
 use conclave_tests::report::measured;
@@ -275,21 +276,35 @@ async fn a_follower_of_a_cut_off_leader_tells_the_age_that_its_leader_has() {
     cluster.assert_converged().await;
 }
 
+/// One round of the faults under which reported ages are judged.
+const FAULTS: [Class; 9] = [
+    Class::PauseLeader,
+    Class::PauseOther,
+    Class::CutLeader,
+    Class::CutLeader,
+    Class::CutOther,
+    Class::CutOther,
+    Class::Slow,
+    Class::Flaky,
+    Class::Reset,
+];
+
 #[tokio::test]
 async fn no_stale_read_is_older_than_it_says() {
     const KEY: &str = "counter";
     const READERS_PER_NODE: usize = 4;
-    const FAULTS: usize = 28;
     const CALM_READS: usize = 1_000;
-    let goal = settings::number(settings::READS, 20_000);
+    let goal = settings::number(settings::READS, settings::by_tier(5_000, 20_000));
+    let min_faults = settings::by_tier(1, 4) * FAULTS.len();
     let seed = settings::seed();
-    let cluster = Cluster::builder().links().alone().start().await;
+    let mut cluster = Cluster::builder().links().alone().start().await;
+    cluster.links().seed(seed);
     let addresses = cluster.addresses();
     let started = Instant::now();
     let writer = RegisterWriter::start(KEY, &addresses);
-    let mut faults = Faults::new(&cluster, seed);
-    let closely = faults.unsettled();
-    let readers = Readers::start(KEY, &addresses, READERS_PER_NODE, &closely);
+    let mut faults = Nemesis::default();
+    let mut schedule = Schedule::new(seed, &FAULTS, (100, 500)).max_duration_ms(1_500);
+    let readers = Readers::start(KEY, &addresses, READERS_PER_NODE, &faults.is_unsettled);
     wait_for("reads before any fault", RECOVERED_WITHIN, async || {
         let answered = readers.answered();
         match answered >= CALM_READS {
@@ -303,14 +318,15 @@ async fn no_stale_read_is_older_than_it_says() {
     while readers.answered() < goal
         || readers.fewest() <= goal / 10
         || writer.acknowledged() <= goal / 40
-        || faults.count() < FAULTS
+        || faults.done.len() < min_faults
     {
-        faults.one().await;
+        let fault = schedule.next().expect("an endless schedule");
+        faults.perform(fault, &mut cluster).await;
         let (answers, writes) = (readers.answered(), writer.acknowledged());
         assert!(
-            faults.count() < FAULTS + goal / 100,
+            faults.done.len() < min_faults + goal / 100,
             "{answers} answers and {writes} writes through {} faults",
-            faults.count()
+            faults.done.len()
         );
     }
     let reads = readers.stop().await;
@@ -325,7 +341,7 @@ async fn no_stale_read_is_older_than_it_says() {
          the faults: {}",
         reads.len(),
         written.len(),
-        faults.count(),
+        faults.done.len(),
         verdict.oldest,
         verdict.worst_ms,
         verdict.lies.len(),

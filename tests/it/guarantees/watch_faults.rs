@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use conclave_tests::campaign::{FaultKind, Nemesis, Schedule};
+use conclave_tests::campaign::{NODE_FAULTS, Nemesis, schedule};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::watched_writes::{WatchedWrites, keys_below, wait_expired};
 use conclave_tests::report::measured;
@@ -69,10 +69,9 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
 
     let wanted = rounds(500, 5_000) as u64;
     let mut nemesis = Nemesis::default();
-    let schedule = Schedule::new(seed, &FaultKind::ALL);
-    let round = schedule.round();
+    let round = NODE_FAULTS.len();
     let resumed = || watchers.iter().map(Watcher::resumes).sum::<u64>();
-    for event in schedule {
+    for event in schedule(seed, &NODE_FAULTS) {
         nemesis.perform(event, &mut cluster).await;
         if nemesis.done.len() >= round && resumed() >= wanted {
             break;

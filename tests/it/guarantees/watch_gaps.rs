@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use conclave_tests::load::watched_writes::WatchedWrites;
-use conclave_tests::report::{measured, skipped};
+use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::watch::{
@@ -225,11 +225,6 @@ async fn written(writers: &WatchedWrites, more: u64) {
 async fn a_watcher_that_does_not_read_for_half_a_minute_is_closed() {
     /// Enough writes to fill every buffer between node and client.
     const WRITES: usize = 2_000;
-    if rounds(0, 1) == 0 {
-        return skipped(
-            "a watcher that does not read is waited for only with CONCLAVE_TEST_FULL=1",
-        );
-    }
     let cluster = Cluster::single().await;
     let node = &cluster[0];
     let request = Subscription::all().request();

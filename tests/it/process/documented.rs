@@ -2,7 +2,8 @@
 //! against the README's three nodes.
 //!
 //! `curl` is wrapped so that an HTTP error fails the script. A command that starts a node returns
-//! once the node is ready. Ports are replaced by free ones.
+//! once the node is ready. Ports are replaced by free ones. A `# ` line is the answer of the command
+//! above it, and is compared.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -14,6 +15,11 @@ use conclave_tests::report::skipped;
 use conclave_tests::{Cluster, Ports};
 use tokio::process::Command;
 
+use super::shown_answers;
+
+/// The lines that the script prints before a command with a shown answer, and before that answer.
+const COMMAND_MARK: &str = "== command\n";
+const ANSWER_MARK: &str = "== answer\n";
 const RUN: &str = "```sh run";
 /// Timeout for all commands of one page, in seconds.
 const LIMIT: &str = "120";
@@ -23,7 +29,7 @@ const NODES: u16 = 4;
 const PRELUDE: &str = r#"
 set -euo pipefail
 mkdir bin && ln -s "$CONCLAVE" bin/conclave
-export PATH=$PWD/bin:$PATH CONCLAVE_ADDR=localhost:11000
+export PATH=$PWD/bin:$PATH CONCLAVE_ADDR=localhost:11000 no_proxy='*'
 trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT
 curl() { command curl --silent --show-error --fail-with-body "$@" && echo; }
 conclave() {
@@ -56,6 +62,36 @@ fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
         }
     }
     blocks
+}
+
+/// Returns a block as a script that also prints the shown answers.
+fn with_marks(block: &[&str]) -> String {
+    let mut script = String::new();
+    for lines in block.chunk_by(|_, next| next.starts_with("# ")) {
+        if lines.len() > 1 {
+            script += &format!("printf '{COMMAND_MARK}'\n");
+        }
+        script += &format!("{}\n", lines[0]);
+        for answer in &lines[1..] {
+            script += &format!("cat <<'END'\n{ANSWER_MARK}{}\nEND\n", &answer[2..]);
+        }
+    }
+    script
+}
+
+fn assert_shown_answers(page: &str, output: &str) {
+    for command in output.split(COMMAND_MARK).skip(1) {
+        let (printed, answers) = command.split_once(ANSWER_MARK).expect("a shown answer");
+        for shown in answers
+            .split(ANSWER_MARK)
+            .filter_map(|it| it.lines().next())
+        {
+            assert!(
+                shown_answers::is_in(printed, shown),
+                "{page} shows\n{shown}\nbut the command prints\n{printed}"
+            );
+        }
+    }
 }
 
 /// Replaces whole numbers in one pass, because a free port may contain a documented one.
@@ -99,7 +135,7 @@ async fn run(name: &str) {
         let blocks = blocks(page);
         assert!(!blocks.is_empty(), "{name} has no block to run");
         for (line, block) in blocks {
-            writeln!(script, "echo '== {name}:{line}'\n{}", block.join("\n")).expect("a text");
+            writeln!(script, "echo '== {name}:{line}'\n{}", with_marks(&block)).expect("a text");
         }
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
@@ -128,6 +164,7 @@ async fn run(name: &str) {
         "{}:\n{out}\n{errors}",
         output.status
     );
+    assert_shown_answers(name, &out);
 }
 
 #[tokio::test]

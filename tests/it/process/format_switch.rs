@@ -15,7 +15,7 @@ use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::report::{measured, skipped};
+use conclave_tests::report::{left_out, measured, skipped};
 use conclave_tests::tools::contents;
 use conclave_tests::{Cluster, TestNode, Writers, settings, wait_closely_for, wait_for};
 use serde_json::json;
@@ -183,22 +183,32 @@ async fn the_switch_causes_no_election_on_slow_disks() {
 }
 
 #[tokio::test]
-async fn the_switch_waits_for_every_upgrade_and_survives_a_leader_kill() {
-    let earlier = settings::earlier_binary();
-    let mut cluster = in_format_3(earlier.as_deref()).await;
+async fn the_switch_survives_a_leader_kill() {
+    let mut cluster = in_format_3(None).await;
     cluster.form().await;
-    // Only a server from before format 4 reports no format.
-    let is_old = cluster[0].status().await["highest_format"].is_null();
-    if let Some(earlier) = earlier.as_deref().filter(|_| is_old) {
-        return upgrade_and_switch(cluster, earlier).await;
-    }
     let writers = Writers::start(&cluster.addresses(), CLIENTS);
     settle(&cluster, &writers).await;
-    if earlier.is_some() {
-        for node in [0, 1] {
-            restart(&mut cluster, node, None).await;
-            settle(&cluster, &writers).await;
-        }
+    assert_format(&cluster[0], 3).await;
+    switch_and_kill_the_leader(&mut cluster, &writers).await;
+    assert_nothing_lost(&cluster, writers).await;
+}
+
+/// CI has no earlier server. There, `tests/simulation/old_members.rs` tests the wait for an upgrade.
+#[tokio::test]
+async fn the_switch_during_an_upgrade_loses_nothing() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    let mut cluster = in_format_3(Some(&earlier)).await;
+    cluster.form().await;
+    // Only a server from before format 4 reports no format.
+    if cluster[0].status().await["highest_format"].is_null() {
+        return upgrade_and_switch(cluster, &earlier).await;
+    }
+    let writers = Writers::start(&cluster.addresses(), CLIENTS);
+    for node in [0, 1] {
+        restart(&mut cluster, node, None).await;
+        settle(&cluster, &writers).await;
     }
     assert_format(&cluster[0], 3).await;
     switch_and_kill_the_leader(&mut cluster, &writers).await;

@@ -12,6 +12,7 @@ mod random_input;
 mod rolling;
 mod script;
 mod secured_start;
+mod shown_answers;
 mod signals;
 mod startup;
 mod systemd;

@@ -5,15 +5,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
+use conclave_tests::etcd::messages::{RangeResponse, StatusResponse};
 
-use crate::grpc::{Grpc, RANGE_KVS};
+use crate::grpc::Grpc;
 use crate::load::{BenchReply, BenchRequest, BenchSession};
-use crate::protobuf::{find_bytes, find_number};
-
-const STATUS_HEADER: u64 = 1;
-const STATUS_LEADER: u64 = 4;
-const HEADER_MEMBER: u64 = 2;
-const KV_VALUE: u64 = 5;
 
 /// Returns the name and version, such as `etcd 3.5.30`.
 ///
@@ -43,10 +38,11 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
 /// The member does not respond.
 pub(crate) async fn leads(address: &str) -> io::Result<bool> {
     let mut session = Grpc::open(address).await?;
-    let status = session.ask("/etcdserverpb.Maintenance/Status").await?;
-    let leader = find_number(status, STATUS_LEADER)?;
-    let own = find_number(find_bytes(status, STATUS_HEADER)?, HEADER_MEMBER)?;
-    Ok(leader != 0 && leader == own)
+    let status: StatusResponse = session.ask("/etcdserverpb.Maintenance/Status").await?;
+    Ok(status.leader != 0
+        && status
+            .header
+            .is_some_and(|it| it.member_id == status.leader))
 }
 
 /// Checks before measuring that a written value can be read from every member.
@@ -70,9 +66,9 @@ pub(crate) async fn check(addresses: &[String], value_bytes: usize) -> Result<()
                     answer == BenchReply::Done,
                     "get {level} at {reader}: {answer:?}"
                 );
-                let pair = find_bytes(session.answer()?, RANGE_KVS)?;
+                let found: RangeResponse = session.answer()?;
                 ensure!(
-                    find_bytes(pair, KV_VALUE)? == value,
+                    found.kvs[0].value == value,
                     "get {level} at {reader} returned the wrong value"
                 );
             }

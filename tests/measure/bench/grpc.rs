@@ -2,16 +2,11 @@
 
 use std::io;
 
+use conclave_tests::etcd::messages::{PutRequest, RangeRequest, RangeResponse, frame, unframe};
+use prost::Message;
+
 use crate::http2::{self, Http2};
 use crate::load::{BenchReply, BenchRequest, BenchSession, connect};
-use crate::protobuf::{find, frame, put_bytes, put_number, unframe};
-
-const PUT_KEY: u32 = 1;
-const PUT_VALUE: u32 = 2;
-const RANGE_KEY: u32 = 1;
-const RANGE_SERIALIZABLE: u32 = 7;
-/// Field number of the key-value pairs in a range response.
-pub(crate) const RANGE_KVS: u64 = 2;
 
 /// A gRPC connection to an etcd member.
 #[derive(Debug)]
@@ -21,7 +16,6 @@ pub(crate) struct Grpc {
     /// Cached header blocks of the `Put` and `Range` calls.
     put: Vec<u8>,
     range: Vec<u8>,
-    message: Vec<u8>,
 }
 
 impl BenchSession for Grpc {
@@ -31,34 +25,27 @@ impl BenchSession for Grpc {
             authority: address.to_owned(),
             put: http2::head(address, "/etcdserverpb.KV/Put")?,
             range: http2::head(address, "/etcdserverpb.KV/Range")?,
-            message: Vec::with_capacity(1024),
         })
     }
 
     async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply> {
-        self.message.clear();
-        frame(&mut self.message, |message| match request {
+        let (head, message) = match request {
             BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
-                put_bytes(message, PUT_KEY, key.as_bytes());
-                put_bytes(message, PUT_VALUE, value);
+                let (key, value) = (key.into(), value.into());
+                (&self.put, frame(&PutRequest { key, value }))
             }
             BenchRequest::Get { key, level } => {
-                put_bytes(message, RANGE_KEY, key.as_bytes());
-                if level == "stale" {
-                    put_number(message, RANGE_SERIALIZABLE, 1);
-                }
+                let (key, serializable) = (key.into(), level == "stale");
+                (&self.range, frame(&RangeRequest { key, serializable }))
             }
-        });
-        let head = match request {
-            BenchRequest::Put { .. } | BenchRequest::MultiPut { .. } => &self.put,
-            BenchRequest::Get { .. } => &self.range,
         };
-        let status = self.connection.call(head, &self.message).await?;
+        let status = self.connection.call(head, &message).await?;
         if status != b"0" {
             return Ok(refused(&status));
         }
-        let message = self.answer()?;
-        if matches!(request, BenchRequest::Get { .. }) && find(message, RANGE_KVS)?.is_none() {
+        if matches!(request, BenchRequest::Get { .. })
+            && self.answer::<RangeResponse>()?.kvs.is_empty()
+        {
             return Ok(BenchReply::Refused("key not found".to_owned()));
         }
         Ok(BenchReply::Done)
@@ -71,11 +58,9 @@ impl Grpc {
     /// # Errors
     ///
     /// The connection is unusable, or the member returns an error status.
-    pub(crate) async fn ask(&mut self, path: &str) -> io::Result<&[u8]> {
+    pub(crate) async fn ask<T: Message + Default>(&mut self, path: &str) -> io::Result<T> {
         let head = http2::head(&self.authority, path)?;
-        self.message.clear();
-        frame(&mut self.message, |_| ());
-        let status = self.connection.call(&head, &self.message).await?;
+        let status = self.connection.call(&head, &frame(&())).await?;
         if status != b"0" {
             return Err(io::Error::other(format!("{:?}", refused(&status))));
         }
@@ -87,8 +72,13 @@ impl Grpc {
     /// # Errors
     ///
     /// The response is not exactly one message.
-    pub(crate) fn answer(&self) -> io::Result<&[u8]> {
-        unframe(self.connection.answer())
+    pub(crate) fn answer<T: Message + Default>(&self) -> io::Result<T> {
+        match unframe(self.connection.answer()) {
+            Some((message, [])) => Ok(T::decode(message)?),
+            _ => Err(io::Error::other(
+                "the response is not one uncompressed gRPC message",
+            )),
+        }
     }
 }
 

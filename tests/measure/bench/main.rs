@@ -15,7 +15,6 @@ mod load;
 mod median;
 mod options;
 mod profile;
-mod protobuf;
 mod restart;
 mod rows;
 mod stalled;

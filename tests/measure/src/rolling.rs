@@ -30,6 +30,7 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     cargo
         .args(["--test", "it", "--", "--nocapture"])
         .args(TESTS)
+        .env("CONCLAVE_TEST_LONG", "1")
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env("CONCLAVE_EARLIER_BIN", server);
     suites::draw_seeds(&mut cargo);

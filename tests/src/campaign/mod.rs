@@ -17,11 +17,13 @@ mod worker;
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use crate::faults::plan::Class;
 use crate::history::{self, CallHistory, Counts, SearchLimits};
 use crate::random::Random;
+use chaos::FaultPeriod;
 pub use dialect::{Dialect, classify};
 use load::{Load, LoadPlan};
-pub use nemesis::{FaultKind, InjectedFault, Nemesis, PlannedFault, Schedule};
+pub use nemesis::{NODE_FAULTS, Nemesis, schedule};
 pub use paused::{Clocks, PauseReport, pause_leaders};
 pub use system::System;
 pub use worker::Worker;
@@ -43,7 +45,7 @@ pub struct Campaign {
     length: Duration,
     answers: usize,
     clients: u32,
-    kinds: Vec<FaultKind>,
+    kinds: &'static [Class],
 }
 
 impl Campaign {
@@ -57,7 +59,7 @@ impl Campaign {
             length: Duration::from_secs(60),
             answers: 50_000,
             clients: 15,
-            kinds: FaultKind::ALL.into(),
+            kinds: &NODE_FAULTS,
         }
     }
 
@@ -86,8 +88,8 @@ impl Campaign {
 
     /// Sets the kinds of faults.
     #[must_use]
-    pub fn kinds(mut self, kinds: &[FaultKind]) -> Self {
-        self.kinds = kinds.into();
+    pub const fn kinds(mut self, kinds: &'static [Class]) -> Self {
+        self.kinds = kinds;
         self
     }
 
@@ -134,14 +136,12 @@ impl Campaign {
         let addresses = cluster.all_addresses();
         let load = Load::start(&addresses, &self.plan(S::DIALECT));
         let mut nemesis = Nemesis::default();
-        let schedule = Schedule::new(self.seed, &self.kinds);
-        let round = schedule.round();
-        for event in schedule {
+        for event in schedule(self.seed, self.kinds) {
             nemesis.perform(event, cluster).await;
             let enough =
                 began.elapsed() >= self.length && load.answered() >= self.answers / LEAST_SHARE;
             let late = began.elapsed() >= (LONGER * self.length).max(LONGER_AT_LEAST);
-            if nemesis.done.len() >= round && (enough || late) {
+            if nemesis.done.len() >= self.kinds.len() && (enough || late) {
                 break;
             }
         }
@@ -176,7 +176,7 @@ pub async fn find_stale_read(cluster: &mut impl System, seed: u64) -> (CampaignR
     for _ in 0..STALE_WITHIN {
         let campaign = Campaign::new(random.number())
             .level("stale")
-            .kinds(&[FaultKind::Pause])
+            .kinds(&[Class::PauseLeader, Class::PauseOther])
             .length(Duration::from_secs(3))
             .answers(1_000);
         let record = campaign.run(cluster).await;
@@ -201,25 +201,24 @@ pub struct CampaignRecord {
     pub counts: Counts,
     /// Target number of responses.
     pub answers: usize,
-    pub kinds: Vec<FaultKind>,
-    pub done: Vec<InjectedFault>,
+    pub kinds: &'static [Class],
+    pub done: Vec<FaultPeriod>,
     pub history: CallHistory,
 }
 
 impl CampaignRecord {
-    /// Checks coverage: each kind of fault hit both the leader and another node, and enough
-    /// operations completed.
+    fn count(&self, class: Class) -> usize {
+        self.done.iter().filter(|done| done.class == class).count()
+    }
+
+    /// Checks coverage: each kind of fault has happened, and enough operations completed.
     ///
     /// # Panics
     ///
     /// One of these checks fails.
     pub fn assert_covered(&self) {
-        for kind in &self.kinds {
-            for led in [true, false] {
-                let happened = |done: &&InjectedFault| done.kind == *kind && done.led == led;
-                let count = self.done.iter().filter(happened).count();
-                assert!(count > 0, "no {kind:?} with led={led}: {self}");
-            }
+        for kind in self.kinds {
+            assert!(self.count(*kind) > 0, "no {kind:?}: {self}");
         }
         assert!(
             self.counts.answered >= self.answers / LEAST_SHARE,
@@ -236,13 +235,10 @@ impl fmt::Display for CampaignRecord {
             "seed {}, level {}: {} operations in {:.1?};",
             self.seed, self.level, self.counts, self.took
         )?;
-        for kind in &self.kinds {
-            let of_kind = self.done.iter().filter(|done| done.kind == *kind);
-            let (led, others): (Vec<&InjectedFault>, Vec<&InjectedFault>) =
-                of_kind.partition(|done| done.led);
-            let (led, others) = (led.len(), others.len());
-            write!(f, " {kind:?}Leader {led}, {kind:?}Other {others}")?;
-        }
-        Ok(())
+        let counts = self
+            .kinds
+            .iter()
+            .map(|kind| format!("{kind:?} {}", self.count(*kind)));
+        write!(f, " {}", counts.collect::<Vec<_>>().join(", "))
     }
 }

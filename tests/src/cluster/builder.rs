@@ -1,36 +1,13 @@
-//! Cluster options, and the limit on nodes running at once.
+//! Cluster options.
 
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::Cluster;
+use super::{Cluster, slots};
 use crate::faults::clocks;
 use crate::faults::links::Links;
 use crate::secured::TestSecret;
-
-/// Maximum number of nodes running at once in one test process: four clusters of three.
-const NODES_ALIVE: u32 = 12;
-
-static ALIVE: Semaphore = Semaphore::const_new(NODES_ALIVE as usize);
-
-/// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.
-pub(crate) async fn room(nodes: u32) -> SemaphorePermit<'static> {
-    let permit = ALIVE.acquire_many(nodes).await;
-    permit.expect("the semaphore is never closed")
-}
-
-/// Waits until no other cluster runs or waits. This does not queue: the other tests would have to
-/// wait until the longest running one has ended.
-async fn whole_machine() -> SemaphorePermit<'static> {
-    loop {
-        if let Ok(permit) = ALIVE.try_acquire_many(NODES_ALIVE) {
-            return permit;
-        }
-        crate::wait::before_retry().await;
-    }
-}
 
 /// How much of the machine a test needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -151,11 +128,8 @@ impl Builder {
     pub async fn prepare(self) -> Cluster {
         let permit = match self.share {
             // A single node counts as two, because its clients load the machine too.
-            Share::OwnNodes => {
-                let nodes = u32::try_from(self.nodes).unwrap_or(NODES_ALIVE);
-                room(nodes.clamp(2, NODES_ALIVE)).await
-            }
-            Share::Whole => whole_machine().await,
+            Share::OwnNodes => slots::take(self.nodes.max(2)).await,
+            Share::Whole => slots::take_all().await,
         };
         let root = TempDir::with_prefix("conclave-test-").expect("a temporary folder");
         let secret = self.is_secured.then(|| {

@@ -11,6 +11,7 @@ pub mod node;
 pub mod ports;
 pub(crate) mod process;
 pub mod run;
+pub(crate) mod slots;
 pub mod usage;
 
 use std::fs;
@@ -30,7 +31,6 @@ use crate::wait::wait_for;
 
 pub use binary::conclave;
 pub use builder::Builder;
-pub(crate) use builder::room;
 use node::READY_WITHIN;
 pub use node::TestNode;
 pub use ports::Ports;

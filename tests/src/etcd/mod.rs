@@ -8,6 +8,7 @@
 pub mod json;
 mod keys;
 mod members;
+pub mod messages;
 mod oracle;
 mod random_calls;
 mod served;
@@ -20,7 +21,7 @@ use serde_json::{Value, json};
 use tokio::sync::SemaphorePermit;
 
 use crate::campaign::{Dialect, System};
-use crate::cluster::room;
+use crate::cluster::slots;
 use crate::faults::links::Links;
 use crate::http::{Client, Request, Response};
 use crate::settings;
@@ -62,7 +63,7 @@ impl EtcdCluster {
     ///
     /// A member is not healthy within thirty seconds.
     pub async fn start(binary: &Path) -> Self {
-        let permit = room(u32::try_from(MEMBERS).unwrap_or(u32::MAX)).await;
+        let permit = slots::take(MEMBERS).await;
         let mut cluster = Self {
             members: Members::start(binary),
             _permit: permit,

@@ -1,29 +1,23 @@
-//! Runs work for later steps of `cargo xtask test` in the background, at the lowest priority. Those
-//! steps rerun the same builds, so cargo reuses the results and repeats the diagnostics.
+//! Runs a later step of `cargo xtask test` in the background, at the lowest priority.
 
 use std::process::{Command, Output};
 use std::thread::{self, JoinHandle};
 
-/// Commands that run sequentially in the background during the tests.
+/// A command that runs in the background during the tests.
 #[derive(Debug)]
-pub(crate) struct BackgroundJobs {
+pub(crate) struct BackgroundJob {
     runner: JoinHandle<Option<Output>>,
 }
 
-impl BackgroundJobs {
-    /// Starts the commands without showing their output.
-    pub(crate) fn start(commands: Vec<Command>) -> Self {
-        let runner = thread::spawn(move || {
-            let mut output = None;
-            for command in commands {
-                output = at_lowest_priority(&command).output().ok();
-            }
-            output
-        });
+impl BackgroundJob {
+    /// Starts the command without showing its output.
+    pub(crate) fn start(command: &Command) -> Self {
+        let mut command = at_lowest_priority(command);
+        let runner = thread::spawn(move || command.output().ok());
         Self { runner }
     }
 
-    /// Waits for the last command and returns its output, or `None` if it could not be started.
+    /// Waits for the command and returns its output, or `None` if it could not be started.
     pub(crate) fn wait(self) -> Option<Output> {
         self.runner.join().ok().flatten()
     }

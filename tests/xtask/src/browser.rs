@@ -13,6 +13,7 @@ use crate::{
     dashboard, needs,
     process::{run, run_reading},
     report::Tally,
+    timings,
     workspace::Workspace,
 };
 
@@ -20,20 +21,34 @@ use crate::{
 const FILES_AT_ONCE: &str = "--test-concurrency=2";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
-/// Runs all browser tests against the dev server's embedded dashboard. If that is not the committed
-/// build, a smoke test of the committed build follows.
+/// Runs all browser tests against the test server's embedded dashboard.
 ///
 /// # Errors
 ///
 /// When the npm packages cannot be installed. Failed tests go in the tally instead.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     needs::with(&["node", "npm", needs::CHROMIUM], || {
-        let mut tally = run_tests(workspace, &[], Pages::OfTheServer)?;
-        if !dashboard::is_kept_current(workspace) {
-            println!("    smoke test of the committed dashboard build:");
-            tally.add(run_tests(workspace, &[SMOKE.to_owned()], Pages::Kept)?);
-        }
-        Ok(tally)
+        let mut node = node(workspace)?;
+        node.env("CONCLAVE_BIN", workspace.test_server());
+        node.env_remove(dashboard::EMBEDDED).arg(FILES_AT_ONCE);
+        run_tests(workspace, node, &[])
+    })
+}
+
+/// Runs the browser tests of the long tier. Their time limits need an optimised server and an idle
+/// machine.
+///
+/// # Errors
+///
+/// As [`test()`], and when the server cannot be built.
+pub(crate) fn test_long(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&["node", "npm", needs::CHROMIUM], || {
+        run(workspace.cargo(&["build", "--locked", "--release", "--bin", "conclave"]))?;
+        let mut node = node(workspace)?;
+        node.env("CONCLAVE_BIN", workspace.release_server())
+            .env(crate::long::VARIABLE, "1")
+            .arg("--test-concurrency=1");
+        run_tests(workspace, node, &[])
     })
 }
 
@@ -45,7 +60,9 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
 /// When something cannot be installed or built, or a test fails.
 pub(crate) fn test_files_named(workspace: &Workspace, names: &[String]) -> Result<()> {
     build(workspace)?;
-    let tally = run_tests(workspace, names, Pages::OfTheEnvironment)?;
+    let mut node = node(workspace)?;
+    node.arg(FILES_AT_ONCE);
+    let tally = run_tests(workspace, node, names)?;
     if tally.failed > 0 || tally.passed == 0 {
         bail!("{} passed, {} failed", tally.passed, tally.failed);
     }
@@ -97,7 +114,7 @@ fn node(workspace: &Workspace) -> Result<Command> {
     Ok(node)
 }
 
-fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Tally> {
+fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
     if files.is_empty() {
@@ -106,41 +123,40 @@ fn run_tests(workspace: &Workspace, names: &[String], pages: Pages) -> Result<Ta
             names.join(" or ")
         );
     }
-    let mut node = pages.node(workspace)?;
-    node.args(["--test", FILES_AT_ONCE, TIMEOUT, "--test-reporter=spec"]);
+    node.args(["--test", TIMEOUT, "--test-reporter=spec"]);
     node.args(files);
     let mut tally = Tally::default();
-    let ended = run_reading(node, |line| tally.read_node(line));
+    let ended = run_reading(node, |line| {
+        tally.read_node(line);
+        timings::read(line);
+    });
     if ended.is_err() && tally.failed == 0 {
         tally.failed = 1;
     }
     Ok(tally)
 }
 
-/// Selects the smoke tests, which also run against the committed dashboard build.
-const SMOKE: &str = "shell";
-
-/// Where a test run loads the dashboard from.
-#[derive(Clone, Copy)]
-enum Pages {
-    /// From the server binary.
-    OfTheServer,
-    /// From `CONCLAVE_UI_DIST` if it is set, otherwise from the server binary.
-    OfTheEnvironment,
-    /// From the committed build.
-    Kept,
-}
-
-impl Pages {
-    fn node(self, workspace: &Workspace) -> Result<Command> {
-        let mut node = node(workspace)?;
-        match self {
-            Self::OfTheServer => drop(node.env_remove(dashboard::EMBEDDED)),
-            Self::OfTheEnvironment => {}
-            Self::Kept => drop(node.env(dashboard::EMBEDDED, dashboard::kept(workspace))),
-        }
-        Ok(node)
-    }
+/// Returns the type checker for JavaScript, which is among the packages of the browser tests. It
+/// checks the files that begin with `// @ts-check`.
+///
+/// # Errors
+///
+/// When the npm packages cannot be installed.
+pub(crate) fn type_checker(workspace: &Workspace) -> Result<Command> {
+    let modules = folder(workspace).join("node_modules");
+    packages(workspace, &folder(workspace))?;
+    let mut tsc = workspace.command(modules.join(".bin/tsc"));
+    tsc.args([
+        "--noEmit",
+        "--allowJs",
+        "--strict",
+        "--skipLibCheck",
+        "--module",
+        "nodenext",
+        "--typeRoots",
+    ])
+    .arg(modules.join("@types"));
+    Ok(tsc)
 }
 
 fn folder(workspace: &Workspace) -> PathBuf {

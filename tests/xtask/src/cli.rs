@@ -5,17 +5,21 @@ use std::{path::PathBuf, process::ExitCode, time::Instant};
 use anyhow::{Result, bail};
 
 use crate::{
-    browser, clients, cross, dashboard, fuzz, gates, package, process, tools, workspace::Workspace,
+    browser, clients, cross, dashboard, fuzz, gates, long, package, process, tools,
+    workspace::Workspace,
 };
 
 const USAGE: &str = "\
 usage: cargo xtask run [-- SERVER_ARGUMENTS]
            Build the server and start one node.
        cargo xtask dashboard
-           Build the dashboard into server/dashboard, which server builds embed.
+           Build and lint the dashboard, and copy it to server/dashboard.
        cargo xtask test [--only STEP]...
-           Run `cargo test`, all other tests and the lints. The last line is
+           Run `cargo test`, the other tests of CI and the lints. The last line is
            `N passed, N failed, N skipped`.
+       cargo xtask long [--only STEP]...
+           Run what CI leaves out: all tests with faults and new random seeds, strict browser
+           limits, mutants and other builds. Run it before a release.
        cargo xtask package [tar] [deb] [image] [--target TARGET] [--check]
            Build packages (default: all) in target/package, for this machine or for a
            Rust target. --check smoke-tests them; it needs Debian and root, and installs
@@ -66,6 +70,10 @@ fn dispatch(arguments: Vec<String>) -> Result<bool> {
         Some("test") => {
             let only = steps_wanted(arguments)?;
             return Ok(gates::run(&workspace, &only)?.is_green());
+        }
+        Some("long") => {
+            let only = steps_wanted(arguments)?;
+            return Ok(long::run(&workspace, &only)?.is_green());
         }
         Some("clients") => {
             let (names, etcd) = scenarios_wanted(arguments)?;

@@ -75,7 +75,7 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
             return Ok(Tally::SKIP);
         }
         runner.install(ClientProgram::Etcdctl)?;
-        let (runner, server) = (&runner, &StoreProgram::Conclave(workspace.dev_server()));
+        let (runner, server) = (&runner, &StoreProgram::Conclave(workspace.test_server()));
         let scenarios = select(&["etcdctl".to_owned()])?;
         thread::scope(|scope| {
             let start = |(name, _)| scope.spawn(move || runner.run(name, server));

@@ -1,22 +1,17 @@
 //! Builds and compresses the dashboard into `ui/dist` and checks its size budget. A build is
 //! committed in `server/dashboard`, so that plain `cargo build` includes the dashboard.
 //!
-//! The stamp in `ui/dist` is a digest of the sources, used to skip rebuilds. The stamp in
-//! `server/dashboard` has a digest of the API, and one of the dashboard's own sources.
+//! CI requires that the committed build has the stamp of the present sources. That also shows that
+//! the pages have passed their lints, which run before the stamp is written.
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    hash::{DefaultHasher, Hash, Hasher},
-    path::{Path, PathBuf},
-    time::Instant,
-};
+use std::{fs, path::Path, time::Instant};
 
 use anyhow::{Context, Result, bail};
 
 use crate::{
     process::{path_with, run},
-    tools::{self, Tools},
+    stamp::{self, files_below},
+    tools::{self, Tools, WASM},
     workspace::Workspace,
 };
 
@@ -33,28 +28,10 @@ const KEPT: &str = "server/dashboard";
 /// Environment variable that overrides the dashboard folder embedded by the
 /// server build and used by browser tests.
 pub(crate) const EMBEDDED: &str = "CONCLAVE_UI_DIST";
-/// The file that holds the digests of `API` and `OWN_SOURCES` for the committed dashboard.
+/// The file with the stamp of the committed build.
 const STAMP: &str = "STAMP";
-const API: &str = "shared/src";
-const OWN_SOURCES: [&str; 5] = [
-    "ui",
-    "assets",
-    "Trunk.toml",
-    "tests/xtask/compress.mjs",
-    "tests/xtask/src/dashboard.rs",
-];
 /// Also committed uncompressed, because the server's build reads this file as text.
 const PAGE: &str = "index.html";
-/// The inputs of the dashboard build.
-const SOURCES: [&str; 7] = [
-    "ui",
-    "shared",
-    "assets",
-    "tests/xtask",
-    "Trunk.toml",
-    "Cargo.toml",
-    "Cargo.lock",
-];
 
 /// Builds the dashboard unless it is up to date.
 ///
@@ -64,7 +41,7 @@ const SOURCES: [&str; 7] = [
 pub(crate) fn build(workspace: &Workspace) -> Result<()> {
     let tools = tools::ensure(workspace)?;
     let dist = workspace.root().join(BUILT);
-    let stamp = stamp(workspace, &tools)?;
+    let stamp = stamp::of_sources(workspace)?;
     if fs::read_to_string(dist.join(".stamp")).is_ok_and(|old| old == stamp) {
         println!("==> the dashboard is up to date");
         return Ok(());
@@ -81,9 +58,28 @@ pub(crate) fn build(workspace: &Workspace) -> Result<()> {
     Ok(())
 }
 
-/// Returns the folder of the committed build.
-pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
-    workspace.root().join(KEPT)
+/// Lints the pages and their documentation. A native build contains only the dashboard's logic.
+///
+/// # Errors
+///
+/// When there is a warning.
+pub(crate) fn lint(workspace: &Workspace) -> Result<()> {
+    // The profile of the build, so that its compiled macros are reused.
+    let pages = [
+        "--locked",
+        "--package",
+        PACKAGE,
+        "--profile",
+        PROFILE,
+        "--target",
+        WASM,
+    ];
+    let mut clippy = workspace.cargo(&["clippy"]);
+    clippy.args(pages).args(["--", "-Dwarnings"]);
+    run(clippy)?;
+    let mut doc = workspace.cargo(&["doc", "--lib", "--no-deps", "--document-private-items"]);
+    doc.args(pages).env("RUSTDOCFLAGS", "-Dwarnings");
+    run(doc)
 }
 
 /// Replaces the committed build with the current build, using each file's compressed copies where
@@ -91,65 +87,42 @@ pub(crate) fn kept(workspace: &Workspace) -> PathBuf {
 ///
 /// # Errors
 ///
-/// When the build exceeds its size budget, or a file cannot be read or written.
+/// When the build exceeds its size budget, a lint warns, or a file cannot be read or written.
 pub(crate) fn keep(workspace: &Workspace) -> Result<()> {
     check_size(workspace)?;
-    let (dist, folder) = (workspace.root().join(BUILT), kept(workspace));
+    lint(workspace)?;
+    let (dist, folder) = (workspace.root().join(BUILT), workspace.root().join(KEPT));
     let files = files_below(&dist, Path::new(""))?;
     if folder.exists() {
         fs::remove_dir_all(&folder).context(KEPT)?;
     }
     for (name, path) in &files {
-        if name != PAGE && files.contains_key(&format!("{name}.gz")) {
+        if name != PAGE && files.contains_key(&format!("{name}.br")) {
             continue;
         }
         let copy = folder.join(name);
         fs::create_dir_all(copy.parent().context("a file is in a folder")?).context(KEPT)?;
         fs::copy(path, &copy).with_context(|| name.clone())?;
     }
-    fs::write(folder.join(STAMP), kept_stamp(workspace)?).context(STAMP)?;
+    fs::copy(dist.join(".stamp"), folder.join(STAMP)).context(STAMP)?;
     println!("==> copied the build to {KEPT}");
     Ok(())
 }
 
-/// Checks that the committed build was made for the present API.
+/// Checks that the committed build was made from the present sources.
 ///
 /// # Errors
 ///
 /// When the committed build is outdated or missing.
 pub(crate) fn check_kept(workspace: &Workspace) -> Result<()> {
-    let stamp = kept(workspace).join(STAMP);
-    let api = digest(workspace, &[API])?;
-    if fs::read_to_string(stamp).is_ok_and(|stamp| stamp.starts_with(&api)) {
-        return Ok(());
+    let found = fs::read_to_string(workspace.root().join(KEPT).join(STAMP)).context(KEPT)?;
+    if found != stamp::of_sources(workspace)? {
+        bail!(
+            "{KEPT} was not built from the present ui/, shared/, assets/ and their dependencies, so \
+             installs would ship an old page: run `cargo xtask dashboard`, and commit its result"
+        );
     }
-    bail!("{KEPT} is out of date with the API in {API}: run `cargo xtask dashboard`");
-}
-
-/// Returns whether the committed build was made from the present sources.
-pub(crate) fn is_kept_current(workspace: &Workspace) -> bool {
-    let found = fs::read_to_string(kept(workspace).join(STAMP));
-    found.is_ok_and(|found| kept_stamp(workspace).is_ok_and(|stamp| stamp == found))
-}
-
-fn kept_stamp(workspace: &Workspace) -> Result<String> {
-    Ok(digest(workspace, &[API])? + &digest(workspace, &OWN_SOURCES)?)
-}
-
-/// Hashes source files with FNV-1a, which is stable across Rust versions.
-fn digest(workspace: &Workspace, sources: &[&str]) -> Result<String> {
-    let mut files = BTreeMap::new();
-    for source in sources {
-        files.extend(files_below(workspace.root(), Path::new(source))?);
-    }
-    let mut digest = 0xcbf2_9ce4_8422_2325_u64;
-    for (name, path) in files {
-        let content = fs::read(&path).with_context(|| name.clone())?;
-        for byte in name.bytes().chain(content) {
-            digest = (digest ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-        }
-    }
-    Ok(format!("{digest:016x}\n"))
+    Ok(())
 }
 
 /// Prints each dashboard file's size and checks the budget.
@@ -163,7 +136,7 @@ pub(crate) fn check_size(workspace: &Workspace) -> Result<()> {
     let (mut bytes, mut count) = (0, 0);
     for (name, path) in &files {
         // Licences are not part of a page load. Compressed copies are counted with their originals.
-        if matches!(extension(path), "br" | "gz" | "txt") {
+        if matches!(extension(path), "br" | "txt") {
             continue;
         }
         let raw = fs::metadata(path).with_context(|| name.clone())?.len();
@@ -192,42 +165,6 @@ fn trunk(workspace: &Workspace, tools: &Tools) -> Result<()> {
     // Some CI systems set NO_COLOR=1, which Trunk 0.21 takes for a malformed flag.
     trunk.env_remove("NO_COLOR");
     run(trunk)
-}
-
-/// Hashes all inputs of the dashboard build. Used only to detect changes.
-fn stamp(workspace: &Workspace, tools: &Tools) -> Result<String> {
-    let mut hasher = DefaultHasher::new();
-    tools.versions.hash(&mut hasher);
-    for source in SOURCES {
-        for (name, path) in files_below(workspace.root(), Path::new(source))? {
-            name.hash(&mut hasher);
-            fs::read(&path)
-                .with_context(|| name.clone())?
-                .hash(&mut hasher);
-        }
-    }
-    Ok(format!("{:016x}\n", hasher.finish()))
-}
-
-/// Returns the files at or below a path, keyed by name relative to `root`.
-/// Skips hidden files, build output and screenshots.
-fn files_below(root: &Path, path: &Path) -> Result<BTreeMap<String, PathBuf>> {
-    let full = root.join(path);
-    let mut files = BTreeMap::new();
-    if full.is_file() {
-        files.insert(path.to_string_lossy().into_owned(), full);
-        return Ok(files);
-    }
-    for entry in fs::read_dir(&full).with_context(|| full.display().to_string())? {
-        let name = entry
-            .with_context(|| full.display().to_string())?
-            .file_name();
-        let is_product = name == "dist" || name == "target" || name == "screenshots";
-        if !is_product && !name.to_string_lossy().starts_with('.') {
-            files.extend(files_below(root, &path.join(name))?);
-        }
-    }
-    Ok(files)
 }
 
 fn extension(path: &Path) -> &str {

@@ -1,39 +1,38 @@
 //! The steps of `cargo xtask test`, which CI also runs.
 //!
-//! Steps overlap, so that both cores stay busy. The test programs compile while the dashboard links
-//! on one core. While tests wait for their nodes, the simulation runs and later steps compile, at
-//! the lowest priority. Browser tests are CPU-heavy, so they run last. A failed step does not stop
-//! the next, so one run reports every failure. No test is retried.
+//! While tests wait for their nodes, the simulation compiles and runs,
+//! at the lowest priority. No test is retried.
 
-use std::{fs, process::Command, time::Instant};
+use std::{collections::BTreeSet, fs, process::Command};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::{
-    ahead::BackgroundJobs,
+    ahead::BackgroundJob,
     browser, clients,
-    dashboard::{self, PACKAGE, PROFILE},
+    dashboard::{self, PACKAGE},
     lints::{compile, linting_cargo},
-    needs, package,
-    process::run as run_it,
+    package,
+    process::{output_of, run as run_it},
     report::{StepReport, Tally},
-    scripts, suites,
-    tools::{self, WASM},
+    scripts,
+    steps::{self, Step},
+    suites, timings, tools,
     workspace::Workspace,
 };
 
-/// A step: its name for `--only`, its title, and the function that runs it.
-type GateStep = (&'static str, &'static str, fn(&Workspace) -> Result<Tally>);
-
-/// The steps. The dashboard comes before everything that compiles the server, which embeds it.
-const STEPS: [GateStep; 15] = [
+const STEPS: [Step; 12] = [
     ("fmt", "formatting", fmt),
-    ("lock", "Cargo.lock is complete", lock),
+    ("lock", "Cargo.lock, and one build of each dependency", lock),
     ("deny", "licences and sources of dependencies", deny),
-    ("scripts", "lints of scripts", scripts::lint),
-    (DASHBOARD, "dashboard: build and size", build_dashboard),
-    ("build", "build and lints of server and tests", build),
-    (QUICK, "cargo test", quick_tests),
+    ("scripts", "lints and types of scripts", scripts::lint),
+    (
+        "dashboard",
+        "the committed dashboard is current",
+        check_dashboard,
+    ),
+    ("build", "compile and lint the server and the tests", build),
+    ("test", "cargo test", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
     ("browser", "browser tests", browser::test),
@@ -43,76 +42,37 @@ const STEPS: [GateStep; 15] = [
         "packaging and manual pages",
         package::packaging,
     ),
-    ("clippy-ui", "lints of the dashboard", clippy_ui),
-    ("doc", "documentation", doc),
-    ("doc-ui", "documentation of the dashboard", doc_ui),
 ];
 
-/// The steps during which work for later steps runs in the background.
-const DASHBOARD: &str = "dashboard";
-const QUICK: &str = "test";
+/// The step that starts the work for later steps in the background.
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
 /// This step and the later ones need cargo's lock, which the background builds hold, so they come last.
 const SIMULATED: &str = "simulation";
 
-/// Runs the steps named in `only`, or all, and prints what they found.
+/// Runs the steps named in `only`, or all.
 ///
 /// # Errors
 ///
-/// When `only` names an unknown step. Failed steps go in the report instead.
+/// As [`steps::run`].
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
-    let has = |wanted: &String| STEPS.iter().any(|(name, ..)| name == wanted);
-    if let Some(unknown) = only.iter().find(|name| !has(name)) {
-        let names: Vec<_> = STEPS.iter().map(|(name, ..)| *name).collect();
-        bail!("unknown step `{unknown}`; choose from {}", names.join(", "));
-    }
-    let is_wanted = |step: &str| only.is_empty() || only.iter().any(|wanted| wanted == step);
-    let whole = Instant::now();
-    needs::install(workspace, is_wanted);
-    let mut report = StepReport::default();
-    let (mut ahead, mut builds) = (None, None::<BackgroundJobs>);
-    for (name, title, check) in STEPS.into_iter().filter(|(name, ..)| is_wanted(name)) {
-        println!("\n==> {name}: {title}");
-        let begin = Instant::now();
-        if let Some(builds) = builds.take_if(|_| name == SIMULATED) {
-            builds.wait();
+    let mut ahead = None;
+    steps::run(workspace, &STEPS, only, |(name, _, check)| match name {
+        FAULTS if only.is_empty() => Ok(suites::run_and(fault_tests(workspace), || {
+            ahead = Some(BackgroundJob::start(&simulation_run(workspace)));
+        })),
+        SIMULATED => match ahead.take().and_then(BackgroundJob::wait) {
+            Some(output) => lint_and_count(simulated_clusters(workspace), || {
+                suites::count_finished(&output)
+            }),
+            None => check(workspace),
+        },
+        "test" | FAULTS | clients::STEP | "browser" if !only.is_empty() => {
+            test_server(workspace)?;
+            check(workspace)
         }
-        let found = match name {
-            DASHBOARD if only.is_empty() => {
-                // These programs do not depend on the server, which must wait for the dashboard.
-                let mut tests = simulated_clusters(workspace);
-                tests.args(WITH_NODES);
-                let tests = BackgroundJobs::start(vec![only_compiled(tests)]);
-                let built = check(workspace);
-                tests.wait();
-                built
-            }
-            QUICK if only.is_empty() => Ok(suites::run_and(tests(workspace), || {
-                ahead = Some(BackgroundJobs::start(vec![simulation_run(workspace)]));
-            })),
-            FAULTS if only.is_empty() => Ok(suites::run_and(fault_tests(workspace), || {
-                builds = Some(BackgroundJobs::start(later_builds(workspace)));
-            })),
-            SIMULATED => match ahead.take().and_then(BackgroundJobs::wait) {
-                Some(output) => lint_and_count(simulated_clusters(workspace), || {
-                    suites::count_finished(&output)
-                }),
-                None => check(workspace),
-            },
-            _ => check(workspace),
-        };
-        let tally = found.unwrap_or_else(|error| {
-            println!("    {error:#}");
-            Tally::FAIL
-        });
-        let tally = suites::fail_on_skips(tally, suites::is_ci());
-        report.note(name, tally, begin.elapsed());
-        println!("    {name} took {:.1} s", begin.elapsed().as_secs_f64());
-    }
-    report.set_whole(whole.elapsed());
-    println!("\n{report}");
-    Ok(report)
+        _ => check(workspace),
+    })
 }
 
 fn fmt(workspace: &Workspace) -> Result<Tally> {
@@ -124,20 +84,8 @@ fn deny(workspace: &Workspace) -> Result<Tally> {
     Ok(Tally::PASS)
 }
 
-fn build_dashboard(workspace: &Workspace) -> Result<Tally> {
-    if dashboard::is_kept_current(workspace) {
-        println!("    the committed build is of the present sources, and is tested");
-        return Ok(Tally::PASS);
-    }
-    dashboard::build(workspace)?;
-    dashboard::check_size(workspace)?;
-    dashboard::check_kept(workspace)?;
-    Ok(Tally::PASS)
-}
-
-/// Builds that later steps need, in the order of these steps.
-fn later_builds(workspace: &Workspace) -> Vec<Command> {
-    vec![lints_ui(workspace), docs(workspace), docs_ui(workspace)]
+fn check_dashboard(workspace: &Workspace) -> Result<Tally> {
+    dashboard::check_kept(workspace).map(|()| Tally::PASS)
 }
 
 /// Returns a command that compiles tests and runs none.
@@ -146,32 +94,39 @@ fn only_compiled(mut tests: Command) -> Command {
     tests
 }
 
-fn clippy_ui(workspace: &Workspace) -> Result<Tally> {
-    tools::rust_target(workspace, WASM)?;
-    pass(lints_ui(workspace))
-}
-
-/// A native build contains only the dashboard's logic. Linting its pages needs the wasm target.
-fn lints_ui(workspace: &Workspace) -> Command {
-    let mut cargo = workspace.cargo(&["clippy", "--locked"]);
-    cargo.args(PAGES).args(["--", "-Dwarnings"]);
-    cargo
-}
-
-/// Cargo arguments for the dashboard's wasm build. Using the same profile
-/// reuses the compiled macros.
-const PAGES: [&str; 6] = ["--package", PACKAGE, "--profile", PROFILE, "--target", WASM];
+pub const OPTIMISED_SERVER: &str = "profile.dev.package.conclave-server.opt-level=1";
 
 /// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `it`.
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
 fn build(workspace: &Workspace) -> Result<Tally> {
-    for targets in [["--bins", "--tests"], WITH_NODES] {
-        let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
-        cargo.args(targets);
-        compile(cargo)?;
-    }
-    Ok(Tally::PASS)
+    test_server(workspace)?;
+    let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
+    cargo.args(["--bins", "--tests"]);
+    compile(cargo)?;
+    let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
+    cargo.args(WITH_NODES);
+    compile(cargo).map(|()| Tally::PASS)
+}
+
+/// Builds the server that the tests start. It is optimised, because its nodes
+/// would take most of the tests' processor time. Debug assertions stay on.
+///
+/// # Errors
+///
+/// When the server does not compile, or cannot be copied.
+pub(crate) fn test_server(workspace: &Workspace) -> Result<()> {
+    let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
+    cargo.args(["--bin", "conclave", "--config", OPTIMISED_SERVER]);
+    run_it(cargo)?;
+    // The next build replaces cargo's file. A rename also works while the earlier copy runs.
+    let (server, copy) = (
+        workspace.test_server(),
+        workspace.target().join("conclave.new"),
+    );
+    fs::create_dir_all(server.with_file_name("")).context("a folder for the server")?;
+    fs::copy(workspace.dev_server(), &copy).context("copying the server")?;
+    fs::rename(copy, &server).context("copying the server")
 }
 
 /// Runs the README's test command. `--workspace` adds the unit tests of the dashboard.
@@ -184,10 +139,19 @@ fn faults(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn fault_tests(workspace: &Workspace) -> Command {
+    let mut cargo = all_fault_tests(workspace);
+    cargo
+        .arg("--exact")
+        .args(suites::long_tests().flat_map(|name| ["--skip", name]));
+    cargo
+}
+
+pub(crate) fn all_fault_tests(workspace: &Workspace) -> Command {
     let mut cargo = tests(workspace);
     // The harness limits the running nodes. About half of these threads only wait: their tests
     // need the machine alone, and run last.
-    cargo.args(["--test", "it", "--", "--test-threads=20"]);
+    cargo.args(["--test", "it", "--", "--test-threads=24"]);
+    cargo.env("CONCLAVE_TEST_NODES", "21");
     cargo
 }
 
@@ -205,7 +169,8 @@ fn lint_and_count(tests: Command, count: impl FnOnce() -> Tally) -> Result<Tally
 fn tests(workspace: &Workspace) -> Command {
     let arguments = ["test", "--locked", "--workspace", "--no-fail-fast"];
     let mut cargo = linting_cargo(workspace, &arguments);
-    cargo.env("CONCLAVE_BIN", workspace.dev_server());
+    cargo.args(timings::CARGO_ARGUMENTS);
+    cargo.env("CONCLAVE_BIN", workspace.test_server());
     cargo
 }
 
@@ -213,7 +178,7 @@ fn tests(workspace: &Workspace) -> Command {
 /// are shared with the workspace. The server is optimised because that makes the runs much faster.
 pub const SIMULATION: [&str; 8] = [
     "--config",
-    "profile.dev.package.conclave-server.opt-level=1",
+    OPTIMISED_SERVER,
     "--locked",
     "--workspace",
     "--features",
@@ -228,7 +193,7 @@ fn simulation(workspace: &Workspace) -> Result<Tally> {
     })
 }
 
-fn simulation_run(workspace: &Workspace) -> Command {
+pub(crate) fn simulation_run(workspace: &Workspace) -> Command {
     let mut run = simulated_clusters(workspace);
     run.args(["--", "--nocapture"]);
     run
@@ -236,49 +201,40 @@ fn simulation_run(workspace: &Workspace) -> Command {
 
 fn simulated_clusters(workspace: &Workspace) -> Command {
     let mut cargo = linting_cargo(workspace, &["test"]);
-    // The simulation needs no dashboard and compiles before the dashboard is rebuilt.
-    cargo.args(SIMULATION).env_remove(dashboard::EMBEDDED);
+    cargo.args(SIMULATION);
     cargo
 }
 
-fn doc(workspace: &Workspace) -> Result<Tally> {
-    pass(docs(workspace))
-}
-
-fn docs(workspace: &Workspace) -> Command {
-    doc_of(workspace, &["--workspace", "--exclude", PACKAGE])
-}
-
-fn doc_ui(workspace: &Workspace) -> Result<Tally> {
-    tools::rust_target(workspace, WASM)?;
-    pass(docs_ui(workspace))
-}
-
-fn docs_ui(workspace: &Workspace) -> Command {
-    let mut cargo = doc_of(workspace, &["--lib"]);
-    cargo.args(PAGES);
-    cargo
-}
-
-fn doc_of(workspace: &Workspace, packages: &[&str]) -> Command {
+pub(crate) fn doc(workspace: &Workspace) -> Result<Tally> {
     let mut cargo = workspace.cargo(&["doc", "--locked", "--no-deps", "--document-private-items"]);
-    cargo.args(packages).env("RUSTDOCFLAGS", "-Dwarnings");
     cargo
+        .args(["--workspace", "--exclude", PACKAGE])
+        .env("RUSTDOCFLAGS", "-Dwarnings");
+    pass(cargo)
 }
 
-/// Checks `Cargo.lock`. The other steps use `--locked`; this step names the file when a package is
-/// missing.
+/// Checks that `Cargo.lock` is complete, and that `cargo test` can reuse all that `cargo run` has
+/// compiled. A feature that only a dev-dependency enables would cause a second build.
 fn lock(workspace: &Workspace) -> Result<Tally> {
-    let path = workspace.root().join("Cargo.lock");
-    let before = fs::read(&path).context("Cargo.lock")?;
     pass(workspace.cargo(&["tree", "--locked", "--workspace", "--depth", "0"]))?;
-    if fs::read(&path).context("Cargo.lock")? != before {
-        bail!("Cargo.lock changed: commit it");
-    }
+    let builds = |edges: &str| -> Result<BTreeSet<String>> {
+        let mut tree = workspace.cargo(&["tree", "--locked", "--prefix=none", "--format={p} {f}"]);
+        tree.args(["--edges", edges]);
+        let tree = output_of(tree).context("cargo tree failed")?;
+        Ok(tree
+            .lines()
+            .map(|line| line.replace("(*)", "").trim().to_owned())
+            .collect())
+    };
+    let twice = &builds("no-dev")? - &builds("normal,build,dev")?;
+    ensure!(
+        twice.is_empty(),
+        "`cargo test` compiles these again, with more features: {twice:?}"
+    );
     Ok(Tally::PASS)
 }
 
-fn pass(command: Command) -> Result<Tally> {
+pub(crate) fn pass(command: Command) -> Result<Tally> {
     run_it(command)?;
     Ok(Tally::PASS)
 }

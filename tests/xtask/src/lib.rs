@@ -19,12 +19,16 @@ pub mod debian;
 mod fuzz;
 pub mod gates;
 mod lints;
+mod long;
 pub mod needs;
 mod package;
 pub mod process;
 mod report;
 mod scripts;
+mod stamp;
+mod steps;
 pub mod suites;
+mod timings;
 mod tools;
 pub mod workspace;
 

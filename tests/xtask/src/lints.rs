@@ -18,10 +18,8 @@ pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Comman
     cargo.env("RUSTC_WORKSPACE_WRAPPER", driver);
     // Normally set by `cargo clippy`; without this variable the driver does not lint.
     cargo.env("CLIPPY_ARGS", "");
-    match dashboard::is_kept_current(workspace) {
-        true => cargo.env_remove(dashboard::EMBEDDED),
-        false => cargo.env(dashboard::EMBEDDED, workspace.root().join(dashboard::BUILT)),
-    };
+    // The committed dashboard is the one that users get.
+    cargo.env_remove(dashboard::EMBEDDED);
     cargo
 }
 

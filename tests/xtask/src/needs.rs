@@ -34,8 +34,8 @@ const NEEDS: [(&str, &str, &[&str]); 19] = [
     (VENV, "python3-venv", &["packaging", "scripts"]),
     ("git", "git", &["scripts"]),
     ("shellcheck", "shellcheck", &["scripts"]),
-    ("node", "nodejs", &["dashboard", "browser", "scripts"]),
-    ("npm", "npm", &["dashboard", "browser", "scripts"]),
+    ("node", "nodejs", &["rebuild", "browser", "scripts"]),
+    ("npm", "npm", &["rebuild", "browser", "scripts"]),
     (CHROMIUM, CHROMIUM, &["browser"]),
 ];
 

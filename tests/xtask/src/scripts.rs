@@ -1,11 +1,12 @@
-//! Lints scripts with `ShellCheck`, Ruff and Biome. A linter is installed with its first script.
+//! Lints scripts with `ShellCheck`, Ruff and Biome, and checks their types with mypy and
+//! TypeScript. A tool is installed with its first script.
 
 use std::{fs, path::Path, process::Command};
 
 use anyhow::{Context, Result};
 
 use crate::{
-    needs,
+    browser, needs,
     process::{output_of, run},
     report::Tally,
     tools,
@@ -13,7 +14,15 @@ use crate::{
 };
 
 const RUFF: &str = "ruff==0.17.8";
+const MYPY: &str = "mypy==1.18.2";
 const BIOME: &str = "2.6.11";
+/// The first is older than the type checker. The others import generated clients, and
+/// `tests/openapi/clients` runs them.
+const UNTYPED: [&str; 3] = [
+    "tests/clients/kubernetes_scale.py",
+    "tests/openapi/use_client.mts",
+    "tests/openapi/use_client.py",
+];
 const UNLINTED: &str = include_str!("../unlinted-scripts.txt");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +46,7 @@ impl ScriptLanguage {
         match kind.as_str() {
             "sh" | "bash" => Some(Self::Shell),
             "py" | "python" | "python3" => Some(Self::Python),
-            "js" | "mjs" | "ts" | "node" => Some(Self::JavaScript),
+            "js" | "mjs" | "cjs" | "ts" | "mts" | "cts" | "node" => Some(Self::JavaScript),
             _ => None,
         }
     }
@@ -65,6 +74,19 @@ impl ScriptLanguage {
         let mut linter = workspace.command(program);
         linter.args(arguments);
         Ok(linter)
+    }
+
+    fn type_checker(self, workspace: &Workspace) -> Result<Option<Command>> {
+        Ok(match self {
+            Self::Shell => None,
+            Self::Python => {
+                let mut mypy =
+                    workspace.command(tools::ensure_python(workspace, MYPY)?.join("mypy"));
+                mypy.args(["--ignore-missing-imports", "--cache-dir=/dev/null"]);
+                Some(mypy)
+            }
+            Self::JavaScript => Some(browser::type_checker(workspace)?),
+        })
     }
 }
 
@@ -105,8 +127,13 @@ pub(crate) fn lint(workspace: &Workspace) -> Result<Tally> {
             if !own.is_empty() {
                 tally.add(needs::with(&[language.need()], || {
                     let mut linter = language.linter(workspace)?;
-                    linter.args(own);
-                    run(linter).map(|()| Tally::PASS)
+                    linter.args(&own);
+                    run(linter)?;
+                    if let Some(mut checker) = language.type_checker(workspace)? {
+                        checker.args(own.iter().filter(|file| !UNTYPED.contains(file)));
+                        run(checker)?;
+                    }
+                    Ok(Tally::PASS)
                 })?);
             }
         }
@@ -119,9 +146,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_exempt_script_exists() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+        for file in UNLINTED.lines().filter(|line| !line.starts_with('#')) {
+            assert!(root.join(file).is_file(), "{file}");
+        }
+    }
+
+    #[test]
     fn scripts_are_recognised_by_extension_or_first_line() {
         for (file, line, wanted) in [
             ("a.test.mjs", "", Some(ScriptLanguage::JavaScript)),
+            ("a.mts", "", Some(ScriptLanguage::JavaScript)),
             ("run", "#!/usr/bin/env bash", Some(ScriptLanguage::Shell)),
             ("postinst", "#!/bin/sh -e", Some(ScriptLanguage::Shell)),
             ("tool", "#!/usr/bin/python3", Some(ScriptLanguage::Python)),

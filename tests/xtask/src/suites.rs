@@ -1,18 +1,18 @@
 //! Runs Rust test programs and counts their results. In CI, a skipped test is a failure.
 
 use std::{
+    collections::BTreeSet,
     env,
     process::{Command, Output},
 };
 
-use crate::{process::run_reading, report::Tally};
+use crate::{process::read_lines, report::Tally, timings};
 
-/// Tests that skip themselves unless `CONCLAVE_TEST_FULL=1` is set. They are not counted.
-const LONG_ONLY: [&str; 3] = [
-    "guarantees::etcd::etcd_is_judged_as_its_documents_say",
-    "disk::power::power_cuts_find_acknowledgements_before_the_sync",
-    "guarantees::watch_gaps::a_watcher_that_does_not_read_for_half_a_minute_is_closed",
-];
+/// Returns the tests of `tests/it` that only `cargo xtask long` runs.
+pub fn long_tests() -> impl Iterator<Item = &'static str> {
+    let lines = include_str!("../long-tests.txt").lines();
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
 
 /// Returns whether this is a CI run, which must have everything that the tests need.
 pub(crate) fn is_ci() -> bool {
@@ -48,7 +48,11 @@ pub(crate) fn run(cargo: Command) -> Tally {
 pub(crate) fn run_and(cargo: Command, begun: impl FnOnce()) -> Tally {
     let mut begun = Some(begun);
     let mut lines = Vec::new();
-    let ended = run_reading(cargo, |line| {
+    let ended = read_lines(cargo, |line| {
+        timings::read(line);
+        if !line.is_empty() && !line.starts_with("queued: ") {
+            println!("{line}");
+        }
         if line.starts_with("running ")
             && let Some(begun) = begun.take()
         {
@@ -66,21 +70,21 @@ pub(crate) fn count_finished(output: &Output) -> Tally {
     with_exit_status(count(&text), output.status.success())
 }
 
-/// Counts the results in the output of `cargo test`. A test that prints `skipped: NAME: …` is
-/// reported as passed there.
+/// Counts the results in the output of `cargo test`. A test that prints `skipped: NAME: …` or
+/// `left out: NAME: …` is reported as passed there.
 fn count(output: &str) -> Tally {
     let mut tally = Tally::default();
     output.lines().for_each(|line| tally.read_cargo(line));
-    let notices = output
-        .lines()
-        .filter_map(|line| line.strip_prefix("skipped: "));
-    let mut names: Vec<_> = notices.filter_map(|text| text.split(": ").next()).collect();
-    names.sort_unstable();
-    names.dedup();
-    for name in names {
-        tally.passed = tally.passed.saturating_sub(1);
-        tally.skipped += u64::from(!LONG_ONLY.contains(&name));
-    }
+    let tests_with = |notice: &str| {
+        let notices = output.lines().filter_map(|line| line.strip_prefix(notice));
+        let names: BTreeSet<_> = notices.filter_map(|text| text.split(": ").next()).collect();
+        names.len() as u64
+    };
+    let skipped = tests_with("skipped: ");
+    tally.skipped += skipped;
+    tally.passed = tally
+        .passed
+        .saturating_sub(skipped + tests_with("left out: "));
     tally
 }
 
@@ -95,18 +99,25 @@ const fn with_exit_status(mut tally: Tally, is_success: bool) -> Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ahead::BackgroundJobs;
+    use crate::ahead::BackgroundJob;
+
+    #[test]
+    fn every_long_test_exists() {
+        for test in long_tests() {
+            let (module, name) = test.rsplit_once("::").unwrap();
+            let (root, path) = (env!("CARGO_MANIFEST_DIR"), module.replace("::", "/"));
+            let source = std::fs::read_to_string(format!("{root}/../it/{path}.rs")).unwrap();
+            assert!(source.contains(&format!("fn {name}()")), "{test}");
+        }
+    }
 
     #[test]
     fn a_skipped_test_has_not_passed_and_fails_ci() {
-        let output = format!(
-            "skipped: power::cut: needs root\nskipped: {}: a long test\n\
+        let output = "skipped: power::cut: needs root\nleft out: etcd::judged: a long test\n\
              test cluster::skipped: is no such line ... ok\n\
-             test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out",
-            LONG_ONLY[0]
-        );
+             test result: ok. 3 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out";
         for (is_ci, wanted) in [(false, (1, 0, 1)), (true, (1, 1, 0))] {
-            let tally = fail_on_skips(count(&output), is_ci);
+            let tally = fail_on_skips(count(output), is_ci);
             assert_eq!((tally.passed, tally.failed, tally.skipped), wanted);
         }
     }
@@ -133,7 +144,7 @@ mod tests {
         ] {
             let mut tests = Command::new("sh");
             tests.args(["-c", script]);
-            let jobs = BackgroundJobs::start(vec![Command::new("false"), tests]);
+            let jobs = BackgroundJob::start(&tests);
             let tally = count_finished(&jobs.wait().unwrap());
             assert_eq!((tally.passed, tally.failed), (passed, failed), "{script}");
         }

@@ -20,8 +20,8 @@ use crate::{
 const CARGO_DEB: &str = "3.8.0";
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_FUZZ: &str = "0.13.2";
-const TRUNK: &str = "0.21.14";
-const BINARYEN: &str = "132.0.0";
+pub(crate) const TRUNK: &str = "0.21.14";
+pub(crate) const BINARYEN: &str = "132.0.0";
 /// The Rust target of the dashboard.
 pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 
@@ -30,8 +30,6 @@ pub(crate) const WASM: &str = "wasm32-unknown-unknown";
 pub(crate) struct Tools {
     /// Folders to prepend to PATH.
     pub(crate) path: Vec<PathBuf>,
-    /// Tool names and versions, which affect the build output.
-    pub(crate) versions: String,
 }
 
 /// Installs missing tools and returns their locations.
@@ -84,7 +82,6 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
             bindgen_root.join("bin"),
             binaryen_root.join("node_modules/.bin"),
         ],
-        versions: format!("trunk {TRUNK} bindgen {bindgen} binaryen {BINARYEN}"),
     })
 }
 

@@ -51,9 +51,14 @@ impl Workspace {
         &self.target
     }
 
-    /// Returns the server binary that `cargo xtask run` and the tests use.
+    /// Returns the server binary that `cargo build` makes.
     pub fn dev_server(&self) -> PathBuf {
         self.target.join("debug/conclave")
+    }
+
+    /// Returns the lightly optimised server that the step `build` makes for the tests.
+    pub(crate) fn test_server(&self) -> PathBuf {
+        self.target.join("test-server/conclave")
     }
 
     /// Returns where the server's release build is.

@@ -15,6 +15,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use xtask::{
+    gates::OPTIMISED_SERVER,
     process::{ExitKind, run, run_within},
     workspace::Workspace,
 };
@@ -118,17 +119,24 @@ impl<'a> Range<'a> {
     /// Builds the tests and a separate server with mutants enabled.
     fn build(workspace: &'a Workspace) -> Result<Self> {
         let target = workspace.target().join("mutants");
-        let mut cargo = workspace.cargo(&["build", "--locked", "--package", "conclave-server"]);
-        cargo
-            .args(["--bin", "conclave", "--features", "mutants", "--target-dir"])
-            .arg(&target);
+        let mut cargo = workspace.cargo(&["build", "--locked", "--bin", "conclave"]);
+        cargo.args([
+            "--features",
+            "conclave-server/mutants",
+            "--config",
+            OPTIMISED_SERVER,
+        ]);
         run(cargo)?;
-        run(workspace.cargo(&["test", "--locked", "--test", "*", "--no-run"]))?;
         let logs = target.join("logs");
         fs::create_dir_all(&logs).context("creating a folder for the logs")?;
+        // Moved, so that nobody takes it for the usual build.
+        let server = target.join("conclave");
+        fs::copy(workspace.dev_server(), &server).context("copying the server")?;
+        fs::remove_file(workspace.dev_server()).context("moving the server")?;
+        run(workspace.cargo(&["test", "--locked", "--test", "*", "--no-run"]))?;
         Ok(Self {
             workspace,
-            server: target.join("debug/conclave"),
+            server,
             logs,
             scratch: target.join("tmp"),
         })

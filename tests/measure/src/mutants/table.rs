@@ -164,3 +164,15 @@ pub(crate) const MUTANTS: [MutantSpec; 21] = [
         budget: 60,
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ci_runs_the_test_of_every_mutant() {
+        for name in xtask::suites::long_tests() {
+            assert!(MUTANTS.iter().all(|mutant| mutant.check != name), "{name}");
+        }
+    }
+}

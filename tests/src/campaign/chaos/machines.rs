@@ -2,10 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use super::plan::{ChaosFault, Class};
 use super::stage::ChaosRig;
-use crate::campaign::nemesis::within;
 use crate::faults::clocks::shows;
+use crate::faults::plan::{Class, Fault, within};
 use crate::random::Random;
 use crate::wait::{self, before_retry};
 
@@ -36,7 +35,7 @@ impl ChaosRig<'_> {
         }
     }
 
-    pub(super) async fn hung_disk(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn hung_disk(&self, event: &Fault) -> bool {
         let Some(node) = self.choose(event).await else {
             return false;
         };
@@ -47,7 +46,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    pub(super) async fn hung_disks(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn hung_disks(&self, event: &Fault) -> bool {
         let nodes: Vec<_> = (0..self.disks.len()).collect();
         self.change_disks(&nodes, |disk| disk.is_hung = true);
         wait::pass(event.lasts).await;
@@ -55,7 +54,7 @@ impl ChaosRig<'_> {
         true
     }
 
-    pub(super) async fn slow_disks(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn slow_disks(&self, event: &Fault) -> bool {
         let mut random = Random::new(event.choice);
         let mut nodes = self.members();
         if event.class == Class::SlowDisk {
@@ -70,7 +69,7 @@ impl ChaosRig<'_> {
     }
 
     /// Offsets a node's clock. Returns whether the node reported the changed time.
-    pub(super) async fn clock(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn clock(&self, event: &Fault) -> bool {
         let mut random = Random::new(event.choice);
         let members = self.members();
         let node = members[random.below(members.len())];

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use super::plan::ChaosFault;
 use super::stage::ChaosRig;
 use crate::cluster::Ports;
+use crate::faults::plan::Fault;
 use crate::http::Request;
 use crate::random::Random;
 use crate::wait::{self, before_retry};
@@ -37,7 +37,7 @@ const THROUGH: usize = 3;
 
 impl ChaosRig<'_> {
     /// Lets the spare node join, and removes it.
-    pub(super) async fn add(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn add(&self, event: &Fault) -> bool {
         let node = self.spare;
         self.join_empty(node).await;
         wait::pass(event.lasts).await;
@@ -48,7 +48,7 @@ impl ChaosRig<'_> {
     }
 
     /// Removes a member and rejoins it with an empty data directory.
-    pub(super) async fn remove(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn remove(&self, event: &Fault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
         };
@@ -60,7 +60,7 @@ impl ChaosRig<'_> {
     }
 
     /// Wipes a member's data and replaces the member at once, as an operator would.
-    pub(super) async fn wipe(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn wipe(&self, event: &Fault) -> bool {
         let Some(node) = self.one_to_lose(event).await else {
             return false;
         };
@@ -94,7 +94,7 @@ impl ChaosRig<'_> {
     }
 
     /// Transfers leadership to a random member. Returns false if no attempt succeeds in time.
-    pub(super) async fn transfer(&self, event: &ChaosFault) -> bool {
+    pub(super) async fn transfer(&self, event: &Fault) -> bool {
         let mut random = Random::new(event.choice);
         let began = Instant::now();
         while began.elapsed() < TRANSFERRED_WITHIN {
@@ -116,7 +116,7 @@ impl ChaosRig<'_> {
     }
 
     /// Picks a member that may be wiped: the leader half of the time, if it is eligible.
-    async fn one_to_lose(&self, event: &ChaosFault) -> Option<usize> {
+    async fn one_to_lose(&self, event: &Fault) -> Option<usize> {
         let mut random = Random::new(event.choice);
         let leader = self.leader().await.filter(|_| random.one_in(2));
         let may = |node: &usize| *node >= KEEPERS && *node != self.spare;
@@ -127,7 +127,7 @@ impl ChaosRig<'_> {
 
     /// Repeats the removal until no member has the node's name. During a replacement two members
     /// share the name, and the first request removes only the old one.
-    async fn take_out(&self, node: usize, event: &ChaosFault) {
+    async fn take_out(&self, node: usize, event: &Fault) {
         let name = self.node(node).name().to_owned();
         let target = format!("/api/cluster/members/{name}");
         let nobody = format!("no member is named `{name}`");

@@ -30,7 +30,6 @@ use crate::faults::stalled_disk::StalledDisk;
 use crate::wait;
 use loads::{Leg, Loads};
 use plan::ChaosPlan;
-pub use plan::Class;
 pub use record::ChaosRecord;
 pub use stage::FaultPeriod;
 use stage::{ChaosRig, FaultReport};

@@ -3,114 +3,14 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::campaign::nemesis::{shuffle, within};
+use crate::faults::plan::{Class, Fault, Schedule};
 use crate::random::Random;
-
-/// A kind of fault.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Class {
-    /// Kills the leader with `kill -9` and restarts it later.
-    KillLeader,
-    KillOther,
-    /// `kill -9` of all nodes at once.
-    KillAll,
-    /// `SIGSTOP`, and `SIGCONT` some time later.
-    PauseLeader,
-    PauseOther,
-    /// A node is cut off from all others, in both directions.
-    Isolate,
-    /// The node's incoming traffic is blocked.
-    Deaf,
-    /// The node's outgoing traffic is blocked.
-    Mute,
-    /// Two nodes do not reach each other.
-    OneLink,
-    /// The nodes form a ring and reach only their neighbours, so each sees a different majority.
-    Ring,
-    /// A partition leaves the leader on the minority side.
-    LeaderInMinority,
-    /// The leader reaches one other node only.
-    LastLink,
-    /// All links are slow.
-    Slow,
-    /// All links lose packets at random.
-    Flaky,
-    /// All connections between nodes are reset repeatedly.
-    Reset,
-    /// All links have limited bandwidth.
-    Narrow,
-    /// Large packets from the leader are lost.
-    LostLarge,
-    /// A firewall forgets all connections: their packets are dropped without an error.
-    Forgotten,
-    /// The leader's port rejects or drops new connections, and existing ones are reset.
-    ClosedPort,
-    /// A node's wall clock is offset by up to an hour.
-    Clock,
-    /// The spare node joins, and is removed some time later.
-    Add,
-    /// A member is removed, and joins with an empty directory some time later.
-    Remove,
-    /// A member loses its disk and is replaced.
-    Wipe,
-    /// Leadership is transferred to another node.
-    Transfer,
-    /// The syncs of one node take up to 2 s.
-    SlowDisk,
-    /// The syncs of all nodes take up to 2 s.
-    SlowDisks,
-    /// No sync of the leader ends. The fault goes on until the other nodes acknowledge a write.
-    HungLeaderDisk,
-    /// The same on another node.
-    HungOtherDisk,
-    /// No sync of any node ends.
-    HungDisks,
-}
-
-impl Class {
-    /// Returns the minimum and maximum duration, in milliseconds.
-    const fn lasts(self) -> (usize, usize) {
-        match self {
-            Self::KillLeader | Self::KillOther | Self::KillAll => (200, 1_500),
-            Self::PauseLeader | Self::PauseOther => (200, 5_000),
-            Self::Isolate | Self::Deaf | Self::Mute | Self::OneLink => (500, 4_000),
-            Self::Ring | Self::LeaderInMinority | Self::LastLink => (1_000, 4_000),
-            Self::Slow | Self::Flaky | Self::Reset | Self::Narrow => (1_000, 5_000),
-            Self::LostLarge | Self::ClosedPort => (1_000, 5_000),
-            Self::Clock => (1_000, 4_000),
-            Self::SlowDisk | Self::SlowDisks => (4_000, 15_000),
-            Self::HungLeaderDisk | Self::HungOtherDisk | Self::HungDisks => (3_000, 10_000),
-            Self::Add | Self::Remove => (500, 3_000),
-            Self::Wipe | Self::Transfer | Self::Forgotten => (0, 0),
-        }
-    }
-
-    /// Returns the estimated extra time for elections and catching up, in milliseconds.
-    const fn takes(self) -> u64 {
-        match self {
-            Self::Add | Self::Remove | Self::Wipe => 3_000,
-            Self::Transfer => 500,
-            _ => 0,
-        }
-    }
-}
-
-/// One planned fault of a track.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ChaosFault {
-    /// Delay after the end of the previous fault in the track.
-    pub(super) gap: Duration,
-    pub(super) class: Class,
-    pub(super) lasts: Duration,
-    /// Random value that selects the node and the fault's other parameters.
-    pub(super) choice: u64,
-}
 
 /// A sequence of faults that runs in parallel with the other tracks.
 #[derive(Debug)]
 pub(super) struct FaultTrack {
     name: &'static str,
-    pub(super) events: Vec<ChaosFault>,
+    pub(super) events: Vec<Fault>,
 }
 
 /// A track's name, the range of gaps between faults in milliseconds, and the classes of one round.
@@ -185,7 +85,7 @@ const KINDS: [TrackSpec; 8] = [
 
 /// Every leg begins with this fault alone. Among the tracks, a kill or a pause would soon replace a
 /// leader that does not make way by itself. The fault lasts until a revocation has arrived.
-pub(super) const FIRST_FAULT: ChaosFault = ChaosFault {
+pub(super) const FIRST_FAULT: Fault = Fault {
     gap: Duration::ZERO,
     class: Class::HungLeaderDisk,
     lasts: Duration::from_secs(4),
@@ -206,7 +106,7 @@ impl ChaosPlan {
         let mut streams = Vec::new();
         for kind in KINDS {
             // A separate generator keeps each track independent of the others.
-            let own = Random::new(random.number());
+            let own = random.number();
             if !without.contains(&kind.0) {
                 streams.push(FaultTrack::new(kind, length, own));
             }
@@ -226,7 +126,7 @@ impl ChaosPlan {
         plan
     }
 
-    fn faults(&self) -> impl Iterator<Item = &ChaosFault> {
+    fn faults(&self) -> impl Iterator<Item = &Fault> {
         let of_tracks = self.streams.iter().flat_map(|stream| &stream.events);
         of_tracks.chain([&FIRST_FAULT])
     }
@@ -246,25 +146,16 @@ impl ChaosPlan {
 }
 
 impl FaultTrack {
-    fn new((name, gap, classes): TrackSpec, length: Duration, mut random: Random) -> Self {
-        let mut events = Vec::new();
-        let mut round: Vec<Class> = Vec::new();
+    fn new((name, gap, classes): TrackSpec, length: Duration, seed: u64) -> Self {
         let mut at = Duration::ZERO;
-        while at < length {
-            let Some(class) = round.pop() else {
-                round = classes.to_vec();
-                shuffle(&mut round, &mut random);
-                continue;
-            };
-            let event = ChaosFault {
-                gap: within(gap, &mut random),
-                class,
-                lasts: within(class.lasts(), &mut random),
-                choice: random.number(),
-            };
-            at += event.gap + event.lasts + Duration::from_millis(class.takes());
-            events.push(event);
-        }
+        let begins_in_time = |fault: &Fault| {
+            let begin = at;
+            at += fault.gap + fault.lasts + Duration::from_millis(fault.class.takes());
+            begin < length
+        };
+        let events = Schedule::new(seed, classes, gap)
+            .take_while(begins_in_time)
+            .collect();
         Self { name, events }
     }
 }
@@ -309,6 +200,15 @@ mod tests {
                 assert!(plan.to_string().contains(line), "{line} in {plan}");
             }
         }
+    }
+
+    #[test]
+    fn a_seed_that_once_failed_keeps_its_faults() {
+        let plan = ChaosPlan::new(4, Duration::from_secs(20), &[]).to_string();
+        assert!(
+            plan.contains("kills: +5.4 KillOther 0.2 s, +5.4 KillLeader 1.4 s,"),
+            "{plan}"
+        );
     }
 
     #[test]

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::plan::{ChaosPlan, Class};
+use super::plan::ChaosPlan;
 use super::stage::FaultPeriod;
+use crate::faults::plan::Class;
 use crate::history::{CallHistory, CheckSummary, Counts};
 use crate::load::increments::CounterTally;
 use crate::load::lock_contenders::Fence;

@@ -13,12 +13,13 @@ use tokio::task::JoinSet;
 
 use super::liveness::WritePauses;
 use super::machines::DiskFaults;
-use super::plan::{ChaosFault, ChaosPlan, Class, FIRST_FAULT, FaultTrack};
+use super::plan::{ChaosPlan, FIRST_FAULT, FaultTrack};
 use super::pool::ClientPool;
-use crate::campaign::nemesis::CutShape;
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::WallClock;
+use crate::faults::link_faults::{self, CutShape};
 use crate::faults::links::Links;
+use crate::faults::plan::{Class, Fault, shuffle};
 use crate::faults::stalled_disk::StalledDisk;
 use crate::http::Request;
 use crate::random::Random;
@@ -149,7 +150,7 @@ impl<'a> ChaosRig<'a> {
     }
 
     /// Waits for a fault's turn, and records the fault if it takes effect.
-    async fn inject(&self, event: &ChaosFault) {
+    async fn inject(&self, event: &Fault) {
         wait::pass(event.gap).await;
         while self.is_on_hold.get() || self.pauses.borrow().holds_back_faults(Instant::now()) {
             before_retry().await;
@@ -165,7 +166,7 @@ impl<'a> ChaosRig<'a> {
     }
 
     /// Injects one fault and undoes it. Returns false if it did not take effect.
-    async fn event(&self, event: &ChaosFault) -> bool {
+    async fn event(&self, event: &Fault) -> bool {
         match event.class {
             Class::KillLeader | Class::KillOther => self.kill_one(event).await,
             Class::KillAll => self.kill_all(event).await,
@@ -174,6 +175,7 @@ impl<'a> ChaosRig<'a> {
             Class::Deaf => self.cut_one(event, CutShape::Deaf).await,
             Class::Mute => self.cut_one(event, CutShape::Mute).await,
             Class::OneLink => self.cut_one(event, CutShape::OneLink).await,
+            Class::CutLeader | Class::CutOther => unreachable!("no track has these"),
             Class::Ring => self.ring(event).await,
             Class::LeaderInMinority => self.leader_in_minority(event).await,
             Class::LastLink => self.last_link(event).await,
@@ -198,7 +200,7 @@ impl<'a> ChaosRig<'a> {
         }
     }
 
-    async fn kill_one(&self, event: &ChaosFault) -> bool {
+    async fn kill_one(&self, event: &Fault) -> bool {
         let Some(node) = self.choose(event).await else {
             return false;
         };
@@ -208,7 +210,7 @@ impl<'a> ChaosRig<'a> {
         killed
     }
 
-    async fn kill_all(&self, event: &ChaosFault) -> bool {
+    async fn kill_all(&self, event: &Fault) -> bool {
         let members = self.members();
         let killed = members.iter().filter(|node| self.kill(**node)).count();
         wait::pass(event.lasts).await;
@@ -216,7 +218,7 @@ impl<'a> ChaosRig<'a> {
         killed > members.len() / 2
     }
 
-    async fn pause(&self, event: &ChaosFault) -> bool {
+    async fn pause(&self, event: &Fault) -> bool {
         let Some(node) = self.choose(event).await else {
             return false;
         };
@@ -236,7 +238,7 @@ impl<'a> ChaosRig<'a> {
         true
     }
 
-    async fn cut_one(&self, event: &ChaosFault, shape: CutShape) -> bool {
+    async fn cut_one(&self, event: &Fault, shape: CutShape) -> bool {
         let mut random = Random::new(event.choice);
         let members = self.members();
         let node = members[random.below(members.len())];
@@ -250,9 +252,9 @@ impl<'a> ChaosRig<'a> {
         self.cut(event, &shape.cuts(node, &others)).await
     }
 
-    async fn ring(&self, event: &ChaosFault) -> bool {
+    async fn ring(&self, event: &Fault) -> bool {
         let mut members = self.members();
-        crate::campaign::nemesis::shuffle(&mut members, &mut Random::new(event.choice));
+        shuffle(&mut members, &mut Random::new(event.choice));
         let majority = members.len() / 2 + 1;
         // This many neighbours on each side form a majority with the node.
         let reach = (majority - 1).div_ceil(2);
@@ -269,12 +271,12 @@ impl<'a> ChaosRig<'a> {
         self.cut(event, &pairs).await && !pairs.is_empty()
     }
 
-    async fn leader_in_minority(&self, event: &ChaosFault) -> bool {
+    async fn leader_in_minority(&self, event: &Fault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
         let mut others: Vec<_> = (0..self.node_count()).filter(|it| *it != leader).collect();
-        crate::campaign::nemesis::shuffle(&mut others, &mut Random::new(event.choice));
+        shuffle(&mut others, &mut Random::new(event.choice));
         let most = (self.members().len() - 1) / 2;
         let (near, far) = others.split_at(most.saturating_sub(1));
         let with_leader = near.iter().copied().chain([leader]);
@@ -284,7 +286,7 @@ impl<'a> ChaosRig<'a> {
         self.cut(event, &pairs).await
     }
 
-    async fn last_link(&self, event: &ChaosFault) -> bool {
+    async fn last_link(&self, event: &Fault) -> bool {
         let Some(leader) = self.leader().await else {
             return false;
         };
@@ -297,24 +299,15 @@ impl<'a> ChaosRig<'a> {
     }
 
     /// Cuts links for a while. Only one track cuts links, so cuts never overlap.
-    async fn cut(&self, event: &ChaosFault, pairs: &[(usize, usize)]) -> bool {
-        pairs
-            .iter()
-            .for_each(|(from, to)| self.links.cut(*from, *to));
-        wait::pass(event.lasts).await;
-        pairs
-            .iter()
-            .for_each(|(from, to)| self.links.mend(*from, *to));
+    async fn cut(&self, event: &Fault, pairs: &[(usize, usize)]) -> bool {
+        link_faults::cut(&self.links, pairs, event).await;
         true
     }
 
     /// Returns the target of a fault; `None` if the target is the leader and there is none.
-    pub(super) async fn choose(&self, event: &ChaosFault) -> Option<usize> {
+    pub(super) async fn choose(&self, event: &Fault) -> Option<usize> {
         let leader = self.leader().await;
-        if matches!(
-            event.class,
-            Class::KillLeader | Class::PauseLeader | Class::HungLeaderDisk
-        ) {
+        if event.class.targets_leader() {
             return leader;
         }
         let members = self.members();

@@ -1,0 +1,50 @@
+//! Limits the nodes that one test process runs at once.
+
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::{report, settings};
+
+/// Enough for the connections of all tests. A login shell often allows only 1,024 or 256.
+const OPEN_FILES: u64 = 10_240;
+
+/// Two cores can run four clusters of three unoptimised nodes.
+static MAX_NODES: LazyLock<usize> = LazyLock::new(|| settings::number(settings::NODES, 12));
+
+static SLOTS: LazyLock<Semaphore> = LazyLock::new(|| {
+    raise_file_limit();
+    Semaphore::new(*MAX_NODES)
+});
+
+fn raise_file_limit() {
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = limit
+        .maximum
+        .map_or(OPEN_FILES, |most| most.min(OPEN_FILES));
+    limit.current = limit.current.map(|current| current.max(wanted));
+    setrlimit(Resource::Nofile, limit).expect("a soft limit below the hard one");
+}
+
+/// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.
+pub(crate) async fn take(nodes: usize) -> SemaphorePermit<'static> {
+    let began = Instant::now();
+    let permit = SLOTS.acquire_many(nodes.min(*MAX_NODES) as u32).await;
+    report::queued(began.elapsed());
+    permit.expect("the semaphore is never closed")
+}
+
+/// Waits until no other cluster runs or waits. This does not queue: the other tests would have to
+/// wait until the longest running one has ended.
+pub(super) async fn take_all() -> SemaphorePermit<'static> {
+    let began = Instant::now();
+    loop {
+        if let Ok(permit) = SLOTS.try_acquire_many(*MAX_NODES as u32) {
+            report::queued(began.elapsed());
+            return permit;
+        }
+        crate::wait::before_retry().await;
+    }
+}
