@@ -18,6 +18,7 @@ const written = await client.PUT("/api/keys/{key}", {
 check(written.data?.created, true);
 check((await client.GET("/api/keys/{key}", { params, parseAs: "text" })).data, "Zürich");
 
+// biome-ignore lint/suspicious/noThenProperty: a field of the API
 const transacted = await client.POST("/api/txn", { body: { then: [{ op: "put", key: "typescript/b", value: "1" }] } });
 check(transacted.data?.succeeded, true);
 const { data: page } = await client.GET("/api/keys", { params: { query: { prefix: "typescript/" } } });
