@@ -11,7 +11,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// Tells Rust tests and browser tests to use their larger numbers.
+/// Environment variable that gives Rust tests and browser tests more rounds and more data.
 pub(crate) const VARIABLE: &str = "CONCLAVE_TEST_LONG";
 const SIMULATED_CLUSTERS: &str = "2000";
 

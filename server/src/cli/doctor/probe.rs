@@ -1,4 +1,4 @@
-//! Sends the doctor's requests, each to one node, and sorts their failures by the advice that fits.
+//! Sends a request of `conclave doctor` to one node, and classifies its failure.
 
 use std::time::Duration;
 
