@@ -221,8 +221,9 @@ async fn failed_transfer(
 pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: Duration) -> bool {
     let (began, is_written) = (clock::now(), Arc::new(AtomicBool::new(false)));
     while clock::since(began) < within && !is_written.load(Ordering::SeqCst) {
-        trace(cluster, "write");
-        if let Some(process) = cluster.network.process(random::pick(ids)) {
+        let id = random::pick(ids);
+        trace(cluster, ("write", id));
+        if let Some(process) = cluster.network.process(id) {
             let is_written = is_written.clone();
             runtime::detach(async move {
                 let request = WriteRequest::own(Op::AllocateNode {

@@ -87,6 +87,7 @@ const ONCE_FAILED: &[u64] = &[
     777_062_912,
     2_657_752_665,
     2_657_755_135,
+    2_777_304_680,
     3_230_338_305,
     3_904_221_860,
 ];
@@ -165,7 +166,7 @@ async fn live(seed: u64, sabotage: Sabotage) -> (SimResult, WeakNet) {
     let mut wrong = Vec::from_iter(liveness::heal_one_majority(&cluster).await);
     cluster.calm_down();
     runtime::sleep(PEACE).await;
-    if !liveness::writes_resume(&cluster, &cluster.ids(), ALIKE).await {
+    if !liveness::writes_resume(&cluster, &members::current(&cluster), ALIKE).await {
         wrong.push("no node takes a write in the end".to_owned());
     }
     members::stop_others(&cluster).await;

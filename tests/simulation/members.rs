@@ -81,14 +81,20 @@ async fn join(cluster: SimCluster, node: Node, replaced: Option<Member>) {
     }
 }
 
+/// Returns the leader's members, or all nodes if there is no leader. A removed node takes no writes.
+pub(crate) fn current(cluster: &SimCluster) -> Vec<NodeId> {
+    let mut ids = cluster.ids();
+    if let Some(leader) = cluster.leader().and_then(|id| cluster.network.process(id)) {
+        ids.retain(|id| leader.consensus.facts().members.contains_key(id));
+    }
+    ids
+}
+
 /// Stops the nodes that are not members.
 pub(crate) async fn stop_others(cluster: &SimCluster) {
-    let Some(leader) = cluster.leader().and_then(|id| cluster.network.process(id)) else {
-        return;
-    };
-    let facts = leader.consensus.facts();
+    let members = current(cluster);
     for id in cluster.ids() {
-        if !facts.members.contains_key(&id) {
+        if !members.contains(&id) {
             cluster.remove_machine(id).await;
         }
     }
