@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use http::header::{AUTHORIZATION, USER_AGENT};
+use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 
 use crate::address::Address;
 use crate::connection::Connections;
 use crate::members::Members;
+use crate::nested_locks::parse_guard;
 use crate::tls::Verifier;
 use crate::{Error, ErrorKind, ReadLevel, Result};
 
@@ -20,13 +21,14 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
 type RetryHandler = Box<dyn Fn(&Error) + Send + Sync>;
+type TokenSource = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
 /// A handle of a cluster. Clones share their connections.
 #[derive(Clone)]
 pub struct Conclave {
     pub(crate) shared: Arc<SharedState>,
-    /// The header `Conclave-Lock` of all writes.
-    pub(crate) guard: Option<Arc<str>>,
+    /// The guards of all writes, the outermost first. The last one is the header `Conclave-Lock`.
+    pub(crate) guards: Arc<[String]>,
 }
 
 pub(crate) struct SharedState {
@@ -34,12 +36,26 @@ pub(crate) struct SharedState {
     pub(crate) connections: Connections,
     /// The headers of every request.
     pub(crate) headers: HeaderMap,
+    pub(crate) authorization: Mutex<Option<HeaderValue>>,
+    token_source: TokenSource,
     pub(crate) timeout: Duration,
     pub(crate) level: ReadLevel,
     pub(crate) is_direct: bool,
     pub(crate) on_retry: RetryHandler,
     /// The highest revision that this client has written.
     pub(crate) written: AtomicU64,
+}
+
+impl SharedState {
+    /// Asks for the token again after a node has refused one. Returns true if there is another.
+    pub(crate) fn renew_token(&self, refused: &HeaderValue) -> bool {
+        let renewed = (self.token_source)().and_then(|token| bearer(&token).ok());
+        let is_new = renewed.as_ref().is_some_and(|it| it != refused);
+        if is_new {
+            *self.authorization.lock() = renewed;
+        }
+        is_new
+    }
 }
 
 impl Conclave {
@@ -61,6 +77,7 @@ impl Conclave {
             level: ReadLevel::Default,
             label: None,
             token: None,
+            token_source: Box::new(|| None),
             certificates: None,
             is_direct: false,
             on_retry: Box::new(|_| ()),
@@ -69,11 +86,17 @@ impl Conclave {
 
     /// Returns a handle whose writes are applied only while a lock is held. `guard` comes from
     /// [`Held::guard`](crate::Held::guard), possibly of another process.
+    ///
+    /// This handle's guards of other locks still apply. Puts, deletes and transactions check all
+    /// locks atomically. Other writes, and transactions with a write in `else`, check the outer
+    /// locks just before.
     #[must_use]
     pub fn guarded(&self, guard: &str) -> Self {
+        let name = |guard: &str| parse_guard(guard).map(|(name, _token)| name);
+        let outer = self.guards.iter().filter(|it| name(it) != name(guard));
         Self {
             shared: self.shared.clone(),
-            guard: Some(guard.into()),
+            guards: outer.cloned().chain([guard.to_owned()]).collect(),
         }
     }
 
@@ -100,6 +123,7 @@ pub struct Builder {
     level: ReadLevel,
     label: Option<String>,
     token: Option<String>,
+    token_source: TokenSource,
     certificates: Option<Vec<u8>>,
     is_direct: bool,
     on_retry: RetryHandler,
@@ -137,6 +161,16 @@ impl Builder {
         self
     }
 
+    /// Calls `source` when a node refuses the [`token`](Self::token), for example to read its file
+    /// again. If that returns another token, this and all later requests use it.
+    pub fn token_source(
+        mut self,
+        source: impl Fn() -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.token_source = Box::new(source);
+        self
+    }
+
     /// Tries each given address once per call, and no other member. For probes, and for calls that
     /// mean one node.
     pub const fn direct(mut self) -> Self {
@@ -170,15 +204,12 @@ impl Builder {
         if let Some(label) = &self.label {
             headers.insert("conclave-client", header_value("the label", label)?);
         }
-        if let Some(token) = &self.token {
-            let mut value = header_value("the token", &format!("Bearer {token}"))?;
-            value.set_sensitive(true);
-            headers.insert(AUTHORIZATION, value);
-        }
         let shared = SharedState {
             members: Mutex::new(Members::new(given)),
             connections: Connections::new(verifiers),
             headers,
+            authorization: Mutex::new(self.token.as_deref().map(bearer).transpose()?),
+            token_source: self.token_source,
             timeout: self.timeout,
             level: self.level,
             is_direct: self.is_direct,
@@ -187,7 +218,7 @@ impl Builder {
         };
         Ok(Conclave {
             shared: Arc::new(shared),
-            guard: None,
+            guards: Arc::default(),
         })
     }
 }
@@ -196,6 +227,12 @@ impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Builder").field(&self.addresses).finish()
     }
+}
+
+fn bearer(token: &str) -> Result<HeaderValue> {
+    let mut value = header_value("the token", &format!("Bearer {}", token.trim()))?;
+    value.set_sensitive(true);
+    Ok(value)
 }
 
 pub(crate) fn header_value(what: &str, text: &str) -> Result<HeaderValue> {

@@ -20,7 +20,7 @@ use tokio_util::either::Either;
 
 use crate::address::Address;
 use crate::tls::Verifier;
-use crate::{Error, Result};
+use crate::{Error, ErrorCause, Result};
 
 /// Most connections that are kept.
 const KEPT: usize = 128;
@@ -100,7 +100,13 @@ impl Connections {
 async fn dial(address: &Address) -> Result<TcpStream> {
     let stream = connect(address.host(), address.port).await;
     let stream = stream.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
-    stream.map_err(|error| Error::unavailable(format!("{address}: {error}")))
+    stream.map_err(|error| {
+        let failure = Error::unavailable(format!("{address}: {error}"));
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => failure.caused_by(ErrorCause::NothingListens),
+            _ => failure,
+        }
+    })
 }
 
 /// Connects to the first of a host's IP addresses that responds (RFC 8305).

@@ -34,6 +34,8 @@ pub enum ErrorCause {
     OtherSecret,
     /// The error response came from a proxy or another program.
     NotANode,
+    /// The connection was refused: no program listens at the address.
+    NothingListens,
 }
 
 /// A failed call.
@@ -99,6 +101,12 @@ impl Error {
             refusal: Some(Box::new(refusal)),
             ..Self::new(kind, message)
         }
+    }
+
+    /// Returns a refusal in the form in which a node sends it.
+    pub(crate) fn refused(status: StatusCode, code: &str, detail: &str) -> Self {
+        let json = serde_json::json!({"status": status.as_u16(), "code": code, "detail": detail});
+        Self::of_response(&"", status, json.to_string().as_bytes())
     }
 
     /// Returns true for a refusal by the replicated state, which also has the outcome of every

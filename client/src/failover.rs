@@ -137,7 +137,8 @@ impl<'a> Failover<'a> {
         self.error.iter().for_each(&shared.on_retry);
         cluster.search_members(&address);
         let repetitions = self.waiting.iter().filter(|it| **it == address).count();
-        self.next_at = Instant::now() + self.request.patience * (1 << repetitions);
+        let patience = self.request.patience.min(self.request.time_per_address());
+        self.next_at = Instant::now() + (self.request.poll_time + patience) * (1 << repetitions);
         self.waiting.push(address.clone());
         self.useless
             .extend(shared.is_direct.then(|| address.clone()));

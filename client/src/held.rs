@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::time::Instant;
 
 use crate::renewals::Renewals;
 use crate::request::escape;
@@ -74,7 +73,7 @@ impl Held {
         renewal: Request,
         token: u64,
         ttl: Duration,
-        sent_at: Instant,
+        sent_at: Duration,
     ) -> Self {
         let (cluster, name) = (&session.cluster, &session.name);
         Self {
@@ -94,10 +93,11 @@ impl Held {
     /// Returns the value of the header `Conclave-Lock`, for [`Conclave::guarded`] and for curl.
     #[must_use]
     pub fn guard(&self) -> &str {
-        self.fenced.guard.as_deref().unwrap_or_default()
+        self.fenced.guards.last().map_or("", String::as_str)
     }
 
-    /// Returns a handle whose writes are applied only while this lock is held.
+    /// Returns a handle whose writes are applied only while this lock is held. A lock that is
+    /// acquired through it is [nested](Conclave::guarded).
     #[must_use]
     pub const fn fenced(&self) -> &Conclave {
         &self.fenced
@@ -112,6 +112,13 @@ impl Held {
     #[must_use]
     pub fn time_left(&self) -> Duration {
         self.renewals.time_left()
+    }
+
+    /// Returns the [`uptime`](crate::uptime) at which [`time_left`](Self::time_left) ends, for
+    /// another process that enforces it.
+    #[must_use]
+    pub fn deadline(&self) -> Duration {
+        self.renewals.deadline()
     }
 
     /// Completes when at most `margin` is left, because renewals fail. With a third of the TTL, a

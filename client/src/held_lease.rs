@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
-use tokio::time::Instant;
 
 use crate::renewals::{Renewals, patience};
 use crate::{Conclave, Result, WriteRequest};
@@ -29,14 +28,14 @@ impl Conclave {
     /// When the request fails. The cluster may still have granted a lease, which then expires unused.
     pub async fn hold_lease(&self, ttl: Duration) -> Result<HeldLease> {
         // The TTL may begin with the first attempt, even if a later one gets the response.
-        let mut since = Instant::now();
+        let mut since = crate::uptime();
         let id = self.grant_lease(ttl).send().await?;
         // The cluster has got whole milliseconds.
         let ttl = Duration::new(ttl.as_secs(), ttl.subsec_millis() * 1_000_000);
         let mut renewal = self.lease_renewal(id);
         renewal.patience = patience(ttl);
         // After a slow grant, much of the TTL that this client can rely on is over.
-        if since.elapsed() > ttl / 3 {
+        if crate::uptime() - since > ttl / 3 {
             since = renewal.send().await?.sent_at;
         }
         Ok(HeldLease {
@@ -64,6 +63,13 @@ impl HeldLease {
     #[must_use]
     pub fn time_left(&self) -> Duration {
         self.renewals.time_left()
+    }
+
+    /// Returns the [`uptime`](crate::uptime) at which [`time_left`](Self::time_left) ends, for
+    /// another process that enforces it.
+    #[must_use]
+    pub fn deadline(&self) -> Duration {
+        self.renewals.deadline()
     }
 
     /// Completes when at most `margin` is left, because renewals fail. With a third of the TTL, a

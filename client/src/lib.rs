@@ -4,6 +4,7 @@
 #![warn(missing_docs)]
 
 mod address;
+mod clock;
 mod cluster;
 mod connection;
 mod error;
@@ -14,6 +15,8 @@ mod lease;
 mod listing;
 mod lock;
 mod members;
+mod nested_locks;
+mod outage;
 mod read;
 mod renewals;
 mod request;
@@ -22,6 +25,7 @@ mod tls;
 mod watch;
 mod write;
 
+pub use clock::uptime;
 pub use cluster::{Builder, Conclave};
 pub use conclave_shared::ReadLevel;
 pub use error::{Error, ErrorCause, ErrorKind, Result};
@@ -31,6 +35,7 @@ pub use held_lease::HeldLease;
 pub use lease::{Grant, Lease, LeaseListing};
 pub use listing::{Listing, Page};
 pub use lock::{Acquire, Queued};
+pub use outage::Availability;
 pub use read::{Get, Record};
 pub use request::Request;
 pub use response::Response;

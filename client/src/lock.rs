@@ -10,8 +10,9 @@ use tokio::time::Instant;
 
 use crate::cluster::LONGEST;
 use crate::held::{Held, Session};
+use crate::outage::OutageReports;
 use crate::renewals::patience;
-use crate::{Conclave, ErrorKind, Request, Result};
+use crate::{Availability, Conclave, ErrorKind, Request, Response, Result, uptime};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 /// Longest time that the first request in the queue waits, and that later ones do.
@@ -38,6 +39,8 @@ pub struct Acquire {
     ttl: Duration,
     wait: Duration,
     on_queued: QueueHandler,
+    waits_for_cluster: bool,
+    outages: OutageReports,
 }
 
 #[derive(Deserialize)]
@@ -55,6 +58,8 @@ impl Conclave {
             ttl: DEFAULT_TTL,
             wait: LONGEST,
             on_queued: Box::new(|_| ()),
+            waits_for_cluster: false,
+            outages: OutageReports::default(),
         }
     }
 }
@@ -76,6 +81,18 @@ impl Acquire {
     /// Gives up after this time, with the error `lock_held`. Zero only tries. The default has no limit.
     pub fn wait(mut self, wait: Duration) -> Self {
         self.wait = wait.min(LONGEST);
+        self
+    }
+
+    /// Keeps trying for the time of [`wait`](Self::wait) if the cluster is away at the start.
+    pub const fn wait_for_cluster(mut self) -> Self {
+        self.waits_for_cluster = true;
+        self
+    }
+
+    /// Calls `handler` when the cluster is away during a wait, and when it is back.
+    pub fn on_outage(mut self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
+        self.outages = OutageReports::new(handler);
         self
     }
 
@@ -120,26 +137,27 @@ impl Acquire {
         granted.map(|_| None)
     }
 
-    /// Returns the fencing token, and a moment before the TTL began.
-    async fn queue(&mut self, session: &mut Session) -> Result<(u64, Instant)> {
+    /// Returns the fencing token, and an [`uptime`] before the TTL began.
+    async fn queue(&mut self, session: &mut Session) -> Result<(u64, Duration)> {
         let end = Instant::now() + self.wait;
         let left = || end.saturating_duration_since(Instant::now());
         // The first request returns at once, because only its response has the session.
         let first = self.wait.min(Duration::from_millis(1));
-        let (mut wait, mut poll, mut has_queued) = (first, POLLS.0, false);
+        let (mut wait, mut poll, mut has_failed) = (first, POLLS.0, false);
         loop {
             let has_waited = wait > first;
-            let request = self.request(session.id.as_ref(), wait);
-            let sent = match session.id {
-                Some(_) => request.send().await,
-                None => request.send_once(None).await,
-            };
+            let mut request = self.request(session.id.as_ref(), wait);
+            if has_failed {
+                request.timeout = request.timeout.min(left() + POLLS.0);
+            }
+            let outages = self.waits_for_cluster.then(|| self.outages.clone());
+            let sent = send(request, outages.unwrap_or_default()).await;
             let error = match sent {
                 Ok(response) => {
                     let grant: LockGrant = response.json()?;
                     session.id = Some(grant.session);
                     // After a wait, much of the TTL that this client can rely on is over.
-                    if !has_waited || response.sent_at.elapsed() < self.ttl / 20 {
+                    if !has_waited || uptime() - response.sent_at < self.ttl / 20 {
                         return Ok((grant.token, response.sent_at));
                     }
                     wait = first;
@@ -150,7 +168,8 @@ impl Acquire {
             let queued = error.json().and_then(|it| serde_json::from_str(it).ok());
             match (queued, error.kind) {
                 (Some(QueuedBody { lock }), _) => {
-                    (session.id, has_queued) = (lock.session.or(session.id.take()), true);
+                    session.id = lock.session.or(session.id.take());
+                    self.waits_for_cluster = true;
                     if has_waited && !left().is_zero() {
                         poll = POLLS.1;
                         let (holder, position) = (lock.holder.map(|it| it.owner), lock.position);
@@ -159,7 +178,10 @@ impl Acquire {
                 }
                 // The queue position has expired.
                 _ if error.code() == Some("lock_lost") => session.id = None,
-                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) if has_queued => {
+                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown)
+                    if self.waits_for_cluster =>
+                {
+                    has_failed = true;
                     tokio::time::sleep(left().min(patience(self.ttl))).await;
                 }
                 _ => return Err(error),
@@ -187,11 +209,30 @@ impl Acquire {
             .header("content-type", "application/json")
             .body(body.to_string());
         if session.is_some() {
-            (request.is_repeatable, request.patience) = (true, wait + patience(self.ttl));
+            (request.is_repeatable, request.patience) = (true, patience(self.ttl));
+            request.poll_time = wait;
             request.timeout += wait;
         }
         request
     }
+}
+
+/// Sends a request for the lock. Only one with a session can be repeated without an id.
+async fn send(request: Request, outages: OutageReports) -> Result<Response> {
+    let poll_time = request.poll_time;
+    let call = Box::pin(async {
+        if request.is_repeatable {
+            request.send().await
+        } else {
+            request.send_once(None).await
+        }
+    });
+    let sent = outages.during(poll_time, call).await;
+    outages.report(match sent.as_ref().map_err(|error| error.kind) {
+        Err(ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) => Availability::Away,
+        _ => Availability::Back,
+    });
+    sent
 }
 
 impl fmt::Debug for Acquire {

@@ -10,8 +10,8 @@ use futures::future::join_all;
 use serde::Deserialize;
 use tokio::time::Instant;
 
-use crate::Conclave;
 use crate::address::Address;
+use crate::{Conclave, Response, Result};
 
 /// Shortest time between two searches for members.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,6 +25,8 @@ pub(crate) struct Members {
     /// The address that gets the next request.
     pub(crate) current: Address,
     searched_at: Option<Instant>,
+    has_searched: bool,
+    cluster_id: Option<String>,
 }
 
 impl Members {
@@ -35,7 +37,13 @@ impl Members {
             given,
             learned: Vec::new(),
             searched_at: None,
+            has_searched: false,
+            cluster_id: None,
         }
+    }
+
+    pub(crate) fn count(&self) -> u32 {
+        u32::try_from(self.given.len() + self.learned.len()).unwrap_or(u32::MAX)
     }
 
     /// Returns all addresses, the current one first.
@@ -64,6 +72,18 @@ struct Membership {
 }
 
 impl Conclave {
+    /// Waits for at most `limit` until [`addresses`](Self::addresses) has the other members. Returns
+    /// the cluster's id, if a node has told it.
+    pub async fn learn_members(&self, limit: Duration) -> Option<String> {
+        let members = &self.shared.members;
+        if !members.lock().has_searched && !self.shared.is_direct {
+            // The search in the background may have begun at a silent address.
+            let current = members.lock().current.clone();
+            drop(tokio::time::timeout(limit, self.members_of(&current)).await);
+        }
+        members.lock().cluster_id.clone()
+    }
+
     /// Asks the node at `from` for the other members in the background, if that is due.
     pub(crate) fn search_members(&self, from: &Address) {
         let mut members = self.shared.members.lock();
@@ -85,6 +105,7 @@ impl Conclave {
 
     async fn members_of(&self, from: &Address) -> Option<Vec<Address>> {
         let own = self.membership(from).await?;
+        self.shared.members.lock().cluster_id = Some(own.cluster_id.clone());
         let addresses = own.members.iter().filter_map(|it| Address::parse(&it.http));
         let verified = addresses.map(async |address| {
             {
@@ -100,17 +121,30 @@ impl Conclave {
                 return None;
             }
             // Usable at once: another member may take until the time limit.
-            self.shared.members.lock().learned.push(address.clone());
+            let learned = &mut self.shared.members.lock().learned;
+            if !learned.contains(&address) {
+                learned.push(address.clone());
+            }
             Some(address)
         });
-        Some(join_all(verified).await.into_iter().flatten().collect())
+        let learned = join_all(verified).await.into_iter().flatten().collect();
+        self.shared.members.lock().has_searched = true;
+        Some(learned)
     }
 
     async fn membership(&self, address: &Address) -> Option<Membership> {
+        self.status_of(address, STATUS_TIMEOUT)
+            .await
+            .ok()?
+            .json()
+            .ok()
+    }
+
+    pub(crate) async fn status_of(&self, address: &Address, limit: Duration) -> Result<Response> {
         let request = self.request("GET", "/api/status");
-        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let deadline = Instant::now() + limit;
         let attempt = request.attempt(address, deadline).await;
         let response = request.finish(attempt, deadline).await;
-        response.ok()?.json().ok()
+        response.map_err(|failed| failed.error)
     }
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::HOST;
+use http::StatusCode;
+use http::header::{AUTHORIZATION, HOST};
 use http_body_util::Full;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::{Instant, timeout_at};
@@ -29,14 +30,16 @@ pub(crate) fn escape(text: &str) -> impl Display {
 #[must_use]
 pub struct Request {
     pub(crate) cluster: Conclave,
-    method: String,
-    target: String,
-    headers: Vec<(String, String)>,
-    body: Bytes,
+    pub(crate) method: String,
+    pub(crate) target: String,
+    pub(crate) headers: Vec<(String, String)>,
+    pub(crate) body: Bytes,
     /// Sending the request twice has the same effect as sending it once.
     pub(crate) is_repeatable: bool,
     is_download: bool,
     pub(crate) patience: Duration,
+    /// The part of `timeout` for which a node may keep the request waiting, as in a lock's queue.
+    pub(crate) poll_time: Duration,
     pub(crate) timeout: Duration,
 }
 
@@ -63,6 +66,7 @@ impl Conclave {
             is_repeatable: method == "GET",
             is_download: false,
             patience: PATIENCE,
+            poll_time: Duration::ZERO,
             timeout: self.shared.timeout,
         }
     }
@@ -129,14 +133,39 @@ impl Request {
         self.method == "GET"
     }
 
+    /// Returns the time that one address may take, so that all others get their turn.
+    pub(crate) fn time_per_address(&self) -> Duration {
+        let addresses = self.cluster.shared.members.lock().count();
+        // A single address may be a load balancer, which sends a repetition to another node.
+        let turns = addresses.max(if self.is_repeatable { 2 } else { 1 });
+        self.timeout.saturating_sub(self.poll_time) / turns
+    }
+
     /// Sends the request to one address, and waits for the response's headers.
     pub(crate) async fn attempt(&self, address: &Address, deadline: Instant) -> AttemptResult {
+        let shared = &self.cluster.shared;
+        let token = shared.authorization.lock().clone();
+        let response = self.exchange(address, deadline).await?;
+        let is_refused = response.status == StatusCode::UNAUTHORIZED;
+        if is_refused && token.is_some_and(|token| shared.renew_token(&token)) {
+            return Box::pin(self.exchange(address, deadline)).await;
+        }
+        Ok(response)
+    }
+
+    async fn exchange(&self, address: &Address, deadline: Instant) -> AttemptResult {
         let failed = |is_unsure| move |error| FailedAttempt { error, is_unsure };
         let connections = &self.cluster.shared.connections;
         let silent = |_elapsed| Error::unavailable(format!("{address}: no response in time"));
         let request = self.for_address(address).map_err(failed(false))?;
-        let sent_at = Instant::now();
-        let connected = timeout_at(deadline, async {
+        let sent_at = crate::uptime();
+        // A request that cannot be repeated has one attempt at a time.
+        let connect_by = if self.is_repeatable {
+            deadline
+        } else {
+            deadline.min(Instant::now() + self.time_per_address())
+        };
+        let connected = timeout_at(connect_by, async {
             match self.is_repeatable {
                 true => connections.take(address).await,
                 // An idle connection may be dead, which would leave the outcome unknown.
@@ -165,7 +194,9 @@ impl Request {
         let mut response = attempt?;
         let status = response.status;
         if !(self.is_download && status.is_success()) {
-            let read = response.read_whole(PATIENCE, deadline).await;
+            let read = response
+                .read_whole(PATIENCE.min(self.timeout / 2), deadline)
+                .await;
             read.map_err(|error| FailedAttempt {
                 error,
                 is_unsure: true,
@@ -190,6 +221,9 @@ impl Request {
             .header(HOST, address.to_string());
         for (name, value) in &self.cluster.shared.headers {
             request = request.header(name, value);
+        }
+        if let Some(token) = self.cluster.shared.authorization.lock().clone() {
+            request = request.header(AUTHORIZATION, token);
         }
         for (name, value) in &self.headers {
             request = request.header(name, header_value(&format!("the header {name}"), value)?);

@@ -22,8 +22,8 @@ const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Response {
     pub(crate) from: Address,
-    /// When the attempt began that got this response.
-    pub(crate) sent_at: Instant,
+    /// The [`uptime`](crate::uptime) at which the attempt began that got this response.
+    pub(crate) sent_at: Duration,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,

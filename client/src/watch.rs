@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -10,11 +12,13 @@ use conclave_shared::NodeStatus;
 use conclave_shared::sse::{SseMessage, SseParser, TooLong};
 use conclave_shared::verdict::is_cut_off;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::error::parse;
-use crate::{Conclave, Error, ErrorKind, Record, Response, Result};
+use crate::outage::OutageReports;
+use crate::{Availability, Conclave, Error, ErrorCause, ErrorKind, Record, Response, Result};
 
 /// Time without any event after which a node is left. It sends a heartbeat every 2 s.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -86,7 +90,7 @@ pub struct State {
 /// A stream of the changes below some prefixes. It opens when it is first polled.
 ///
 /// Once open, it waits for the cluster without a time limit. It ends only after an error, such as a
-/// revoked token.
+/// revoked token. If the cluster was built anew meanwhile, an [`Update::Reset`] follows.
 #[must_use]
 pub struct Watch {
     options: Watcher,
@@ -99,6 +103,10 @@ struct Watcher {
     prefixes: Vec<String>,
     /// Everything up to this revision is in `ready`, or was delivered.
     revision: Option<u64>,
+    /// The cluster that `revision` belongs to.
+    cluster_id: Arc<Mutex<Option<String>>>,
+    waits_for_cluster: bool,
+    outages: OutageReports,
     needs_state: bool,
     has_values: bool,
     has_progress: bool,
@@ -135,6 +143,9 @@ impl Conclave {
             cluster: self.clone(),
             prefixes: vec![prefix.to_owned()],
             revision: None,
+            cluster_id: Arc::default(),
+            waits_for_cluster: false,
+            outages: OutageReports::default(),
             needs_state: false,
             has_values: true,
             has_progress: false,
@@ -157,6 +168,31 @@ impl Watch {
     /// Begins after this revision. If those changes are no longer kept, an [`Update::Reset`] comes first.
     pub const fn resume(mut self, revision: u64) -> Self {
         self.options.revision = Some(revision);
+        self
+    }
+
+    /// Names the cluster that the revision of [`resume`](Self::resume) is from. On any other cluster,
+    /// an [`Update::Reset`] comes first.
+    pub fn of_cluster(self, id: &str) -> Self {
+        *self.options.cluster_id.lock() = Some(id.to_owned());
+        self
+    }
+
+    /// Returns the id of the cluster that the last update is from. Store it beside the revision.
+    #[must_use]
+    pub fn cluster_id(&self) -> Option<String> {
+        self.options.cluster_id.lock().clone()
+    }
+
+    /// Also waits without a time limit if the cluster is away at the start.
+    pub const fn wait_for_cluster(mut self) -> Self {
+        self.options.waits_for_cluster = true;
+        self
+    }
+
+    /// Calls `handler` when the cluster is away during a wait, and when it is back.
+    pub fn on_outage(mut self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
+        self.options.outages = OutageReports::new(handler);
         self
     }
 
@@ -207,16 +243,21 @@ impl fmt::Debug for Watch {
 
 impl Watcher {
     async fn next(&mut self, node: &mut Option<NodeStream>) -> Result<Update> {
-        if std::mem::take(&mut self.needs_state) {
-            self.read_state().await?;
-        }
         loop {
             if let Some(update) = self.ready.pop_front() {
                 return Ok(update);
             }
-            let open = match node {
-                Some(open) => open,
-                None => node.insert(self.open().await?),
+            let Some(open) = node else {
+                match Box::pin(self.connect()).await {
+                    Err(error)
+                        if error.kind == ErrorKind::Unavailable && self.waits_for_cluster =>
+                    {
+                        self.outages.report(Availability::Away);
+                        tokio::time::sleep(PAUSE).await;
+                    }
+                    connected => *node = connected?,
+                }
+                continue;
             };
             let Err(error) = self.read(open).await else {
                 continue;
@@ -226,14 +267,38 @@ impl Watcher {
             shared.members.lock().leave(&open.response.from);
             shared.connections.forget(&open.response.from);
             *node = None;
-            while node.is_none() {
-                tokio::time::sleep(PAUSE).await;
-                match self.open().await {
-                    Err(error) if error.kind == ErrorKind::Unavailable => {}
-                    opened => *node = Some(opened?),
-                }
-            }
+            tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Opens a stream. If the state is needed first, reads that instead and returns `None`.
+    async fn connect(&mut self) -> Result<Option<NodeStream>> {
+        let node = self.outages.during(Duration::ZERO, self.open()).await?;
+        let status = match self.cluster.status_of(&node.response.from, SILENCE).await {
+            // A proxy may pass on the stream's route alone.
+            Err(error) if error.known_cause() == Some(ErrorCause::NotANode) => Ok(None),
+            response => response.map(|it| it.json::<NodeStatus>().ok()),
+        };
+        // The stream has opened, so a node that fails now is replaced like any other.
+        self.waits_for_cluster |= status.is_err() || !self.needs_state;
+        let status = status?;
+        if !status.as_ref().is_some_and(is_cut_off) {
+            self.outages.report(Availability::Back);
+        }
+        let known = self.cluster_id.lock().clone();
+        let found = status.map(|it| it.cluster_id).or(known.clone());
+        if known.is_some() && known != found {
+            // Stale reads must not wait for a revision of the earlier cluster.
+            self.cluster.shared.written.store(0, Ordering::Relaxed);
+            self.needs_state = true;
+        }
+        let node = (!self.needs_state).then_some(node);
+        if self.needs_state {
+            self.read_state().await?;
+            self.needs_state = false;
+        }
+        *self.cluster_id.lock() = found;
+        Ok(node)
     }
 
     /// Lists the prefixes. The stream resumes at the oldest page, so no change is missing.
@@ -296,7 +361,11 @@ impl Watcher {
                 }
                 "hb" => {
                     self.cluster.search_members(&node.response.from);
-                    node.check_health(&event)?;
+                    node.check_health(&event)
+                        .inspect_err(|_| self.outages.report(Availability::Away))?;
+                    if node.heartbeats_cut_off == 0 {
+                        self.outages.report(Availability::Back);
+                    }
                 }
                 "lagged" => return Err(ended()),
                 _ => {}

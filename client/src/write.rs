@@ -22,7 +22,8 @@ pub struct Written {
     pub revision: u64,
     /// False for a transaction that has done its `else`.
     pub succeeded: bool,
-    /// For a prefix or a revoked lease: the number of deleted keys.
+    /// For a prefix or a revoked lease: the number of deleted keys. Under nested locks, a deletion
+    /// that had to be repeated has none.
     pub count: Option<u64>,
     /// The response as the node has sent it.
     pub json: String,
@@ -85,7 +86,7 @@ impl Conclave {
 
 impl WriteRequest {
     pub(crate) fn of(request: Request) -> Self {
-        let request = match request.cluster.guard.clone() {
+        let request = match request.cluster.guards.last().cloned() {
             Some(guard) => request.header("conclave-lock", &guard),
             None => request,
         };
@@ -165,6 +166,14 @@ impl WriteRequest {
     }
 
     pub(crate) async fn respond(self) -> Result<Response> {
+        let is_guarded = self
+            .request
+            .headers
+            .iter()
+            .any(|(name, _)| name == "conclave-lock");
+        if is_guarded && self.request.cluster.guards.len() > 1 {
+            return Box::pin(crate::nested_locks::send(self.request, self.id)).await;
+        }
         self.request.send_once(self.id).await
     }
 }

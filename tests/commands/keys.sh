@@ -65,11 +65,16 @@ for prefix in consul/ copy/; do cmp <(contents app/) <(contents $prefix); done
 seq 100001 115000 | sed 's/.*/{"key": "many\/&", "value": ""}/' | conclave import - >/dev/null
 exits 0 many/100001 eval 'conclave ls -r many/ | head -1'
 prints many/100001 cat out
+exits 65 --in-parts conclave del --prefix many/
+prints 15000 conclave del --prefix many/ --in-parts
+prints 0 conclave ls many/ --count
 
 eval "$(conclave completion bash)"
 completes() { COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _conclave_with_keys conclave "${*: -1}" "${*: -2:1}"; echo "${COMPREPLY[*]}"; }
 prints app/binary completes conclave get app/b
 prints 'consul/ copy/' completes conclave get co
+conclave put host:port 1 >/dev/null
+COMP_LINE='conclave get host:p' prints port completes conclave get host : p
 prints history completes conclave hist
 
 prints n1 conclave members lead n1

@@ -44,12 +44,13 @@ eventually is_held nightly
 exits 75 "held by \`first\`" conclave lock nightly --wait 1s -- true
 kill $holder; ends 143 $holder
 
-# The holder is frozen until its lock has expired.
+# The holder and its reaper are frozen until the lock has expired.
 cat >frozen <<'END'
-kill -STOP $PPID
+wrapper=$(ps -o ppid= -p $PPID)
+kill -STOP $wrapper; sleep 0.5; kill -STOP $PPID
 while [ -n "$(conclave locks nightly)" ]; do sleep 0.5; done
 conclave put report late; echo $? >code
-kill -CONT $PPID
+kill -CONT $wrapper
 END
 conclave lock nightly --ttl 6s -- sh frozen 2>/dev/null & holder=$!
 eventually test -s code; ends 79 $holder

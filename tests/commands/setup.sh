@@ -24,3 +24,5 @@ is_held() { [ -n "$(conclave locks "$1")" ]; }
 is_gone() { [[ $(ps -o stat= -p "$1") != [^Z]* ]]; }
 # ends CODE PID: waits for a background command.
 ends() { local code=0; wait "$2" || code=$?; [ $code = "$1" ] || fail "expected exit code $1, got $code"; }
+# on_terminal LINE: runs a line of bash on a new terminal, whose keyboard is this function's standard input.
+on_terminal() { SHELL=/bin/bash env --default-signal script -qfec "$1" /dev/null; }

@@ -136,6 +136,7 @@ fn open_directory(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
     if config.is_secured() {
         crate::security::keep_new_files_private();
     }
+    crate::storage::refuse_root(path)?;
     let directory = DataDirectory::open(path)?;
     if moving::undo(&directory)? {
         tracing::warn!("a move to another cluster was interrupted and has been rolled back");

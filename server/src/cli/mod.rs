@@ -18,12 +18,13 @@ mod restore;
 mod revisions;
 mod secret;
 mod signals;
+mod slips;
 mod token;
 mod tool;
 mod usage;
 mod work_folder;
 
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::num::NonZero;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -113,11 +114,16 @@ fn allow_files() {
 )]
 pub fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
-    if arguments
-        .get(1)
-        .is_some_and(|first| first == client::BECOME)
+    if let Some(code) = client::run_helper(&arguments) {
+        return code;
+    }
+    let is_terminal = io::stdin().is_terminal() || io::stderr().is_terminal();
+    if let Some(hint) = is_terminal
+        .then(|| slips::mistyped_command(&arguments))
+        .flatten()
     {
-        return client::become_command(&arguments[2..]);
+        print_stderr(&format!("conclave: {hint}"));
+        return ExitCode::from(USAGE);
     }
     let compat_env = CompatEnvironment {
         port: std::env::var("PORT").ok(),

@@ -1,6 +1,7 @@
 //! Parses the command line into an action: run a node, run a tool, or print a text.
 
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
@@ -99,8 +100,9 @@ fn node_or_tool(
         )));
     }
     let second = arguments.get(2).and_then(|second| second.to_str());
-    let has_verb =
-        second.is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"));
+    let has_verb = second
+        .is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"))
+        || parse_client::has_only_config_file(&arguments);
     let command = COMMANDS
         .into_iter()
         .chain(GROUPS.into_iter().filter(|_| has_verb))
@@ -137,6 +139,16 @@ fn node(
     }
     let config = configure(flags, &layers, compat_env)?;
     Ok(Invocation::Run(Box::new(config), note))
+}
+
+/// Returns the configuration of the node that `conclave -c FILE` starts.
+pub(super) fn node_of_file(path: &Path) -> Result<Config, EarlyExit> {
+    let (arguments, none) = (
+        ["conclave".into(), "-c".into(), path.into()],
+        CompatEnvironment::default(),
+    );
+    let layers = Layers::new(node_command(), &arguments, &none)?;
+    configure(Flags::from_arg_matches(layers.matches())?, &layers, &none)
 }
 
 fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {

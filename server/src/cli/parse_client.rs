@@ -1,23 +1,29 @@
 //! Recognises the command line of a client command.
 //!
 //! Before these commands existed, `conclave status` started a node in the directory `./status`. Such
-//! a line still starts a node if that directory is a node's, or if the line has a node's flag.
+//! a line still starts a node if that directory is a node's, or if the line has a flag that only a
+//! node takes.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{Command, CommandFactory as _, FromArgMatches as _};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 
 use super::client::ClientCommand;
 use super::secret::matches_of;
+use super::{print_stderr, slips};
 use crate::config::ConfigError;
 use crate::config::cli::Flags;
 use crate::config::layers::{EarlyExit, without_empty_variable};
 use crate::config::values::refuse_secret_text;
+use crate::security::SECRET_FILE;
 use crate::storage::IDENTITY_FILE;
 
 /// Flags with a value that may also stand before the command.
 const LEADING: [&str; 7] = ["a", "addr", "timeout", "level", "client", "token", "cacert"];
+/// Flags that both a node and a client command take.
+const COMMON: [&str; 3] = ["secret", "c", "config"];
 
 /// What a command line is, as far as client commands are concerned.
 #[derive(Debug)]
@@ -28,6 +34,15 @@ pub(super) enum ClientLine {
     Other,
 }
 
+impl ClientLine {
+    fn node(name: &str) -> Self {
+        Self::Node(format!(
+            "starting a node with the data directory `{name}`, and not the command of that name; \
+             write ./{name} to make that clear"
+        ))
+    }
+}
+
 /// `for_node` is the same line as a node reads it.
 pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> ClientLine {
     let all = ClientCommand::command();
@@ -36,7 +51,12 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
         .get(index)
         .and_then(|name| all.find_subcommand(name))
     else {
-        return ClientLine::Other;
+        return match arguments {
+            [_, flag, _, name] if is_common(flag) && all.find_subcommand(name).is_some() => {
+                ClientLine::node(&name.to_string_lossy())
+            }
+            _ => ClientLine::Other,
+        };
     };
     let name = command.get_name().to_owned();
     let mut line = arguments.to_vec();
@@ -51,11 +71,9 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
         }
     }
     let parsed = parse(all, &line);
-    // Both have `-secret`. `--id` names a write, and `-id` a node.
-    let is_node_flag = |flag: &OsString| {
-        let flag = flag_name(flag);
-        flag.is_some_and(|flag| flag != "secret") && parsed.is_err()
-    };
+    // `--id` names a write, and `-id` a node.
+    let is_node_flag =
+        |flag: &OsString| flag_name(flag).is_some() && !is_common(flag) && parsed.is_err();
     let has_node_flag = arguments
         .iter()
         .any(|it| it == "-id" || it.as_encoded_bytes().starts_with(b"-id=") || is_node_flag(it));
@@ -65,12 +83,24 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
             .try_get_matches_from(for_node)
             .is_ok();
     match is_node {
-        true => ClientLine::Node(format!(
-            "starting a node with the data directory `{name}`, and not the command of that name; \
-             write ./{name} to make that clear"
-        )),
+        true => ClientLine::node(&name),
         false => ClientLine::Command(parsed),
     }
+}
+
+fn is_common(argument: &OsString) -> bool {
+    flag_name(argument).is_some_and(|name| COMMON.contains(&name))
+}
+
+/// Returns true for `conclave WORD -c FILE`, unless `./WORD` is a node's directory.
+pub(super) fn has_only_config_file(arguments: &[OsString]) -> bool {
+    let ([_, word, flag] | [_, word, flag, _]) = arguments else {
+        return false;
+    };
+    let has_value = flag.as_encoded_bytes().contains(&b'=');
+    matches!(flag_name(flag), Some("c" | "config"))
+        && has_value == (arguments.len() == 3)
+        && !Path::new(word).join(IDENTITY_FILE).exists()
 }
 
 fn flag_name(argument: &OsString) -> Option<&str> {
@@ -82,10 +112,10 @@ fn flag_name(argument: &OsString) -> Option<&str> {
 fn command_index(arguments: &[OsString]) -> usize {
     let (mut index, mut is_of_client) = (1, false);
     while let Some(name) = arguments.get(index).and_then(flag_name) {
-        if name != "secret" && !LEADING.contains(&name) {
+        if !COMMON.contains(&name) && !LEADING.contains(&name) {
             return 1;
         }
-        is_of_client |= name != "secret";
+        is_of_client |= !COMMON.contains(&name);
         index += if arguments[index].as_encoded_bytes().contains(&b'=') {
             1
         } else {
@@ -103,7 +133,9 @@ fn command_index(arguments: &[OsString]) -> usize {
 fn is_long_flag(command: &Command, argument: &OsString) -> bool {
     let name = flag_name(argument).filter(|_| !argument.as_encoded_bytes().starts_with(b"--"));
     name.is_some_and(|name| {
+        // `-cluster` is not `-c luster`.
         name == "help"
+            || (name.starts_with('c') && name != "c")
             || command
                 .get_arguments()
                 .any(|it| it.get_long() == Some(name))
@@ -111,7 +143,7 @@ fn is_long_flag(command: &Command, argument: &OsString) -> bool {
 }
 
 fn parse(all: Command, line: &[OsString]) -> Result<Box<ClientCommand>, EarlyExit> {
-    let matches = matches_of(all, line).map_err(|exit| {
+    let mut matches = matches_of(all.clone(), line).map_err(|exit| {
         match (exit, refuse_secret_text(line)) {
         // clap's message could repeat the argument.
         (EarlyExit::Wrong(_), Err(_)) => EarlyExit::Wrong(ConfigError::Usage(
@@ -122,5 +154,34 @@ fn parse(all: Command, line: &[OsString]) -> Result<Box<ClientCommand>, EarlyExi
         (exit, _) => exit,
     }
     })?;
+    if let Some((_, flags)) = matches.subcommand()
+        && let Ok(Some(path)) = flags.try_get_one::<PathBuf>("config")
+    {
+        matches = matches_of(
+            all,
+            &[&line[..2], &flags_of_file(path, flags)?, &line[2..]].concat(),
+        )?;
+    }
+    if let Some(warning) = slips::warning(line, &matches) {
+        print_stderr(&format!("conclave: warning: {warning}"));
+    }
     Ok(Box::new(ClientCommand::from_arg_matches(&matches)?))
+}
+
+/// Returns the flags that `-c FILE` stands for, as far as they are not `given` in another way.
+fn flags_of_file(path: &Path, given: &ArgMatches) -> Result<Vec<OsString>, EarlyExit> {
+    let (node, mut flags) = (super::parse::node_of_file(path)?, Vec::new());
+    if given.value_source("addr") != Some(ValueSource::CommandLine) {
+        flags.push(format!("--addr={}", node.http).into());
+    }
+    if node.is_secured() && !given.contains_id("secret") && !given.contains_id("token") {
+        let stored = node.data_dir.map(|directory| directory.join(SECRET_FILE));
+        let files: Vec<_> = node.secret_file.into_iter().chain(stored).collect();
+        let file = files.iter().find(|it| it.exists()).or(files.first());
+        flags.extend(
+            file.into_iter()
+                .flat_map(|it| ["--secret".into(), it.into()]),
+        );
+    }
+    Ok(flags)
 }

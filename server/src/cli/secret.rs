@@ -1,5 +1,6 @@
 //! `conclave secret`, and the credentials with which other tools log in.
 
+use std::any::Any;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -10,7 +11,8 @@ use conclave_client::{Builder, Conclave};
 use super::tool::{Report, Status, ToolError};
 use crate::config::layers::{EarlyExit, without_empty_variable};
 use crate::config::values::refuse_secret_text;
-use crate::security::{Secret, TokenText, read_certificates};
+use crate::platform;
+use crate::security::{Secret, TokenText, read_certificates, read_text};
 
 /// Creates the secret that secures a cluster, or prints its certificate.
 ///
@@ -87,6 +89,7 @@ pub(super) fn matches_of(
 ) -> Result<ArgMatches, EarlyExit> {
     let has_secret = arguments
         .iter()
+        .take_while(|it| *it != "--")
         .any(|it| it.as_encoded_bytes().starts_with(b"--secret"));
     // The flag `-secret` wins over a token from the environment.
     let prepare = |flag: Arg| match has_secret && flag.get_id() == "token" {
@@ -137,13 +140,43 @@ impl CredentialFlags {
         self.token.is_some() || self.secret.is_some()
     }
 
+    /// Replaces pipes and descriptors, such as `<(…)`, by copies that can be read again, also by child
+    /// processes. The copies last until the result is dropped.
+    pub(super) fn copy_pipes(&mut self) -> Result<Vec<Box<dyn Any>>, ToolError> {
+        let mut copies = Vec::new();
+        for path in [
+            self.token.as_mut().or(self.secret.as_mut()),
+            self.cacert.as_mut(),
+        ]
+        .into_iter()
+        .flatten()
+        {
+            let is_descriptor = ["/dev/fd", "/dev/stdin", "/proc/self"]
+                .iter()
+                .any(|it| path.starts_with(it));
+            if is_descriptor || !path.is_file() {
+                let text = read_text(path).map_err(|error| ToolError::reading(path, &error))?;
+                let (name, copy) =
+                    platform::private_file(text.as_bytes()).map_err(ToolError::system)?;
+                *path = name;
+                copies.push(copy);
+            }
+        }
+        Ok(copies)
+    }
+
     /// Returns the settings of a client that logs in with `-token` if given, else with `-secret`,
     /// else not at all.
     pub(super) fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
         let mut builder = Conclave::builder(addresses);
         if let Some(path) = &self.token {
             let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
-            builder = builder.token(token.expose());
+            let path = path.clone();
+            builder = builder.token(token.expose()).token_source(move || {
+                // Opening a pipe again would block.
+                let token = path.is_file().then(|| TokenText::read(&path).ok())??;
+                Some(token.expose().to_owned())
+            });
         } else if let Some(path) = &self.secret {
             let secret = read(path)?;
             builder = builder.token(secret.token_key().root().expose());

@@ -55,6 +55,16 @@ impl ToolError {
         Self::new(Status::System, error.to_string())
     }
 
+    /// Wraps the error of a write in several parts, of which `done` keys were written before.
+    pub(super) fn after_parts(error: conclave_client::Error, done: u64, progress: &str) -> Self {
+        let text = format!("{progress}, and can be run again: {error}");
+        match Self::from(error).status {
+            // This status says that nothing was changed.
+            Status::Unavailable if done > 0 => Self::new(Status::Busy, text),
+            status => Self::new(status, text),
+        }
+    }
+
     /// Wraps an error from reading `path`.
     pub(super) fn reading(path: &Path, error: &io::Error) -> Self {
         let status = match error.kind() {

@@ -27,7 +27,7 @@ Client commands:
   leases                    list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
   status, members, ready    show the cluster's health; change its members; probe a node
-They call the nodes in --addr or CONCLAVE_ADDR, by default localhost:11000.
+They call the nodes in --addr, -c FILE or CONCLAVE_ADDR, by default localhost:11000.
 
 Node:
   conclave demo             try three nodes in a temporary folder

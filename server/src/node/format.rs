@@ -216,7 +216,8 @@ impl Node {
             true => Ok(()),
             false => Err(ServiceError::InvalidArgument(format!(
                 "the key starts with `/`, which needs data format {LEASE_FORMAT}. Leave the slash \
-                 out, or switch with POST /api/cluster/format {{\"format\":{LEASE_FORMAT}}}: after \
+                 out, or switch with `conclave format {LEASE_FORMAT}` or \
+                 POST /api/cluster/format {{\"format\":{LEASE_FORMAT}}}: after \
                  that, no member can go back to version 0.2.0"
             ))),
         }

@@ -1,10 +1,12 @@
 //! The Linux implementations of the functions in [`super`].
 
+use std::any::Any;
+use std::ffi::CStr;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr as UnixAddr;
 use std::path::{Path, PathBuf};
@@ -20,7 +22,7 @@ use rustix::net::{
 };
 use rustix::process;
 
-use super::{Interface, SocketCounts};
+use super::{Interface, ProcessEntry, SocketCounts};
 
 /// Returns false when a test has selected the fallbacks.
 pub(super) fn is_selected() -> bool {
@@ -193,6 +195,42 @@ pub(super) fn end_with_parent() {
 pub(super) fn adopt_orphans() {
     // Where a sandbox forbids this, process 1 collects the orphans.
     let (Ok(()) | Err(_)) = process::set_child_subreaper(Some(process::getpid()));
+}
+
+pub(super) fn processes() -> Vec<ProcessEntry> {
+    // The `/proc` of another process namespace has other ids.
+    if fs::read_link("/proc/self").ok() != Some(std::process::id().to_string().into()) {
+        return Vec::new();
+    }
+    let id = |text: &str| process::Pid::from_raw(text.parse().ok().filter(|id| *id > 0)?);
+    let read = |folder: fs::DirEntry| {
+        let own = id(folder.file_name().to_str()?)?;
+        let stat = fs::read(folder.path().join("stat")).ok()?;
+        // The line starts with `ID (NAME) STATE PARENT`. The name may hold any byte.
+        let stat = String::from_utf8_lossy(&stat);
+        let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
+        let mut fields = rest.split_whitespace();
+        Some(ProcessEntry {
+            id: own,
+            name: name.to_owned(),
+            is_zombie: fields.next()? == "Z",
+            parent: id(fields.next()?)?,
+            group: id(fields.next()?),
+        })
+    };
+    let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
+    folders.filter_map(read).collect()
+}
+
+pub(super) fn set_process_name(name: &CStr) {
+    let (Ok(()) | Err(_)) = rustix::thread::set_name(name);
+}
+
+pub(super) fn private_file(content: &[u8]) -> io::Result<(PathBuf, Box<dyn Any>)> {
+    let mut file = memory_file()?;
+    file.write_all(content)?;
+    let path = fs::canonicalize(descriptor_folder())?.join(file.as_raw_fd().to_string());
+    Ok((path, Box::new(file)))
 }
 
 pub(super) fn own_program() -> io::Result<PathBuf> {

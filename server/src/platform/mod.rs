@@ -8,6 +8,8 @@
 mod linux;
 mod portable;
 
+use std::any::Any;
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,6 +18,8 @@ use std::os::fd::AsFd;
 use std::os::unix::net::SocketAddr as UnixAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+
+use rustix::process::Pid;
 
 /// Calls a function of `linux`, or its fallback of the same name in `portable`.
 macro_rules! by_platform {
@@ -45,6 +49,18 @@ pub struct Interface {
     /// Unspecified on Linux, where the index selects the interface.
     pub address: Ipv4Addr,
     pub is_loopback: bool,
+}
+
+/// A process of this machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProcessEntry {
+    pub id: Pid,
+    pub parent: Pid,
+    /// `None` for a group of another process namespace.
+    pub group: Option<Pid>,
+    pub name: String,
+    /// Its main thread has ended, and its parent has not collected it.
+    pub is_zombie: bool,
 }
 
 /// Ends a TCP connection when sent bytes stay unacknowledged for `limit`. The fallback keeps the
@@ -122,6 +138,27 @@ pub fn end_with_parent() {
 /// Makes this process the parent of its orphaned descendants. The fallback leaves them to process 1.
 pub fn adopt_orphans() {
     by_platform!(adopt_orphans());
+}
+
+/// Returns the processes that have a parent. The fallback returns none.
+#[must_use]
+pub fn processes() -> Vec<ProcessEntry> {
+    by_platform!(processes())
+}
+
+/// Sets the name that `ps` and `killall` know this process by. The fallback does nothing.
+pub fn set_process_name(name: &CStr) {
+    by_platform!(set_process_name(name));
+}
+
+/// Returns a path at which this user's processes can read `content`, until the second value is
+/// dropped. The content stays in memory; the fallback uses the temporary folder.
+///
+/// # Errors
+///
+/// The file cannot be created.
+pub fn private_file(content: &[u8]) -> io::Result<(PathBuf, Box<dyn Any>)> {
+    by_platform!(private_file(content))
 }
 
 /// Returns a path that runs this program. On Linux it also works after an upgrade has replaced the file.

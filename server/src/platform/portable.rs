@@ -1,7 +1,9 @@
 //! The fallbacks of the functions in [`super`], for Unix systems other than Linux.
 
+use std::any::Any;
+use std::ffi::CStr;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
@@ -9,7 +11,7 @@ use std::os::unix::net::SocketAddr as UnixAddr;
 use std::process::Command;
 use std::time::Duration;
 
-use super::{Interface, SocketCounts};
+use super::{Interface, ProcessEntry, SocketCounts};
 
 pub(super) const fn limit_unacknowledged(_: BorrowedFd<'_>, _: Duration) -> io::Result<()> {
     Ok(())
@@ -66,6 +68,18 @@ pub(super) fn ignores_hangup() -> bool {
 pub(super) const fn end_with_parent() {}
 
 pub(super) const fn adopt_orphans() {}
+
+pub(super) const fn processes() -> Vec<ProcessEntry> {
+    Vec::new()
+}
+
+pub(super) const fn set_process_name(_: &CStr) {}
+
+pub(super) fn private_file(content: &[u8]) -> io::Result<(std::path::PathBuf, Box<dyn Any>)> {
+    let mut file = tempfile::NamedTempFile::new()?;
+    file.write_all(content)?;
+    Ok((file.path().to_owned(), Box::new(file)))
+}
 
 pub(super) fn own_program() -> io::Result<std::path::PathBuf> {
     std::env::current_exe()

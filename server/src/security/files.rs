@@ -18,7 +18,11 @@ pub(super) fn invalid(reason: &str) -> io::Error {
 }
 
 /// Reads a file or a pipe as UTF-8 or UTF-16, and trims every line.
-pub(super) fn read_text(path: &Path) -> io::Result<String> {
+///
+/// # Errors
+///
+/// The file cannot be read, is not text, or is larger than 1 MiB.
+pub fn read_text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(FILE_BYTES + 1)

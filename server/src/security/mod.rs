@@ -20,7 +20,7 @@ pub use certificate::{certificate_names, missing_from_certificate};
 pub use client_certificate::client_token;
 pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
-pub use files::keep_new_files_private;
+pub use files::{keep_new_files_private, read_text};
 pub use secret::{SECRET_FILE, Secret};
 pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,

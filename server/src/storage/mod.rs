@@ -35,6 +35,7 @@ mod memory_log;
 mod moving;
 #[cfg(not(feature = "simulation"))]
 mod offline;
+mod ownership;
 mod published;
 mod recent_hashes;
 mod snapshot_file;
@@ -68,6 +69,7 @@ pub use log_store::LogStore;
 pub(crate) use offline::copy_with_holes;
 #[cfg(not(feature = "simulation"))]
 pub use offline::{FullState, LogEnd, LogPosition, StateSummary, last_known_members};
+pub use ownership::refuse_root;
 pub use published::PublishedState;
 pub use snapshot_file::SnapshotFile;
 pub use snapshot_install::take_snapshot;

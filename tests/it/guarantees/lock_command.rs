@@ -25,12 +25,14 @@ const ROUND_TICKS: u32 = 50;
 const OVERTIME: Duration = Duration::from_secs(90);
 const SUCCESSES: u64 = 10;
 /// Adds one to a counter without a condition. Two holders at once would write one number twice. A
-/// command that finds a marker kills its `conclave lock`, or freezes it until another command has written.
+/// command that finds a marker kills its `conclave lock`, or freezes it and its reaper until another
+/// command has written.
 const INCREMENT: &str = r#"n=$("$0" get counter --or 0) || exit 8
-rmdir kill && kill -KILL $PPID
+read -r _ _ _ wrapper _ </proc/$PPID/stat
+rmdir kill && kill -KILL $wrapper
 if rmdir freeze; then
-  trap 'kill -CONT $PPID' EXIT
-  kill -STOP $PPID
+  trap 'kill -CONT $wrapper' EXIT
+  kill -STOP $wrapper; sleep 0.2; kill -STOP $PPID
   until [ "$("$0" get counter)" -gt "$n" ]; do sleep 0.5; done
 fi
 "$0" put counter $((n + 1)) --client "$CONCLAVE_LOCK_TOKEN" || exit 9

@@ -15,6 +15,7 @@ mod linearizable;
 mod lock_command;
 mod lock_connection_ttl;
 mod lock_faults;
+mod lock_process_trees;
 mod multi_master;
 mod requests_faults;
 mod tokens;

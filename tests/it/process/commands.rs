@@ -13,6 +13,21 @@ async fn lock_watch_and_demo_leave_no_process_behind() {
 }
 
 #[tokio::test]
+async fn no_process_of_a_job_outlives_its_lock() {
+    run("commands/jobs.sh").await;
+}
+
+#[tokio::test]
+async fn commands_in_scripts_do_what_was_meant_or_say_why_not() {
+    run("commands/scripts.sh").await;
+}
+
+#[tokio::test]
+async fn commands_wait_for_the_cluster_and_notice_a_new_one() {
+    run("commands/outages.sh").await;
+}
+
+#[tokio::test]
 async fn leases_and_leading_slashes_work_from_a_shell() {
     run("commands/leases.sh").await;
 }

@@ -16,15 +16,14 @@ pub(super) async fn run(script: &str) {
 }
 
 pub(super) async fn run_with(namespaces: &str, script: &str) {
-    let probe =
-        "ip link set lo up && type curl openssl jq pgrep /usr/sbin/nginx && ls /usr/lib/*/faketime";
+    let probe = "ip link set lo up && type curl openssl jq pgrep script /usr/sbin/nginx && ls /usr/lib/*/faketime";
     let probed = Command::new("unshare")
         .args([namespaces, "bash", "-c", probe])
         .output()
         .await;
     if !probed.is_ok_and(|output| output.status.success()) {
         return skipped(&format!(
-            "needs `unshare {namespaces}`, ip, curl, openssl, jq, pgrep, nginx and libfaketime"
+            "needs `unshare {namespaces}`, ip, curl, openssl, jq, pgrep, script, nginx and libfaketime"
         ));
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.

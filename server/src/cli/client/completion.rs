@@ -30,19 +30,20 @@ pub(in crate::cli) struct CompletionFlags {
 
 const BASH: &str = r#"
 _conclave_with_keys() {
-    local word=${COMP_WORDS[COMP_CWORD]} name
-    case "$COMP_CWORD ${COMP_WORDS[1]} $word" in
-        *" -"*) ;;
-        "2 "get" "* | "2 "put" "* | "2 "del" "* | "2 "ls" "* | "2 "history" "* | "2 "undo" "* | "2 "watch" "* | "2 "export" "* | "2 "hold" "*)
-            word=${word//\\/} COMPREPLY=()
-            while IFS= read -r name; do
-                [[ $name == "$word" && $name == */ ]] || name=${word%"${word##*/}"}$name
-                printf -v name %q "$name"
-                COMPREPLY+=("$name")
-            done < <("$1" ls --timeout 300ms --level stale -- "$word" 2>/dev/null | head -n 1000)
-            [[ ${COMPREPLY[0]-} != */ ]] || compopt -o nospace 2>/dev/null
-            return 0 ;;
-    esac
+    local line=${COMP_LINE-${COMP_WORDS[*]}} word name typed=
+    local pattern='^ *[^ ]+ +(get|put|del|ls|history|undo|watch|export|hold) +((\\.|[^ \\])*)$'
+    if [[ ${line:0:${COMP_POINT-${#line}}} =~ $pattern && ${BASH_REMATCH[2]} != -* ]]; then
+        word=${BASH_REMATCH[2]//\\/} COMPREPLY=()
+        # Bash splits a word at : and =, and replaces only the last part.
+        (( COMP_CWORD == 2 )) || typed=${word%"${word##*[:=]}"}
+        while IFS= read -r name; do
+            [[ $name == "$word" && $name == */ ]] || name=${word%"${word##*/}"}$name
+            printf -v name %q "${name#"$typed"}"
+            COMPREPLY+=("$name")
+        done < <("$1" ls --timeout 300ms --level stale -- "$word" 2>/dev/null | head -n 1000)
+        [[ ${COMPREPLY[0]-} != */ ]] || compopt -o nospace 2>/dev/null
+        return 0
+    fi
     _conclave "$@"
 }
 complete -F _conclave_with_keys -o bashdefault -o default conclave

@@ -1,22 +1,19 @@
 //! The flags that the client commands share.
 
-use std::io::{self, IsTerminal as _};
-use std::path;
+use std::path::{self, PathBuf};
 use std::process::Command;
-use std::sync::Once;
 use std::time::Duration;
 
 use clap::Args;
-use conclave_client::{Builder, Conclave, ReadLevel, WriteRequest};
+use conclave_client::{Builder, Conclave, ReadLevel, WriteRequest, Written};
 
-use super::say;
+use super::notices::Notices;
 use crate::cli::secret::CredentialFlags;
 use crate::cli::tool::ToolError;
-use crate::clock;
 use crate::config::values::duration;
 
-/// Time after which a terminal is told why a command is slow.
-const NOTICE_AFTER: Duration = Duration::from_secs(1);
+/// Longest wait for the other members' addresses before a child process starts.
+const SEARCH_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Connection")]
@@ -30,6 +27,9 @@ pub(super) struct ClusterFlags {
         default_value = "localhost:11000"
     )]
     pub(super) addr: String,
+    /// Take the address and the secret from a node's configuration file.
+    #[arg(short, long, value_name = "FILE")]
+    config: Option<PathBuf>,
     /// Time for one operation, with all its attempts.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive)]
     pub(super) timeout: Duration,
@@ -41,6 +41,8 @@ pub(super) struct ClusterFlags {
     pub(super) client: Option<String>,
     #[command(flatten)]
     pub(super) credentials: CredentialFlags,
+    #[arg(skip)]
+    pub(super) notices: Notices,
 }
 
 pub(super) fn positive(text: &str) -> Result<Duration, &'static str> {
@@ -59,8 +61,14 @@ impl ClusterFlags {
         })
     }
 
-    /// Lets the `conclave` commands of a child process reach the cluster as this one does.
-    pub(super) fn pass_to(&self, command: &mut Command, cluster: &Conclave) {
+    /// Lets the `conclave` commands of a child process reach the cluster as this one does. Returns
+    /// the cluster's id, if it is known.
+    pub(super) async fn pass_to(
+        &self,
+        command: &mut Command,
+        cluster: &Conclave,
+    ) -> Option<String> {
+        let id = cluster.learn_members(SEARCH_WAIT).await;
         command.env("CONCLAVE_ADDR", cluster.addresses().join(","));
         let CredentialFlags {
             secret,
@@ -77,15 +85,11 @@ impl ClusterFlags {
                 None => command.env_remove(variable),
             };
         }
+        id
     }
 
     pub(super) fn open(&self) -> Result<Conclave, ToolError> {
-        let (began, once) = (clock::now(), Once::new());
-        let notice = move |error: &conclave_client::Error| {
-            if io::stderr().is_terminal() && clock::since(began) >= NOTICE_AFTER {
-                once.call_once(|| say(&format!("still trying: {error}")));
-            }
-        };
+        let notice = self.notices.on_retry(&self.addr);
         Ok(self.builder()?.on_retry(notice).build()?)
     }
 }
@@ -95,7 +99,10 @@ pub(super) struct GuardFlags {
     /// Write only while this lock is held, as NAME;token=N. Set by conclave lock.
     #[arg(long, env = "CONCLAVE_LOCK_GUARD", value_name = "GUARD")]
     guard: Option<String>,
-    /// Write even if the lock of the surrounding conclave lock is lost.
+    /// The guards of the locks around that one, separated by spaces. Set by conclave lock.
+    #[arg(long, env = "CONCLAVE_OUTER_LOCK_GUARDS", hide = true)]
+    outer_guards: Option<String>,
+    /// Write even if the lock of a surrounding conclave lock is lost.
     #[arg(long)]
     unguarded: bool,
 }
@@ -105,10 +112,19 @@ impl GuardFlags {
         self.guard.as_deref().filter(|_| !self.unguarded)
     }
 
+    /// Returns the guards of all surrounding locks, the outermost first.
+    pub(super) fn all(&self) -> Vec<&str> {
+        let outer = self
+            .guard()
+            .and(self.outer_guards.as_deref())
+            .unwrap_or_default();
+        outer.split_whitespace().chain(self.guard()).collect()
+    }
+
     pub(super) fn apply(&self, cluster: Conclave) -> Conclave {
-        self.guard()
-            .map(|guard| cluster.guarded(guard))
-            .unwrap_or(cluster)
+        self.all()
+            .iter()
+            .fold(cluster, |cluster, guard| cluster.guarded(guard))
     }
 }
 
@@ -139,9 +155,12 @@ impl WriteFlags {
         }
     }
 
-    /// Sends a write, and prints its count or else its revision.
     pub(super) async fn send(&self, write: WriteRequest) -> super::CommandResult {
-        let written = self.named(write).send().await?;
+        self.print(self.named(write).send().await?)
+    }
+
+    /// Prints a write's count, or else its revision.
+    pub(super) fn print(&self, written: Written) -> super::CommandResult {
         super::terminal::print_line(&match self.json {
             true => written.json,
             false => written.count.unwrap_or(written.revision).to_string(),

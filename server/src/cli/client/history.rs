@@ -3,8 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
-use conclave_client::{Conclave, ReadLevel, Request};
-use conclave_shared::{KeyHistory, KeyVersion};
+use conclave_client::{Conclave, ReadLevel, Request, WriteRequest};
+use conclave_shared::{KeyHistory, KeyVersion, RequestOutcome};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -90,7 +91,52 @@ pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
     if let Some(revision) = flags.to {
         return flags.write.send(cluster.restore(key, revision)).await;
     }
-    let request = versions(&cluster, key, ReadLevel::Consistent).query("limit", 1);
+    let mut before = None;
+    if let Some(id) = &flags.write.id {
+        before = first_revision(&cluster, id).await?;
+    }
+    let write = flags.write.named(take_back(&cluster, key, before).await?);
+    match (write.send().await, &flags.write.id) {
+        // The first attempt may have been applied in the meantime.
+        (Err(error), Some(id)) if error.code() == Some("idempotency_key_reused") => {
+            let before = first_revision(&cluster, id).await?;
+            flags
+                .write
+                .send(take_back(&cluster, key, before).await?)
+                .await
+        }
+        (written, _) => flags.write.print(written?),
+    }
+}
+
+/// Returns the revision of the write with this id, if it was applied. A repetition must take back
+/// the same change as that write did, or it would be a different request.
+async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, ToolError> {
+    let path = format!(
+        "/api/requests/{}",
+        utf8_percent_encode(id, NON_ALPHANUMERIC)
+    );
+    let found: RequestOutcome = cluster.request("GET", &path).send().await?.json()?;
+    match found.outcome {
+        Some(first) if first.status >= 400 => {
+            let text =
+                format!("the request {id} was refused the first time, and has changed nothing");
+            Err(ToolError::new(Status::No, text))
+        }
+        first => Ok(first.and_then(|first| first.revision)),
+    }
+}
+
+/// Returns the write that takes back a key's last change, or its last change `before` a revision.
+async fn take_back(
+    cluster: &Conclave,
+    key: &str,
+    before: Option<u64>,
+) -> Result<WriteRequest, ToolError> {
+    let mut request = versions(cluster, key, ReadLevel::Consistent).query("limit", 1);
+    if let Some(revision) = before {
+        request = request.query("before", revision);
+    }
     let history: KeyHistory = request.send().await?.json()?;
     let Some(last) = history.versions.first() else {
         let text = format!("the last change of `{key}` is no longer kept");
@@ -102,5 +148,5 @@ pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
     };
     // The condition keeps a change that somebody has made since the history was read.
     let unchanged = last.record.as_ref().map_or(0, |record| record.mod_revision);
-    flags.write.send(write.if_revision(unchanged)).await
+    Ok(write.if_revision(unchanged))
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::Args;
 use conclave_client::{Conclave, HeldLease};
 
-use super::CommandResult;
-use super::child::{self, code_of};
+use super::child::code_of;
 use super::connection::{ClusterFlags, GuardFlags, positive};
-use super::supervise::{SupervisedExit, Supervisor, finish};
+use super::supervise::{SignalFlags, SupervisedExit, Supervisor};
+use super::{CommandResult, job};
 use crate::cli::tool::{Status, ToolError};
 use crate::config::values::duration;
 
@@ -51,20 +51,23 @@ pub(in crate::cli) struct HoldFlags {
     #[arg(last = true)]
     command: Vec<OsString>,
     #[command(flatten)]
+    signals: SignalFlags,
+    #[command(flatten)]
     guard: GuardFlags,
     #[command(flatten)]
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(flags: HoldFlags) -> CommandResult {
-    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after)?;
+pub(super) async fn run(mut flags: HoldFlags) -> CommandResult {
+    let _copies = flags.connection.credentials.copy_pipes()?;
+    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after, flags.signals)?;
     let cluster = flags.guard.apply(flags.connection.open()?);
     let lease = tokio::select! {
         lease = cluster.hold_lease(flags.ttl) => lease?,
-        signal = supervisor.signals.next() => return Ok(code_of(signal)),
+        signal = supervisor.cancelled() => return Ok(code_of(signal)),
     };
     let exit = keep(&flags, &cluster, &lease, &mut supervisor).await;
-    finish(lease, exit).await?.ok_or_else(|| {
+    supervisor.finish(lease, exit).await?.ok_or_else(|| {
         let text = format!(
             "the lease of `{}` was lost: it was revoked, or could not be renewed in time",
             flags.key
@@ -90,7 +93,7 @@ async fn keep(
     // An interrupted put leaves nothing: the revocation deletes its key, or makes it fail.
     let written = tokio::select! {
         written = put.send() => written,
-        signal = supervisor.signals.next() => return Ok(Some(code_of(signal))),
+        signal = supervisor.cancelled() => return Ok(Some(code_of(signal))),
     };
     match written {
         Err(error) if error.code() == Some("lease_gone") => return Ok(None),
@@ -98,8 +101,12 @@ async fn keep(
         Ok(_) if flags.command.is_empty() => return supervisor.wait(lease, lease.id()).await,
         Ok(_) => {}
     }
-    let mut command = child::command(&flags.command)?;
-    flags.connection.pass_to(&mut command, cluster);
+    let mut command = job::command(&flags.command)?;
+    tokio::select! {
+        biased;
+        signal = supervisor.cancelled() => return Ok(Some(code_of(signal))),
+        _ = flags.connection.pass_to(&mut command, cluster) => {}
+    }
     command.env("CONCLAVE_LEASE", lease.id().to_string());
     supervisor.run(lease, command).await
 }

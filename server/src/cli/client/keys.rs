@@ -1,4 +1,4 @@
-//! `conclave get`, `put`, `del` and `txn`.
+//! `conclave get`, `put` and `txn`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -11,10 +11,11 @@ use clap::Args;
 use conclave_shared::limits;
 
 use super::connection::{ClusterFlags, WriteFlags};
-use super::terminal::{print_line, print_value};
+use super::terminal::{print, print_line, print_value};
 use super::{CommandResult, NO, multi, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::config::values::duration;
+use crate::util::text::decode;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct GetFlags {
@@ -35,6 +36,9 @@ pub(in crate::cli) struct GetFlags {
     /// Read a multi-master key.
     #[arg(long, conflicts_with_all = ["revision", "at", "min_revision"])]
     multi: bool,
+    /// Print the value's bytes on a terminal too, where control characters are otherwise escaped.
+    #[arg(long, conflicts_with = "json")]
+    raw: bool,
     /// Print the value with its revisions, as the API's JSON.
     #[arg(long)]
     json: bool,
@@ -61,6 +65,7 @@ pub(super) async fn get(flags: GetFlags) -> CommandResult {
     };
     match (found, &flags.or) {
         (Some(json), _) if flags.json => print_line(&String::from_utf8_lossy(&json))?,
+        (Some(value), _) if flags.raw => print(&value)?,
         (Some(value), _) => print_value(&value)?,
         (None, Some(text)) => print_value(text.as_bytes())?,
         (None, None) => {
@@ -80,9 +85,12 @@ pub(in crate::cli) struct PutFlags {
     /// The value [default: standard input]. Write -- before a value that starts with a dash.
     #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
-    /// Store the content of this file.
+    /// Store the content of this file, or of standard input for -.
     #[arg(long, conflicts_with = "value")]
     file: Option<PathBuf>,
+    /// Refuse an empty value, as from an unset variable or a failed command.
+    #[arg(long)]
+    non_empty: bool,
     /// Write only if the key does not exist.
     #[arg(long, conflicts_with = "if_revision")]
     create: bool,
@@ -105,11 +113,29 @@ pub(in crate::cli) struct PutFlags {
     write: WriteFlags,
 }
 
-pub(super) async fn put(flags: PutFlags) -> CommandResult {
-    let value = match flags.value {
+fn value_to_put(flags: &PutFlags) -> Result<Vec<u8>, ToolError> {
+    let value = match flags.value.clone() {
         Some(value) => value.into_vec(),
         None => read_input(flags.file.as_deref(), limits::VALUE_BYTES)?,
     };
+    match (&value[..], &flags.value, &flags.file) {
+        (b"", ..) if flags.non_empty => {
+            return Err(ToolError::new(
+                Status::Data,
+                "nothing was stored: the value is empty",
+            ));
+        }
+        (b"", None, None) => say(
+            "warning: storing an empty value, because none was given and standard input is empty; --non-empty refuses that",
+        ),
+        (b"-", Some(_), _) => say("warning: storing the text `-`; --file - reads standard input"),
+        _ => {}
+    }
+    Ok(value)
+}
+
+pub(super) async fn put(flags: PutFlags) -> CommandResult {
+    let value = value_to_put(&flags)?;
     if flags.multi {
         let content = Some((value, flags.content_type.as_deref()));
         return multi::write(&flags.write, &flags.key, content).await;
@@ -131,42 +157,6 @@ pub(super) async fn put(flags: PutFlags) -> CommandResult {
 }
 
 #[derive(Debug, Args)]
-pub(in crate::cli) struct DelFlags {
-    /// The key.
-    #[arg(required_unless_present = "prefix")]
-    key: Option<String>,
-    /// Delete only if the key's last write has this revision.
-    #[arg(long, value_name = "N")]
-    if_revision: Option<u64>,
-    /// Delete all keys that start with this, at most 10,000, and print their number.
-    #[arg(long, conflicts_with_all = ["key", "if_revision"])]
-    prefix: Option<String>,
-    /// With --prefix: only count the keys.
-    #[arg(long, requires = "prefix", conflicts_with = "key")]
-    dry_run: bool,
-    /// Delete a multi-master key.
-    #[arg(long, conflicts_with_all = ["prefix", "if_revision", "id"])]
-    multi: bool,
-    #[command(flatten)]
-    write: WriteFlags,
-}
-
-pub(super) async fn del(flags: DelFlags) -> CommandResult {
-    let key = flags.key.unwrap_or_default();
-    if flags.multi {
-        return multi::write(&flags.write, &key, None).await;
-    }
-    let cluster = flags.write.open()?;
-    let deletion = match (&flags.prefix, flags.if_revision) {
-        (Some(prefix), _) if flags.dry_run => cluster.delete_prefix(prefix).dry_run(),
-        (Some(prefix), _) => cluster.delete_prefix(prefix),
-        (None, Some(revision)) => cluster.delete(&key).if_revision(revision),
-        (None, None) => cluster.delete(&key),
-    };
-    flags.write.send(deletion).await
-}
-
-#[derive(Debug, Args)]
 pub(in crate::cli) struct TxnFlags {
     /// The transaction [default: standard input].
     file: Option<PathBuf>,
@@ -179,6 +169,10 @@ pub(in crate::cli) struct TxnFlags {
 
 pub(super) async fn txn(flags: TxnFlags) -> CommandResult {
     let json = read_input(flags.file.as_deref(), limits::BODY_BYTES)?;
+    // Under nested locks, the client adds conditions, so it must be able to read the JSON.
+    let json = decode(&json)
+        .map(|text| text.as_bytes().to_vec())
+        .unwrap_or(json);
     let transaction = match (flags.write.open()?.transaction(json), flags.dry_run) {
         (transaction, true) => transaction.dry_run(),
         (transaction, false) => transaction,

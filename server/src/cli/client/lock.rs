@@ -6,21 +6,22 @@ use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
-use conclave_client::{Conclave, Held, Queued};
+use conclave_client::{Conclave, ErrorKind, Held, Queued};
 use conclave_shared::LockInfo;
 use rustix::process::Signal;
 
-use super::child::{self, Signals, code_of};
-use super::connection::{ClusterFlags, positive};
-use super::supervise::{Supervisor, finish};
+use super::child::code_of;
+use super::connection::{ClusterFlags, GuardFlags, positive};
+use super::supervise::{SignalFlags, SupervisedExit, Supervisor};
 use super::terminal::seconds;
-use super::{CommandResult, say};
+use super::{CommandResult, job, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::config::values::duration;
 
 pub(super) const HELP: &str = "\
 COMMAND gets CONCLAVE_LOCK, CONCLAVE_LOCK_TOKEN, CONCLAVE_LOCK_GUARD, CONCLAVE_ADDR and the
-credentials. Its conclave put, del, txn, undo and import are refused once the lock is lost.
+credentials. Its conclave put, del, txn, undo and import are refused once this or a
+surrounding lock is lost. All processes that it has started are stopped then.
 
 Examples:
   conclave lock nightly --wait 0 -- ./report.sh
@@ -36,7 +37,7 @@ pub(in crate::cli) struct LockFlags {
     /// The lock is free this long after its holder has died; 500ms to 1h.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = duration)]
     ttl: Duration,
-    /// Give up after this time; 0 only tries [default: wait for ever].
+    /// Give up after this time; 0 only tries. Also waits for a cluster that is away [default: wait in the queue for ever].
     #[arg(long, value_name = "TIME", value_parser = duration)]
     wait: Option<Duration>,
     /// If renewals fail, send TERM this long before the lock ends [default: 5s, at most a third of the TTL].
@@ -48,22 +49,30 @@ pub(in crate::cli) struct LockFlags {
     /// The command, without a shell [default: print the token, and hold until a signal or the end of standard input].
     #[arg(last = true)]
     command: Vec<OsString>,
+    /// The id of the surrounding lock's cluster. Set by conclave lock.
+    #[arg(long, env = "CONCLAVE_LOCK_CLUSTER", hide = true)]
+    guard_cluster: Option<String>,
+    #[command(flatten)]
+    signals: SignalFlags,
+    #[command(flatten)]
+    guard: GuardFlags,
     #[command(flatten)]
     connection: ClusterFlags,
 }
 
-pub(super) async fn run(flags: LockFlags) -> CommandResult {
-    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after)?;
+pub(super) async fn run(mut flags: LockFlags) -> CommandResult {
+    let _copies = flags.connection.credentials.copy_pipes()?;
+    let mut supervisor = Supervisor::new(flags.ttl, flags.kill_after, flags.signals)?;
     let cluster = flags.connection.open()?;
-    let held = match acquire(&cluster, &flags, &mut supervisor.signals).await? {
+    let held = match acquire(&cluster, &flags, &mut supervisor).await? {
         Ok(held) => held,
         Err(signal) => return Ok(code_of(signal)),
     };
     let exit = match flags.command.is_empty() {
         true => supervisor.wait(&held, held.token()).await,
-        false => async { supervisor.run(&held, command(&flags, &held)?).await }.await,
+        false => run_command(&flags, &held, &mut supervisor).await,
     };
-    finish(held, exit).await?.ok_or_else(|| {
+    supervisor.finish(held, exit).await?.ok_or_else(|| {
         let text = format!(
             "the lock `{}` was lost: it was broken, or could not be renewed in time",
             flags.name
@@ -76,7 +85,7 @@ pub(super) async fn run(flags: LockFlags) -> CommandResult {
 async fn acquire(
     cluster: &Conclave,
     flags: &LockFlags,
-    signals: &mut Signals,
+    supervisor: &mut Supervisor,
 ) -> Result<Result<Held, Signal>, ToolError> {
     let host = rustix::system::uname()
         .nodename()
@@ -102,17 +111,30 @@ async fn acquire(
         .lock(&flags.name)
         .ttl(flags.ttl)
         .owner(&owner)
-        .on_queued(tell);
-    let request = request.wait(flags.wait.unwrap_or(Duration::MAX));
+        .on_queued(tell)
+        .on_outage(flags.connection.notices.on_outage());
+    let request = match flags.wait {
+        None => request,
+        Some(Duration::ZERO) => request.wait(Duration::ZERO),
+        Some(wait) => request.wait(wait).wait_for_cluster(),
+    };
     let mut signal = Signal::TERM;
     match request
-        .acquire_unless(async { signal = signals.next().await })
+        .acquire_unless(async { signal = supervisor.cancelled().await })
         .await
     {
         Ok(held) => Ok(held.ok_or(signal)),
         Err(error) if error.code() == Some("lock_held") => Err(ToolError::new(
             Status::Busy,
             holder(cluster, &flags.name).await,
+        )),
+        // Exit code 75 would say that another client holds the lock. A late grant ends with its TTL.
+        Err(error) if error.kind() == ErrorKind::OutcomeUnknown => Err(ToolError::new(
+            Status::Unavailable,
+            format!(
+                "the cluster has not granted the lock `{}`: {error}",
+                flags.name
+            ),
         )),
         Err(error) => Err(error.into()),
     }
@@ -144,9 +166,36 @@ async fn holder(cluster: &Conclave, name: &str) -> String {
     }
 }
 
-fn command(flags: &LockFlags, held: &Held) -> Result<Command, ToolError> {
-    let mut command = child::command(&flags.command)?;
-    flags.connection.pass_to(&mut command, held.fenced());
+async fn run_command(
+    flags: &LockFlags,
+    held: &Held,
+    supervisor: &mut Supervisor,
+) -> SupervisedExit {
+    tokio::select! {
+        biased;
+        signal = supervisor.cancelled() => Ok(Some(code_of(signal))),
+        command = command(flags, held) => supervisor.run(held, command?).await,
+    }
+}
+
+async fn command(flags: &LockFlags, held: &Held) -> Result<Command, ToolError> {
+    let mut command = job::command(&flags.command)?;
+    let cluster = flags.connection.pass_to(&mut command, held.fenced()).await;
+    let mut outer = flags.guard.all();
+    if let (Some(own), Some(other), [_, ..]) = (&cluster, &flags.guard_cluster, &outer[..])
+        && own != other
+    {
+        say(
+            "warning: the surrounding lock is in another cluster, and does not fence this command's writes",
+        );
+        outer.clear();
+    }
+    let outer: Vec<_> = outer
+        .iter()
+        .map(|it| it.trim().replace(' ', "%20"))
+        .collect();
+    command.env("CONCLAVE_OUTER_LOCK_GUARDS", outer.join(" "));
+    command.env("CONCLAVE_LOCK_CLUSTER", cluster.unwrap_or_default());
     command
         .env("CONCLAVE_LOCK", &flags.name)
         .env("CONCLAVE_LOCK_GUARD", held.guard());

@@ -32,7 +32,8 @@ pub(in crate::cli) struct StatusFlags {
 }
 
 /// Exits with 1 if the cluster takes no writes, or its replicas differ.
-pub(super) async fn status(flags: StatusFlags) -> CommandResult {
+pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
+    let _copies = flags.connection.credentials.copy_pipes()?;
     let cluster = flags.connection.open()?;
     let (own, response) = loop {
         let before = cluster.addresses().swap_remove(0);

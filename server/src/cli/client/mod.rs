@@ -6,12 +6,13 @@ mod child;
 mod completion;
 mod connection;
 mod data_format;
+mod delete;
 mod demo;
 mod export;
 mod history;
 mod hold;
 mod import;
-mod import_formats;
+mod job;
 mod keys;
 mod leases;
 mod list;
@@ -19,10 +20,13 @@ mod lock;
 mod locks;
 mod members;
 mod multi;
+mod notices;
 mod supervise;
 mod terminal;
 mod watch;
+mod watch_state;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -30,7 +34,6 @@ use clap::Parser;
 use super::print_stderr;
 use super::tool::{Status, ToolError};
 
-pub(super) use child::{BECOME, become_command};
 pub use completion::completion_script;
 
 /// A command's exit code, or its error.
@@ -59,7 +62,7 @@ pub(super) enum ClientCommand {
     Put(keys::PutFlags),
     /// Deletes a key, or all keys of a prefix.
     #[command(after_help = EXIT_CODES)]
-    Del(keys::DelFlags),
+    Del(delete::DelFlags),
     /// Lists keys and folders.
     #[command(after_help = EXIT_CODES)]
     Ls(list::ListFlags),
@@ -119,7 +122,7 @@ impl ClientCommand {
         match self {
             Self::Get(flags) => keys::get(flags).await,
             Self::Put(flags) => keys::put(flags).await,
-            Self::Del(flags) => keys::del(flags).await,
+            Self::Del(flags) => delete::run(flags).await,
             Self::Ls(flags) => list::run(flags).await,
             Self::History(flags) => history::history(flags).await,
             Self::Undo(flags) => history::undo(flags).await,
@@ -141,23 +144,38 @@ impl ClientCommand {
         }
     }
 
-    /// Runs the command on this thread, which must be the main thread: see `child`.
     pub(super) fn run(self) -> ExitCode {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let result = runtime.map_err(ToolError::system).and_then(|runtime| {
-            let result = runtime.block_on(Box::pin(self.dispatch()));
-            runtime.shutdown_background();
-            result
-        });
-        ExitCode::from(result.unwrap_or_else(|failure| {
-            if failure.status != Status::ReaderGone {
-                say(&failure.to_string());
-            }
-            failure.status as u8
-        }))
+        block_on(Box::pin(self.dispatch()))
     }
+}
+
+/// Runs one of the processes that client commands start, if the first argument names one.
+pub(super) fn run_helper(arguments: &[OsString]) -> Option<ExitCode> {
+    match arguments.get(1)?.to_str()? {
+        child::BECOME | child::BECOME_JOB => Some(child::become_command(&arguments[1..])),
+        job::REAP => Some(block_on(job::reaper::run(&arguments[2..]))),
+        _ => None,
+    }
+}
+
+/// Runs a command on this thread, which must be the main thread: see `child`.
+fn block_on(command: impl Future<Output = CommandResult>) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let result = runtime.map_err(ToolError::system).and_then(|runtime| {
+        let result = runtime.block_on(command);
+        runtime.shutdown_background();
+        result
+    });
+    let code = result.unwrap_or_else(|failure| {
+        if failure.status != Status::ReaderGone {
+            say(&failure.to_string());
+        }
+        failure.status as u8
+    });
+    child::end_if_interrupted(code);
+    ExitCode::from(code)
 }
 
 /// Writes a message to standard error.

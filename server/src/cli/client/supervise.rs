@@ -1,21 +1,35 @@
 //! What `conclave lock` and `hold` share: a command that runs only while a lock or lease lasts.
 
-use std::io;
+use std::io::{self, BufRead as _, IsTerminal as _};
 use std::process::Command;
 use std::time::Duration;
 
-use conclave_client::{Held, HeldLease};
+use clap::Args;
+use conclave_client::{Held, HeldLease, uptime};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 
-use super::child::{ChildProcess, Signals};
+use super::child::{CHECK_INTERVAL, Signals, is_in_foreground};
+use super::job::{Job, is_reload};
 use super::say;
 use super::terminal::print_line;
+use crate::cli::signals::has_terminal;
 use crate::cli::tool::{Status, ToolError};
-use crate::{clock, platform};
 
 const DEFAULT_KILL_AFTER: Duration = Duration::from_secs(5);
-/// Time before the end of the lock or lease at which the command is killed.
-const KILL_MARGIN: Duration = Duration::from_secs(1);
+/// Standard input that ends within this time was probably not meant to hold anything.
+const SHORT_INPUT_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct SignalFlags {
+    /// Without a command: hold until a signal, and do not read standard input.
+    #[arg(long, conflicts_with = "command")]
+    until_signal: bool,
+    /// Pass signals to the command alone, for a server that manages its workers. Reload signals are
+    /// ignored until it runs.
+    #[arg(long, requires = "command")]
+    signal_command_only: bool,
+}
 
 /// A lock or lease that is renewed in the background.
 pub(super) trait Supervised {
@@ -24,17 +38,21 @@ pub(super) trait Supervised {
     /// The start of the message about a release that has failed.
     const NOT_RELEASED: &str;
 
-    fn time_left(&self) -> Duration;
+    fn deadline(&self) -> Duration;
     async fn expiring(&self, margin: Duration);
     async fn release(self) -> conclave_client::Result<()>;
+
+    fn time_left(&self) -> Duration {
+        self.deadline().saturating_sub(uptime())
+    }
 }
 
 impl Supervised for Held {
     const LOST: &str = "lock_lost";
     const NOT_RELEASED: &str = "the lock was not released";
 
-    fn time_left(&self) -> Duration {
-        self.time_left()
+    fn deadline(&self) -> Duration {
+        self.deadline()
     }
 
     async fn expiring(&self, margin: Duration) {
@@ -50,8 +68,8 @@ impl Supervised for HeldLease {
     const LOST: &str = "lease_gone";
     const NOT_RELEASED: &str = "the lease was not revoked";
 
-    fn time_left(&self) -> Duration {
-        self.time_left()
+    fn deadline(&self) -> Duration {
+        self.deadline()
     }
 
     async fn expiring(&self, margin: Duration) {
@@ -67,13 +85,20 @@ impl Supervised for HeldLease {
 pub(super) type SupervisedExit = Result<Option<u8>, ToolError>;
 
 pub(super) struct Supervisor {
-    pub(super) signals: Signals,
+    signals: Signals,
+    flags: SignalFlags,
+    had_terminal: bool,
+    job: Option<Job>,
     kill_after: Duration,
 }
 
 impl Supervisor {
     /// Takes the flags `--ttl` and `--kill-after`.
-    pub(super) fn new(ttl: Duration, kill_after: Option<Duration>) -> Result<Self, ToolError> {
+    pub(super) fn new(
+        ttl: Duration,
+        kill_after: Option<Duration>,
+        flags: SignalFlags,
+    ) -> Result<Self, ToolError> {
         let kill_after = kill_after.unwrap_or(DEFAULT_KILL_AFTER.min(ttl / 3));
         if kill_after > ttl / 3 {
             let text = "--ttl must be at least three times --kill-after";
@@ -81,64 +106,93 @@ impl Supervisor {
         }
         Ok(Self {
             signals: Signals::listen()?,
+            flags,
+            had_terminal: has_terminal(),
+            job: None,
             kill_after,
         })
+    }
+
+    /// Returns the next signal that ends a wait before the command runs.
+    pub(super) async fn cancelled(&mut self) -> Signal {
+        loop {
+            let signal = self.signals.next().await;
+            let is_hangup = signal == Signal::HUP && self.had_terminal && !has_terminal();
+            if !is_reload(signal) || is_hangup {
+                return signal;
+            }
+            if !self.flags.signal_command_only {
+                say(
+                    "warning: HUP, USR1 or USR2 has ended the wait; --signal-command-only ignores them until the command runs",
+                );
+                return signal;
+            }
+        }
     }
 
     /// Prints `number`, and waits for a signal or the end of standard input.
     pub(super) async fn wait(&mut self, held: &impl Supervised, number: u64) -> SupervisedExit {
         print_line(&number.to_string())?;
-        let input = tokio::task::spawn_blocking(|| io::copy(&mut io::stdin(), &mut io::sink()));
+        let input = async { tokio::task::spawn_blocking(read_to_end_of_input).await };
         Ok(tokio::select! {
             () = held.expiring(self.kill_after) => None,
-            _ = input => Some(0),
+            _ = input, if !self.flags.until_signal => Some(0),
             _ = self.signals.next() => Some(0),
         })
     }
 
-    /// Runs the command until it and its process group have ended, or `held` is about to end.
-    pub(super) async fn run(
-        &mut self,
-        held: &impl Supervised,
-        mut command: Command,
+    /// Runs a command of [`job::command`](super::job::command) until it has ended, or `held` is
+    /// about to end.
+    pub(super) async fn run(&mut self, held: &impl Supervised, command: Command) -> SupervisedExit {
+        let job = Job::start(command, self.kill_after, self.flags.signal_command_only)?;
+        Ok(self.job.insert(job).run(held, &mut self.signals).await)
+    }
+
+    /// Releases `held`. Returns `exit`, unless `held` turns out to have been lost.
+    pub(super) async fn finish(
+        self,
+        held: impl Supervised,
+        exit: SupervisedExit,
     ) -> SupervisedExit {
-        if held.time_left() <= self.kill_after {
-            return Ok(None);
+        let exit = release(held, exit).await;
+        if let Some(job) = self.job {
+            job.dismiss(matches!(exit, Ok(None))).await;
         }
-        platform::adopt_orphans();
-        let mut child = ChildProcess::start(&mut command)?;
-        loop {
-            tokio::select! {
-                code = child.exit_of_group() => return Ok(Some(code)),
-                () = held.expiring(self.kill_after) => break,
-                signal = self.signals.next() => child.pass_on(signal),
-            }
-        }
-        child.signal(Signal::TERM);
-        let margin = KILL_MARGIN.min(self.kill_after / 2);
-        // What is gone already leaves no time, but TERM would mean nothing without some.
-        let grace = match held.time_left() {
-            Duration::ZERO => margin,
-            left => left.saturating_sub(margin),
-        };
-        if tokio::time::timeout(grace, child.exit_of_group())
-            .await
-            .is_err()
-        {
-            child.signal(Signal::KILL);
-            child.exit_of_group().await;
-        }
-        Ok(None)
+        exit
     }
 }
 
-/// Releases `held`. Returns `exit`, unless `held` turns out to have been lost.
-pub(super) async fn finish<H: Supervised>(held: H, exit: SupervisedExit) -> SupervisedExit {
-    let (left, began) = (held.time_left(), clock::now());
+fn read_to_end_of_input() {
+    let (mut input, began) = (io::stdin().lock(), uptime());
+    let is_terminal = input.is_terminal();
+    loop {
+        // Reading the terminal from the background would stop this process, and so its renewals.
+        if is_terminal && has_terminal() {
+            let is_readable = poll(&mut [PollFd::new(&input, PollFlags::IN)], None).is_ok();
+            if !is_readable || !is_in_foreground() {
+                std::thread::sleep(CHECK_INTERVAL);
+                continue;
+            }
+        }
+        match input.fill_buf().map(<[u8]>::len) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Ok(0) | Err(_) => break,
+            Ok(length) => input.consume(length),
+        }
+    }
+    if !is_terminal && uptime() - began < SHORT_INPUT_TIME {
+        say(
+            "warning: released at once, because there is no command and standard input has ended; add --until-signal to hold until a signal",
+        );
+    }
+}
+
+async fn release<H: Supervised>(held: H, exit: SupervisedExit) -> SupervisedExit {
+    let (left, deadline) = (held.time_left(), held.deadline());
     let is_lost = match held.release().await {
         Ok(()) => false,
         // What has expired while its release was under way was held long enough.
-        Err(error) if error.code() == Some(H::LOST) => clock::since(began) < left,
+        Err(error) if error.code() == Some(H::LOST) => uptime() < deadline,
         Err(error) => {
             let failure = H::NOT_RELEASED;
             say(&format!("{failure}, and ends with its TTL: {error}"));

@@ -25,13 +25,17 @@ pub(super) fn print_line(text: &str) -> Result<(), ToolError> {
     print(format!("{}\n", text.trim_end_matches('\n')).as_bytes())
 }
 
-/// Prints a value as it is. A terminal also gets a final line end.
+/// Prints a value as it is. A terminal gets control characters escaped, and a final line end.
 pub(super) fn print_value(value: &[u8]) -> Result<(), ToolError> {
-    print(value)?;
-    match io::stdout().is_terminal() && !value.ends_with(b"\n") {
-        true => print(b"\n"),
-        false => Ok(()),
+    if !io::stdout().is_terminal() {
+        return print(value);
     }
+    let text = value
+        .utf8_chunks()
+        .map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii()));
+    let text: String = text.collect();
+    let line = |line: &str| Vec::from_iter(line.split('\t').map(escape_controls)).join("\t");
+    print((Vec::from_iter(text.lines().map(line)).join("\n") + "\n").as_bytes())
 }
 
 /// Prints rows in parts. A terminal gets headings and aligned columns, a pipe gets tabs.

@@ -1,9 +1,8 @@
 //! `conclave watch`: prints changes, or runs a command after each burst of them.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
-use std::io::{self, Seek as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::{Seek as _, Write as _};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -13,11 +12,12 @@ use rustix::process::Signal;
 use tokio::time::timeout;
 
 use super::child::{self, ChildProcess, Signals, code_of};
-use super::connection::ClusterFlags;
+use super::connection::{ClusterFlags, positive};
 use super::terminal::print;
+use super::watch_state::SavedPoint;
 use super::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
-use crate::util::text::{decode, escape_controls};
+use crate::util::text::escape_controls;
 use crate::{clock, platform};
 
 pub(super) const HELP: &str = "\
@@ -31,7 +31,7 @@ Examples:
   conclave watch jobs/ --json
   conclave watch config/ --state reload.state -- systemctl reload app
 
-Exit codes: 0 done, 64 invalid command line, 65 invalid state file, 69 no node, 77 refused; with --stop
+Exit codes: 0 done, 64 invalid command line, 65 invalid state file, 77 refused; with --stop
 or --first that of COMMAND.";
 
 /// A burst ends after this time without a change, or at the latest after the second time.
@@ -59,6 +59,9 @@ pub(in crate::cli) struct WatchFlags {
     /// End when COMMAND fails, with its exit code.
     #[arg(long, requires = "command")]
     stop: bool,
+    /// When COMMAND fails, run it again after this time, with the same and any newer changes.
+    #[arg(long, value_name = "TIME", value_parser = positive, requires = "command", conflicts_with = "stop")]
+    retry: Option<Duration>,
     /// Print the API's events, with the event's name in `type`.
     #[arg(long)]
     json: bool,
@@ -76,7 +79,7 @@ struct ChangeBatch {
     /// The last change's revision and key.
     last: (u64, String),
     /// The point at which to resume once the lines are handled.
-    resume_point: Option<u64>,
+    resume_point: Option<SavedPoint>,
 }
 
 struct BatchReader {
@@ -111,7 +114,8 @@ impl BatchReader {
                     self.batch.last.0 = state.revision;
                 }
                 Update::Progress(revision) => {
-                    self.batch.resume_point = Some(revision);
+                    let cluster = self.watch.cluster_id();
+                    self.batch.resume_point = Some(SavedPoint { revision, cluster });
                     return Ok(());
                 }
                 _ => {}
@@ -127,6 +131,16 @@ impl BatchReader {
             (false, key) => format!("{kind} {revision} {}\n", escape_controls(key)),
         };
         self.batch.last = (revision, key);
+    }
+
+    /// Puts the changes of a failed run before those that have come since.
+    fn put_back(&mut self, failed: ChangeBatch) {
+        let newer = std::mem::replace(&mut self.batch, failed);
+        self.batch.lines += &newer.lines;
+        if !newer.lines.is_empty() {
+            self.batch.last = newer.last;
+        }
+        self.batch.resume_point = newer.resume_point.or(self.batch.resume_point.take());
     }
 
     fn has_room(&self) -> bool {
@@ -149,7 +163,8 @@ impl BatchReader {
     }
 }
 
-pub(super) async fn run(flags: WatchFlags) -> CommandResult {
+pub(super) async fn run(mut flags: WatchFlags) -> CommandResult {
+    let _copies = flags.connection.credentials.copy_pipes()?;
     let cluster = flags.connection.open()?;
     let (first, more) = flags
         .prefixes
@@ -157,14 +172,19 @@ pub(super) async fn run(flags: WatchFlags) -> CommandResult {
         .map_or(("", &[][..]), |(it, more)| (it, more));
     let mut watch = more
         .iter()
-        .fold(cluster.watch(first), |watch, prefix| watch.and(prefix));
+        .fold(cluster.watch(first), |watch, prefix| watch.and(prefix))
+        .wait_for_cluster()
+        .on_outage(flags.connection.notices.on_outage());
     let saved = flags
         .state
         .as_deref()
-        .map(read_state)
+        .map(SavedPoint::read)
         .transpose()?
         .flatten();
-    watch = match (flags.now, saved.or(flags.since)) {
+    if let Some(id) = saved.as_ref().and_then(|it| it.cluster.as_ref()) {
+        watch = watch.of_cluster(id);
+    }
+    watch = match (flags.now, saved.map(|it| it.revision).or(flags.since)) {
         (true, _) => watch.with_state(),
         (false, Some(revision)) => watch.resume(revision),
         (false, None) => watch,
@@ -219,24 +239,32 @@ async fn run_commands(
             save_state(flags, &batch)?;
             continue;
         }
-        let mut child = start(flags, cluster, &batch)?;
+        let mut child = start(flags, cluster, &batch).await?;
         let (mut stopped_by, mut failure): (Option<Signal>, _) = (None, None);
+        // A failed run's changes are kept for the retry, so they count towards the limit.
+        let kept = flags.retry.map_or(0, |_| batch.lines.len());
+        let has_room = |reader: &BatchReader| kept + reader.batch.lines.len() < BATCH_BYTES;
         let code = loop {
             tokio::select! {
                 biased;
                 signal = signals.next() => child.pass_on(*stopped_by.insert(signal)),
                 code = child.exit() => break code,
-                read = reader.read(), if reader.has_room() && failure.is_none() => failure = read.err(),
+                read = reader.read(), if has_room(reader) && failure.is_none() => failure = read.err(),
             }
         };
         if let Some(signal) = stopped_by {
             return Ok(code_of(signal));
         }
         if code != 0 {
-            say(&format!(
-                "`{}` failed with exit code {code}",
-                flags.command[0].display()
-            ));
+            say_failed(flags, code);
+        }
+        if let Some(pause) = flags.retry.filter(|_| code != 0) {
+            failure.map_or(Ok(()), Err)?;
+            reader.put_back(batch);
+            match timeout(pause, signals.next()).await {
+                Ok(signal) => return Ok(code_of(signal)),
+                Err(_elapsed) => continue,
+            }
         }
         // Without a saved state, a restart repeats this run.
         if code != 0 && (flags.stop || flags.first) {
@@ -251,7 +279,7 @@ async fn run_commands(
     }
 }
 
-fn start(
+async fn start(
     flags: &WatchFlags,
     cluster: &Conclave,
     batch: &ChangeBatch,
@@ -262,7 +290,7 @@ fn start(
         file.rewind().map(|()| file)
     });
     let mut command = child::command(&flags.command)?;
-    flags.connection.pass_to(&mut command, cluster);
+    flags.connection.pass_to(&mut command, cluster).await;
     command.stdin(input.map_err(ToolError::system)?);
     command.env("CONCLAVE_REVISION", batch.last.0.to_string());
     // A variable cannot hold a zero byte.
@@ -270,35 +298,21 @@ fn start(
     ChildProcess::start(&mut command)
 }
 
-fn read_state(path: &Path) -> Result<Option<u64>, ToolError> {
-    let bytes = match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        read => read.map_err(|error| ToolError::reading(path, &error))?,
+fn say_failed(flags: &WatchFlags, code: u8) {
+    let next = match flags.retry {
+        Some(pause) => format!("; it runs again in {}", humantime::format_duration(pause)),
+        None if flags.stop || flags.first => String::new(),
+        None => "; its changes count as handled, unless you add --retry or --stop".to_owned(),
     };
-    match decode(&bytes).as_deref().map(str::trim) {
-        Some("") => Ok(None),
-        text => text
-            .and_then(|text| text.parse().ok())
-            .map(Some)
-            .ok_or_else(|| {
-                let text = format!(
-                    "`{}` is not a state file: it must hold one revision",
-                    path.display()
-                );
-                ToolError::new(Status::Data, text)
-            }),
-    }
+    say(&format!(
+        "`{}` failed with exit code {code}{next}",
+        flags.command[0].display()
+    ));
 }
 
 fn save_state(flags: &WatchFlags, batch: &ChangeBatch) -> Result<(), ToolError> {
-    let (Some(path), Some(revision)) = (&flags.state, batch.resume_point) else {
-        return Ok(());
-    };
-    let unfinished = path.with_added_extension("unfinished");
-    let saved = File::create(&unfinished).and_then(|mut file| {
-        writeln!(file, "{revision}")?;
-        file.sync_data()?;
-        fs::rename(&unfinished, path)
-    });
-    saved.map_err(|error| ToolError::writing(path, &error))
+    match (&flags.state, &batch.resume_point) {
+        (Some(path), Some(point)) => point.save(path),
+        _ => Ok(()),
+    }
 }

@@ -1,7 +1,11 @@
 //! `conclave import`: checks the whole input while it turns it into transactions in a temporary file,
 //! and then sends them.
 
-use std::collections::{BTreeMap, HashSet};
+mod entry;
+mod formats;
+mod unchanged;
+
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, Write as _};
 use std::path::PathBuf;
@@ -9,13 +13,13 @@ use std::path::PathBuf;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use conclave_client::Conclave;
+use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::txn::Operation;
 use conclave_shared::limits;
 use xxhash_rust::xxh3::xxh3_64;
 
+use self::entry::{ExportFormat, ImportedKey};
 use super::connection::{ClusterFlags, GuardFlags};
-use super::import_formats::{self, ExportFormat, ImportedKey};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
 use super::{CommandResult, data_format, say};
@@ -61,7 +65,13 @@ pub(in crate::cli) struct ImportFlags {
         hide_default_value = true
     )]
     strip_prefix: String,
-    /// Only check the input.
+    /// Refuse input that would get a warning, such as an empty or incomplete export.
+    #[arg(long)]
+    strict: bool,
+    /// Do not write the keys that already have this value and type, and no TTL or lease.
+    #[arg(long)]
+    skip_unchanged: bool,
+    /// Only check the input, and the token's permissions.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -79,7 +89,6 @@ struct ImportPlan<'a> {
     operations: (Vec<String>, usize),
     /// Hashes of all keys. The keys themselves could fill the memory.
     seen: HashSet<u64>,
-    losses: BTreeMap<&'static str, u64>,
     /// The first key that starts with `/`.
     with_slash: Option<String>,
 }
@@ -99,6 +108,8 @@ impl ImportPlan<'_> {
             "would be empty; add a name with --under"
         } else if key.len() > limits::KEY_BYTES {
             "is longer than 1,024 bytes; shorten it with --strip-prefix"
+        } else if self.seen.try_reserve(1).is_err() {
+            "is one too many for the memory; split the input"
         } else if !self.seen.insert(xxh3_64(key.as_bytes())) {
             "would replace an earlier entry of this input"
         } else {
@@ -129,9 +140,6 @@ impl ImportPlan<'_> {
                 "the content type or the TTL of `{}` is not valid",
                 entry.key
             ));
-        }
-        if let Some(loss) = entry.loses {
-            *self.losses.entry(loss).or_default() += 1;
         }
         let (value, value_base64) = match String::from_utf8(entry.value) {
             Ok(text) => (Some(text), None),
@@ -172,8 +180,7 @@ impl ImportPlan<'_> {
 
     fn into_file(mut self) -> io::Result<File> {
         self.end_line()?;
-        let mut file = self.file.into_inner()?;
-        file.rewind().map(|()| file)
+        Ok(self.file.into_inner()?)
     }
 }
 
@@ -209,42 +216,99 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
         failure: None,
         operations: (Vec::new(), 0),
         seen: HashSet::new(),
-        losses: BTreeMap::new(),
         with_slash: None,
     };
-    if let Err(reason) = import_formats::read(input, flags.from, &mut |entry| plan.add(entry)) {
-        let invalid = ToolError::new(Status::Data, format!("nothing was imported: {reason}"));
-        return Err(plan.failure.as_ref().map_or(invalid, no_space));
+    let read = formats::read(input, flags.from, &mut |entry| plan.add(entry));
+    let invalid =
+        |reason: String| ToolError::new(Status::Data, format!("nothing was imported: {reason}"));
+    let warnings =
+        read.map_err(|reason| plan.failure.as_ref().map_or(invalid(reason), no_space))?;
+    if flags.strict && !warnings.is_empty() {
+        return Err(invalid(warnings.join("; ")));
     }
     if let Some(key) = &plan.with_slash {
         check_data_format(cluster, key).await?;
     }
-    for (loss, count) in &plan.losses {
-        say(&format!("warning: {count} of the keys lose {loss}"));
+    for warning in warnings {
+        say(&format!("warning: {warning} (--strict refuses such input)"));
     }
     let keys = plan.seen.len() as u64;
     Ok((plan.into_file().map_err(|error| no_space(&error))?, keys))
 }
 
+/// Reads the transactions from their start, each with its number of keys.
+fn transactions(
+    mut file: &File,
+) -> Result<impl Iterator<Item = Result<(u64, String), ToolError>>, ToolError> {
+    file.rewind().map_err(|error| no_space(&error))?;
+    Ok(BufReader::new(file).lines().map(|line| {
+        let line = line.map_err(|error| no_space(&error))?;
+        let (count, transaction) = line.split_once(' ').unwrap_or_default();
+        Ok((count.parse().unwrap_or(0), transaction.to_owned()))
+    }))
+}
+
+/// Fails if the token may not write every key. The import would stop halfway otherwise.
+async fn check_permissions(
+    flags: &ImportFlags,
+    cluster: &Conclave,
+    file: &File,
+) -> Result<(), ToolError> {
+    for transaction in transactions(file)? {
+        let Err(error) = cluster.transaction(transaction?.1).dry_run().send().await else {
+            continue;
+        };
+        if flags.dry_run && error.kind() != ErrorKind::Denied {
+            say(&format!(
+                "warning: the token's permissions were not checked: {error}"
+            ));
+            break;
+        }
+        let failure = ToolError::from(error);
+        return Err(ToolError::new(
+            failure.status,
+            format!("nothing was imported: {failure}"),
+        ));
+    }
+    Ok(())
+}
+
+async fn write(
+    flags: &ImportFlags,
+    cluster: &Conclave,
+    transaction: String,
+) -> conclave_client::Result<()> {
+    let transaction = if flags.skip_unchanged {
+        unchanged::leave_out(cluster, transaction).await?
+    } else {
+        Some(transaction)
+    };
+    if let Some(transaction) = transaction {
+        cluster.transaction(transaction).send().await?;
+    }
+    Ok(())
+}
+
 pub(super) async fn run(flags: ImportFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
     let (file, keys) = check(&flags, &cluster).await?;
+    if flags.connection.credentials.token.is_some() {
+        check_permissions(&flags, &cluster, &file).await?;
+    }
     if !flags.dry_run {
         let (bar, mut done) = (progress(keys), 0);
-        for line in BufReader::new(file).lines() {
-            let line = line.map_err(|error| no_space(&error))?;
-            let (count, transaction) = line.split_once(' ').unwrap_or_default();
-            if let Err(error) = cluster.transaction(transaction.to_owned()).send().await {
-                let text = format!(
-                    "the import ended after {done} of {keys} keys, and can be run again: {error}"
-                );
-                // Only the first transaction can fail with nothing changed.
-                return Err(match ToolError::from(error).status {
-                    Status::Unavailable if done > 0 => ToolError::new(Status::Busy, text),
-                    status => ToolError::new(status, text),
-                });
-            }
-            done += count.parse().unwrap_or(0);
+        for transaction in transactions(&file)? {
+            let (count, transaction) = transaction?;
+            write(&flags, &cluster, transaction)
+                .await
+                .map_err(|error| {
+                    ToolError::after_parts(
+                        error,
+                        done,
+                        &format!("the import ended after {done} of {keys} keys"),
+                    )
+                })?;
+            done += count;
             bar.set_position(done);
         }
     }

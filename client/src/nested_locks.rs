@@ -1,0 +1,216 @@
+//! Writes under several locks.
+//!
+//! A request carries one guard, that of the innermost lock. The outer locks become conditions of a
+//! transaction. A write that no transaction can express checks them just before it is sent.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use conclave_shared::api::txn::{Condition, Operation, Transaction, TransactionResult};
+use conclave_shared::limits;
+use http::StatusCode;
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
+
+use crate::{Conclave, Error, ErrorKind, Request, Response, Result};
+
+/// Returns the lock's name and the fencing token of a guard.
+pub(crate) fn parse_guard(guard: &str) -> Option<(String, u64)> {
+    let (name, token) = guard.rsplit_once(";token=")?;
+    Some((unescape(name.trim()), token.trim().parse().ok()?))
+}
+
+fn unescape(text: &str) -> String {
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
+/// Sends a write whose handle has more than one guard.
+pub(crate) async fn send(request: Request, id: Option<String>) -> Result<Response> {
+    let cluster = request.cluster.clone();
+    let outer = &cluster.guards[..cluster.guards.len() - 1];
+    let write = KeyWrite::of(&request);
+    let transaction = match &write {
+        Some(write) => write.transaction(&request),
+        None => serde_json::from_slice(&request.body).ok(),
+    };
+    let fenced = transaction.and_then(|transaction| with_locks(transaction, outer));
+    let Some(fenced) = fenced else {
+        check(&cluster, outer).await?;
+        return request.send_once(id).await;
+    };
+    let mut request = request
+        .header("content-type", "application/json")
+        .body(json!(fenced).to_string());
+    if write.is_some() {
+        (request.method, request.target) = ("POST".to_owned(), "/api/txn".to_owned());
+    }
+    let mut response = match request.send_once(id).await {
+        Err(error) if error.code() == Some("condition_failed") => {
+            // A lost lock never comes back. If all are still held, another condition has failed.
+            check(&cluster, outer).await?;
+            return Err(write.map_or(error, |write| write.refusal()));
+        }
+        sent => sent?,
+    };
+    // The caller reports a response that cannot be read.
+    if let Ok(result) = response.json::<TransactionResult>() {
+        if !result.succeeded {
+            check(&cluster, outer).await?;
+        }
+        if let Some(write) = write {
+            response.body = write.result(&result).to_string().into();
+        }
+    }
+    Ok(response)
+}
+
+/// Adds the locks' conditions. Returns `None` if they do not fit, or if a lost lock would cause the
+/// writes of `else`.
+fn with_locks(mut transaction: Transaction, guards: &[String]) -> Option<Transaction> {
+    for guard in guards {
+        let (lock, token) = parse_guard(guard)?;
+        let condition: Condition =
+            serde_json::from_value(json!({"lock": lock, "token": token})).ok()?;
+        transaction.conditions.push(condition);
+    }
+    let mut or_else = transaction.or_else.iter().flatten();
+    let is_safe = or_else.all(|it| matches!(it, Operation::Get { .. }));
+    (is_safe && transaction.conditions.len() <= limits::OPS_PER_REQUEST).then_some(transaction)
+}
+
+/// Fails with the error of a guarded write, unless all these locks are held.
+async fn check(cluster: &Conclave, guards: &[String]) -> Result<()> {
+    for guard in guards {
+        let mut request = cluster
+            .request("POST", "/api/txn?dry_run=true")
+            .header("conclave-lock", guard)
+            .body("{}");
+        request.is_repeatable = true;
+        if let Err(mut error) = request.send().await {
+            if error.kind == ErrorKind::OutcomeUnknown {
+                error.kind = ErrorKind::Unavailable;
+            }
+            error.message = format!("outer lock `{guard}`: {error}");
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// A request to `/api/keys`.
+struct KeyWrite {
+    key: String,
+    parameters: BTreeMap<String, String>,
+}
+
+impl KeyWrite {
+    fn of(request: &Request) -> Option<Self> {
+        let query = request.target.strip_prefix("/api/keys?")?;
+        let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+        let mut parameters: BTreeMap<_, _> = pairs
+            .map(|(name, value)| (name.to_owned(), unescape(value)))
+            .collect();
+        let key = parameters.remove("key")?;
+        Some(Self { key, parameters })
+    }
+
+    fn is_of_prefix(&self) -> bool {
+        self.parameters.contains_key("recursive")
+    }
+
+    /// Returns the transaction that has the same effect, if there is one.
+    fn transaction(&self, request: &Request) -> Option<Transaction> {
+        let (key, is_put) = (&self.key, request.method == "PUT");
+        let (mut operation, mut conditions) = if is_put {
+            let (value, kind) = (
+                BASE64_STANDARD.encode(&request.body),
+                content_type(request)?,
+            );
+            (
+                json!({"op": "put", "key": key, "value_base64": value, "content_type": kind}),
+                vec![],
+            )
+        } else if self.is_of_prefix() {
+            (json!({"op": "delete_prefix", "prefix": key}), vec![])
+        } else {
+            (
+                json!({"op": "delete", "key": key}),
+                vec![json!({"key": key, "exists": true})],
+            )
+        };
+        for (name, value) in &self.parameters {
+            let number = value.trim_end_matches("ms").parse::<u64>().ok();
+            match name.as_str() {
+                "cas" if !self.is_of_prefix() => {
+                    conditions.push(json!({"key": key, "revision": number?}))
+                }
+                "ttl" if is_put => operation["ttl_ms"] = json!(number?),
+                "lease" if is_put => operation["lease"] = json!(value),
+                "recursive" => {}
+                _ => return None,
+            }
+        }
+        serde_json::from_value(json!({"if": conditions, "then": [operation]})).ok()
+    }
+
+    /// Returns the error of `/api/keys` for a failed condition on the key.
+    fn refusal(&self) -> Error {
+        let key = &self.key;
+        let detail = match self.parameters.get("cas").map(String::as_str) {
+            None => {
+                return Error::refused(
+                    StatusCode::NOT_FOUND,
+                    "key_not_found",
+                    &format!("there is no key `{key}`"),
+                );
+            }
+            Some("0") => format!("key `{key}` exists"),
+            Some(revision) => format!("key `{key}` is not at revision {revision}"),
+        };
+        Error::refused(
+            StatusCode::PRECONDITION_FAILED,
+            "precondition_failed",
+            &detail,
+        )
+    }
+
+    /// Returns the response of `/api/keys`. A repeated transaction tells only its revision.
+    fn result(&self, result: &TransactionResult) -> Value {
+        let name = if self.is_of_prefix() { "prefix" } else { "key" };
+        let (mut body, first) = (
+            json!({name: self.key, "revision": result.revision}),
+            json!(result.results.first()),
+        );
+        for field in ["create_revision", "version", "created", "count"] {
+            if let Some(value) = first.get(field) {
+                body[field] = value.clone();
+            }
+        }
+        body
+    }
+}
+
+/// Returns the type that a put stores, or `None` for a form, which only `/api/keys` reads.
+fn content_type(request: &Request) -> Option<&str> {
+    const FORMS: [&str; 2] = ["application/x-www-form-urlencoded", "multipart/form-data"];
+    let header = request
+        .headers
+        .iter()
+        .find(|(name, _)| name == "content-type");
+    match header
+        .map(|(_, kind)| kind.trim())
+        .filter(|kind| !kind.is_empty())
+    {
+        Some(kind)
+            if FORMS
+                .iter()
+                .any(|form| kind.to_lowercase().starts_with(form)) =>
+        {
+            None
+        }
+        Some(kind) => Some(kind),
+        None if str::from_utf8(&request.body).is_ok() => Some("text/plain"),
+        None => Some("application/octet-stream"),
+    }
+}

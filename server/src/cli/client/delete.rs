@@ -1,0 +1,114 @@
+//! `conclave del`.
+
+use clap::Args;
+use conclave_client::Conclave;
+use conclave_shared::api::access::REVOCATION_KEYS;
+use conclave_shared::limits;
+use serde_json::json;
+
+use super::connection::WriteFlags;
+use super::terminal::print_line;
+use super::{CommandResult, multi, say};
+use crate::cli::tool::{Status, ToolError};
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct DelFlags {
+    /// The key.
+    #[arg(required_unless_present = "prefix")]
+    key: Option<String>,
+    /// Delete only if the key's last write has this revision.
+    #[arg(long, value_name = "N")]
+    if_revision: Option<u64>,
+    /// Delete all keys that start with this, at most 10,000, and print their number.
+    #[arg(long, conflicts_with_all = ["key", "if_revision"])]
+    prefix: Option<String>,
+    /// With --prefix: only count the keys.
+    #[arg(long, requires = "prefix", conflicts_with = "key")]
+    dry_run: bool,
+    /// With --prefix: above 10,000 keys, delete them in several steps instead of failing.
+    #[arg(long, requires = "prefix", conflicts_with_all = ["key", "id"])]
+    in_parts: bool,
+    /// Delete a multi-master key.
+    #[arg(long, conflicts_with_all = ["prefix", "if_revision", "id"])]
+    multi: bool,
+    #[command(flatten)]
+    write: WriteFlags,
+}
+
+pub(super) async fn run(flags: DelFlags) -> CommandResult {
+    let key = flags.key.as_deref().unwrap_or_default();
+    if flags.multi {
+        return multi::write(&flags.write, key, None).await;
+    }
+    let cluster = flags.write.open()?;
+    let deletion = match (&flags.prefix, flags.if_revision) {
+        (Some(prefix), _) if flags.dry_run => cluster.delete_prefix(prefix).dry_run(),
+        (Some(prefix), _) => return delete_prefix(&flags, &cluster, prefix).await,
+        (None, Some(revision)) => cluster.delete(key).if_revision(revision),
+        (None, None) => cluster.delete(key),
+    };
+    flags.write.send(deletion).await
+}
+
+async fn delete_prefix(flags: &DelFlags, cluster: &Conclave, prefix: &str) -> CommandResult {
+    let too_many = match flags
+        .write
+        .named(cluster.delete_prefix(prefix))
+        .send()
+        .await
+    {
+        Ok(written) if written.count.is_none() && !flags.write.json => {
+            say("an earlier attempt has deleted the keys; their number is not known");
+            return Ok(0);
+        }
+        Ok(written) => return flags.write.print(written),
+        Err(error) if error.status() == Some(413) && prefix.len() <= limits::KEY_BYTES => error,
+        Err(error) => return Err(error.into()),
+    };
+    if !flags.in_parts {
+        let text = format!("{too_many}; add --in-parts to delete them in several steps");
+        return Err(ToolError::new(Status::Data, text));
+    }
+    let mut count = 0;
+    let revision = delete_in_parts(cluster, prefix, &mut count)
+        .await
+        .map_err(|error| {
+            ToolError::after_parts(
+                error,
+                count,
+                &format!("the deletion ended after {count} keys"),
+            )
+        })?;
+    let json = json!({"prefix": prefix, "revision": revision, "count": count});
+    let shown = if flags.write.json {
+        &json
+    } else {
+        &json["count"]
+    };
+    print_line(&shown.to_string()).map(|()| 0)
+}
+
+/// Deletes the keys of one listing, and returns the last revision.
+async fn delete_in_parts(
+    cluster: &Conclave,
+    prefix: &str,
+    count: &mut u64,
+) -> conclave_client::Result<u64> {
+    let (mut listing, mut revision) = (cluster.list(prefix).without_values(), 0);
+    while let Some(mut page) = listing.next_page().await? {
+        // Deleting a wider prefix must not make revoked tokens valid again.
+        page.records.retain(|it| {
+            prefix.starts_with(REVOCATION_KEYS) || !it.key.starts_with(REVOCATION_KEYS)
+        });
+        for part in page.records.chunks(limits::OPS_PER_REQUEST) {
+            let deletes: Vec<_> = part
+                .iter()
+                .map(|it| json!({"op": "delete", "key": it.key}))
+                .collect();
+            let transaction = cluster.transaction(json!({"then": deletes}).to_string());
+            revision = transaction.send().await?.revision;
+            *count += part.len() as u64;
+        }
+    }
+    Ok(revision)
+}

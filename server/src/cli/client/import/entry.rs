@@ -1,0 +1,199 @@
+//! One entry of an export: its fields, the program that they point to, and its key and value.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use clap::ValueEnum;
+use serde::de::{Error as _, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+/// The fields of all three formats. Those that [`ExportEntry`] lacks say nothing about the value.
+const FIELDS: [&str; 12] = [
+    "key",
+    "value",
+    "value_base64",
+    "value_bytes",
+    "content_type",
+    "ttl_ms",
+    "lease",
+    "flags",
+    "origin",
+    "create_revision",
+    "mod_revision",
+    "version",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(super) enum ExportFormat {
+    /// conclave export
+    Conclave,
+    /// etcdctl get "" --prefix -w json
+    Etcd,
+    /// consul kv export
+    Consul,
+}
+
+/// A key of the input.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct ImportedKey {
+    pub(super) key: String,
+    pub(super) value: Vec<u8>,
+    pub(super) content_type: Option<String>,
+    pub(super) ttl_ms: Option<u64>,
+    /// Each one continues the words "3 of the keys".
+    pub(super) warnings: Vec<&'static str>,
+}
+
+#[derive(Default)]
+pub(super) struct ExportEntry {
+    key: String,
+    value: Option<String>,
+    value_base64: Option<String>,
+    content_type: Option<String>,
+    ttl_ms: Option<u64>,
+    /// The entry's names out of [`FIELDS`].
+    fields: Vec<&'static str>,
+    warnings: Vec<&'static str>,
+}
+
+impl ExportEntry {
+    pub(super) const fn has_value(&self) -> bool {
+        self.value.is_some() || self.value_base64.is_some()
+    }
+
+    fn has_any(&self, names: &[&str]) -> bool {
+        names.iter().any(|name| self.fields.contains(name))
+    }
+
+    fn warn_if(&mut self, applies: bool, warning: &'static str) {
+        if applies && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Returns the program that has written this entry, whether it stands in a list or on a line.
+    pub(super) fn recognise(&mut self, is_in_list: bool) -> Result<ExportFormat, String> {
+        let is_encoded_text = |text: &str| {
+            let decoded = BASE64_STANDARD.decode(text).map(String::from_utf8);
+            matches!(decoded, Ok(Ok(text)) if text.chars().all(|it| it.is_whitespace() || !it.is_control()))
+        };
+        let (key, has_revisions) = (
+            &self.key,
+            self.has_any(&["create_revision", "mod_revision", "version"]),
+        );
+        let is_own = self.has_any(&["value_base64", "value_bytes", "content_type", "origin"]);
+        if self.has_any(&["flags"]) && (is_own || !is_in_list) {
+            Err(format!(
+                "`{key}` has Consul's field `flags`, so its value may be base64; add --from consul if it is, else --from conclave"
+            ))
+        } else if is_own {
+            Ok(ExportFormat::Conclave)
+        } else if self.has_any(&["flags"]) {
+            Ok(ExportFormat::Consul)
+        } else if has_revisions && is_encoded_text(key) {
+            Err(format!(
+                "the key `{key}` may be base64; add --from etcd if it is, else --from conclave"
+            ))
+        } else if !is_in_list || has_revisions || self.has_any(&["ttl_ms"]) {
+            Ok(ExportFormat::Conclave)
+        } else if self.value.as_deref().is_none_or(is_encoded_text) {
+            self.warnings
+                .push("are read as Consul's, with values in base64; --from names the format");
+            Ok(ExportFormat::Consul)
+        } else {
+            Err(format!(
+                "the value of `{key}` is not base64 of a text; add --from conclave to store it as it is, or --from consul to decode it"
+            ))
+        }
+    }
+
+    pub(super) fn decode(mut self, format: ExportFormat) -> Result<ImportedKey, String> {
+        let base64 = |what: &str, text: &str| {
+            BASE64_STANDARD
+                .decode(text)
+                .map_err(|error| format!("{what} is not base64: {error}"))
+        };
+        if format != ExportFormat::Conclave && self.has_any(&["value_base64", "origin"]) {
+            return Err(format!(
+                "`{}` is from an export of Conclave; check --from",
+                self.key
+            ));
+        }
+        self.warn_if(
+            format == ExportFormat::Consul && !self.has_value(),
+            "have no value, and become empty",
+        );
+        let key = match format {
+            ExportFormat::Etcd => {
+                String::from_utf8(base64("the key", &self.key)?).map_err(|error| {
+                    format!("the key `{}` is not UTF-8", error.as_bytes().escape_ascii())
+                })?
+            }
+            ExportFormat::Conclave | ExportFormat::Consul => self.key,
+        };
+        let what = format!("the value of `{key}`");
+        let value = match (format, self.value, self.value_base64) {
+            (ExportFormat::Conclave, Some(text), None) => text.into_bytes(),
+            (ExportFormat::Conclave, None, Some(text)) => base64(&what, &text)?,
+            (ExportFormat::Conclave, ..) => {
+                return Err(format!("`{key}` needs either `value` or `value_base64`"));
+            }
+            (_, text, _) => base64(&what, &text.unwrap_or_default())?,
+        };
+        Ok(ImportedKey {
+            key,
+            value,
+            content_type: self.content_type,
+            ttl_ms: self.ttl_ms,
+            warnings: self.warnings,
+        })
+    }
+}
+
+/// Written by hand, because a derived version would either miss unknown fields or keep them in memory.
+impl<'de> Deserialize<'de> for ExportEntry {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        json.deserialize_map(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for ExportEntry {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object with `key` and `value`")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
+        let is_set = |json: Box<RawValue>| !matches!(json.get(), "0" | "\"0\"" | "null");
+        while let Some(name) = fields.next_key::<String>()? {
+            let known = FIELDS.into_iter().find(|it| *it == name);
+            match known {
+                Some(name) if self.has_any(&[name]) => return Err(A::Error::duplicate_field(name)),
+                Some("key") => self.key = fields.next_value()?,
+                Some("value") => self.value = fields.next_value()?,
+                Some("value_base64") => self.value_base64 = fields.next_value()?,
+                Some("content_type") => self.content_type = fields.next_value()?,
+                Some("ttl_ms") => self.ttl_ms = fields.next_value()?,
+                Some("lease") => self.warn_if(
+                    is_set(fields.next_value()?),
+                    "lose their lease, and do not expire",
+                ),
+                Some("flags") => {
+                    self.warn_if(is_set(fields.next_value()?), "lose their Consul flags")
+                }
+                _ => {
+                    fields.next_value::<IgnoredAny>()?;
+                    self.warn_if(known.is_none(), "lose unknown fields; an import stores key, value, value_base64, content_type and ttl_ms");
+                }
+            }
+            self.fields.extend(known);
+        }
+        if !self.has_any(&["key"]) {
+            return Err(A::Error::missing_field("key"));
+        }
+        Ok(self)
+    }
+}

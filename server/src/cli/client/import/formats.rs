@@ -1,0 +1,392 @@
+//! Reads exports of Conclave, etcd and Consul entry by entry, whatever their size.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, BufReader, Read};
+
+use encoding_rs::{UTF_16BE, UTF_16LE};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use serde::Deserializer;
+use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+
+use super::entry::{ExportEntry, ExportFormat, ImportedKey};
+
+/// Bytes at the start of the input from which its encoding and format are recognised.
+const START_BYTES: u64 = 4_096;
+/// Most input for one entry. JSON needs up to six bytes for one byte of a value.
+const ENTRY_BYTES: usize = 10 << 20;
+/// Characters that are kept at each end of an error message, which may quote the input.
+const MESSAGE_END_CHARS: usize = 200;
+
+/// Takes one key, or says why it cannot be stored.
+type KeySink<'a> = &'a mut dyn FnMut(ImportedKey) -> Result<(), String>;
+
+/// Calls `sink` for each key of the input, which is UTF-8 or UTF-16. Without `format`, it is
+/// recognised. Returns warnings. An error names the entry.
+pub(super) fn read(
+    input: impl Read,
+    format: Option<ExportFormat>,
+    sink: KeySink<'_>,
+) -> Result<Vec<String>, String> {
+    let unreadable = |error: io::Error| error.to_string();
+    let (start, input) = peek(input).map_err(unreadable)?;
+    let encoding = match start[..] {
+        [1..=127, 0, ..] | [0xff, 0xfe, ..] => Some(UTF_16LE),
+        [0, 1..=127, ..] | [0xfe, 0xff, ..] => Some(UTF_16BE),
+        _ => None,
+    };
+    let mut decoder = DecodeReaderBytesBuilder::new();
+    let decoder = decoder
+        .encoding(encoding)
+        .utf8_passthru(true)
+        .strip_bom(true);
+    let (mut start, input) = peek(decoder.build(input)).map_err(unreadable)?;
+    start.retain(|byte| !byte.is_ascii_whitespace());
+    let is_list = matches!(&start[..], [b'[', ..] | b"null");
+    let is_etcd = ["header", "kvs", "count", "more"]
+        .iter()
+        .any(|field| start.starts_with(format!("{{\"{field}\"").as_bytes()));
+    // Nothing at all is an empty export only in our own format. The other programs have failed then.
+    if start.is_empty() && format.is_some_and(|it| it != ExportFormat::Conclave) {
+        return Err("the input is empty".to_owned());
+    }
+    let entry_bytes = &Cell::new(0);
+    let mut json =
+        serde_json::Deserializer::from_reader(BufReader::new(LimitedInput { input, entry_bytes }));
+    let mut reader = EntryReader {
+        format: format.or(is_etcd.then_some(ExportFormat::Etcd)),
+        is_list,
+        is_utf16: encoding.is_some(),
+        sink,
+        entry_bytes,
+        refusal: None,
+        is_at_entry: !is_list && !is_etcd,
+        totals: InputTotals::default(),
+    };
+    let read = if is_list || is_etcd {
+        (&mut reader)
+            .deserialize(&mut json)
+            .and_then(|()| json.end())
+    } else {
+        json.into_iter().try_for_each(|entry| reader.take(entry?))
+    };
+    let Err(error) = read else {
+        return Ok(reader.totals.warnings());
+    };
+    let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.is_syntax() {
+        true => format!("the input is not JSON: {error}"),
+        false => error.to_string(),
+    }));
+    Err(match reader.is_at_entry {
+        true => format!("entry {}: {reason}", reader.totals.entries + 1),
+        false => reason,
+    })
+}
+
+fn shorten(text: &str) -> String {
+    let mut offsets = text.char_indices().map(|(offset, _)| offset);
+    match (
+        offsets.nth(MESSAGE_END_CHARS),
+        offsets.nth_back(MESSAGE_END_CHARS),
+    ) {
+        (Some(head), Some(tail)) => format!("{}…{}", &text[..head], &text[tail..]),
+        _ => text.to_owned(),
+    }
+}
+
+/// Fails when one entry has taken more than [`ENTRY_BYTES`].
+struct LimitedInput<'a, R> {
+    input: R,
+    entry_bytes: &'a Cell<usize>,
+}
+
+impl<R: Read> Read for LimitedInput<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.entry_bytes.get() > ENTRY_BYTES {
+            return Err(io::Error::other(
+                "a value may have 1 MiB, but this entry exceeds 10 MiB",
+            ));
+        }
+        let read = self.input.read(buffer)?;
+        self.entry_bytes.update(|bytes| bytes + read);
+        Ok(read)
+    }
+}
+
+#[derive(Default)]
+struct InputTotals {
+    entries: u64,
+    has_values: bool,
+    /// etcd's fields `more` and `count`.
+    has_more: bool,
+    stated_entries: u64,
+    key_warnings: BTreeMap<&'static str, u64>,
+}
+
+impl InputTotals {
+    fn warnings(&self) -> Vec<String> {
+        let entries = self.entries;
+        let mut all: Vec<_> = self
+            .key_warnings
+            .iter()
+            .map(|(text, count)| format!("{count} of the keys {text}"))
+            .collect();
+        if self.has_more || self.stated_entries > entries {
+            all.push(format!("the listing is incomplete: etcd has more keys than these {entries}; export without --limit"));
+        } else if entries == 0 {
+            all.push("the input has no keys; the export may have failed".to_owned());
+        }
+        if entries > 0 && !self.has_values {
+            all.push(
+                "no entry has a value, as with etcdctl's --keys-only: all these keys become empty"
+                    .to_owned(),
+            );
+        }
+        all
+    }
+}
+
+/// Returns the first bytes, and a reader of the whole input.
+fn peek(mut input: impl Read) -> io::Result<(Vec<u8>, impl Read)> {
+    let mut start = Vec::new();
+    input.by_ref().take(START_BYTES).read_to_end(&mut start)?;
+    Ok((start.clone(), io::Cursor::new(start).chain(input)))
+}
+
+struct EntryReader<'a> {
+    /// `None` if each entry's format is recognised.
+    format: Option<ExportFormat>,
+    is_list: bool,
+    is_utf16: bool,
+    sink: KeySink<'a>,
+    entry_bytes: &'a Cell<usize>,
+    totals: InputTotals,
+    is_at_entry: bool,
+    /// Why an entry was refused. serde would append a position to the text.
+    refusal: Option<String>,
+}
+
+impl EntryReader<'_> {
+    fn decode(&mut self, mut entry: ExportEntry) -> Result<ImportedKey, String> {
+        self.totals.has_values |= entry.has_value();
+        let format = self
+            .format
+            .map_or_else(|| entry.recognise(self.is_list), Ok)?;
+        let mut key = entry.decode(format)?;
+        // The decoder replaces what is not valid UTF-16.
+        let is_replaced = |text: &str| text.contains(char::REPLACEMENT_CHARACTER);
+        if self.is_utf16
+            && (is_replaced(&key.key) || str::from_utf8(&key.value).is_ok_and(is_replaced))
+        {
+            key.warnings
+                .push("have the character U+FFFD, which may stand for damaged text");
+        }
+        for warning in &key.warnings {
+            *self.totals.key_warnings.entry(warning).or_default() += 1;
+        }
+        Ok(key)
+    }
+
+    fn take<E: serde::de::Error>(&mut self, entry: ExportEntry) -> Result<(), E> {
+        self.decode(entry)
+            .and_then(&mut *self.sink)
+            .map_err(|reason| E::custom(self.refusal.insert(reason)))?;
+        self.totals.entries += 1;
+        self.entry_bytes.set(0);
+        Ok(())
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for &mut EntryReader<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<(), D::Error> {
+        json.deserialize_any(self)
+    }
+}
+
+/// Reads a list, or etcd's object with the list `kvs`.
+impl<'de> Visitor<'de> for &mut EntryReader<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the output of consul kv export or etcdctl get -w json")
+    }
+
+    fn visit_unit<E>(self) -> Result<(), E> {
+        Ok(())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        self.is_at_entry = true;
+        while let Some(entry) = entries.next_element()? {
+            self.take(entry)?;
+        }
+        self.is_at_entry = false;
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
+        while let Some(name) = fields.next_key::<String>()? {
+            match (self.format, name.as_str()) {
+                (Some(ExportFormat::Etcd), "kvs") => fields.next_value_seed(&mut *self)?,
+                (Some(ExportFormat::Etcd), "more") => {
+                    self.totals.has_more = fields.next_value::<Option<bool>>()? == Some(true)
+                }
+                (Some(ExportFormat::Etcd), "count") => {
+                    // etcd's JSON gateway writes numbers as strings.
+                    let count: Box<RawValue> = fields.next_value()?;
+                    self.totals.stated_entries = count.get().trim_matches('"').parse().unwrap_or(0);
+                }
+                (Some(ExportFormat::Etcd), "header") => {
+                    fields.next_value::<IgnoredAny>()?;
+                }
+                _ => {
+                    return Err(A::Error::custom(format!(
+                        "unexpected field `{name}`; check --from"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Written by etcdctl 3.4.23 and by Consul 1.7.3.
+    const ETCD: &str = include_str!("../../../../../tests/golden/import/etcd.json");
+    const CONSUL: &str = include_str!("../../../../../tests/golden/import/consul.json");
+
+    fn keys(input: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
+        let mut keys = Vec::new();
+        let mut sink = |it: ImportedKey| {
+            keys.push((it.key, it.value));
+            Ok(())
+        };
+        read(input, None, &mut sink).map(|_| keys)
+    }
+
+    #[test]
+    fn real_exports_are_read_however_they_were_saved() {
+        for (text, root) in [(ETCD, "/"), (CONSUL, "")] {
+            let wanted = [
+                ("app/binary", &b"\xff\0\x01"[..]),
+                ("app/empty", b""),
+                ("app/städte", "Zürich\n".as_bytes()),
+            ];
+            let wanted = wanted.map(|(key, value)| (format!("{root}{key}"), value.to_vec()));
+            for text in [
+                text.to_owned(),
+                format!("\u{feff}{}", text.replace('\n', "\r\n")),
+            ] {
+                let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+                let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+                for bytes in [little, big, text.into_bytes()] {
+                    assert_eq!(keys(&bytes).unwrap(), wanted);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn empty_exports_have_no_keys() {
+        for text in ["", "\n", "[]", "null\n", r#"{"header":{"revision":1}}"#] {
+            assert_eq!(keys(text.as_bytes()), Ok(vec![]), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_entry_means_the_same_in_a_list_and_on_a_line() {
+        for (entry, value) in [
+            (
+                r#"{"key":"a","value":"true","content_type":"text/plain"}"#,
+                &b"true"[..],
+            ),
+            (r#"{"key":"a","value":"8080","mod_revision":3}"#, b"8080"),
+            (r#"{"key":"a","value_base64":"/w=="}"#, b"\xff"),
+        ] {
+            for text in [entry.to_owned(), format!("[{entry}]")] {
+                assert_eq!(
+                    keys(text.as_bytes()),
+                    Ok(vec![("a".to_owned(), value.to_vec())])
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn doubtful_input_has_a_warning() {
+        let warnings = |text: &str| {
+            read(text.as_bytes(), None, &mut |_| Ok(()))
+                .unwrap()
+                .concat()
+        };
+        for (text, wanted) in [
+            ("", "no keys"),
+            (
+                r#"{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}"#,
+                "incomplete",
+            ),
+            (r#"{"count":"5","header":{}}"#, "incomplete"),
+            (r#"{"count":1,"kvs":[{"key":"YQ=="}]}"#, "--keys-only"),
+            (r#"[{"key":"a","value":"MQ=="}]"#, "read as Consul's"),
+            (r#"{"key":"a","value":"","ttl":5}"#, "unknown fields"),
+        ] {
+            assert!(warnings(text).contains(wanted), "{text}");
+        }
+        assert_eq!(
+            warnings(r#"{"count":1,"kvs":[{"key":"YQ==","value":"MQ==","version":1}]}"#),
+            ""
+        );
+    }
+
+    #[test]
+    fn an_endless_entry_is_refused() {
+        let input = br#"{"key":"a","value":""#.chain(io::repeat(b'x'));
+        let error = read(input, None, &mut |_| Ok(())).unwrap_err();
+        assert!(error.contains("exceeds 10 MiB"), "{error}");
+        let long_key = format!(r#"{{"key":"{}"}}"#, "ü".repeat(5_000));
+        assert!(keys(long_key.as_bytes()).unwrap_err().chars().count() < 500);
+    }
+
+    #[test]
+    fn an_error_names_the_entry() {
+        for (text, wanted) in [
+            (
+                "{\"key\":\"a\",\"value\":\"\"}\n{\"key\":\"b\"}",
+                "entry 2: `b` needs",
+            ),
+            ("{\"key\":\"a\",\"value\":\"\"}\n{\"key\":", "entry 2: EOF"),
+            (
+                r#"[{"key":"a","value":"!"}]"#,
+                "entry 1: the value of `a` is not base64",
+            ),
+            (
+                r#"{"header":{},"kvs":[{"key":"/w=="}]}"#,
+                r"entry 1: the key `\xff` is not UTF-8",
+            ),
+            (
+                r#"[{"key":"a","value":"true"}]"#,
+                "entry 1: the value of `a` is not base64 of a text",
+            ),
+            (
+                r#"[{"key":"YQ==","mod_revision":2}]"#,
+                "entry 1: the key `YQ==` may be base64",
+            ),
+            (
+                r#"{"key":"a","flags":0,"value":"true"}"#,
+                "entry 1: `a` has Consul's field",
+            ),
+            (&ETCD[..ETCD.len() - 40], "entry 3: EOF"),
+            ("key\nvalue\n", "entry 1: the input is not JSON"),
+        ] {
+            let error = keys(text.as_bytes()).unwrap_err();
+            assert!(error.starts_with(wanted), "{error}");
+        }
+    }
+}

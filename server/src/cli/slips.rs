@@ -1,0 +1,123 @@
+//! Recognises valid command lines that are probably not what their user meant.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::ArgMatches;
+use rustix::fs::{Access, access};
+
+use super::usage::command_lines;
+
+/// Commands, with the words that other programs have for them.
+const SYNONYMS: [(&str, &[&str]); 10] = [
+    ("get", &["cat", "read", "show"]),
+    ("put", &["set", "write", "add", "create"]),
+    ("del", &["delete", "remove", "rm"]),
+    ("ls", &["list", "keys", "tree"]),
+    ("status", &["health", "info", "stat", "ps"]),
+    ("members", &["peers", "nodes"]),
+    ("ready", &["ping"]),
+    ("backup", &["snapshot"]),
+    ("export", &["dump"]),
+    ("txn", &["transaction"]),
+];
+
+/// Returns a hint if the line is one word that is close to a command, and would found a cluster.
+pub(super) fn mistyped_command(arguments: &[OsString]) -> Option<String> {
+    let [_, word] = arguments else {
+        return None;
+    };
+    let word = word.to_str()?;
+    let command = close_command(word).filter(|_| !Path::new(word).is_dir())?;
+    Some(format!(
+        "`{word}` is not a command; did you mean `conclave {command}`? To start a node in a new directory, write ./{word}"
+    ))
+}
+
+fn close_command(word: &str) -> Option<String> {
+    if matches!(word, "secret" | "token") {
+        return Some(format!("{word} create"));
+    }
+    let commands = command_lines().1;
+    let names = commands
+        .iter()
+        .map(|it| it.get_name().trim_start_matches("conclave "));
+    let names = names.chain(["help", "version"]);
+    if !word.bytes().all(|it| it.is_ascii_alphabetic()) || names.clone().any(|it| it == word) {
+        return None;
+    }
+    let word = word.to_ascii_lowercase();
+    let synonym = SYNONYMS.iter().find(|(_, words)| words.contains(&&*word));
+    let distance = |name: &&str| strsim::osa_distance(name, &word);
+    let is_close = |name: &&str| match word.len() {
+        // One other letter makes a short word a different one: `dev` is not `del`.
+        ..=3 => distance(name) <= 1 && word.chars().all(|it| name.contains(it)),
+        4..=6 => distance(name) <= 1,
+        _ => distance(name) <= 2,
+    };
+    let typo = names.filter(is_close).min_by_key(distance);
+    synonym.map(|(name, _)| *name).or(typo).map(str::to_owned)
+}
+
+/// Returns a warning for a client command that takes a word for something else than it seems.
+pub(super) fn warning(line: &[OsString], matches: &ArgMatches) -> Option<String> {
+    let (name, flags) = matches.subcommand()?;
+    let is_missing = |id: &str| !flags.contains_id(id);
+    match name {
+        "lock" | "hold" | "watch" if is_missing("command") && line.last()? == "--" => {
+            Some("there is no command after `--`".to_owned())
+        }
+        "watch" if is_missing("command") => {
+            let program = flags
+                .get_many::<String>("prefixes")?
+                .skip(1)
+                .find(|it| is_program(it))?;
+            Some(format!(
+                "`{program}` is watched as a prefix; to run it, write -- before it"
+            ))
+        }
+        "put" if is_missing("value") && is_missing("file") => {
+            let address = flags
+                .get_one::<String>("addr")
+                .filter(|it| !it.contains([':', '.']))?;
+            line.contains(&format!("-a{address}").into()).then(|| {
+                format!(
+                    "`-a{address}` is read as --addr {address}; to store it, write -- before it"
+                )
+            })
+        }
+        _ => None,
+    }
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "part of reading the command line"
+)]
+fn is_program(word: &str) -> bool {
+    let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if word.contains('/') {
+        return is_executable(Path::new(word));
+    }
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&folders).any(|folder| is_executable(&folder.join(word)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn near_misses_get_a_hint_and_names_of_directories_do_not() {
+        for pair in "stauts:status Status:status health:status list:ls gte:get member:members hlep:help bakcups:backup".split(' ') {
+            let (word, command) = pair.split_once(':').unwrap();
+            assert_eq!(close_command(word).as_deref(), Some(command));
+        }
+        for word in
+            "status help data db dev node node0 n a demo1 store state test local ./list list/"
+                .split(' ')
+        {
+            assert_eq!(close_command(word), None, "{word}");
+        }
+    }
+}

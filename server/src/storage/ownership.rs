@@ -1,0 +1,73 @@
+//! Keeps root from running another user's node. That user could not open the files that root creates.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use super::directory::{DirectoryError, IDENTITY_FILE};
+
+/// The folders in which a running node creates files.
+const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
+
+/// Checks that this process will not make a data directory unusable for its owner.
+///
+/// # Errors
+///
+/// This process is root, and so far only another user has run the node.
+pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
+    let owner = fs::metadata(path.join(IDENTITY_FILE)).map_or(0, |it| it.uid());
+    if owner == 0 || !rustix::process::geteuid().is_root() {
+        return Ok(());
+    }
+    // Some mounted volumes give every file to one user.
+    let new_file = tempfile::tempfile_in(path).and_then(|file| file.metadata());
+    if !new_file.is_ok_and(|it| it.uid() == 0)
+        || FOLDERS.iter().any(|it| has_file_of_root(&path.join(it)))
+    {
+        return Ok(());
+    }
+    let text = format!(
+        "it belongs to user {owner}, who could not open the files that root creates; start the node \
+         as that user, or give the directory to root with chown -R"
+    );
+    Err(DirectoryError::Io {
+        path: path.to_owned(),
+        source: io::Error::new(io::ErrorKind::PermissionDenied, text),
+    })
+}
+
+fn has_file_of_root(folder: &Path) -> bool {
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|entry| {
+            entry.metadata().is_ok_and(|it| {
+                if it.is_dir() {
+                    has_file_of_root(&entry.path())
+                } else {
+                    it.uid() == 0
+                }
+            })
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn root_is_refused_unless_it_has_run_the_node_before() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, identity) = (folder.path(), folder.path().join(IDENTITY_FILE));
+        fs::write(&identity, "").unwrap();
+        assert!(refuse_root(path).is_ok());
+        // Only root can give a file away.
+        let is_given = std::os::unix::fs::chown(&identity, Some(54_321), None).is_ok();
+        assert_eq!(refuse_root(path).is_err(), is_given);
+        fs::create_dir(path.join("history")).unwrap();
+        fs::write(path.join("history/db"), "").unwrap();
+        assert!(refuse_root(path).is_ok());
+    }
+}
