@@ -151,9 +151,11 @@ impl CredentialFlags {
         .into_iter()
         .flatten()
         {
-            let is_descriptor = ["/dev/fd", "/dev/stdin", "/proc/self"]
-                .iter()
-                .any(|it| path.starts_with(it));
+            let folder = path.parent().and_then(|it| it.canonicalize().ok());
+            let is_descriptor = path.starts_with("/dev/stdin")
+                || Path::new("/dev/fd")
+                    .canonicalize()
+                    .is_ok_and(|it| Some(it) == folder);
             if is_descriptor || !path.is_file() {
                 let text = read_text(path).map_err(|error| ToolError::reading(path, &error))?;
                 let (name, copy) =

@@ -10,7 +10,7 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::Signal;
 
 use super::child::{CHECK_INTERVAL, Signals, is_in_foreground};
-use super::job::{Job, is_reload};
+use super::job::{CommandJob, is_reload};
 use super::say;
 use super::terminal::print_line;
 use crate::cli::signals::has_terminal;
@@ -88,7 +88,7 @@ pub(super) struct Supervisor {
     signals: Signals,
     flags: SignalFlags,
     had_terminal: bool,
-    job: Option<Job>,
+    job: Option<CommandJob>,
     kill_after: Duration,
 }
 
@@ -144,7 +144,7 @@ impl Supervisor {
     /// Runs a command of [`job::command`](super::job::command) until it has ended, or `held` is
     /// about to end.
     pub(super) async fn run(&mut self, held: &impl Supervised, command: Command) -> SupervisedExit {
-        let job = Job::start(command, self.kill_after, self.flags.signal_command_only)?;
+        let job = CommandJob::start(command, self.kill_after, self.flags.signal_command_only)?;
         Ok(self.job.insert(job).run(held, &mut self.signals).await)
     }
 

@@ -29,7 +29,7 @@ pub(in crate::cli) const REAP: &str = "--reap";
 /// Time before the end of the lock or lease at which the job is killed.
 const KILL_MARGIN: Duration = Duration::from_secs(1);
 
-/// Returns the command for [`Job::start`], which runs `words` without a shell.
+/// Returns the command for [`CommandJob::start`], which runs `words` without a shell.
 pub(super) fn command(words: &[OsString]) -> Result<Command, ToolError> {
     let mut command = Command::new(platform::own_program().map_err(ToolError::system)?);
     command
@@ -44,7 +44,7 @@ pub(super) fn is_reload(signal: Signal) -> bool {
     matches!(signal, Signal::HUP | Signal::USR1 | Signal::USR2)
 }
 
-pub(super) struct Job {
+pub(super) struct CommandJob {
     reaper: Pid,
     reaper_code: Option<u8>,
     channel: JobChannel,
@@ -61,7 +61,7 @@ pub(super) struct Job {
     is_lost: bool,
 }
 
-impl Job {
+impl CommandJob {
     pub(super) fn start(
         mut command: Command,
         kill_after: Duration,
