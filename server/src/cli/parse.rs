@@ -509,10 +509,7 @@ mod tests {
             assert_eq!(config.name, "node1");
             assert_eq!(config.http.to_string(), "localhost:11001");
             assert_eq!(config.join[0].to_string(), "localhost:11000");
-            assert_eq!(
-                config.data_dir.as_deref(),
-                Some(std::path::Path::new("/tmp/node1"))
-            );
+            assert_eq!(config.data_dir.as_deref(), Some(Path::new("/tmp/node1")));
         }
     }
 
