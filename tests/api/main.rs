@@ -18,6 +18,7 @@ mod locks;
 mod meaning;
 mod metrics;
 mod ordinary_requests;
+mod past_listings;
 mod permissions;
 mod platform;
 mod read_only;

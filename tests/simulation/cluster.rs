@@ -336,6 +336,7 @@ impl SimCluster {
 
 fn node_options(member: Member, raft: RaftOptions) -> NodeOptions {
     NodeOptions {
+        max_streams: 2_048,
         etcd: None,
         cluster: ClusterId([7; 16]),
         env: "sim".to_owned(),

@@ -93,7 +93,7 @@ impl SpanWatcher {
             if random::once_in(10) {
                 stream.request_progress();
             }
-            match stream.next().await {
+            match stream.next_event() {
                 None => stream.changed().await,
                 Some(SpanEvent::Changes { id, changes, .. }) => {
                     for set in changes.chunk_by(|one, other| one.0 == other.0) {

@@ -89,8 +89,13 @@ impl SimReplay<'_> {
         self.position = revision;
         // An interrupted state transfer starts over.
         self.state = None;
+        let matching = |known: &RingEntry| {
+            let mut set = known.set().clone();
+            set.changes.retain(|change| self.filter.matches(change));
+            set
+        };
         match self.history.changes.get(&revision) {
-            Some(known) if known.set() == entry.set() => Ok(()),
+            Some(known) if matching(known) == *entry.set() => Ok(()),
             known => {
                 let (known, told) = (known.map(|known| known.set()), entry.set());
                 Err(format!(

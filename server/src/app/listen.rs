@@ -2,6 +2,7 @@
 //! limit.
 
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
@@ -19,12 +20,51 @@ const ENOUGH_FILES: u64 = 8_192;
 const NETWORK_WITHIN: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Caps the client connection limit to leave file descriptors free: a node exits if it cannot open
-/// a log file. Warns if the limit of open files is too low for a large log.
-pub(super) fn connections(wanted: usize) -> usize {
-    let files = rustix::process::getrlimit(Resource::Nofile).current;
-    let Some(files) = files else { return wanted };
-    let free = files.saturating_sub(OWN_FILES).max(files / 4);
+/// A node allows one change stream for this much of its memory limit, within these bounds.
+const MEMORY_BYTES_PER_STREAM: u64 = 256 << 10;
+const STREAM_COUNTS: RangeInclusive<u64> = 2_048..=50_000;
+/// Connections that remain for requests when all streams are open.
+const REQUEST_CONNECTIONS: u64 = 2_048;
+
+/// How many clients a node serves at once.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct ClientLimits {
+    pub(super) streams: usize,
+    pub(super) connections: usize,
+}
+
+impl ClientLimits {
+    pub(super) fn of(config: &Config) -> Self {
+        Self::new(
+            config.memory_limit.map_or(u64::MAX, |limit| limit.bytes),
+            file_limit(),
+        )
+    }
+
+    /// Leaves file descriptors free: a node exits if it cannot open a log file.
+    fn new(memory_bytes: u64, files: u64) -> Self {
+        let free_files = files.saturating_sub(OWN_FILES).max(files / 4);
+        // A large log needs more than `OWN_FILES`, so further streams leave it an eighth of the limit.
+        let stream_files = free_files.saturating_sub(REQUEST_CONNECTIONS + files / 8);
+        let streams = (memory_bytes / MEMORY_BYTES_PER_STREAM)
+            .min(stream_files)
+            .clamp(*STREAM_COUNTS.start(), *STREAM_COUNTS.end());
+        Self {
+            streams: streams as usize,
+            connections: free_files.min(streams + REQUEST_CONNECTIONS) as usize,
+        }
+    }
+}
+
+fn file_limit() -> u64 {
+    rustix::process::getrlimit(Resource::Nofile)
+        .current
+        .unwrap_or(u64::MAX)
+}
+
+/// Warns if the limit of open files is too low for a large log.
+pub(super) fn check_file_limit() {
+    let files = file_limit();
     if files < ENOUGH_FILES {
         tracing::warn!(
             "the limit of open files is only {files}. The log keeps one file open per 4 MiB or \
@@ -33,7 +73,6 @@ pub(super) fn connections(wanted: usize) -> usize {
              shell"
         );
     }
-    usize::try_from(free).map_or(wanted, |free| free.min(wanted))
 }
 
 pub(super) struct Listeners {
@@ -70,7 +109,7 @@ async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>
     let mut has_warned = false;
     loop {
         let missing = match address.resolve().await {
-            Ok(resolved) => match bind_all(flag, &resolved).await? {
+            Ok(resolved) => match bind_all(flag, &resolved)? {
                 listeners if !listeners.is_empty() => return Ok(listeners),
                 _ => anyhow!("{flag}: {address} is not an address of this machine"),
             },
@@ -90,10 +129,10 @@ async fn bind(flag: &str, address: &HostPort) -> anyhow::Result<Vec<TcpListener>
 }
 
 /// Binds the addresses that are available on this machine.
-async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
+fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     for one in resolved {
-        match crate::listener::bind(*one).await {
+        match crate::listener::bind(*one) {
             Ok(listener) => listeners.push(listener),
             // `localhost` may resolve to ::1 on a machine without IPv6.
             Err(error) if error.kind() == std::io::ErrorKind::AddrNotAvailable => {
@@ -112,4 +151,24 @@ async fn bind_all(flag: &str, resolved: &[SocketAddr]) -> anyhow::Result<Vec<Tcp
         }
     }
     Ok(listeners)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_follow_memory_and_open_files() {
+        for (mib, files, expected) in [
+            (64, 1_024, (2_048, 256)),
+            (512, 65_536, (2_048, 4_096)),
+            (2_560, 65_536, (10_240, 12_288)),
+            (65_536, 5_120, (2_048, 4_096)),
+            (65_536, 16_384, (11_264, 13_312)),
+            (65_536, 65_536, (50_000, 52_048)),
+        ] {
+            let limits = ClientLimits::new(mib << 20, files);
+            assert_eq!((limits.streams, limits.connections), expected);
+        }
+    }
 }

@@ -145,7 +145,8 @@ fn open_directory(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
 }
 
 fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
-    let defaults = HttpOptions::default();
+    listen::check_file_limit();
+    let limits = listen::ClientLimits::of(config);
     let options = HttpOptions {
         read_only: config.read_only,
         security: config.security.clone(),
@@ -156,9 +157,10 @@ fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
                 .collect(),
             names: config.hosts.clone(),
         }),
-        max_connections: listen::connections(defaults.max_connections),
+        max_connections: limits.connections,
+        max_streams: limits.streams,
         request_bytes: config.memory_limit.map(MemoryLimit::request_bytes),
-        ..defaults
+        ..HttpOptions::default()
     };
     gateway.set_whoami(Whoami {
         name: config.name.clone(),

@@ -272,6 +272,7 @@ fn node_options(
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
         memory,
+        max_streams: super::listen::ClientLimits::of(config).streams,
         etcd: config.etcd.as_ref().map(|it| it.advertised.to_string()),
     }
 }
@@ -397,6 +398,7 @@ mod tests {
         let consensus = Consensus::new(raft.clone(), id, &options, published);
         raft.run();
         let options = NodeOptions {
+max_streams: 2_048,
             cluster,
             env: String::new(),
             member,

@@ -6,30 +6,28 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_shared::{ReadLevel, limits};
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
+use parking_lot::Mutex;
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Code, Status};
 
-use super::access::EtcdClient;
+use super::connection::EtcdConnection;
 use super::error;
 use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
 use crate::gateway::{Need, ReadNeed};
+use crate::metrics::SlowClient;
 use crate::node::{Answer, NodeStamp, WriteRequest};
-use crate::serving::{BudgetShare, Edge, SMALL_BYTES};
+use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 use crate::state::{Op, Outcome};
 
 /// Responses up to this size are encoded on the connection's thread.
 const SMALL_REPLY_BYTES: usize = 64 << 10;
-/// A response is held this many times: as encoded, and in the connection's buffer.
-const REPLY_COPIES: usize = 2;
+/// A response is held this many times while it is encoded.
+pub(super) const REPLY_COPIES: usize = 2;
 /// Largest response; gRPC clients take 2 GiB at most.
 const REPLY_BYTES: usize = 1 << 30;
-/// Longest wait for the memory of a request. It is short, because a waiting request keeps a part of
-/// its connection's flow-control window from the others.
-const REQUEST_WAIT: Duration = Duration::from_secs(3);
 /// How often an open stream checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);
 
@@ -64,8 +62,9 @@ pub(super) struct EncodedReply {
 pub(super) struct EtcdCall {
     /// Carries the caller.
     pub(super) edge: Edge,
-    /// `None` on an open node.
-    pub(super) client: Option<Arc<EtcdClient>>,
+    pub(super) connection: Arc<EtcdConnection>,
+    /// The memory of a large request, until the response takes it over or it is given back.
+    pub(super) request_share: Option<Arc<Mutex<BudgetShare>>>,
     pub(super) encoding: MessageEncoding,
     /// The client wants a stream to end when this node has no leader.
     pub(super) needs_leader: bool,
@@ -113,24 +112,39 @@ impl MessageEncoding {
 }
 
 impl EtcdCall {
-    /// Waits until another call of one message may begin.
-    pub(super) async fn slot(&self) -> Result<OwnedSemaphorePermit, Status> {
-        let slots = self.edge.budget().call_slots();
-        match tokio::time::timeout(REQUEST_WAIT, slots.acquire_owned()).await {
-            Ok(Ok(slot)) => Ok(slot),
-            Ok(Err(_)) | Err(_) => Err(error::overloaded()),
+    /// Reserves the memory for a request of `bytes`. The returned chunks fail if they arrive too
+    /// slowly while others wait for that memory.
+    pub(super) async fn reserve(
+        &mut self,
+        bytes: usize,
+        chunks: RequestStream,
+    ) -> Result<RequestStream, Status> {
+        if bytes <= SMALL_BYTES {
+            return Ok(chunks);
         }
+        let share = Box::pin(self.edge.budget().reserve(bytes)).await;
+        self.request_share = Some(Arc::new(Mutex::new(
+            share.map_err(|_waited| error::overloaded())?,
+        )));
+        let start = (chunks, TransferPace::REQUEST, self.connection.clone());
+        let paced = stream::try_unfold(start, |(mut chunks, mut pace, connection)| async move {
+            let Some(chunk) = pace.wait(connection.edge.budget(), chunks.next()).await else {
+                connection.report(SlowClient::NotSending);
+                return Err(error::late_body());
+            };
+            let chunk = chunk.transpose()?.inspect(|chunk| pace.moved(chunk.len()));
+            Ok(chunk.map(|chunk| (chunk, (chunks, pace, connection))))
+        });
+        Ok(paced.boxed())
     }
 
-    /// Reserves the memory for a request of `bytes`.
-    pub(super) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, Status> {
-        if bytes <= SMALL_BYTES {
-            return Ok(BudgetShare::default());
-        }
-        match tokio::time::timeout(REQUEST_WAIT, self.edge.budget().reserve(bytes)).await {
-            Ok(Ok(share)) => Ok(share),
-            Ok(Err(_)) | Err(_) => Err(error::overloaded()),
-        }
+    /// Takes the request's share. A call must not wait for memory while it holds any: all holders
+    /// could be waiting.
+    pub(super) fn take_request_share(&self) -> BudgetShare {
+        let share = self.request_share.as_ref();
+        share.map_or_else(BudgetShare::default, |share| {
+            std::mem::take(&mut share.lock())
+        })
     }
 
     /// Returns the size of the largest response that this node can send.
@@ -156,6 +170,11 @@ impl EtcdCall {
     pub(super) async fn reserve_reply(&self, bytes: usize) -> Result<BudgetShare, Status> {
         if bytes <= SMALL_BYTES {
             return Ok(BudgetShare::default());
+        }
+        if let Some(share) =
+            Some(self.take_request_share()).filter(|it| it.covers(REPLY_COPIES * bytes))
+        {
+            return Ok(share);
         }
         let share = self
             .edge
@@ -233,6 +252,14 @@ impl EtcdCall {
                 status = &mut end => Err(status),
                 reply = replies.next() => reply?,
             };
+            // Clients open a stream again after code 14, but take code 8 as final.
+            let reply = reply.map_err(|status| {
+                if status.message() == error::overloaded().message() {
+                    Status::unavailable(status.message())
+                } else {
+                    status
+                }
+            });
             let open = reply.is_ok().then_some((replies, end));
             Some((reply, open))
         });

@@ -27,7 +27,7 @@ pub(super) async fn members(
     call: &EtcdCall,
     _request: EmptyRequest,
 ) -> Result<EncodedReply, Status> {
-    let scheme = if call.client.is_some() {
+    let scheme = if call.connection.client.is_some() {
         "https"
     } else {
         "http"
@@ -101,7 +101,7 @@ pub(super) fn authenticate(
     request: &AuthenticateRequest,
 ) -> Result<EncodedReply, Status> {
     let open = || error::known(Code::FailedPrecondition, "authentication is not enabled");
-    let client = call.client.as_ref().ok_or_else(open)?;
+    let client = call.connection.client.as_ref().ok_or_else(open)?;
     client.check_private()?;
     let is_valid = client.verify(&request.password).is_ok_and(|token| {
         token.claims.name == request.name && call.edge.check_still_valid(&token).is_ok()

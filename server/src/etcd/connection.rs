@@ -2,20 +2,23 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use hyper_util::server::conn::auto;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use rustix::net::sockopt;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -23,30 +26,44 @@ use tracing::Instrument as _;
 use tracing::field::Empty;
 
 use super::access::{EtcdClient, refusal_code};
-use super::call::{Answered, EtcdCall, MessageEncoding};
+use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream};
+use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::clock;
-use crate::metrics::{self, Level, Method, RequestLabels, Route};
+use crate::metrics::{self, Level, Method, RequestLabels, Route, SlowClient};
 use crate::security::{MaybeTls, client_token, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Maximum number of concurrent calls on one connection.
-const STREAMS: u32 = 1_024;
-/// Bytes that a client may send ahead, on one call and on its whole connection.
-const STREAM_WINDOW: u32 = 256 << 10;
-const CONNECTION_WINDOW: u32 = 1 << 20;
-/// Bytes of one call that may wait for the socket.
-const SEND_BYTES: usize = 32 << 10;
-/// An idle connection is probed at this interval, and closed if no answer comes within the timeout.
-const PING_INTERVAL: Duration = Duration::from_secs(10);
-const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// Streams that one connection may have beyond the node's limit of watch streams, for its leases.
+const SPARE_STREAMS: usize = 1_024;
+/// Bytes that one connection's waiting calls may hold before they need the node's allowance.
+const BACKLOG_BYTES: usize = 1 << 20;
 /// An HTTP/1 connection without a request is closed after this time.
 const IDLE: Duration = Duration::from_secs(600);
 
-type EtcdStream = BufReader<MaybeTls<ClientStream<TcpStream>>>;
+pub(super) type EtcdStream = BufReader<MaybeTls<ClientStream<TcpStream>>>;
+
+/// What the calls of one connection share.
+#[derive(Debug)]
+pub(super) struct EtcdConnection {
+    pub(super) edge: Edge,
+    /// `None` on an open node.
+    pub(super) client: Option<EtcdClient>,
+    address: SocketAddr,
+    is_http2: bool,
+    /// Streams have slots of their own, so a call never waits for a stream to end.
+    pub(super) stream_slots: Arc<Semaphore>,
+    pub(super) backlog_bytes: Arc<Semaphore>,
+}
+
+impl EtcdConnection {
+    pub(super) fn report(&self, reason: SlowClient) {
+        self.edge.report_slow_client(reason, Some(self.address));
+    }
+}
 
 /// Serves the etcd API on `threads` until `stop`, then lets running calls finish and returns.
 pub async fn serve(
@@ -61,44 +78,45 @@ pub async fn serve(
 async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream) {
     let options = edge.options();
     let handshake = tokio::time::timeout(options.header_timeout, handshake(&edge, socket));
-    let (stream, client) = match stop.run_until_cancelled(handshake).await {
+    let (stream, shared) = match stop.run_until_cancelled(handshake).await {
         Some(Ok(Ok(ready))) => ready,
         Some(Ok(Err(error))) => {
             return tracing::debug!(%error, "an etcd client's handshake failed: {error}");
         }
         Some(Err(_)) | None => return,
     };
-    let mut builder = auto::Builder::new(TokioExecutor::new());
-    builder
-        .http1()
+    let ended = if shared.is_http2 {
+        Box::pin(http2::serve(stream, shared, stop))
+            .await
+            .map_err(|error| error.to_string())
+    } else {
+        Box::pin(serve_http1(stream, shared, stop))
+            .await
+            .map_err(|error| error.to_string())
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a connection of the etcd API ended: {error}");
+    }
+}
+
+async fn serve_http1(
+    stream: EtcdStream,
+    shared: Arc<EtcdConnection>,
+    stop: CancellationToken,
+) -> hyper::Result<()> {
+    let options = shared.edge.options();
+    let service = hyper::service::service_fn(|request: Request<Incoming>| {
+        let request =
+            request.map(|body| body.into_data_stream().map_err(error::broken_body).boxed());
+        answer(shared.clone(), request).map(Ok::<_, Infallible>)
+    });
+    let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE)
-        .max_buf_size(2 * options.max_header_bytes);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS)
-        .max_pending_accept_reset_streams(STREAMS as usize)
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buf_size(SEND_BYTES)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIMEOUT)
-        .auto_date_header(false);
-    let service = hyper::service::service_fn(|request: Request<Incoming>| {
-        let span = tracing::debug_span!(
-            "request",
-            path = request.uri().path(),
-            request_id = Empty,
-            call_id = Empty
-        );
-        // Boxed, because hyper moves this large future several times.
-        Box::pin(answer(edge.clone(), client.clone(), request))
-            .instrument(span)
-            .map(Ok::<_, Infallible>)
-    });
-    let mut connection = Box::pin(builder.serve_connection(TokioIo::new(stream), service));
-    let ended = match stop.run_until_cancelled(connection.as_mut()).await {
+        .max_buf_size(2 * options.max_header_bytes)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = std::pin::pin!(connection);
+    match stop.run_until_cancelled(connection.as_mut()).await {
         Some(ended) => ended,
         None => {
             connection.as_mut().graceful_shutdown();
@@ -106,9 +124,6 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
                 .await
                 .unwrap_or(Ok(()))
         }
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "a connection of the etcd API ended: {error}");
     }
 }
 
@@ -116,36 +131,54 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
 async fn handshake(
     edge: &Edge,
     socket: TcpStream,
-) -> io::Result<(EtcdStream, Option<Arc<EtcdClient>>)> {
+) -> io::Result<(EtcdStream, Arc<EtcdConnection>)> {
     // HTTP/1 has no pings, and an idle watch writes nothing that could fail.
     sockopt::set_socket_keepalive(&socket, true)?;
     sockopt::set_tcp_keepidle(&socket, PING_TIMEOUT)?;
     sockopt::set_tcp_keepintvl(&socket, PING_INTERVAL)?;
     let options = edge.options();
-    let (from, is_tls) = (socket.peer_addr()?.ip(), starts_with_tls(&socket).await?);
-    let plain = ClientStream::new(socket, options.write_idle_timeout);
+    let address = socket.peer_addr()?;
+    let (from, is_tls) = (address.ip(), starts_with_tls(&socket).await?);
+    let plain = ClientStream::new(socket, edge, Some(address));
     let stream = match options.security.as_ref().filter(|_| is_tls) {
         Some(security) => Box::pin(security.accept_etcd_client(plain, from)).await?,
         None => MaybeTls::Left(plain),
     };
     let security = options.security.clone();
-    let client =
-        security.map(|it| Arc::new(EtcdClient::new(it, from, is_tls, client_token(&stream))));
+    let client = security.map(|it| EtcdClient::new(it, from, is_tls, client_token(&stream)));
     let mut stream = BufReader::with_capacity(PREFACE.len(), stream);
-    let first = stream.fill_buf().await?;
-    // hyper would wait for the rest of a preface without a time limit.
-    match first.len() < PREFACE.len() && PREFACE.starts_with(first) {
-        true => Err(io::ErrorKind::UnexpectedEof.into()),
-        false => Ok((stream, client)),
-    }
+    let is_http2 = PREFACE.starts_with(stream.fill_buf().await?);
+    let shared = EtcdConnection {
+        edge: edge.clone(),
+        client,
+        address,
+        is_http2,
+        stream_slots: Arc::new(Semaphore::new(options.max_streams + SPARE_STREAMS)),
+        backlog_bytes: Arc::new(Semaphore::new(BACKLOG_BYTES)),
+    };
+    Ok((stream, Arc::new(shared)))
+}
+
+/// Answers one request. The future is boxed, because it is large and is moved several times.
+pub(super) fn answer(
+    connection: Arc<EtcdConnection>,
+    request: Request<RequestStream>,
+) -> BoxFuture<'static, Response<Body>> {
+    let span = tracing::debug_span!(
+        "request",
+        path = request.uri().path(),
+        request_id = Empty,
+        call_id = Empty
+    );
+    Box::pin(answer_and_record(connection, request).instrument(span))
 }
 
 /// Answers one request, and records it in the metrics and the audit log.
-async fn answer(
-    mut edge: Edge,
-    client: Option<Arc<EtcdClient>>,
-    request: Request<Incoming>,
+async fn answer_and_record(
+    connection: Arc<EtcdConnection>,
+    request: Request<RequestStream>,
 ) -> Response<Body> {
+    let mut edge = connection.edge.clone();
     let (began, headers, path) = (clock::now(), request.headers(), request.uri().path());
     let is_grpc = headers
         .get(CONTENT_TYPE)
@@ -156,7 +189,7 @@ async fn answer(
         false => MethodRow::of_json(path),
     };
     let (mut audit, mut identified) = (None, Ok(()));
-    if let Some(client) = &client {
+    if let Some(client) = &connection.client {
         let (caller, token) = client.identify(headers);
         edge = edge.with_caller(caller);
         audit = Some(AuditEntry::new(edge.clone(), &request));
@@ -175,7 +208,8 @@ async fn answer(
             MessageEncoding::Json
         },
         edge: edge.clone(),
-        client,
+        connection,
+        request_share: None,
     };
     let handled = async {
         identified?;
@@ -204,15 +238,31 @@ async fn answer(
     response
 }
 
-/// Runs a call. A call of one message keeps its slot until its response is sent.
+/// Runs a call. It keeps its slot until its response is sent.
 async fn dispatch(
     call: EtcdCall,
     row: Option<&MethodRow>,
-    request: Request<Incoming>,
+    request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
     let slot = match row.map(|row| row.handler) {
-        Some(MethodHandler::Unary(_)) => Some(call.slot().await?),
-        Some(MethodHandler::Stream(_)) | None => None,
+        Some(MethodHandler::Unary(_)) => {
+            let slot = call.edge.budget().call_slot();
+            (
+                Some(slot.await.map_err(|_waited| error::overloaded())?),
+                None,
+            )
+        }
+        Some(MethodHandler::Stream(_)) => {
+            let slot = call.connection.stream_slots.clone().try_acquire_owned();
+            let full = |_| {
+                error::own(
+                    Code::ResourceExhausted,
+                    "this connection has too many streams",
+                )
+            };
+            (None, Some(slot.map_err(full)?))
+        }
+        None => (None, None),
     };
     let (response, level) = match call.encoding {
         MessageEncoding::Protobuf => grpc::answer(call, row, request).await?,

@@ -26,15 +26,14 @@ pub(super) fn too_large() -> Status {
     invalid("request is too large")
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "used with `map_err`")]
-pub(super) fn broken_body(error: hyper::Error) -> Status {
+pub(super) fn broken_body(error: impl std::fmt::Display) -> Status {
     own(
         Code::Cancelled,
         format_args!("the request broke off: {error}"),
     )
 }
 
-pub(super) fn late_body(_elapsed: tokio::time::error::Elapsed) -> Status {
+pub(super) fn late_body() -> Status {
     own(Code::DeadlineExceeded, "the request did not arrive in time")
 }
 

@@ -1,23 +1,23 @@
-//! Calls over gRPC. tonic does the framing and the trailers; the handlers decode the messages.
+//! Calls over gRPC. tonic splits requests into messages, which the handlers decode. Responses are
+//! framed here, because tonic would copy each into a buffer that is outside the budget.
 
-use std::task::Poll;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use conclave_shared::limits;
 use futures::future::ready;
-use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use http::{Request, Response};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use http::{HeaderMap, Request, Response};
 use http_body::Frame;
-use http_body_util::{BodyExt as _, StreamBody};
-use hyper::body::Incoming;
+use http_body_util::StreamBody;
 use tonic::body::Body;
-use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBody, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 use tonic::{Code, Status, Streaming};
 
 use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
 use super::error;
 use super::methods::{MethodHandler, MethodRow};
-use crate::serving::BudgetShare;
 
 /// A message begins with a flag for compression, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
@@ -41,26 +41,12 @@ impl Decoder for RawMessages {
     }
 }
 
-impl Encoder for RawMessages {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        to.put(message);
-        Ok(())
-    }
-
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES)
-    }
-}
-
 pub(super) async fn answer(
-    call: EtcdCall,
+    mut call: EtcdCall,
     row: Option<&MethodRow>,
-    request: Request<Incoming>,
+    request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
-    let (parts, body) = request.into_parts();
+    let (parts, chunks) = request.into_parts();
     let row = row.ok_or_else(|| error::unsupported(format_args!("{:.100}", parts.uri.path())))?;
     if parts
         .headers
@@ -69,20 +55,22 @@ pub(super) async fn answer(
     {
         return Err(error::unsupported("compression"));
     }
-    let chunks = body.into_data_stream().map_err(error::broken_body).boxed();
     let mut level = None;
     let replies = match row.handler {
         MethodHandler::Stream(handler) => handler(&call, messages(chunks, STREAMED_BYTES))?,
         MethodHandler::Unary(handler) => {
             let limit = call.edge.options().body_idle_timeout;
-            let received = tokio::time::timeout(limit, only_message(&call, chunks)).await;
-            let (message, _share) = received.map_err(error::late_body)??;
+            let received = tokio::time::timeout(limit, only_message(&mut call, chunks)).await;
+            let message = received.map_err(|_elapsed| error::late_body())??;
             let reply = handler(call, message).await?;
             level = reply.level;
             stream::once(ready(Ok(reply))).boxed()
         }
     };
-    let body = EncodeBody::new_server(RawMessages, sent(replies), None, Default::default(), None);
+    let body = FramedReplies {
+        replies: Some(replies),
+        next: None,
+    };
     let mut response = Response::new(Body::new(body));
     response.headers_mut().insert(
         http::header::CONTENT_TYPE,
@@ -97,16 +85,14 @@ pub(super) fn messages(chunks: RequestStream, limit: usize) -> RequestStream {
     let messages = Streaming::new_request(RawMessages, body, None, Some(limit));
     let explained = |status: Status| match status.code() {
         Code::OutOfRange => error::too_large(),
+        Code::ResourceExhausted | Code::DeadlineExceeded => status,
         _ => error::own(Code::InvalidArgument, status.message()),
     };
     messages.map_err(explained).boxed()
 }
 
 /// Reads the message of a unary call, after reserving the memory that its prefix announces.
-async fn only_message(
-    call: &EtcdCall,
-    mut chunks: RequestStream,
-) -> Result<(Bytes, BudgetShare), Status> {
+async fn only_message(call: &mut EtcdCall, mut chunks: RequestStream) -> Result<Bytes, Status> {
     let missing = || error::own(Code::InvalidArgument, "the request has no message");
     let mut start = chunks.try_next().await?.ok_or_else(missing)?;
     while start.len() < PREFIX_BYTES {
@@ -118,12 +104,12 @@ async fn only_message(
     if length > limits::ETCD_REQUEST_BYTES {
         return Err(error::too_large());
     }
-    let share = call.reserve(length).await?;
+    let chunks = call.reserve(length, chunks).await?;
     let mut all = messages(stream::once(ready(Ok(start))).chain(chunks).boxed(), length);
     let message = all.try_next().await?.ok_or_else(missing)?;
     // Unless the end of the request is read, the client sees its call reset.
     match all.try_next().await? {
-        None => Ok((message, share)),
+        None => Ok(message),
         Some(_) => Err(error::own(
             Code::InvalidArgument,
             "the request has more than one message",
@@ -131,17 +117,57 @@ async fn only_message(
     }
 }
 
-/// Keeps each response's memory reserved until the connection asks for the next one.
-fn sent(mut replies: ReplyStream) -> BoxStream<'static, Result<Bytes, Status>> {
-    let mut held = None;
-    let next = move |context: &mut std::task::Context<'_>| {
-        drop(held.take());
-        let reply = std::task::ready!(replies.poll_next_unpin(context));
-        Poll::Ready(reply.map(|reply| {
-            let reply = reply?;
-            held = Some(reply.share);
-            Ok(reply.bytes)
-        }))
-    };
-    stream::poll_fn(next).fuse().boxed()
+pub(super) fn trailers(status: &Status) -> HeaderMap {
+    let mut trailers = HeaderMap::with_capacity(2);
+    // Only the text can fail to be encoded, and the code is added before it.
+    drop(status.add_header(&mut trailers));
+    trailers
+}
+
+/// The body of a response. Small messages that are ready are sent together.
+struct FramedReplies {
+    replies: Option<ReplyStream>,
+    /// A large message whose prefix was sent, or the trailers.
+    next: Option<Frame<Bytes>>,
+}
+
+impl http_body::Body for FramedReplies {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let mut gathered = Vec::new();
+        while self.next.is_none()
+            && gathered.len() < GATHERED_BYTES
+            && let Some(replies) = &mut self.replies
+        {
+            match replies.poll_next_unpin(cx) {
+                Poll::Pending if gathered.is_empty() => return Poll::Pending,
+                Poll::Pending => break,
+                Poll::Ready(Some(Ok(reply))) => {
+                    let length = reply.bytes.len();
+                    gathered.reserve(PREFIX_BYTES + length.min(GATHERED_BYTES));
+                    gathered.put_uint(length as u64, PREFIX_BYTES);
+                    if length > GATHERED_BYTES {
+                        self.next = Some(Frame::data(reply.share.hold(reply.bytes)));
+                    } else {
+                        gathered.extend_from_slice(&reply.bytes);
+                    }
+                }
+                Poll::Ready(end) => {
+                    let status = end.and_then(Result::err).unwrap_or_else(|| Status::ok(""));
+                    (self.replies, self.next) = (None, Some(Frame::trailers(trailers(&status))));
+                }
+            }
+        }
+        let frame = if gathered.is_empty() {
+            self.next.take()
+        } else {
+            Some(Frame::data(gathered.into()))
+        };
+        Poll::Ready(frame.map(Ok))
+    }
 }

@@ -3,11 +3,10 @@
 use bytes::{Bytes, BytesMut};
 use conclave_shared::limits;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
-use http_body::{Body as _, Frame};
-use http_body_util::{BodyExt as _, Full, StreamBody};
-use hyper::body::Incoming;
+use http_body::Frame;
+use http_body_util::{Full, StreamBody};
 use serde::de::IgnoredAny;
 use serde_json::json;
 use tonic::body::Body;
@@ -24,11 +23,11 @@ const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + (256 << 10);
 pub(super) async fn answer(
     mut call: EtcdCall,
     row: Option<&MethodRow>,
-    request: Request<Incoming>,
+    request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
     browser::check(&call.edge, &request)
         .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
-    let (parts, body) = request.into_parts();
+    let (parts, chunks) = request.into_parts();
     let row = match (row, &parts.method, parts.uri.path()) {
         (Some(row), &Method::POST, _) => row,
         (None, &Method::GET | &Method::HEAD, "/version") => {
@@ -44,18 +43,20 @@ pub(super) async fn answer(
             )));
         }
     };
-    let announced = body.size_hint().exact();
-    let chunks = body.into_data_stream().map_err(error::broken_body).boxed();
     match row.handler {
         MethodHandler::Unary(handler) => {
-            let bytes = announced.map_or(BODY_BYTES, |bytes| bytes as usize);
-            let share = call.reserve(bytes.min(BODY_BYTES)).await?;
+            let announced = parts
+                .headers
+                .get(CONTENT_LENGTH)
+                .and_then(|it| it.to_str().ok()?.parse().ok());
+            let chunks = call
+                .reserve(announced.unwrap_or(BODY_BYTES).min(BODY_BYTES), chunks)
+                .await?;
             let limit = call.edge.options().body_idle_timeout;
             let text = tokio::time::timeout(limit, collected(chunks))
                 .await
-                .map_err(error::late_body)??;
+                .map_err(|_elapsed| error::late_body())??;
             let reply = handler(call, text).await?;
-            drop(share);
             Ok((
                 whole(StatusCode::OK, reply.share.hold(reply.bytes)),
                 reply.level,

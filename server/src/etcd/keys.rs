@@ -74,6 +74,7 @@ pub(super) async fn txn(call: &EtcdCall, request: TxnRequest) -> Result<EncodedR
     let is_stale = |op: &RequestOp| op.request_range.as_ref().is_some_and(|it| it.serializable);
     let is_serializable =
         steps.len() > 1 && request.success.iter().chain(&request.failure).all(is_stale);
+    let request = shape_of(request);
     run(call, steps, is_serializable, move |mut results| {
         let response = results
             .next(Some(&request))
@@ -85,6 +86,19 @@ pub(super) async fn txn(call: &EtcdCall, request: TxnRequest) -> Result<EncodedR
         }
     })
     .await
+}
+
+/// Drops the keys and values of a transaction, whose response may have to wait for memory.
+fn shape_of(request: TxnRequest) -> TxnRequest {
+    let shape = |op: RequestOp| RequestOp {
+        request_txn: op.request_txn.map(|it| Box::new(shape_of(*it))),
+        ..RequestOp::default()
+    };
+    TxnRequest {
+        success: request.success.into_iter().map(shape).collect(),
+        failure: request.failure.into_iter().map(shape).collect(),
+        ..TxnRequest::default()
+    }
 }
 
 pub(super) async fn compact(
@@ -165,6 +179,7 @@ async fn read(
         .await?;
     let limit = call.reply_limit();
     let take_turn = async {
+        drop(call.take_request_share());
         let taken = Box::pin(call.edge.budget().page_turn()).await;
         *turn = Some(taken.map_err(|_waited| ServiceError::Overloaded)?);
         Ok(())

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use tonic::Status;
 
-use super::call::{EncodedReply, EtcdCall, ReplyStream, RequestStream, header};
+use super::call::{EncodedReply, EtcdCall, REPLY_COPIES, ReplyStream, RequestStream, header};
 use super::keys::{RECORD_BYTES, key_value};
 use super::messages::keys::KeyValue;
 use super::messages::watch::{
@@ -15,6 +15,7 @@ use super::messages::watch::{
 use super::{error, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
 use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
+use crate::serving::{BudgetShare, SMALL_BYTES};
 use crate::state::{Change, KeyChange, Span};
 
 /// The id of a message that belongs to no single watch.
@@ -25,12 +26,15 @@ struct EtcdWatch {
     /// `None` once the client has ended its side. The watches continue.
     requests: Option<RequestStream>,
     watches: SpanStream,
+    /// The memory for changes that were put back.
+    reserved: Option<BudgetShare>,
 }
 
 pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStream, Status> {
     let watch = EtcdWatch {
         call: call.clone(),
         requests: Some(requests),
+        reserved: None,
         watches: call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?,
     };
     call.guarded(stream::unfold(watch, |mut watch| async {
@@ -51,10 +55,15 @@ async fn next_request(requests: &mut Option<RequestStream>) -> Result<Bytes, Sta
 impl EtcdWatch {
     async fn next(&mut self) -> Result<EncodedReply, Status> {
         loop {
+            self.reserved.take_if(|_| !self.watches.is_catching_up());
             let request = match next_request(&mut self.requests).now_or_never() {
                 Some(request) => request,
-                None => match self.watches.next().await {
-                    Some(event) => return self.send(event).await,
+                None => match self.watches.next_event() {
+                    Some(event) => match self.send(event).await {
+                        Some(reply) => return reply,
+                        None => continue,
+                    },
+                    None if self.reserved.is_some() && !self.watches.is_catching_up() => continue,
                     None => tokio::select! {
                         request = next_request(&mut self.requests) => request,
                         () = self.watches.changed() => continue,
@@ -145,7 +154,8 @@ impl EtcdWatch {
         }))
     }
 
-    async fn send(&mut self, event: SpanEvent) -> Result<EncodedReply, Status> {
+    /// Returns `None` if the event had to wait for memory, and will come again.
+    async fn send(&mut self, event: SpanEvent) -> Option<Result<EncodedReply, Status>> {
         let (id, revision, changes, has_previous) = match event {
             SpanEvent::Changes {
                 id,
@@ -153,11 +163,10 @@ impl EtcdWatch {
                 changes,
                 has_previous,
             } => (id, revision, changes, has_previous),
-            SpanEvent::Compacted { id, oldest } => return self.compacted(id, oldest),
+            SpanEvent::Compacted { id, oldest } => return Some(self.compacted(id, oldest)),
             SpanEvent::Progress { id, revision } => {
-                return self
-                    .call
-                    .reply(&self.response(id.unwrap_or(NO_WATCH), Some(revision))?);
+                let response = self.response(id.unwrap_or(NO_WATCH), Some(revision));
+                return Some(response.and_then(|it| self.call.reply(&it)));
             }
         };
         let of_change = |change: KeyChange<'_>| {
@@ -178,9 +187,23 @@ impl EtcdWatch {
         if bytes > self.call.reply_limit() {
             // A revision is never split. This answer makes the client read the keys again.
             self.watches.cancel(id);
-            return self.compacted(id, revision + 1);
+            return Some(self.compacted(id, revision + 1));
         }
-        let response = self.response(id, Some(revision))?;
+        let (budget, mut share) = (self.call.edge.budget(), Some(BudgetShare::default()));
+        if bytes > SMALL_BYTES {
+            share = budget.try_reserve_for_stream(REPLY_COPIES * bytes, self.reserved.take());
+        }
+        let Some(share) = share else {
+            // Changes from disk would stay in memory during the wait, once for each stream.
+            self.watches.put_back(id, changes.first()?.0);
+            drop(changes);
+            self.reserved = Some(Box::pin(budget.reserve_for_stream(REPLY_COPIES * bytes)).await);
+            return None;
+        };
+        let response = match self.response(id, Some(revision)) {
+            Ok(response) => response,
+            Err(status) => return Some(Err(status)),
+        };
         let build = move || {
             let events = changes
                 .iter()
@@ -190,8 +213,7 @@ impl EtcdWatch {
                 ..response
             }
         };
-        let share = self.call.reserve_reply(bytes).await?;
-        self.call.large_reply((bytes, share), build).await
+        Some(self.call.large_reply((bytes, share), build).await)
     }
 
     fn compacted(&self, id: i64, oldest: u64) -> Result<EncodedReply, Status> {

@@ -1,6 +1,9 @@
 //! Filters that select the changes a watcher receives.
 
-use crate::state::Change;
+use std::sync::Arc;
+
+use super::NameRange;
+use crate::state::{Change, Span};
 
 /// Kinds of changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -21,6 +24,9 @@ impl ChangeKind {
         Self::Lock,
         Self::Member,
     ];
+
+    /// The kinds that change a key.
+    pub const OF_KEYS: [Self; 3] = [Self::Put, Self::Delete, Self::Expire];
 
     /// Returns the kind of a change.
     #[must_use]
@@ -46,7 +52,9 @@ impl ChangeKind {
         }
     }
 
-    const fn bit(self) -> u8 {
+    /// Returns the kind's bit in a set of kinds. The index of history stores such sets.
+    #[must_use]
+    pub const fn bit(self) -> u8 {
         1 << self as u8
     }
 }
@@ -55,7 +63,8 @@ impl ChangeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
     kinds: u8,
-    names: Names,
+    names: Arc<Names>,
+    ranges: Arc<[NameRange]>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,28 +72,59 @@ enum Names {
     /// Names that start with any of these prefixes. An empty list matches all names.
     Prefixes(Vec<String>),
     /// One key, and optionally its immediate children below `key/`.
-    Key { key: String, children: bool },
+    Key {
+        key: String,
+        children: bool,
+    },
+    Span(Span),
 }
 
 impl Filter {
+    fn new(kinds: impl IntoIterator<Item = ChangeKind>, names: Names) -> Self {
+        let kinds = kinds.into_iter().fold(0, |all, kind| all | kind.bit());
+        let mut ranges = names.ranges();
+        if kinds & ChangeKind::Member.bit() != 0 {
+            ranges.push(NameRange::only(b""));
+        }
+        // Two of these ranges are either disjoint or nested. Only the outer one is kept.
+        ranges.sort_by(|one, other| (&one.start, &other.end).cmp(&(&other.start, &one.end)));
+        ranges.dedup_by(|later, earlier| later.end <= earlier.end);
+        Self {
+            kinds,
+            names: Arc::new(names),
+            ranges: ranges.into(),
+        }
+    }
+
+    /// Matches the given kinds for the keys of a span.
+    #[must_use]
+    pub fn span(kinds: impl IntoIterator<Item = ChangeKind>, span: Span) -> Self {
+        Self::new(kinds, Names::Span(span))
+    }
+
+    /// Returns sorted, disjoint ranges that contain the [name](Change::name) of every match.
+    #[must_use]
+    pub fn ranges(&self) -> &[NameRange] {
+        &self.ranges
+    }
+
+    /// Returns the [bits](ChangeKind::bit) of the kinds.
+    #[must_use]
+    pub const fn kinds(&self) -> u8 {
+        self.kinds
+    }
+
     /// Matches the given kinds for names that start with any of `prefixes`, or for all names if
     /// there is no prefix. Membership changes match any prefix.
     #[must_use]
     pub fn prefixes(kinds: impl IntoIterator<Item = ChangeKind>, prefixes: Vec<String>) -> Self {
-        Self {
-            kinds: kinds.into_iter().fold(0, |all, kind| all | kind.bit()),
-            names: Names::Prefixes(prefixes),
-        }
+        Self::new(kinds, Names::Prefixes(prefixes))
     }
 
     /// Matches the changes of one key, and of its direct children if `children`.
     #[must_use]
     pub fn key(key: String, children: bool) -> Self {
-        let kinds = [ChangeKind::Put, ChangeKind::Delete, ChangeKind::Expire];
-        Self {
-            names: Names::Key { key, children },
-            ..Self::prefixes(kinds, Vec::new())
-        }
+        Self::new(ChangeKind::OF_KEYS, Names::Key { key, children })
     }
 
     /// Returns whether the filter matches a change.
@@ -115,15 +155,32 @@ impl Filter {
     /// Returns prefixes that together cover every name that the filter can match.
     #[must_use]
     pub fn covering_prefixes(&self) -> Vec<&str> {
-        match &self.names {
+        match &*self.names {
             Names::Prefixes(prefixes) if prefixes.is_empty() => vec![""],
             Names::Prefixes(prefixes) => prefixes.iter().map(String::as_str).collect(),
             Names::Key { key, .. } => vec![key],
+            Names::Span(span) => vec![span.common_prefix()],
         }
     }
 }
 
 impl Names {
+    fn ranges(&self) -> Vec<NameRange> {
+        match self {
+            Self::Prefixes(prefixes) if prefixes.is_empty() => vec![NameRange::of_prefix("")],
+            Self::Prefixes(prefixes) => {
+                prefixes.iter().map(|it| NameRange::of_prefix(it)).collect()
+            }
+            Self::Key { key, children } => {
+                let folder = format!("{}/", key.strip_suffix('/').unwrap_or(key));
+                let mut ranges = vec![NameRange::only(key.as_bytes())];
+                ranges.extend(children.then(|| NameRange::of_prefix(&folder)));
+                ranges
+            }
+            Self::Span(span) => vec![span.into()],
+        }
+    }
+
     fn contain(&self, name: &str) -> bool {
         match self {
             Self::Prefixes(prefixes) => {
@@ -137,6 +194,7 @@ impl Names {
                     .is_some_and(|child| !child.is_empty() && !child.contains('/')),
                 _ => false,
             },
+            Self::Span(span) => span.contains(name),
         }
     }
 }

@@ -10,30 +10,42 @@
 //! publishing never waits for it (invariant 17). The ring evicts only archived changes. If neither
 //! has a reader's resume point any more, the reader gets [`EventBatch::Gone`]. So does a reader whose
 //! resume point was skipped by a restore.
+//!
+//! `subscriptions` tells a watch when to read, `search` finds its changes, and `past` undoes them.
 
 mod filter;
+mod name_range;
+mod past;
+mod range_tree;
 mod ring;
+mod search;
 mod selection;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 
 use std::io;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
 
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::state::ChangeSet;
+use crate::state::{ChangeSet, Record};
 
 pub use filter::{ChangeKind, Filter};
+pub use name_range::{NameRange, RangeEnd};
+pub use past::{ChangeLocation, PastKeys, PastRecord, ReplacedRecords};
 pub use ring::{Rendering, RingEntry};
+pub use search::{ChangeSearch, MissingChanges};
 pub use selection::Selection;
+pub use subscriptions::{Subscription, WokenWatches};
 
 use ring::Ring;
 use selection::Selections;
+use subscriptions::WatchIndex;
 
 /// Maximum size of the changes included in a snapshot, in bytes.
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
@@ -53,13 +65,34 @@ pub trait Archive: Send + Sync {
     /// disabled.
     fn taken(&self) -> Option<u64>;
 
-    /// Returns the changes after a revision, oldest first, up to `bytes` in total. The first change
-    /// set is returned whatever its size. Blocks.
+    /// Advances a search by a bounded amount of work. Blocks.
     ///
     /// # Errors
     ///
-    /// The disk fails, or the archived data is corrupt.
-    fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>>;
+    /// The changes were trimmed, the disk fails, or the archived data is corrupt.
+    fn search(&self, search: &mut ChangeSearch) -> Result<(), MissingChanges>;
+
+    /// Adds the records that the changes up to the archived revision `upto` have replaced. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::search`].
+    fn find_replaced(
+        &self,
+        replaced: &mut ReplacedRecords,
+        upto: u64,
+    ) -> Result<(), MissingChanges>;
+
+    /// Reads the record of `revision` that a change has replaced. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::search`].
+    fn replaced_record(
+        &self,
+        change: ChangeLocation,
+        revision: u64,
+    ) -> Result<Arc<Record>, MissingChanges>;
 
     /// Makes archived changes durable, as far as possible. Blocks.
     ///
@@ -74,21 +107,13 @@ pub trait Archive: Send + Sync {
 
 /// The result of reading the changes after a resume point.
 #[derive(Debug)]
-pub enum EventBatch<C = Vec<Arc<RingEntry>>> {
+pub enum EventBatch {
     /// Changes after the resume point, oldest first; never empty.
-    Changes(C),
+    Changes(Vec<Arc<RingEntry>>),
     /// There are no new changes up to this applied index.
     UpTo(u64),
     /// The resume point is too old; the oldest kept revision is `oldest`.
     Gone { oldest: u64 },
-}
-
-impl<C> EventBatch<C> {
-    /// Returns `Gone` if `next`, the first change after a resume point, is a restore that skipped it.
-    fn skipped(after: u64, next: Option<&ChangeSet>) -> Option<Self> {
-        let oldest = next.filter(|set| set.skips(after))?.revision + 1;
-        Some(Self::Gone { oldest })
-    }
 }
 
 /// The newest changes, for inclusion in a snapshot: every change after `floor`.
@@ -105,11 +130,12 @@ pub struct Events(Arc<EventsInner>);
 #[derive(Default)]
 struct EventsInner {
     ring: parking_lot::RwLock<Ring>,
-    /// Lock order: the ring first, then this mutex.
+    /// Lock order: the ring first, then one of these two mutexes.
+    watches: parking_lot::Mutex<WatchIndex>,
     selections: parking_lot::Mutex<Selections>,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
-    /// Wakes readers after changes.
+    /// Wakes the readers of all changes.
     published: Notify,
     /// Wakes tasks that wait for the archive to make progress.
     archived: Notify,
@@ -153,19 +179,25 @@ impl Events {
     /// [`Self::wait_for_archive`].
     pub fn publish(&self, changes: Vec<ChangeSet>, applied: u64) -> bool {
         let is_empty = changes.is_empty();
-        let is_full = {
+        let (is_full, notify_watches) = {
             let now = clock::now();
             let mut ring = self.0.ring.write();
+            let mut watches = self.0.watches.lock();
             for set in changes {
                 if mutants::is(Mutant::EventBeforeCommit) && set.revision <= ring.last() {
                     continue;
                 }
+                watches.match_set(&set);
                 ring.push(now, Arc::new(RingEntry::new(set)));
             }
             ring.note_applied(applied);
             ring.evict(self.taken());
-            ring.is_overfull(self.taken())
+            (
+                ring.is_overfull(self.taken()),
+                watches.end_batch(applied, now),
+            )
         };
+        notify_watches();
         if !is_empty {
             self.0.published.notify_waiters();
         }
@@ -202,7 +234,7 @@ impl Events {
 
     /// Resets the ring from a snapshot, whose `tail` has every change after revision `floor`.
     pub fn restore(&self, floor: u64, tail: Vec<ChangeSet>, applied: u64) {
-        {
+        let notify_watches = {
             let mut ring = self.0.ring.write();
             self.0.selections.lock().clear();
             let now = clock::now();
@@ -211,7 +243,11 @@ impl Events {
                 ring.push(now, Arc::new(RingEntry::new(set)));
             }
             ring.note_applied(applied);
-        }
+            let mut watches = self.0.watches.lock();
+            watches.match_all(ring.last());
+            watches.end_batch(applied, now)
+        };
+        notify_watches();
         self.0.published.notify_waiters();
     }
 
@@ -318,111 +354,19 @@ impl Events {
     ///
     /// The archive cannot be read.
     pub async fn take(&self, after: u64, most: usize, bytes: usize) -> io::Result<EventBatch> {
-        {
-            let ring = self.0.ring.read();
-            if after >= ring.floor() {
-                if let Some(gone) = EventBatch::skipped(after, ring.next_after(after)) {
-                    return Ok(gone);
-                }
-                let found = ring.after(after, most, bytes);
-                return Ok(match found.is_empty() {
-                    true => EventBatch::UpTo(ring.applied().max(after)),
-                    false => EventBatch::Changes(found),
-                });
-            }
-        }
-        self.take_archived(after, bytes).await
-    }
-
-    /// If a restore skipped `revision`, returns the first revision after the restore. An unreadable
-    /// archive is left for the next read to report.
-    pub async fn after_restore(&self, revision: u64) -> Option<u64> {
-        match self.take(revision, 1, 1).await {
-            Ok(EventBatch::Gone { oldest }) if revision >= self.oldest() => Some(oldest),
-            Ok(_) | Err(_) => None,
-        }
-    }
-
-    /// As [`Self::take`], but filtered, and limited to changes published before `before` if given.
-    /// Readers with the same resume point and filter share the result.
-    ///
-    /// # Errors
-    ///
-    /// The archive cannot be read.
-    pub async fn select(
-        &self,
-        after: u64,
-        filter: &Filter,
-        before: Option<Instant>,
-        most: usize,
-        bytes: usize,
-    ) -> io::Result<EventBatch<Arc<Selection>>> {
-        {
-            let ring = self.0.ring.read();
-            if after >= ring.floor() {
-                if let Some(gone) = EventBatch::skipped(after, ring.next_after(after)) {
-                    return Ok(gone);
-                }
-                let newest = ring.newest(before);
-                if newest > after {
-                    let take = || {
-                        let mut found = ring.after(after, most, bytes);
-                        found.retain(|entry| entry.revision() <= newest);
-                        found
-                    };
-                    let mut kept = self.0.selections.lock();
-                    return Ok(EventBatch::Changes(kept.get(after, newest, filter, take)));
-                }
-                let is_all = ring.last() <= after;
-                let applied = if is_all { ring.applied() } else { after };
-                return Ok(EventBatch::UpTo(applied.max(after)));
-            }
-        }
-        Ok(match self.take_archived(after, bytes).await? {
-            EventBatch::Changes(entries) => {
-                let selection = Selection::new(after, u64::MAX, filter, entries);
-                EventBatch::Changes(Arc::new(selection))
-            }
-            EventBatch::UpTo(applied) => EventBatch::UpTo(applied),
-            EventBatch::Gone { oldest } => EventBatch::Gone { oldest },
-        })
-    }
-
-    async fn take_archived(&self, after: u64, bytes: usize) -> io::Result<EventBatch> {
-        let archive = self
-            .0
-            .archive
-            .get()
-            .filter(|archive| archive.taken().is_some());
-        let Some(archive) = archive.filter(|archive| after >= archive.floor()).cloned() else {
-            return Ok(EventBatch::Gone {
-                oldest: self.oldest(),
-            });
+        static ALL: LazyLock<Filter> =
+            LazyLock::new(|| Filter::prefixes(ChangeKind::ALL, Vec::new()));
+        let mut search = ChangeSearch::new(&ALL, (after, self.matched_upto()), most, bytes);
+        let searched = match self.search_recent(&mut search) {
+            Ok(false) => Box::pin(self.search_archive(search)).await,
+            searched => searched.map(|_| search),
         };
-        let turn = self.0.reads.0.clone().acquire_owned().await;
-        let applied = self.applied();
-        let read = move || {
-            let _turn = turn;
-            archive.read(after, bytes)
-        };
-        let mut read = runtime::blocking(read).await??;
-        if read.first().is_some_and(|set| set.revision > applied) {
-            // After a restart the archive may be ahead of log replay. Unapplied changes must stay
-            // hidden.
-            return Ok(EventBatch::UpTo(applied.max(after)));
+        match searched {
+            Ok(search) if search.found.is_empty() => Ok(EventBatch::UpTo(search.after)),
+            Ok(search) => Ok(EventBatch::Changes(search.found)),
+            Err(MissingChanges::Gone { oldest }) => Ok(EventBatch::Gone { oldest }),
+            Err(MissingChanges::Failed(error)) => Err(error),
         }
-        if let Some(gone) = EventBatch::skipped(after, read.first()) {
-            return Ok(gone);
-        }
-        read.retain(|set| set.revision <= applied);
-        if read.is_empty() {
-            // The range was trimmed during the read.
-            return Ok(EventBatch::Gone {
-                oldest: self.oldest(),
-            });
-        }
-        let entries = read.into_iter().map(|set| Arc::new(RingEntry::new(set)));
-        Ok(EventBatch::Changes(entries.collect()))
     }
 
     /// Waits until there may be a change after the resume point. Cancel safe.

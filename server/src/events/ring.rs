@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use crate::state::ChangeSet;
+use super::{Filter, NameRange};
+use crate::state::{Change, ChangeSet};
 
 /// Size limit of the ring, bytes; the newest entry always stays.
 const BYTES: usize = 8 << 20;
@@ -14,6 +15,8 @@ const BYTES: usize = 8 << 20;
 const ENTRIES: usize = 16_384;
 /// Ring size in bytes above which the state machine waits for the archive.
 const OVERFULL_BYTES: usize = 64 << 20;
+/// An entry with more changes is searched in the order of their names.
+const SCANNED_CHANGES: usize = 16;
 
 /// The wire formats of an entry. Streams that use the same format share the encoded bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,6 +35,8 @@ pub struct RingEntry {
     bytes: usize,
     /// Each rendering is made once and shared by all readers. Boxed, because most entries have none.
     forms: OnceLock<Box<[OnceLock<Bytes>; FORMS]>>,
+    /// The positions of the changes, sorted by name on first use.
+    by_name: OnceLock<Box<[u32]>>,
 }
 
 impl RingEntry {
@@ -42,6 +47,7 @@ impl RingEntry {
             bytes: set.bytes(),
             set,
             forms: OnceLock::new(),
+            by_name: OnceLock::new(),
         }
     }
 
@@ -55,6 +61,63 @@ impl RingEntry {
     #[must_use]
     pub const fn revision(&self) -> u64 {
         self.set.revision
+    }
+
+    /// Returns the changes whose name is in a range, with their positions, in any order.
+    pub(super) fn in_range<'a>(
+        &'a self,
+        range: &'a NameRange,
+    ) -> impl Iterator<Item = (usize, &'a Change)> {
+        let changes = &self.set.changes;
+        let name = |position: &u32| changes[*position as usize].name();
+        let (scanned, found) = if changes.len() <= SCANNED_CHANGES {
+            (&changes[..], &[][..])
+        } else {
+            let sorted = self.by_name.get_or_init(|| {
+                let mut positions: Box<[u32]> = (0..changes.len() as u32).collect();
+                positions.sort_unstable_by_key(name);
+                positions
+            });
+            let rest = &sorted[sorted.partition_point(|it| range.starts_above(name(it)))..];
+            (
+                &[][..],
+                &rest[..rest.partition_point(|it| range.end.is_above(name(it)))],
+            )
+        };
+        let scanned = scanned
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| range.contains(it.name()));
+        scanned.chain(
+            found
+                .iter()
+                .map(|at| (*at as usize, &changes[*at as usize])),
+        )
+    }
+
+    /// Returns an entry with only the matching changes: this one if all match, `None` if none does.
+    pub(super) fn narrowed(self: &Arc<Self>, filter: &Filter) -> Option<Arc<Self>> {
+        let set = &self.set;
+        if set.changes.iter().all(|change| filter.matches(change)) {
+            return (!set.changes.is_empty()).then(|| self.clone());
+        }
+        if set.changes.len() == 1 {
+            return None;
+        }
+        let candidates = filter
+            .ranges()
+            .iter()
+            .flat_map(|range| self.in_range(range));
+        let mut matching: Vec<_> = candidates.filter(|(_, it)| filter.matches(it)).collect();
+        matching.sort_unstable_by_key(|(position, _)| *position);
+        (!matching.is_empty()).then(|| {
+            Arc::new(Self::new(ChangeSet {
+                origin: set.origin.clone(),
+                client: set.client.clone(),
+                changes: matching.into_iter().map(|(_, it)| it.clone()).collect(),
+                ..*set
+            }))
+        })
     }
 
     /// Returns a rendering of the entry, calling `make` on first use.
@@ -157,11 +220,8 @@ impl Ring {
     /// Returns up to `most` entries after a revision, up to `bytes` in total. The first entry is
     /// returned whatever its size.
     pub(super) fn after(&self, revision: u64, most: usize, bytes: usize) -> Vec<Arc<RingEntry>> {
-        let start = self
-            .entries
-            .partition_point(|slot| slot.revision <= revision);
         let (mut found, mut size) = (Vec::new(), 0);
-        for RingSlot { entry, .. } in self.entries.range(start..) {
+        for entry in self.since(revision) {
             size += entry.bytes();
             if !found.is_empty() && (found.len() >= most || size > bytes) {
                 break;
@@ -171,12 +231,15 @@ impl Ring {
         found
     }
 
-    /// Returns the first changes after a revision.
-    pub(super) fn next_after(&self, revision: u64) -> Option<&ChangeSet> {
-        let at = self
+    /// Returns the entries after a revision.
+    pub(super) fn since(
+        &self,
+        revision: u64,
+    ) -> impl ExactSizeIterator<Item = &Arc<RingEntry>> + use<'_> {
+        let start = self
             .entries
             .partition_point(|slot| slot.revision <= revision);
-        self.entries.get(at).map(|slot| slot.entry.set())
+        self.entries.range(start..).map(|slot| &slot.entry)
     }
 
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<RingEntry>> {

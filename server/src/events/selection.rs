@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::filter::Filter;
+use super::ChangeSearch;
 use super::ring::{FORMS, Rendering, RingEntry};
 
 /// Number of selections cached for other readers.
@@ -19,61 +19,54 @@ const KEPT_BYTES: usize = 64 << 10;
 /// The changes after a resume point that match a filter.
 #[derive(Debug)]
 pub struct Selection {
-    /// Cache key: the resume point, and the newest revision available when the selection was made.
-    key: (u64, u64),
-    filter: Filter,
-    /// The revision of the last change examined.
-    upto: u64,
-    entries: Vec<Arc<RingEntry>>,
+    /// The resume point at which the search began.
+    after: u64,
+    search: ChangeSearch,
     /// Each rendering is made once and shared by all readers.
     forms: [OnceLock<Arc<[Bytes]>>; FORMS],
 }
 
 impl Selection {
-    /// Filters `entries`, which follow `after` and are not empty. `newest` is the newest available
-    /// revision.
-    pub(super) fn new(
-        after: u64,
-        newest: u64,
-        filter: &Filter,
-        mut entries: Vec<Arc<RingEntry>>,
-    ) -> Self {
-        let upto = entries.last().map_or(after, |entry| entry.revision());
-        entries.retain(|entry| {
-            let mut changes = entry.set().changes.iter();
-            changes.any(|change| filter.matches(change))
-        });
+    pub(super) fn new(after: u64, search: ChangeSearch) -> Self {
         Self {
-            key: (after, newest),
-            filter: filter.clone(),
-            upto,
-            entries,
+            after,
+            search,
             forms: Default::default(),
         }
     }
 
-    /// Returns the entries with at least one matching change, in revision order; may be empty.
+    /// Returns the matching changes of each revision that has any, oldest first.
     #[must_use]
     pub fn entries(&self) -> &[Arc<RingEntry>] {
-        &self.entries
+        &self.search.found
     }
 
-    /// Returns the filter.
+    /// Returns the resume point at which the search began.
     #[must_use]
-    pub const fn filter(&self) -> &Filter {
-        &self.filter
+    pub const fn after(&self) -> u64 {
+        self.after
+    }
+
+    /// Returns the size of the entries that are in memory only for this selection.
+    #[must_use]
+    pub fn own_bytes(&self) -> usize {
+        let own = self
+            .entries()
+            .iter()
+            .filter(|entry| Arc::strong_count(entry) == 1);
+        own.map(|entry| entry.bytes()).sum()
     }
 
     /// Returns the last revision examined, matching or not: the reader's next resume point.
     #[must_use]
-    pub const fn upto(&self) -> u64 {
-        self.upto
+    pub const fn resume_point(&self) -> u64 {
+        self.search.after
     }
 
     /// Returns whether all available changes were examined.
     #[must_use]
     pub const fn is_all(&self) -> bool {
-        self.upto >= self.key.1
+        self.search.after >= self.search.upto
     }
 
     /// Returns a rendering of the selection, calling `make` on first use.
@@ -89,22 +82,18 @@ impl Selection {
 pub(super) struct Selections(VecDeque<Arc<Selection>>);
 
 impl Selections {
-    /// Returns the cached selection for these arguments, or builds it from `take`.
-    pub(super) fn get(
-        &mut self,
-        after: u64,
-        newest: u64,
-        filter: &Filter,
-        take: impl FnOnce() -> Vec<Arc<RingEntry>>,
-    ) -> Arc<Selection> {
-        let is_it = |kept: &&Arc<Selection>| kept.key == (after, newest) && kept.filter == *filter;
-        if let Some(kept) = self.0.iter().rev().find(is_it) {
-            return kept.clone();
-        }
-        let entries = take();
-        let bytes: usize = entries.iter().map(|entry| entry.bytes()).sum();
-        let selection = Arc::new(Selection::new(after, newest, filter, entries));
-        if bytes <= KEPT_BYTES {
+    /// Returns the cached result of a search that has not begun.
+    pub(super) fn find(&self, search: &ChangeSearch) -> Option<Arc<Selection>> {
+        let wanted = (search.after, search.upto, &search.filter);
+        let is_it = |it: &&Arc<Selection>| (it.after, it.search.upto, &it.search.filter) == wanted;
+        self.0.iter().rev().find(is_it).cloned()
+    }
+
+    /// Caches a selection, unless it is empty or large.
+    pub(super) fn keep(&mut self, selection: Selection) -> Arc<Selection> {
+        let bytes: usize = selection.entries().iter().map(|entry| entry.bytes()).sum();
+        let selection = Arc::new(selection);
+        if (1..=KEPT_BYTES).contains(&bytes) {
             if self.0.len() >= KEPT {
                 self.0.pop_front();
             }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::*;
 use crate::clock;
-use crate::util::testing::Xorshift;
+use crate::util::testing::{Xorshift, rounds};
 
 /// Environment variable that sets the random seed, to reproduce an earlier run.
 const SEED: &str = "CONCLAVE_FORMATION_SEED";
@@ -331,7 +331,7 @@ fn one_cluster(seed: u64) {
 #[test]
 fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
     let mut seeds = Xorshift::from_environment(SEED);
-    for _ in 0..10_000 {
+    for _ in 0..rounds(10_000) {
         let seed = seeds.below(1 << 30) as u64 * 2;
         one_cluster(seed);
     }

@@ -9,6 +9,7 @@ use conclave_shared::api::cluster::MemberPlan;
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 
+use crate::events::PastKeys;
 use crate::multi::{self, Multi, PeerContact};
 use crate::node::locks::Hold;
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
@@ -16,7 +17,7 @@ use crate::node::watch::spans::SpanStream;
 use crate::node::{Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView};
 use crate::state::{
     Batch, BatchOutcome, Change, ChangeSet, Key, LockName, Op, Record, Rejection, RequestId,
-    SettledRequest, State,
+    SettledRequest, Span, State,
 };
 
 type ReadResult<T> = Result<Answer<T>, ServiceError>;
@@ -94,6 +95,23 @@ impl DataReader {
         point: HistoryPoint,
     ) -> ReadResult<Option<Arc<Record>>> {
         self.0.get_historical(options, key, point).await
+    }
+
+    pub(crate) async fn view_after(
+        &self,
+        options: &ReadOptions,
+        point: HistoryPoint,
+    ) -> Result<(Answer<Arc<StateView>>, u64), ServiceError> {
+        self.0.view_after(options, point).await
+    }
+
+    pub(crate) async fn read_past<T: Send + 'static>(
+        &self,
+        view: Arc<StateView>,
+        at: (Span, u64),
+        read: impl FnOnce(&PastKeys<'_>) -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        self.0.read_past(view, at, read).await
     }
 
     pub(crate) async fn versions(

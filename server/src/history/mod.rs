@@ -14,13 +14,15 @@
 //!
 //! A key's versions form a backward chain: each record has the revision that wrote it, and that
 //! revision's change holds the previous record. Only deletions and expiries, called *ends*, have
-//! index entries per key.
+//! entries in sled per key. Reads by range use the name index (`names`).
 
 mod index;
+mod names;
 mod page;
 mod query;
 mod recovery;
 mod scan;
+mod search;
 mod segments;
 mod store;
 #[cfg(test)]
@@ -36,9 +38,11 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-use crate::events::{Archive, Events, RingEntry};
+use crate::events::{
+    Archive, ChangeLocation, ChangeSearch, Events, MissingChanges, ReplacedRecords, RingEntry,
+};
 use crate::runtime;
-use crate::state::ChangeSet;
+use crate::state::Record;
 
 pub use query::{HistoryError, Version, Versions};
 pub use scan::{ChangeCursor, ChangeQuery, ScanEnd};
@@ -71,8 +75,8 @@ const SEGMENTS: u64 = 64;
 pub struct Limits {
     /// Number of revisions to retain.
     pub revisions: u64,
-    /// Maximum total size of the change sets, in bytes. Disk usage adds the index and up to one
-    /// segment (16 MiB, or 1/64 of this limit).
+    /// Maximum total size of the change sets and their postings, in bytes. Disk usage adds sled and
+    /// up to one segment (16 MiB, or 1/64 of this limit).
     pub bytes: u64,
     /// Maximum age, by the leader's or this node's wall clock, whichever is earlier.
     pub age: Duration,
@@ -186,7 +190,7 @@ impl History {
         events.attach(Arc::new(self.clone()));
         let history = self.clone();
         runtime::spawn(async move {
-            let mut left = TrimBacklog::Nothing;
+            let mut left = TrimBacklog::Some;
             while let Some(taken) = history.taken() {
                 if !has_room() {
                     runtime::sleep(ROOM).await;
@@ -202,10 +206,17 @@ impl History {
                     entries.iter().map(|it| it.bytes()).sum::<usize>() > PULL_BYTES / 2
                 });
                 let inner = history.0.clone();
-                let work = move || match pulled {
-                    Ok((floor, entries)) => inner.take(floor, &entries),
-                    Err(runtime::Elapsed) if left == TrimBacklog::Some => inner.trim_more(),
-                    Err(runtime::Elapsed) => inner.save(),
+                let work = move || {
+                    let left = match pulled {
+                        Ok((floor, entries)) => inner.take(floor, &entries),
+                        Err(runtime::Elapsed) if left == TrimBacklog::Some => inner.trim_more(),
+                        Err(runtime::Elapsed) => inner.save(),
+                    };
+                    if is_behind || inner.index_older_pages() {
+                        TrimBacklog::Some
+                    } else {
+                        left
+                    }
                 };
                 match runtime::blocking(work).await {
                     Ok(more) => left = more,
@@ -263,8 +274,24 @@ impl Archive for History {
         (!self.0.given_up.load(Ordering::Acquire)).then_some(taken)
     }
 
-    fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>> {
-        self.0.read(after, bytes)
+    fn search(&self, search: &mut ChangeSearch) -> Result<(), MissingChanges> {
+        self.0.search(search)
+    }
+
+    fn find_replaced(
+        &self,
+        replaced: &mut ReplacedRecords,
+        upto: u64,
+    ) -> Result<(), MissingChanges> {
+        self.0.find_replaced(replaced, upto)
+    }
+
+    fn replaced_record(
+        &self,
+        change: ChangeLocation,
+        revision: u64,
+    ) -> Result<Arc<Record>, MissingChanges> {
+        self.0.replaced_record(change, revision)
     }
 
     fn sync(&self) -> io::Result<()> {

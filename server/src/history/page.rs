@@ -5,6 +5,7 @@
 //! mf                             revision after which history restarted following a gap
 //! ms                             last durable revision, and the end offset of the durable pages
 //! p [first u64]                  a page by its first revision: where it is, and its header
+//! n [last u64]                   a run of the name index by its last revision: where it is
 //! e [length u16][key][rev u64]   a revision at which a key was deleted or expired
 //! t [second u64] -> revision     newest revision at the end of that wall clock second, never
 //!                                decreasing; the entry for the last second may lag behind
@@ -72,6 +73,8 @@ pub(super) struct HistoryPage {
     pub(super) header: PageHeader,
     /// In revision order; never empty.
     pub(super) sets: Vec<ChangeSet>,
+    /// The encoded sets.
+    pub(super) body: Vec<u8>,
 }
 
 pub(super) fn damaged(what: impl Into<String>) -> io::Error {
@@ -247,6 +250,7 @@ impl PageRecord {
                 first,
                 header,
                 sets,
+                body,
             })),
             false => Err(damaged(format!(
                 "page {first} has the wrong number of change sets"
@@ -300,6 +304,23 @@ pub(super) fn next(index: &Index, first: u64) -> io::Result<Option<PageRecord>> 
     let next = index.first(&page_name(from), &page_name(u64::MAX))?;
     next.map(|(name, record)| PageRecord::decode(&name, &record))
         .transpose()
+}
+
+/// Returns the stored page with the first change after a revision.
+///
+/// # Errors
+///
+/// The store fails, or that page is missing and a later one is not.
+pub(super) fn following(index: &Index, revision: u64) -> io::Result<Option<PageRecord>> {
+    // In the other order, the wanted page and the next could be stored between the two look-ups.
+    let later = next(index, revision)?;
+    if later.is_some_and(|page| page.header.after <= revision) {
+        return Ok(later);
+    }
+    match at_or_below(index, revision)?.filter(|page| page.header.last > revision) {
+        None if later.is_some() => Err(damaged(format!("revisions after {revision} are missing"))),
+        page => Ok(page),
+    }
 }
 
 /// Records the last durable revision and the end offset of its pages.

@@ -1,5 +1,4 @@
-//! History queries: changes after a revision, the versions of a key, and the revision at a given
-//! time.
+//! History queries: the versions of a key, and the revision at a given time.
 
 use std::io;
 use std::sync::Arc;
@@ -112,68 +111,8 @@ impl HistoryInner {
         HistoryError::Gone { oldest }
     }
 
-    fn taken(&self) -> u64 {
+    pub(super) fn taken(&self) -> u64 {
         self.taken.load(Ordering::Acquire)
-    }
-
-    /// Returns change sets after a revision; see [`crate::events::Archive::read`].
-    pub(super) fn read(&self, after: u64, bytes: usize) -> io::Result<Vec<ChangeSet>> {
-        // Read the open page first, so that a page stored concurrently cannot be missed.
-        let open = self.open.read().clone();
-        let mut found = Vec::new();
-        let mut size = 0;
-        // Returns false when there is no more room.
-        let mut add = |set: ChangeSet| {
-            size += set.bytes();
-            let fits = found.is_empty() || size <= bytes;
-            if fits {
-                found.push(set);
-            }
-            fits
-        };
-        let end = open.first().map_or(u64::MAX, |entry| entry.revision());
-        let whole = self.using(|store| {
-            let index = &store.index;
-            let mut stored = match page::at_or_below(index, after)? {
-                Some(stored) => Some(stored),
-                None => page::next(index, 0)?,
-            };
-            let mut at = after;
-            while let Some(this) = stored.filter(|it| it.first < end) {
-                stored = page::next(index, this.first)?;
-                if this.header.last <= after {
-                    continue;
-                }
-                let page = match this.header.after > at {
-                    true => None,
-                    false => this.read(store)?,
-                };
-                let Some(page) = page else {
-                    if self.floor() > after {
-                        return Ok(false);
-                    }
-                    return Err(damaged(format!("revisions after {at} are missing")));
-                };
-                at = at.max(this.header.last);
-                let wanted = page.sets.into_iter().filter(|set| set.revision > after);
-                for set in wanted {
-                    if !add(set) {
-                        return Ok(true);
-                    }
-                }
-            }
-            for entry in open.iter().filter(|entry| entry.revision() > after) {
-                if !add(entry.set().clone()) {
-                    break;
-                }
-            }
-            Ok(true)
-        });
-        // Part of the range has been trimmed. An empty result signals that to the caller.
-        if self.floor() > after {
-            return Ok(Vec::new());
-        }
-        whole.map(|_whole| found)
     }
 
     /// Runs a backward query over a key's changes, reading at most `pages` pages.

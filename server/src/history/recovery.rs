@@ -74,6 +74,7 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
             return Err(damaged("its index has lost its contents"));
         }
         let recovered = recover(&store, owner)?;
+        store.load_runs(recovered.floor, recovered.taken)?;
         if is_new {
             store.index.sync()?;
             fs::write(&mark, [])?;

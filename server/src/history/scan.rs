@@ -1,8 +1,10 @@
 //! A backward scan over the changes of all keys, locks and members.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::{ControlFlow, RangeInclusive};
 
+use super::names::PostingQuery;
 use super::page;
 use super::store::Store;
 use super::{History, HistoryError};
@@ -112,6 +114,40 @@ fn oldest_time(store: &Store, floor: u64) -> io::Result<Option<u64>> {
     Ok(first.map(|set| set.wall_time_ms))
 }
 
+/// The revisions that may match, in the run of the name index that a scan has reached.
+struct ScanCandidates {
+    /// The run begins after this revision.
+    after: u64,
+    revisions: BTreeSet<u64>,
+}
+
+impl ScanCandidates {
+    /// Returns a revision after which nothing matches, up to `upto`.
+    fn at_or_below(&mut self, store: &Store, filter: &Filter, upto: u64) -> io::Result<u64> {
+        if upto <= self.after {
+            self.revisions.clear();
+            let query = PostingQuery {
+                ranges: filter.ranges(),
+                kinds: filter.kinds(),
+                after: 0,
+                upto,
+                is_for_past: false,
+            };
+            let run = store.visit_postings(upto, &query, &mut |_, posting| {
+                self.revisions.insert(posting.revision);
+                true
+            })?;
+            let Some(run) = run else { return Ok(upto) };
+            self.after = run.after;
+        }
+        Ok(*self
+            .revisions
+            .range(..=upto)
+            .next_back()
+            .unwrap_or(&self.after))
+    }
+}
+
 /// A scan in progress. Its steps break when a limit is reached.
 struct ChangeScan<'a, F> {
     query: &'a ChangeQuery,
@@ -128,10 +164,19 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
         let ChangeCursor { revision, changes } = self.position;
         let mut newest = revision.saturating_sub(u64::from(changes == 0));
         let mut bytes = 0;
+        let mut candidates = ScanCandidates {
+            after: u64::MAX,
+            revisions: BTreeSet::new(),
+        };
         while let Some(stored) = page::at_or_below(&store.index, newest)? {
+            newest = newest.min(stored.header.last);
             let header = stored.header;
             if header.last <= self.floor || header.wall_ms < *self.query.times.start() {
                 break;
+            }
+            newest = candidates.at_or_below(store, &self.query.filter, newest)?;
+            if newest < stored.first {
+                continue;
             }
             if bytes >= SCANNED_BYTES {
                 return Ok(ControlFlow::Break(()));

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use super::index::Index;
+use super::names::NameIndex;
 use super::segments::{EndOffset, Segments};
 
 /// Folder of the segments, beside sled's files.
@@ -13,6 +14,7 @@ const PAGES: &str = "pages";
 pub(super) struct Store {
     pub(super) index: Index,
     pub(super) segments: Segments,
+    pub(super) names: NameIndex,
 }
 
 impl Store {
@@ -25,6 +27,7 @@ impl Store {
         Ok(Self {
             index: Index::open(path)?,
             segments: Segments::open(&path.join(PAGES), segment_bytes)?,
+            names: NameIndex::default(),
         })
     }
 
@@ -32,6 +35,7 @@ impl Store {
         Self {
             index: Index::in_memory(),
             segments: Segments::in_memory(segment_bytes),
+            names: NameIndex::default(),
         }
     }
 

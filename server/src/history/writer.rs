@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::index::Index;
+use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
 use super::{HistoryInner, Stats};
@@ -18,7 +19,7 @@ const TRIMMED_AT_ONCE: usize = 512;
 /// Overhead of the index entry for a deleted or expired key, bytes.
 const END_BYTES: usize = 32;
 
-/// Whether there is more to be trimmed.
+/// Whether there is more to be trimmed or indexed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TrimBacklog {
     Nothing,
@@ -60,7 +61,8 @@ impl PageWriter {
         let header = &mut self.header;
         header.ends += ends;
         header.sets += 1;
-        header.bytes += bytes as u64;
+        let postings = set.changes.iter().map(|it| it.name().len() + POSTING_BYTES);
+        header.bytes += (bytes + postings.sum::<usize>()) as u64;
         header.last = set.revision;
         header.wall_ms = header.wall_ms.max(set.wall_time_ms);
         if set.wall_time_ms > 0 {
@@ -228,6 +230,7 @@ impl HistoryInner {
         writer.header = empty_page(floor, writer.header.before);
         self.floor.store(floor, Ordering::Release);
         self.taken.store(floor, Ordering::Release);
+        store.begin_run(floor);
         sweep_ends(&store.index, floor)
     }
 
@@ -272,6 +275,7 @@ impl HistoryInner {
         // The open page cannot change meanwhile, because the caller holds the writer lock.
         let sets = self.open.read().clone();
         writer.index(&store.index, sets.iter().map(|entry| entry.set()))?;
+        store.index_names(&stored, &writer.body, sets.iter().map(|entry| entry.set()))?;
         // Clear only after storing: readers check the open page first, so they never miss a change.
         self.open.write().clear();
         writer.front.get_or_insert(stored);
@@ -304,6 +308,7 @@ impl HistoryInner {
         }
         if trimmed > 0 {
             self.trim_times(&store.index)?;
+            store.trim_runs(self.floor())?;
             if let Some(front) = &writer.front {
                 store.segments.remove_before(front.position.segment)?;
             }

@@ -20,11 +20,11 @@ use super::json_text;
 use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
-use crate::events::{Filter, Rendering, RingEntry, Selection};
+use crate::events::{Rendering, RingEntry, Selection};
 use crate::gateway::Need;
 use crate::mutants::{self, Mutant};
 use crate::node::watch::{Watch, WatchEvent, WatchRequest};
-use crate::serving::Edge;
+use crate::serving::{BudgetShare, Edge, RequestBudget};
 use crate::state::{Change, ChangeSet};
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
@@ -36,6 +36,11 @@ const PIECE_BYTES: usize = 4 << 10;
 /// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix
 /// delete can be arbitrarily large.
 const LARGE_BYTES: usize = 4 << 20;
+
+/// Changes above this size need a share of the budget, unless other streams share them.
+const UNRESERVED_BYTES: usize = 64 << 10;
+/// They are held as read and as rendered, and base64 adds a third.
+const CHANGE_COPIES: usize = 3;
 
 /// Tells a client how long to wait before it reconnects, milliseconds.
 pub(crate) const RETRY: &[u8] = b"retry: 1000\n\n";
@@ -129,13 +134,14 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
         pieces: [].into(),
         next: 0,
         large: None,
+        share: None,
         out: BytesMut::from(RETRY),
     };
     response(stream::unfold(
         (edge, writer),
         |(edge, mut writer)| async move {
             let piece = tokio::select! {
-                piece = writer.next() => piece?,
+                piece = writer.next(edge.budget()) => piece?,
                 () = edge.draining() => return None,
             };
             // Check the token before each chunk. A revocation is applied before later changes reach
@@ -157,6 +163,8 @@ struct SseWriter<S> {
     next: usize,
     /// The large revision being sent.
     large: Option<LargeRevision>,
+    /// The memory of the changes being sent, or of those that were put back.
+    share: Option<BudgetShare>,
     /// Pending output other than changes, such as heartbeats. It is sent first.
     out: BytesMut,
 }
@@ -169,7 +177,7 @@ struct LargeRevision {
 }
 
 impl<S: EventFormat> SseWriter<S> {
-    async fn next(&mut self) -> Option<Bytes> {
+    async fn next(&mut self, budget: &RequestBudget) -> Option<Bytes> {
         loop {
             if let Some(piece) = self.piece() {
                 return Some(piece);
@@ -178,10 +186,11 @@ impl<S: EventFormat> SseWriter<S> {
                 // A stream that catches up never has to wait. Without yielding, it would hold up the
                 // other connections of its thread.
                 Ok(Some(WatchEvent::Changes(selection))) => {
-                    if !selection.is_all() {
+                    let is_all = selection.is_all();
+                    self.begin(selection, budget).await;
+                    if !is_all {
                         tokio::task::yield_now().await;
                     }
-                    self.begin(selection);
                 }
                 Ok(Some(event)) => {
                     if matches!(event, WatchEvent::State(_)) {
@@ -198,7 +207,17 @@ impl<S: EventFormat> SseWriter<S> {
         }
     }
 
-    fn begin(&mut self, selection: Arc<Selection>) {
+    async fn begin(&mut self, selection: Arc<Selection>, budget: &RequestBudget) {
+        let (bytes, spare) = (selection.own_bytes(), self.share.take());
+        if bytes > UNRESERVED_BYTES {
+            self.share = budget.try_reserve_for_stream(CHANGE_COPIES * bytes, spare);
+            if self.share.is_none() {
+                self.watch.put_back(&selection);
+                drop(selection);
+                self.share = Some(Box::pin(budget.reserve_for_stream(CHANGE_COPIES * bytes)).await);
+                return;
+            }
+        }
         let is_large = |entry: &Arc<RingEntry>| entry.bytes() >= LARGE_BYTES;
         // Checking the first entry is enough: a large revision is never batched with others.
         if selection.entries().first().is_some_and(is_large) {
@@ -221,12 +240,16 @@ impl<S: EventFormat> SseWriter<S> {
                 selection: large.selection.clone(),
                 written,
             });
+            self.share.take_if(|_| written == 0);
             return Some(part);
         }
         let piece = self.pieces.get(self.next)?.clone();
         self.next += 1;
         if self.next == self.pieces.len() {
             self.pieces = [].into();
+            if let Some(share) = self.share.take() {
+                return Some(share.hold(piece));
+            }
         }
         Some(piece)
     }
@@ -235,25 +258,14 @@ impl<S: EventFormat> SseWriter<S> {
     /// when done. Only the last message has the id, so a client that disconnects midway gets the
     /// whole revision again.
     fn part(&self, large: &LargeRevision) -> (Bytes, usize) {
-        let filter = large.selection.filter();
         let Some(entry) = large.selection.entries().first() else {
             return (Bytes::new(), 0);
         };
         let set = entry.set();
-        let last = set
-            .changes
-            .iter()
-            .rposition(|change| filter.matches(change));
         let mut out = BytesMut::new();
-        for (at, change) in set.changes.iter().enumerate().skip(large.written) {
-            if filter.matches(change) {
-                let id = (Some(at) == last).then_some(set.revision);
-                self.shape.write_change(&mut out, set, change, id);
-            }
-            if Some(at) >= last {
-                break;
-            }
-            if out.len() >= PIECE_BYTES {
+        for at in large.written..set.changes.len() {
+            write_change(&mut out, set, at, &self.shape);
+            if out.len() >= PIECE_BYTES && at + 1 < set.changes.len() {
                 return (out.freeze(), at + 1);
             }
         }
@@ -267,7 +279,7 @@ fn pieces(selection: &Selection, shape: &impl EventFormat) -> Vec<Bytes> {
     let mut pieces = Vec::new();
     let mut out = BytesMut::new();
     for entry in selection.entries() {
-        let revision = render(entry, selection.filter(), shape);
+        let revision = render(entry, shape);
         if out.len() + revision.len() > PIECE_BYTES && !out.is_empty() {
             pieces.push(std::mem::take(&mut out).freeze());
         }
@@ -286,26 +298,19 @@ fn pieces(selection: &Selection, shape: &impl EventFormat) -> Vec<Bytes> {
     pieces
 }
 
-/// Renders the changes of one revision that match a filter. If all match, the result is cached for
-/// other watchers. The last message carries the id.
-fn render(entry: &RingEntry, filter: &Filter, shape: &impl EventFormat) -> Bytes {
-    let write = |set: &ChangeSet, wanted: &dyn Fn(&Change) -> bool| {
+/// Renders one revision, once for all watchers that share the entry.
+fn render(entry: &RingEntry, shape: &impl EventFormat) -> Bytes {
+    entry.form(shape.form(), |set| {
         let mut out = BytesMut::new();
-        let last = set.changes.iter().rposition(wanted);
-        for (at, change) in set.changes.iter().enumerate() {
-            if wanted(change) {
-                let id = (Some(at) == last).then_some(set.revision);
-                shape.write_change(&mut out, set, change, id);
-            }
-        }
+        (0..set.changes.len()).for_each(|at| write_change(&mut out, set, at, shape));
         out.freeze()
-    };
-    let set = entry.set();
-    if set.changes.iter().all(|change| filter.matches(change)) {
-        entry.form(shape.form(), |set| write(set, &|_| true))
-    } else {
-        write(set, &|change| filter.matches(change))
-    }
+    })
+}
+
+/// Appends one change of a revision. The last one carries the id.
+fn write_change(out: &mut BytesMut, set: &ChangeSet, at: usize, shape: &impl EventFormat) {
+    let id = (at + 1 == set.changes.len()).then_some(set.revision);
+    shape.write_change(out, set, &set.changes[at], id);
 }
 
 /// Responds with a stream of events. The first chunk is sent immediately.

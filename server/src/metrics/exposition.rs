@@ -52,6 +52,8 @@ families! {
         "Time from an HTTP request to its response headers.";
     REFUSED = Counter "conclave_refused", "",
         "Requests that a secured node refused for lack of TLS, a valid token or a permission";
+    SLOW_CLIENTS = Counter "conclave_slow_clients_ended", "",
+        "Calls, streams and connections that were ended to free their memory, by reason.";
     LOG_LOST = Counter "conclave_log_lines_lost", "",
         "Log lines dropped because the log output was blocked or a disk was full.";
     WATCHERS = Gauge "conclave_watchers", "",
@@ -278,6 +280,13 @@ impl Scrape {
                     &mut encoder.encode_family(&labels)?,
                     refused.load(Ordering::Relaxed),
                 )?;
+            }
+            Ok(())
+        })?;
+        page.family(&SLOW_CLIENTS, |mut encoder| {
+            for (reason, ended) in super::SlowClient::LABELS.iter().zip(&inner.slow_clients) {
+                let (labels, ended) = ([("reason", *reason)], ended.load(Ordering::Relaxed));
+                count(&mut encoder.encode_family(&labels)?, ended)?;
             }
             Ok(())
         })?;

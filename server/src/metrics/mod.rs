@@ -61,6 +61,20 @@ impl ProposalResult {
     }
 }
 
+/// Why a node has ended a client's call, stream or connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlowClient {
+    NotReading,
+    NotSending,
+    /// It has sent more than the node can hold for calls that wait.
+    SentAhead,
+}
+
+impl SlowClient {
+    /// The labels in `/metrics`, in the order of the variants.
+    const LABELS: [&str; 3] = ["not_reading", "not_sending", "sent_ahead"];
+}
+
 /// Handle to one node's metrics; clones share them.
 #[derive(Debug, Clone)]
 pub struct Metrics(Arc<MetricsInner>);
@@ -73,6 +87,7 @@ struct MetricsInner {
     requests: RequestCounters,
     proposals: [AtomicU64; ProposalResult::ALL.len()],
     refused: [AtomicU64; ACCESS_REFUSALS.len()],
+    slow_clients: [AtomicU64; SlowClient::LABELS.len()],
     batches: Sizes,
     commit: Latencies,
     applied: AtomicU64,
@@ -101,6 +116,7 @@ impl Default for Metrics {
             requests: RequestCounters::default(),
             proposals: Default::default(),
             refused: Default::default(),
+            slow_clients: Default::default(),
             batches: Sizes::default(),
             commit: Latencies::default(),
             applied: AtomicU64::new(0),
@@ -129,6 +145,11 @@ impl Metrics {
         if let Some(index) = ACCESS_REFUSALS.iter().position(|known| *known == code) {
             self.0.refused[index].fetch_add(1, Ordering::Relaxed);
         }
+    }
+
+    /// Counts an ending, and returns how many there have been for this reason.
+    pub fn slow_client(&self, reason: SlowClient) -> u64 {
+        self.0.slow_clients[reason as usize].fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Counts a proposal. `duration` is recorded only if the proposal was committed.

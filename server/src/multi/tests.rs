@@ -16,7 +16,7 @@ use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, State
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::state::{Key, shared};
-use crate::util::testing::Xorshift;
+use crate::util::testing::{Xorshift, rounds};
 
 const SCHEDULES: u64 = 2_000;
 /// Number of schedules when `CONCLAVE_TEST_FULL` is set.
@@ -438,7 +438,11 @@ fn broken_rules_are_noticed() {
 #[expect(clippy::disallowed_methods, reason = "a test that can be long")]
 fn every_schedule_leaves_what_follows_from_the_changes() {
     let is_full = std::env::var_os("CONCLAVE_TEST_FULL").is_some();
-    let schedules = if is_full { ALL_SCHEDULES } else { SCHEDULES };
+    let schedules = if is_full {
+        ALL_SCHEDULES
+    } else {
+        rounds(SCHEDULES)
+    };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for first in 0..threads as u64 {

@@ -31,6 +31,7 @@ pub struct BackgroundTasks {
     _claims: [Task; 2],
     _renewals: Task,
     _comparisons: Task,
+    _leader_contact: Task,
 }
 
 impl BackgroundTasks {
@@ -47,6 +48,7 @@ impl BackgroundTasks {
             _ticks: runtime::spawn(super::leader::expiry::keep_ticking(node.clone())),
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
+            _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
             _comparisons: runtime::spawn(node.clone().keep_comparing()),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),

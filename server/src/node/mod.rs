@@ -77,6 +77,8 @@ pub struct NodeOptions {
     pub is_exposed: bool,
     pub metrics: Metrics,
     pub memory: MemoryLimits,
+    /// Maximum number of change streams, of both APIs together.
+    pub max_streams: usize,
     /// The advertised address of the etcd API, `host:port`.
     pub etcd: Option<String>,
 }

@@ -2,15 +2,21 @@
 //!
 //! A request reserves all that it may need in one step, so requests never wait for each other in a
 //! circle. Small bodies need no reservation: the limit on connections bounds them.
+//!
+//! Streams may use only half of the budget, so they cannot block writes. One HTTP/2 connection may
+//! use half of either, so its calls queue behind each other rather than in front of other clients.
+//! While anybody waits, a client that does not read or send loses its share (`slow_clients`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, limits};
+use futures::FutureExt as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::RequestRefusal;
+use super::account::{self, MemoryClaim};
 
 /// Bodies up to this size need no reservation.
 pub(crate) const SMALL_BYTES: usize = 16 << 10;
@@ -21,25 +27,77 @@ const COPIES: usize = 4;
 /// Calls of the etcd API in progress, streams aside. One connection can carry many, so the limit on
 /// connections does not bound their small bodies.
 const CALLS: usize = 4_096;
+const CALLS_PER_CONNECTION: usize = 1_024;
 /// Longest wait for a reservation.
 const WAIT: Duration = Duration::from_secs(20);
 /// One page may be rendered at a time for each of this many bytes of the budget.
 const BYTES_PER_PAGE: usize = 16 << 20;
 
+/// Permits that are given out in the order of the requests.
+#[derive(Debug, Clone)]
+struct PermitPool {
+    free: Arc<Semaphore>,
+    size: usize,
+}
+
+impl PermitPool {
+    fn new(size: usize) -> Self {
+        Self {
+            free: Arc::new(Semaphore::new(size)),
+            size,
+        }
+    }
+
+    async fn take(&self, permits: usize) -> Option<OwnedSemaphorePermit> {
+        let permits = permits.min(self.size) as u32;
+        if let Ok(taken) = self.free.clone().try_acquire_many_owned(permits) {
+            return Some(taken);
+        }
+        let _waiter = Arc::downgrade(&self.free);
+        self.free.clone().acquire_many_owned(permits).await.ok()
+    }
+
+    fn has_waiters(&self) -> bool {
+        Arc::weak_count(&self.free) > 0
+    }
+}
+
 /// The budget; clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestBudget {
-    /// `None` without a memory limit, as is `pages`.
-    kib: Option<Arc<Semaphore>>,
+    kib: PermitPool,
+    /// A stream takes this in addition to `kib`.
+    stream_kib: PermitPool,
     /// Limits the pages that are being rendered, whose size is not known yet.
-    pages: Option<Arc<Semaphore>>,
+    pages: PermitPool,
+    call_slots: PermitPool,
+    /// Bytes that HTTP/2 clients have sent ahead for calls that wait.
+    backlog_bytes: Arc<Semaphore>,
+    /// `None` without a memory limit.
     bytes: Option<usize>,
-    call_slots: Arc<Semaphore>,
+}
+
+/// The part of the budget that one HTTP/2 connection may use.
+#[derive(Debug)]
+pub(crate) struct ConnectionQuota {
+    call_kib: PermitPool,
+    stream_kib: PermitPool,
+    call_slots: PermitPool,
+}
+
+impl ConnectionQuota {
+    pub(crate) const fn calls(&self) -> usize {
+        self.call_slots.size
+    }
 }
 
 /// A part of the budget, returned on drop.
 #[derive(Debug, Default)]
-pub(crate) struct BudgetShare(Option<OwnedSemaphorePermit>);
+pub(crate) struct BudgetShare {
+    permits: Vec<OwnedSemaphorePermit>,
+    bytes: usize,
+    _claim: Option<MemoryClaim>,
+}
 
 /// The permission to render one page.
 #[derive(Debug)]
@@ -52,21 +110,13 @@ fn kib(bytes: usize) -> usize {
     bytes.div_ceil(1 << 10)
 }
 
-/// Takes permits, in the order of the requests.
-async fn acquire(
-    from: Option<&Arc<Semaphore>>,
-    permits: usize,
-) -> Result<Option<OwnedSemaphorePermit>, RequestRefusal> {
-    let Some(semaphore) = from.cloned() else {
-        return Ok(None);
-    };
-    match tokio::time::timeout(WAIT, semaphore.acquire_many_owned(permits as u32)).await {
-        Ok(permit) => Ok(permit.ok()),
-        Err(_elapsed) => Err(RequestRefusal::new(
+async fn within_wait<T>(wait: impl Future<Output = T>) -> Result<T, RequestRefusal> {
+    tokio::time::timeout(WAIT, wait).await.map_err(|_elapsed| {
+        RequestRefusal::new(
             ErrorCode::Overloaded,
             "other large requests fill this node's memory for requests",
-        )),
-    }
+        )
+    })
 }
 
 impl RequestBudget {
@@ -74,17 +124,73 @@ impl RequestBudget {
     pub(crate) fn new(bytes: Option<u64>) -> Self {
         let bytes = bytes.and_then(|bytes| usize::try_from(bytes).ok());
         let bytes = bytes.map(|bytes| bytes.max(COPIES * limits::BODY_BYTES));
+        let all = bytes.unwrap_or(Semaphore::MAX_PERMITS);
         Self {
-            kib: bytes.map(|bytes| Arc::new(Semaphore::new(kib(bytes)))),
-            pages: bytes.map(|bytes| Arc::new(Semaphore::new(bytes / BYTES_PER_PAGE))),
+            kib: PermitPool::new(kib(all)),
+            stream_kib: PermitPool::new(kib(all / 2)),
+            pages: PermitPool::new(all / BYTES_PER_PAGE),
+            call_slots: PermitPool::new(CALLS),
+            backlog_bytes: Arc::new(Semaphore::new(all / 2)),
             bytes,
-            call_slots: Arc::new(Semaphore::new(CALLS)),
         }
     }
 
-    /// Returns the slots for calls of the etcd API.
-    pub(crate) fn call_slots(&self) -> Arc<Semaphore> {
-        self.call_slots.clone()
+    pub(crate) fn connection_quota(&self) -> ConnectionQuota {
+        ConnectionQuota {
+            call_kib: PermitPool::new(self.kib.size / 2),
+            stream_kib: PermitPool::new(self.stream_kib.size / 2),
+            call_slots: PermitPool::new(CALLS_PER_CONNECTION),
+        }
+    }
+
+    /// Returns true if anybody waits for memory of the node, or of this task's connection.
+    pub(super) fn has_waiters(&self) -> bool {
+        let quota = account::quota();
+        let own = quota.iter().flat_map(|it| [&it.call_kib, &it.stream_kib]);
+        own.chain([&self.kib, &self.stream_kib, &self.call_slots])
+            .any(PermitPool::has_waiters)
+    }
+
+    /// Takes a slot for a call of the etcd API.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::reserve`].
+    pub(crate) async fn call_slot(&self) -> Result<BudgetShare, RequestRefusal> {
+        within_wait(BudgetShare::take(
+            1,
+            |it| &it.call_slots,
+            &[&self.call_slots],
+        ))
+        .await
+    }
+
+    pub(crate) const fn backlog_bytes(&self) -> &Arc<Semaphore> {
+        &self.backlog_bytes
+    }
+
+    /// Reserves the memory for a stream's message. The wait has no time limit: every share ahead of
+    /// it is either in use or taken away.
+    pub(crate) async fn reserve_for_stream(&self, bytes: usize) -> BudgetShare {
+        let (taken, pools) = (
+            bytes.min(self.stream_kib.size << 10),
+            [&self.stream_kib, &self.kib],
+        );
+        BudgetShare {
+            bytes,
+            ..BudgetShare::take(taken, |it| &it.stream_kib, &pools).await
+        }
+    }
+
+    /// As [`Self::reserve_for_stream`], without waiting. Uses `spare` if that is large enough.
+    pub(crate) fn try_reserve_for_stream(
+        &self,
+        bytes: usize,
+        spare: Option<BudgetShare>,
+    ) -> Option<BudgetShare> {
+        spare
+            .filter(|it| it.covers(bytes))
+            .or_else(|| self.reserve_for_stream(bytes).now_or_never())
     }
 
     /// Returns the size of the whole budget; `None` without a limit.
@@ -101,8 +207,7 @@ impl RequestBudget {
         &self,
         bytes: usize,
     ) -> Result<BudgetShare, RequestRefusal> {
-        let wanted = kib(bytes.min(self.bytes.unwrap_or(0)));
-        acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
+        within_wait(BudgetShare::take(bytes, |it| &it.call_kib, &[&self.kib])).await
     }
 
     /// Reserves the memory for a request body of up to `bytes`.
@@ -111,8 +216,8 @@ impl RequestBudget {
     ///
     /// 429 after [`WAIT`].
     pub(crate) async fn reserve(&self, bytes: usize) -> Result<BudgetShare, RequestRefusal> {
-        let wanted = kib(COPIES * bytes.min(limits::BODY_BYTES));
-        acquire(self.kib.as_ref(), wanted).await.map(BudgetShare)
+        self.reserve_exactly(COPIES * bytes.min(limits::BODY_BYTES))
+            .await
     }
 
     /// Waits until a page may be rendered.
@@ -122,16 +227,41 @@ impl RequestBudget {
     /// As [`Self::reserve`].
     pub(crate) async fn page_turn(&self) -> Result<PageTurn, RequestRefusal> {
         Ok(PageTurn {
-            _permit: acquire(self.pages.as_ref(), 1).await?,
+            _permit: within_wait(self.pages.take(1)).await?,
             budget: self.clone(),
         })
     }
 }
 
 impl BudgetShare {
+    /// Takes a permit per KiB: first from the connection's pool, then from each of the node's.
+    async fn take(
+        bytes: usize,
+        own: fn(&ConnectionQuota) -> &PermitPool,
+        pools: &[&PermitPool],
+    ) -> Self {
+        let (_claim, mut permits) = (MemoryClaim::new(bytes), Vec::new());
+        if let Some(quota) = account::quota() {
+            permits.extend(own(&quota).take(kib(bytes)).await);
+        }
+        for pool in pools {
+            permits.extend(pool.take(kib(bytes)).await);
+        }
+        Self {
+            permits,
+            bytes,
+            _claim,
+        }
+    }
+
+    pub(crate) const fn covers(&self, bytes: usize) -> bool {
+        self.bytes >= bytes
+    }
+
     /// Returns the part that a request body of `bytes` does not need.
     pub(crate) fn shrink_to(&mut self, bytes: usize) {
-        if let Some(permit) = &mut self.0 {
+        self.bytes = self.bytes.min(COPIES * bytes);
+        for permit in &mut self.permits {
             let spare = permit.num_permits().saturating_sub(kib(COPIES * bytes));
             drop(permit.split(spare));
         }
@@ -169,8 +299,6 @@ impl PageTurn {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
-
     use super::*;
 
     #[tokio::test]

@@ -107,7 +107,8 @@ impl HttpServer {
                 Err(error) => tracing::warn!(%error, "a connection cannot be served: {error}"),
             }
         };
-        self.connections.spawn_on(serve, thread.handle());
+        self.connections
+            .spawn_on(super::with_account(None, serve), thread.handle());
     }
 }
 

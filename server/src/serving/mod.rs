@@ -1,6 +1,7 @@
 //! What the HTTP port and the etcd port share: the accept loop, the threads, the limits, the checks
 //! of browsers and the audit log. Nothing here knows the messages of either API.
 
+mod account;
 mod audit;
 pub(crate) mod browser;
 mod budget;
@@ -8,9 +9,11 @@ mod edge;
 mod listener;
 mod options;
 mod refusal;
+mod slow_clients;
 mod stream;
 mod threads;
 
+pub(crate) use account::with_account;
 pub(crate) use audit::AuditEntry;
 pub use browser::HostCheck;
 pub(crate) use budget::{BudgetShare, PageTurn, RequestBudget, SMALL_BYTES};
@@ -18,5 +21,6 @@ pub use edge::Edge;
 pub(crate) use listener::{accept_clients, is_due};
 pub use options::HttpOptions;
 pub(crate) use refusal::RequestRefusal;
+pub(crate) use slow_clients::TransferPace;
 pub(crate) use stream::{ClientStream, ConnectionFlags};
 pub use threads::Threads;

@@ -11,6 +11,8 @@ use crate::security::NodeSecurity;
 pub struct HttpOptions {
     /// Maximum concurrent connections across all clients; further connections wait to be accepted.
     pub max_connections: usize,
+    /// The node's limit of change streams. One HTTP/2 connection may carry all of them.
+    pub max_streams: usize,
     /// Timeout for receiving a request's headers. It also closes idle connections.
     pub header_timeout: Duration,
     /// Maximum size of the request line and headers, in bytes. Larger requests get a 431.
@@ -43,6 +45,7 @@ impl Default for HttpOptions {
     fn default() -> Self {
         Self {
             max_connections: 4_096,
+            max_streams: 2_048,
             header_timeout: Duration::from_secs(10),
             max_header_bytes: 64 << 10,
             body_idle_timeout: Duration::from_secs(30),

@@ -10,6 +10,7 @@
 use std::future::Future as _;
 use std::io;
 use std::mem::MaybeUninit;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,6 +20,9 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
+
+use super::{Edge, TransferPace};
+use crate::metrics::SlowClient;
 
 /// Discarding unread input ends after a pause of this length, and at the latest after `LINGER`.
 const LINGER_PAUSE: Duration = Duration::from_secs(2);
@@ -64,11 +68,13 @@ impl ConnectionFlags {
     }
 }
 
-/// A stream whose writes fail after `timeout` without progress.
+/// A stream whose writes fail when the client does not read.
 #[derive(Debug)]
 pub(crate) struct ClientStream<S> {
     stream: S,
-    timeout: Duration,
+    edge: Edge,
+    address: Option<SocketAddr>,
+    pace: TransferPace,
     /// Created when first needed, then reused.
     timer: Option<Pin<Box<Sleep>>>,
     /// Deadline of the pending write.
@@ -90,10 +96,12 @@ enum CloseState {
 }
 
 impl<S> ClientStream<S> {
-    pub(crate) fn new(stream: S, timeout: Duration) -> Self {
+    pub(crate) fn new(stream: S, edge: &Edge, address: Option<SocketAddr>) -> Self {
         Self {
             stream,
-            timeout,
+            edge: edge.clone(),
+            address,
+            pace: TransferPace::RESPONSE,
             timer: None,
             waits_until: None,
             ending: CloseState::NotYet,
@@ -112,13 +120,21 @@ impl<S> ClientStream<S> {
         done: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if done.is_ready() {
-            self.waits_until = None;
+            (self.waits_until, self.pace) = (None, TransferPace::RESPONSE);
             return done;
         }
-        let until = *self
-            .waits_until
-            .get_or_insert_with(|| Instant::from_std(crate::clock::now()) + self.timeout);
-        ready!(self.poll_timer(cx, until));
+        let (now, timeout) = (
+            || Instant::from_std(crate::clock::now()),
+            self.edge.options().write_idle_timeout,
+        );
+        let until = *self.waits_until.get_or_insert_with(|| now() + timeout);
+        while now() < until
+            && let Some(check) = self.pace.next_check(self.edge.budget())
+        {
+            ready!(self.poll_timer(cx, until.min(check.into())));
+        }
+        self.edge
+            .report_slow_client(SlowClient::NotReading, self.address);
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
             "the client stopped reading the response",
@@ -244,6 +260,14 @@ mod tests {
 
     use super::*;
 
+    fn with_timeout<S>(stream: S, write_idle_timeout: Duration) -> ClientStream<S> {
+        let options = crate::serving::HttpOptions {
+            write_idle_timeout,
+            ..Default::default()
+        };
+        ClientStream::new(stream, &Edge::new(options, ""), None)
+    }
+
     impl Socket for tokio::io::DuplexStream {
         fn limit_unacknowledged(&self, _: Duration) -> io::Result<()> {
             Ok(())
@@ -253,7 +277,7 @@ mod tests {
     #[tokio::test]
     async fn a_reader_that_stops_ends_the_connection() {
         let (near, far) = tokio::io::duplex(16);
-        let mut near = ClientStream::new(near, Duration::from_millis(20));
+        let mut near = with_timeout(near, Duration::from_millis(20));
         near.write_all(&[0; 16]).await.unwrap();
         let error = near.write_all(&[0; 16]).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
@@ -263,10 +287,10 @@ mod tests {
     #[tokio::test]
     async fn an_end_takes_what_is_unread_and_waits_for_nothing_else() {
         let (near, mut far) = tokio::io::duplex(1 << 20);
-        let mut near = ClientStream::new(near, Duration::from_secs(60));
+        let mut near = with_timeout(near, Duration::from_secs(60));
         near.shutdown().await.unwrap();
         let (near, mut busy) = tokio::io::duplex(1 << 20);
-        let mut near = ClientStream::new(near, Duration::from_secs(60));
+        let mut near = with_timeout(near, Duration::from_secs(60));
         busy.write_all(&[0; 100_000]).await.unwrap();
         let sender = tokio::spawn(async move {
             let mut rest = Vec::new();

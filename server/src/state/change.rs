@@ -46,6 +46,16 @@ pub struct KeyChange<'a> {
 }
 
 impl Change {
+    /// Returns the name of the key or lock. It is empty for a change of the membership.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Put { key, .. } | Self::Delete { key, .. } | Self::Expire { key, .. } => key,
+            Self::Lock(change) => &change.lock,
+            Self::Members { .. } => "",
+        }
+    }
+
     /// Returns `None` for a change to a lock or the membership.
     #[must_use]
     pub const fn of_key(&self) -> Option<KeyChange<'_>> {

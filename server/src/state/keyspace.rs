@@ -133,8 +133,8 @@ impl KeySpace {
 
     pub(super) fn span<'a>(
         &'a self,
-        span: &'a Span,
-    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
+        span: &Span,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> + use<'a> {
         // A look-up is cheaper than a range, which needs a cursor for each end.
         let (one, many) = match span {
             Span::Key(key) => (self.keys.get_key_value(&KeyBytes(key)), None),

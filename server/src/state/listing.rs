@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use conclave_shared::limits;
 
-use super::{Key, Record, State};
+use super::{Key, KeySource, Record};
 
 /// Maximum keys scanned per page for folder counts. Later folders get only the remaining budget.
 const COUNT_BUDGET: u64 = 100_000;
@@ -53,28 +53,30 @@ pub struct Page {
 
 /// Returns the page that starts at `listing.start`.
 #[must_use]
-pub fn page(state: &State, listing: &Listing<'_>) -> Page {
+pub fn page(state: &impl KeySource, listing: &Listing<'_>) -> Page {
     let mut page = Page::default();
     let mut bytes = 0;
     let mut budget = COUNT_BUDGET;
     let mut at = listing.start.max(listing.prefix).to_owned();
     loop {
         let mut jump = None;
-        for (key, record) in state.from(&at) {
+        for (key, handle) in state.keys_from(&at) {
             if !key.starts_with(listing.prefix) {
                 return page;
             }
-            let folder = folder_of(key, listing);
-            let size = folder.map_or(key.len() + record.value.len(), str::len);
+            let folder = folder_of(&key, listing);
+            let record = folder.map_or_else(|| state.record(handle), |_| None);
+            let value_bytes = record.as_ref().map_or(0, |record| record.value.len());
+            let size = folder.map_or(key.len() + value_bytes, str::len);
             let is_full = page.entries.len() >= listing.limit || bytes + size > listing.bytes;
             if is_full && !page.entries.is_empty() {
-                page.next = Some(folder.unwrap_or(key).to_owned());
+                page.next = Some(folder.unwrap_or(&key).to_owned());
                 return page;
             }
             bytes += size;
             let Some(folder) = folder else {
-                page.entries
-                    .push(ListEntry::Key(key.clone(), record.clone()));
+                let Some(record) = record else { return page };
+                page.entries.push(ListEntry::Key(key.into_owned(), record));
                 continue;
             };
             page.entries.push(count_folder(state, folder, &mut budget));
@@ -90,8 +92,13 @@ pub fn page(state: &State, listing: &Listing<'_>) -> Page {
 
 /// Returns the number of keys that start with `prefix`. Walks all of them.
 #[must_use]
-pub fn count(state: &State, prefix: &str) -> u64 {
-    state.with_prefix(prefix).count() as u64
+pub fn count(state: &impl KeySource, prefix: &str) -> u64 {
+    count_up_to(state, prefix, usize::MAX)
+}
+
+fn count_up_to(state: &impl KeySource, prefix: &str, limit: usize) -> u64 {
+    let keys = state.keys_from(prefix).take(limit);
+    keys.take_while(|(key, _)| key.starts_with(prefix)).count() as u64
 }
 
 /// Returns the smallest string that sorts after every string that starts with `prefix`.
@@ -122,9 +129,9 @@ fn folder_of<'k>(key: &'k str, listing: &Listing<'_>) -> Option<&'k str> {
     key.get(..end)
 }
 
-fn count_folder(state: &State, folder: &str, budget: &mut u64) -> ListEntry {
+fn count_folder(state: &impl KeySource, folder: &str, budget: &mut u64) -> ListEntry {
     let most = limits::FOLDER_COUNT.min(*budget).max(1);
-    let walked = state.with_prefix(folder).take(most as usize + 1).count() as u64;
+    let walked = count_up_to(state, folder, most as usize + 1);
     *budget = budget.saturating_sub(walked);
     ListEntry::Folder {
         prefix: folder.to_owned(),
@@ -137,6 +144,7 @@ fn count_folder(state: &State, folder: &str, budget: &mut u64) -> ListEntry {
 mod tests {
 
     use super::*;
+    use crate::state::State;
 
     fn state(keys: &[&str]) -> State {
         let mut state = State::restore(1, 0, 0);

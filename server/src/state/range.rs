@@ -1,6 +1,7 @@
 //! Reads of a span: filtered, then sorted, then limited.
 
 use std::cmp::Ordering;
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -8,10 +9,12 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{BatchLimit, VISITED_KEYS};
-use super::{Key, Record, Span, State};
+use super::{Key, KeySource, Record, Span, State};
 
 /// Bytes counted for a returned record in addition to its texts and its value.
 const RECORD_BYTES: usize = 48;
+
+type KeyRecord = (Key, Arc<Record>);
 
 /// Selects records of a span.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +112,7 @@ impl RangeQuery {
         }
     }
 
-    pub(super) fn run(
+    pub(crate) fn run(
         &self,
         state: &State,
         left: &mut Allowance,
@@ -125,28 +128,15 @@ impl RangeQuery {
         for (key, record) in state.span(&self.span) {
             left.visit()?;
             count += 1;
-            if found.len() < wanted
-                && self.create_revisions.contains(&record.create_revision)
-                && self.mod_revisions.contains(&record.mod_revision)
-            {
+            if found.len() < wanted && self.admits(record) {
                 found.push((key, record));
             }
         }
         if !is_sorted {
-            found.sort_by(|one, other| match self.is_descending {
-                false => self.compare(*one, *other),
-                true => self.compare(*other, *one),
-            });
+            found.sort_by(|one, other| self.compare(*one, *other));
         }
         let records = found.iter().take(limit).map(|(key, record)| {
-            let record = match self.detail {
-                RangeDetail::Keys => Arc::new(Record {
-                    value: Box::default(),
-                    labels: record.labels.clone(),
-                    ..***record
-                }),
-                RangeDetail::Records | RangeDetail::Count => Arc::clone(record),
-            };
+            let record = self.shown(record);
             left.keep(key, &record)?;
             Ok((Key::clone(key), record))
         });
@@ -157,17 +147,125 @@ impl RangeQuery {
         })
     }
 
+    /// Runs the query on the keys of its span at a past revision. In key order, only the returned
+    /// records are read. Other orders read all, and keep at most twice the limit.
+    ///
+    /// # Errors
+    ///
+    /// The records need more bytes than are `left`.
+    pub fn run_past(
+        &self,
+        keys: &impl KeySource,
+        left: &mut Allowance,
+    ) -> Result<RangeResult, BatchLimit> {
+        let limit = match self.detail {
+            RangeDetail::Count => 0,
+            RangeDetail::Records | RangeDetail::Keys => {
+                self.limit.map_or(usize::MAX, |it| it as usize)
+            }
+        };
+        let is_by_key = self.order == SortField::Key;
+        let is_unfiltered = [&self.create_revisions, &self.mod_revisions]
+            .iter()
+            .all(|it| *it.start() <= 1 && *it.end() == u64::MAX);
+        let mut count = 0;
+        let mut all = keys.keys_from("").inspect(|_| count += 1).fuse();
+        let mut last = VecDeque::new();
+        if is_by_key && is_unfiltered && self.is_descending && self.limit.is_some() {
+            for key in all.by_ref() {
+                last.truncate(limit);
+                last.push_front(key);
+            }
+        }
+        let wanted = match self.detail {
+            RangeDetail::Count => 0,
+            _ if is_by_key && !self.is_descending => limit.saturating_add(1),
+            _ => usize::MAX,
+        };
+        let candidates = last.into_iter().chain(all.by_ref());
+        let records =
+            candidates.map_while(|(key, handle)| Some((key.into_owned(), keys.record(handle)?)));
+        let admitted = records
+            .filter(|(_, record)| self.admits(record))
+            .take(wanted);
+        let (records, more) = self.first_in_order(admitted, limit, left)?;
+        all.for_each(drop);
+        Ok(RangeResult {
+            records,
+            more,
+            count,
+        })
+    }
+
+    /// Returns the first `limit` records in the query's order, and whether there are more.
+    fn first_in_order(
+        &self,
+        all: impl Iterator<Item = KeyRecord>,
+        limit: usize,
+        left: &mut Allowance,
+    ) -> Result<(Vec<KeyRecord>, bool), BatchLimit> {
+        let (mut records, mut seen, mut room) = (Vec::new(), 0, *left);
+        let trim = |records: &mut Vec<KeyRecord>| {
+            records.sort_by(|one, other| self.compare((&one.0, &one.1), (&other.0, &other.1)));
+            records.truncate(limit);
+            let mut room = *left;
+            records
+                .iter()
+                .try_for_each(|(key, record)| room.keep(key, record))
+                .map(|()| room)
+        };
+        for (key, mut record) in all {
+            if self.order != SortField::Value {
+                record = self.shown(&record);
+            }
+            seen += 1;
+            let is_full = room.keep(&key, &record).is_err() || records.len() / 2 >= limit;
+            records.push((key, record));
+            if is_full {
+                room = trim(&mut records)?;
+            }
+        }
+        *left = trim(&mut records)?;
+        if self.order == SortField::Value {
+            records
+                .iter_mut()
+                .for_each(|(_, record)| *record = self.shown(record));
+        }
+        Ok((records, seen > limit))
+    }
+
+    fn admits(&self, record: &Record) -> bool {
+        self.create_revisions.contains(&record.create_revision)
+            && self.mod_revisions.contains(&record.mod_revision)
+    }
+
+    fn shown(&self, record: &Arc<Record>) -> Arc<Record> {
+        match self.detail {
+            RangeDetail::Keys => Arc::new(Record {
+                value: Box::default(),
+                labels: record.labels.clone(),
+                ..**record
+            }),
+            RangeDetail::Records | RangeDetail::Count => Arc::clone(record),
+        }
+    }
+
     fn compare(
         &self,
         (key, a): (&Key, &Arc<Record>),
         (other, b): (&Key, &Arc<Record>),
     ) -> Ordering {
-        match self.order {
+        let order = match self.order {
             SortField::Key => key.cmp(other),
             SortField::Version => a.version.cmp(&b.version),
             SortField::CreateRevision => a.create_revision.cmp(&b.create_revision),
             SortField::ModRevision => a.mod_revision.cmp(&b.mod_revision),
             SortField::Value => a.value.cmp(&b.value),
+        };
+        if self.is_descending {
+            order.reverse()
+        } else {
+            order
         }
     }
 }

@@ -3,6 +3,17 @@
 /// The random seed of `cargo test` and CI.
 const USUAL_SEED: u64 = 1;
 
+/// Returns the rounds of a random test: `long` in the long tier, and a fifth of that otherwise.
+#[expect(clippy::disallowed_methods, reason = "a test that can be long")]
+pub(crate) fn rounds(long: u64) -> u64 {
+    let is_set = |variable| std::env::var_os(variable).is_some();
+    if is_set("CONCLAVE_TEST_LONG") || is_set("CONCLAVE_TEST_FULL") {
+        long
+    } else {
+        long / 5
+    }
+}
+
 /// xorshift64*: enough to vary inputs, and the same on every machine.
 pub(crate) struct Xorshift(u64);
 

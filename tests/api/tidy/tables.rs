@@ -164,6 +164,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("axum", &["http"]),
     ("tower", &["http"]),
     ("tower_http", &["http"]),
+    ("h2", &["etcd"]),
     ("tonic", &["etcd"]),
     ("prost", &["etcd"]),
     ("webpki", &["security"]),

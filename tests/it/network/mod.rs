@@ -1,12 +1,14 @@
 //! Slow, broken and abandoned connections, and proxies.
 
 mod distance;
+mod fleets;
 mod forgotten_connections;
 mod half_open;
 mod idle_streams;
 mod large_messages;
 mod one_link;
 mod proxies;
+mod slow_clients;
 mod slow_links;
 mod stalled_requests;
 mod stalled_watchers;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_tests::cluster::usage::peak_resident_bytes;
+use conclave_tests::etcd::messages::{RangeRequest, create_watch};
+use conclave_tests::etcd::{GrpcClient, GrpcStream, ServedCluster};
 use conclave_tests::http::assert_problem;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use tokio::task::JoinSet;
@@ -64,19 +66,13 @@ async fn a_refused_request_takes_at_most_eight_times_its_size() {
     }
 }
 
-#[tokio::test]
-async fn no_node_passes_its_limit_and_writes_resume_after_a_delete() {
-    // By default the log is kept up to the snapshot's size, which grows when the history lags.
-    let flags = ["-memory-limit", "512MiB", "-snapshot-log-keep", "1"];
-    let mut cluster = Cluster::builder().args(&flags).start().await;
-    let (leader, followers) = (cluster.leader().await, cluster.followers().await);
-    let (through, away) = (followers[0], followers[1]);
+async fn refuse_at_once(node: &TestNode) {
     let requests = oversize_requests()
         .into_iter()
         .cycle()
         .take(32)
         .map(|request| {
-            let mut client = cluster[leader].client().with_timeout(SOON);
+            let mut client = node.client().with_timeout(SOON);
             async move { client.send(&request).await.expect("an answer").status }
         });
     let statuses = JoinSet::from_iter(requests).join_all().await;
@@ -84,9 +80,47 @@ async fn no_node_passes_its_limit_and_writes_resume_after_a_delete() {
         statuses.iter().all(|it| matches!(it, 400 | 413)),
         "{statuses:?}"
     );
+}
+
+/// Reads and overwrites large values at once. Returns watches from the past that nobody reads.
+async fn etcd_clients(address: &str) -> Vec<GrpcStream> {
+    let client = GrpcClient::connect(address).await;
+    let mut stalled = Vec::from_iter((0..600).map(|_| client.open("Watch/Watch")));
+    for (n, stream) in stalled.iter_mut().enumerate() {
+        stream.send(create_watch(&format!("k-{}", n % 80), 0, 1));
+    }
+    let eleven = RangeRequest {
+        key: "k-1".into(),
+        range_end: "k-2".into(),
+        ..RangeRequest::default()
+    };
+    let reads = JoinSet::from_iter((0..6).map(|_| client.begin("KV/Range", &eleven).status()));
+    client
+        .load(
+            &Vec::from_iter((0..16).map(|n| format!("k-{n}"))),
+            1,
+            1 << 20,
+        )
+        .await;
+    assert_eq!(reads.join_all().await, ["0"; 6]);
+    stalled
+}
+
+#[tokio::test]
+async fn no_node_passes_its_limit_and_writes_resume_after_a_delete() {
+    // By default the log is kept up to the snapshot's size, which grows when the history lags.
+    let flags = ["-memory-limit", "512MiB", "-snapshot-log-keep", "1"];
+    let ServedCluster {
+        mut cluster,
+        addresses,
+    } = ServedCluster::start(Cluster::builder().args(&flags)).await;
+    let (leader, followers) = (cluster.leader().await, cluster.followers().await);
+    let (through, away) = (followers[0], followers[1]);
+    refuse_at_once(&cluster[leader]).await;
 
     let written = fill(&cluster[through], "/api/keys/k", 1 << 20).await;
     assert!((80..96).contains(&written), "{written}");
+    let _stalled = etcd_clients(&addresses[leader]).await;
     cluster.assert_converged().await;
     let mut peaks = vec![peak_mib(&cluster[away])];
     let missed = cluster[leader].status_number("applied_index").await + 1;

@@ -3,6 +3,7 @@
 mod commands;
 mod documented;
 mod format_switch;
+mod history_upgrade;
 mod lost_log_lines;
 mod memory_limit;
 mod metrics_faults;

@@ -32,11 +32,25 @@ impl BenchSession for Grpc {
         let (head, message) = match request {
             BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
                 let (key, value) = (key.into(), value.into());
-                (&self.put, frame(&PutRequest { key, value }))
+                (
+                    &self.put,
+                    frame(&PutRequest {
+                        key,
+                        value,
+                        prev_kv: false,
+                    }),
+                )
             }
             BenchRequest::Get { key, level } => {
                 let (key, serializable) = (key.into(), level == "stale");
-                (&self.range, frame(&RangeRequest { key, serializable }))
+                (
+                    &self.range,
+                    frame(&RangeRequest {
+                        key,
+                        serializable,
+                        ..RangeRequest::default()
+                    }),
+                )
             }
         };
         let status = self.connection.call(head, &message).await?;

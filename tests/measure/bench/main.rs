@@ -7,6 +7,7 @@
 mod beside;
 mod consul;
 mod etcd;
+mod growth;
 mod grpc;
 mod histogram;
 mod http;
@@ -54,6 +55,9 @@ fn main() -> Result<()> {
     }
     if let Some(binary) = &options.binary {
         use_binary(binary)?;
+    }
+    if let Some(etcd) = options.etcd.as_ref().filter(|_| options.growth) {
+        return runtime.block_on(growth::run(&options, etcd));
     }
     let target = runtime.block_on(Target::open(&options))?;
     let device = target::measure_device(options.value_bytes)?;

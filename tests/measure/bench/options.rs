@@ -52,6 +52,11 @@ pub(crate) struct Options {
     /// Drive Conclave through its etcd API, with the gRPC client that drives etcd.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
     pub(crate) etcd_api: bool,
+    /// Measure the processor time of listings, past reads, watches and renewals beside --etcd, at two
+    /// sizes. Exits with 1 if a row takes more than 1.5 times etcd's at the larger size. --only selects
+    /// the groups `listings`, `history`, `watches` and `leases`.
+    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
+    pub(crate) growth: bool,
     /// Compare with another server build, and print each row's median ratio with its 95 % interval.
     /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]

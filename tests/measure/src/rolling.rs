@@ -13,7 +13,12 @@ use xtask::{
 };
 
 /// Name prefixes of the tests that use the earlier server.
-const TESTS: [&str; 3] = ["rolling::", "format_switch::", "gaps::writes_pause"];
+const TESTS: [&str; 4] = [
+    "rolling::",
+    "history_upgrade::",
+    "format_switch::",
+    "gaps::writes_pause",
+];
 /// The line that each test prints when it finishes.
 const RESULT: &str = "measured: rolling restart from the earlier server";
 

@@ -9,7 +9,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use crate::{report, settings};
 
 /// Enough for the connections of all tests. A login shell often allows only 1,024 or 256.
-const OPEN_FILES: u64 = 10_240;
+const OPEN_FILES: u64 = 16_384;
 
 /// Two cores can run four clusters of three unoptimised nodes.
 static MAX_NODES: LazyLock<usize> = LazyLock::new(|| settings::number(settings::NODES, 12));
@@ -24,8 +24,13 @@ fn raise_file_limit() {
     let wanted = limit
         .maximum
         .map_or(OPEN_FILES, |most| most.min(OPEN_FILES));
-    limit.current = limit.current.map(|current| current.max(wanted));
-    setrlimit(Resource::Nofile, limit).expect("a soft limit below the hard one");
+    // macOS refuses more than its own maximum, whatever the hard limit says.
+    let before = limit.current;
+    let is_raised = [wanted, wanted.min(10_240)].into_iter().any(|files| {
+        limit.current = before.map(|current| current.max(files));
+        setrlimit(Resource::Nofile, limit).is_ok()
+    });
+    assert!(is_raised, "the limit of open files cannot be raised");
 }
 
 /// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.

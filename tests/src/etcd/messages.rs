@@ -27,15 +27,36 @@ messages! {
     PutRequest {
         key: Vec<u8> = (bytes, tag = 1),
         value: Vec<u8> = (bytes, tag = 2),
+        prev_kv: bool = (bool, tag = 4),
     }
+    TxnRequest {
+        success: Vec<RequestOp> = (message, repeated, tag = 2),
+    }
+    RequestOp {
+        put: Option<PutRequest> = (message, optional, tag = 2),
+    }
+    AnyResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+    }
+    GrantRequest {
+        ttl: i64 = (int64, tag = 1),
+        id: i64 = (int64, tag = 2),
+    }
+    // With only its first two fields, also a request to delete.
     RangeRequest {
         key: Vec<u8> = (bytes, tag = 1),
+        range_end: Vec<u8> = (bytes, tag = 2),
+        limit: u64 = (uint64, tag = 3),
+        revision: u64 = (uint64, tag = 4),
         serializable: bool = (bool, tag = 7),
+        count_only: bool = (bool, tag = 9),
     }
     RangeResponse {
         kvs: Vec<KeyValue> = (message, repeated, tag = 2),
+        count: u64 = (uint64, tag = 4),
     }
     KeyValue {
+        mod_revision: u64 = (uint64, tag = 3),
         value: Bytes = (bytes = "bytes", tag = 5),
     }
     WatchRequest {
@@ -45,6 +66,7 @@ messages! {
     }
     WatchCreateRequest {
         key: Vec<u8> = (bytes, tag = 1),
+        range_end: Vec<u8> = (bytes, tag = 2),
         start_revision: u64 = (uint64, tag = 3),
         watch_id: i64 = (int64, tag = 7),
     }
@@ -66,6 +88,28 @@ messages! {
         id: i64 = (int64, tag = 2),
         ttl: i64 = (int64, tag = 3),
     }
+}
+
+/// Returns the end of the range of a name that ends in a slash. Any other name is one key.
+#[must_use]
+pub fn range_end(name: &str) -> Vec<u8> {
+    name.strip_suffix('/')
+        .map_or(Vec::new(), |folder| format!("{folder}0").into())
+}
+
+/// Returns the framed request to watch a key or a folder. A revision of 0 means from now on.
+#[must_use]
+pub fn create_watch(name: &str, watch_id: i64, start_revision: u64) -> Vec<u8> {
+    let create = Some(WatchCreateRequest {
+        key: name.into(),
+        range_end: range_end(name),
+        start_revision,
+        watch_id,
+    });
+    frame(&WatchRequest {
+        create,
+        ..WatchRequest::default()
+    })
 }
 
 /// Returns a message with its prefix.

@@ -5,6 +5,7 @@
 //! Clients and watchers use each member's JSON gateway (`/v3/…`), where keys and values are base64
 //! and 64-bit numbers are strings. [`ServedCluster`] puts Conclave behind the same clients.
 
+mod grpc;
 pub mod json;
 mod keys;
 mod members;
@@ -26,6 +27,7 @@ use crate::faults::links::Links;
 use crate::http::{Client, Request, Response};
 use crate::settings;
 use crate::wait::wait_for;
+pub use grpc::{GrpcClient, GrpcStream};
 use json::number;
 pub(crate) use keys::{classify, request};
 use members::MEMBERS;

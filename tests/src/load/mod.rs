@@ -3,6 +3,7 @@
 //! The workload for the linearizability checker is in [`campaign`](crate::campaign).
 
 pub mod feed;
+pub mod fleet;
 pub mod increments;
 pub mod lock_contenders;
 pub mod marks;

@@ -166,7 +166,7 @@ fn lint_and_count(tests: Command, count: impl FnOnce() -> Tally) -> Result<Tally
     Ok(tally)
 }
 
-fn tests(workspace: &Workspace) -> Command {
+pub(crate) fn tests(workspace: &Workspace) -> Command {
     let arguments = ["test", "--locked", "--workspace", "--no-fail-fast"];
     let mut cargo = linting_cargo(workspace, &arguments);
     cargo.args(timings::CARGO_ARGUMENTS);

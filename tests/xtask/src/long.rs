@@ -15,9 +15,10 @@ use crate::{
 pub(crate) const VARIABLE: &str = "CONCLAVE_TEST_LONG";
 const SIMULATED_CLUSTERS: &str = "2000";
 
-const STEPS: [Step; 8] = [
+const STEPS: [Step; 9] = [
     ("doc", "documentation", gates::doc),
     ("rebuild", "the dashboard still builds", rebuild),
+    ("units", "unit tests with more rounds", units),
     ("faults", "all tests with faults, with new seeds", faults),
     ("simulation", "simulation with new seeds", simulation),
     (
@@ -49,6 +50,12 @@ fn rebuild(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_size(workspace)?;
     dashboard::lint(workspace)?;
     Ok(Tally::PASS)
+}
+
+fn units(workspace: &Workspace) -> Result<Tally> {
+    let mut tests = gates::tests(workspace);
+    tests.arg("--lib").env(VARIABLE, "1");
+    Ok(suites::run(tests))
 }
 
 fn faults(workspace: &Workspace) -> Result<Tally> {

@@ -92,7 +92,7 @@ pub(super) async fn ports(
         let Ok(resolved) = address.resolve().await else {
             continue; // already reported by `names`
         };
-        findings.push(match (bind(&resolved).await, running) {
+        findings.push(match (bind(&resolved), running) {
             (Ok(()), _) => Finding::ok(what, "free"),
             (Err(error), Some(node)) if error.kind() == io::ErrorKind::AddrInUse => {
                 let name = &node.node;
@@ -149,10 +149,10 @@ async fn shared_port(config: &Config) -> Option<Finding> {
     overlap.then(|| Finding::fail(format!("port {}", http.port), text))
 }
 
-async fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
+fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
     let mut bound = Vec::new();
     for address in addresses {
-        match crate::listener::bind(*address).await {
+        match crate::listener::bind(*address) {
             Ok(listener) => bound.push(listener),
             // `localhost` may name ::1 on a machine without IPv6.
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {}

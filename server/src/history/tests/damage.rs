@@ -7,6 +7,7 @@ use std::path::Path;
 use super::{ALL, HistoryDir, HistoryModel, OWNER, Xorshift, assert_answers, taken};
 use crate::events::Archive;
 use crate::history::{History, HistoryError, Limits, page};
+use crate::util::testing::rounds;
 
 #[test]
 fn another_cluster_and_another_format_are_set_aside() {
@@ -84,7 +85,7 @@ fn damage_is_never_served_and_ends_with_a_usable_history() {
     history.sync().unwrap();
     drop(history);
     let mut outcomes = BTreeMap::<&str, usize>::new();
-    for _ in 0..30 {
+    for _ in 0..rounds(30) {
         let copy = dir.crash();
         let what = damage(&copy.path(), &mut random);
         let history = copy.open(ALL);

@@ -4,6 +4,7 @@
 
 mod bounds;
 mod damage;
+mod searches;
 mod world;
 
 use std::fs;
@@ -13,7 +14,9 @@ use std::time::Duration;
 use tempfile::TempDir;
 
 use super::{History, HistoryError, Limits, Version};
-use crate::events::{Archive, ChangeKind, EventBatch, Events};
+use crate::events::{
+    Archive, ChangeKind, ChangeSearch, EventBatch, Events, Filter, MissingChanges,
+};
 use crate::state::ChangeSet;
 use crate::util::testing::Xorshift;
 use world::HistoryModel;
@@ -73,6 +76,19 @@ fn copy_folder(from: &Path, to: &Path) {
 
 fn taken(history: &History) -> u64 {
     history.taken().unwrap()
+}
+
+impl History {
+    /// Returns the next changes of all kinds; none if they were trimmed.
+    fn read(&self, after: u64, bytes: usize) -> std::io::Result<Vec<ChangeSet>> {
+        let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
+        let mut search = ChangeSearch::new(&all, (after, u64::MAX), usize::MAX, bytes);
+        match self.search(&mut search) {
+            Ok(()) => Ok(search.found.iter().map(|it| it.set().clone()).collect()),
+            Err(MissingChanges::Gone { .. }) => Ok(Vec::new()),
+            Err(MissingChanges::Failed(error)) => Err(error),
+        }
+    }
 }
 
 fn read_all(history: &History, bytes: usize) -> Vec<ChangeSet> {
@@ -190,6 +206,9 @@ fn random_changes_read_back_through_restarts_and_crashes() {
             }
             history.0.take(0, &world.entries(taken(&history)));
             match random.below(8) {
+                4 => {
+                    history.0.index_older_pages();
+                }
                 0 => {
                     history.0.save();
                 }
@@ -219,6 +238,7 @@ fn random_changes_read_back_through_restarts_and_crashes() {
             assert_eq!(taken(&history), newest);
         }
         assert_answers(&world, &history, &mut random);
+        searches::assert_searches(&world, &history, &mut random);
         let stats = history.stats().unwrap();
         assert_eq!(stats.oldest, history.floor() + 1);
         assert_eq!(stats.revisions, read_all(&history, 1 << 20).len() as u64);

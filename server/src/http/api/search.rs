@@ -1,9 +1,11 @@
 //! `GET /api/keys?contains=`: keys whose name contains a text, in any case.
 
+use std::sync::Arc;
+
 use conclave_shared::KeyPage;
 
 use crate::http::render::{ListDetail, envelope_ref};
-use crate::state::StateView;
+use crate::state::{Key, KeySource, Record};
 
 /// Maximum number of names that one request compares.
 const SCANNED_NAMES: u64 = 100_000;
@@ -14,42 +16,61 @@ pub(super) struct NameSearch<'a> {
     pub(super) prefix: &'a str,
     pub(super) start: &'a str,
     pub(super) text: &'a str,
-    pub(super) show: ListDetail,
     /// Maximum number of keys, and their maximum size in bytes. One key may exceed the size.
     pub(super) limit: usize,
     pub(super) bytes: usize,
 }
 
-impl<'a> NameSearch<'a> {
+/// The result of one request.
+#[derive(Debug, Default)]
+pub(super) struct SearchPage {
+    keys: Vec<(Key, Arc<Record>)>,
+    scanned: u64,
+    next_start: Option<String>,
+}
+
+impl SearchPage {
+    pub(super) fn body(&self, revision: u64, now_ms: u64, show: ListDetail) -> KeyPage<&str> {
+        KeyPage {
+            revision,
+            keys: self
+                .keys
+                .iter()
+                .map(|(key, record)| envelope_ref(key, record, show, now_ms))
+                .collect(),
+            scanned: Some(self.scanned),
+            next_start: self.next_start.clone(),
+            ..KeyPage::default()
+        }
+    }
+}
+
+impl NameSearch<'_> {
     /// Searches an immutable view, so writes go on meanwhile.
-    pub(super) fn page(&self, view: &'a StateView) -> KeyPage<&'a str> {
+    pub(super) fn page(&self, source: &impl KeySource) -> SearchPage {
         let (mut wanted, mut name) = (String::new(), String::new());
         fold_case(self.text, &mut wanted);
-        let mut page = KeyPage {
-            revision: view.state.revision(),
-            ..KeyPage::default()
-        };
-        let (mut scanned, mut bytes) = (0, 0);
-        let keys = view.state.from(self.start.max(self.prefix));
-        for (key, record) in keys.take_while(|(key, _)| key.starts_with(self.prefix)) {
-            fold_case(key, &mut name);
-            let matches = name.contains(&wanted);
-            if matches {
+        let (mut page, mut bytes) = (SearchPage::default(), 0);
+        let keys = source.keys_from(self.start.max(self.prefix));
+        for (key, handle) in keys.take_while(|(key, _)| key.starts_with(self.prefix)) {
+            fold_case(&key, &mut name);
+            let found = name
+                .contains(&wanted)
+                .then(|| source.record(handle))
+                .flatten();
+            if let Some(record) = &found {
                 bytes += key.len() + record.value.len();
             }
             let is_full =
                 page.keys.len() >= self.limit || (bytes > self.bytes && !page.keys.is_empty());
-            if scanned == SCANNED_NAMES || (matches && is_full) {
+            if page.scanned == SCANNED_NAMES || (found.is_some() && is_full) {
                 page.next_start = Some(key.to_string());
                 break;
             }
-            scanned += 1;
-            if matches {
-                let now_ms = view.state.log_time_ms();
-                page.keys.push(envelope_ref(key, record, self.show, now_ms));
-            }
+            page.scanned += 1;
+            page.keys
+                .extend(found.map(|record| (key.into_owned(), record)));
         }
-        page.scanned = Some(scanned);
         page
     }
 }
@@ -68,11 +89,9 @@ fn fold_case(text: &str, out: &mut String) {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::http::render::tests::record;
-    use crate::state::{Key, State};
+    use crate::state::State;
 
     #[test]
     fn a_search_ends_at_its_scan_limit_and_continues_there() {
@@ -82,20 +101,16 @@ mod tests {
         for name in names.chain(["b/ÄRGER".to_owned()]) {
             state.restore_key(&Key::try_from(&*name).unwrap(), value.clone());
         }
-        let view = StateView {
-            state,
-            ..StateView::default()
-        };
         let from = |start| {
             let search = NameSearch {
                 prefix: "",
                 start,
                 text: "ärg",
-                show: ListDetail::KeysOnly,
                 limit: 10,
                 bytes: 100,
             };
-            let page = search.page(&view);
+            let page = search.page(&state);
+            let page = page.body(7, 0, ListDetail::KeysOnly);
             (page.keys.len(), page.scanned, page.next_start)
         };
         assert_eq!(from(""), (0, Some(SCANNED_NAMES), Some("b/ÄRGER".into())));

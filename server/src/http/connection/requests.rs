@@ -65,8 +65,9 @@ impl HttpConnection {
     /// Performs the TLS handshake if the node is secured and the client begins one.
     async fn handshake(&self, socket: TcpStream) -> io::Result<ReadyConnection> {
         let options = self.edge.options();
+        let address = socket.peer_addr().ok();
         let wrap = |socket| {
-            let stream = ClientStream::new(socket, options.write_idle_timeout);
+            let stream = ClientStream::new(socket, &self.edge, address);
             (stream.socket_options(), stream)
         };
         let Some(security) = &options.security else {

@@ -13,7 +13,8 @@ use tokio::sync::Semaphore;
 
 use super::{content_encoding, json};
 use crate::http::error::Failure;
-use crate::serving::{BudgetShare, Edge, RequestBudget, SMALL_BYTES};
+use crate::metrics::SlowClient;
+use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 
 /// Limits concurrent decompression. A small body can expand to megabytes.
 static DECODERS: Semaphore = Semaphore::const_new(8);
@@ -31,7 +32,7 @@ pub(crate) async fn read(
 ) -> Result<(Bytes, BudgetShare), Failure> {
     let layers = content_encoding::of(headers)?;
     let (idle, budget) = (edge.options().body_idle_timeout, edge.budget());
-    let (bytes, share) = receive(body, idle, budget, !layers.is_empty()).await?;
+    let (bytes, share) = receive(body, idle, edge, !layers.is_empty()).await?;
     if layers.is_empty() || bytes.is_empty() {
         return Ok((bytes, share.unwrap_or_default()));
     }
@@ -83,12 +84,12 @@ pub(crate) async fn read_optional_json<T: DeserializeOwned + Default>(
 ///
 /// # Errors
 ///
-/// 413 above the limit, 408 when nothing arrives for `idle`, 400 when the body is truncated, 429
+/// 413 above the limit, 408 when the body arrives too slowly, 400 when the body is truncated, 429
 /// when the budget stays used up.
 async fn receive(
     mut body: Body,
     idle: Duration,
-    budget: &RequestBudget,
+    edge: &Edge,
     is_compressed: bool,
 ) -> Result<(Bytes, Option<BudgetShare>), Failure> {
     let most = limits::BODY_BYTES;
@@ -97,7 +98,18 @@ async fn receive(
     }
     let announced = body.size_hint().exact().map(|length| length as usize);
     let (mut whole, mut share) = (Vec::new(), None);
-    while let Some(chunk) = next_chunk(&mut body, idle).await? {
+    let (budget, mut pace) = (edge.budget(), TransferPace::REQUEST);
+    loop {
+        let next = next_chunk(&mut body, idle);
+        let next = if share.is_some() {
+            Box::pin(pace.wait(budget, next)).await
+        } else {
+            Some(next.await)
+        };
+        let Some(chunk) = next.ok_or_else(|| too_slow(edge))?? else {
+            break;
+        };
+        pace.moved(chunk.len());
         let length = whole.len() + chunk.len();
         if length > most {
             return Err(too_large());
@@ -154,6 +166,14 @@ async fn next_chunk(body: &mut Body, idle: Duration) -> Result<Option<Bytes>, Fa
     }
 }
 
+fn too_slow(edge: &Edge) -> Failure {
+    edge.report_slow_client(SlowClient::NotSending, None);
+    Failure::new(
+        ErrorCode::BodyTimeout,
+        "the body arrives too slowly, and other requests wait for its memory",
+    )
+}
+
 fn too_large() -> Failure {
     Failure::too_large("the request body is too large", limits::BODY_BYTES)
 }
@@ -169,8 +189,8 @@ mod tests {
     const IDLE: Duration = Duration::from_millis(20);
 
     async fn receive(body: Body, idle: Duration) -> Result<Bytes, Failure> {
-        let budget = RequestBudget::new(Some(0));
-        Ok(super::receive(body, idle, &budget, false).await?.0)
+        let edge = Edge::new(Default::default(), "");
+        Ok(super::receive(body, idle, &edge, false).await?.0)
     }
 
     fn chunks(chunks: Vec<Bytes>) -> Body {

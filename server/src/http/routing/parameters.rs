@@ -156,12 +156,12 @@ pub(crate) const KEY_READ: &[Parameter] = &[
     query(
         "revision",
         Number,
-        "Read the value as it was at this revision.",
+        "Read the value or the listing as it was at this revision.",
     ),
     query(
         "at",
         Text,
-        "Read the value as it was at this time (RFC 3339).",
+        "Read the value or the listing as it was at this time (RFC 3339).",
     ),
     query(
         "stream",

@@ -105,29 +105,43 @@ impl Node {
         key: &Key,
         point: HistoryPoint,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
-        let mut options = options.clone();
-        if let HistoryPoint::Revision(revision) = point {
-            options.min_revision = options.min_revision.max(Some(revision));
-        }
-        let answer = self.view(&options).await?;
-        let requested = match point {
-            HistoryPoint::Revision(revision) => revision,
-            HistoryPoint::WallTime(_) => 0,
-        };
-        self.refuse_skipped(requested).await?;
+        let (answer, requested) = self.view_after(options, point).await?;
         let (asked, current) = (key.clone(), answer.value.state.get(key).cloned());
-        let look = move |history: &History| {
-            let revision = match point {
-                HistoryPoint::Revision(revision) => revision,
-                HistoryPoint::WallTime(wall_ms) => history.revision_at(wall_ms)?,
-            };
-            history.value_at(&asked, current.as_ref(), revision)
-        };
+        let look = move |history: &History| history.value_at(&asked, current.as_ref(), requested);
         let value = self.look_back(&answer.value, requested, look).await?;
         Ok(Answer {
             value,
             meta: answer.meta,
         })
+    }
+
+    /// Returns a view that includes a point in the history, and that point's revision.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::get_historical`]. Cancel safe.
+    pub async fn view_after(
+        &self,
+        options: &ReadOptions,
+        point: HistoryPoint,
+    ) -> Result<(Answer<Arc<StateView>>, u64), ServiceError> {
+        match point {
+            HistoryPoint::Revision(revision) => {
+                let mut options = options.clone();
+                options.min_revision = options.min_revision.max(Some(revision));
+                let answer = self.view(&options).await?;
+                self.refuse_skipped(revision).await?;
+                Ok((answer, revision))
+            }
+            HistoryPoint::WallTime(wall_ms) => {
+                let answer = self.view(options).await?;
+                let look = move |history: &History| history.revision_at(wall_ms);
+                let revision = self.look_back(&answer.value, 0, look).await?;
+                // History may be ahead of the view by now.
+                let revision = revision.min(answer.value.state.revision());
+                Ok((answer, revision))
+            }
+        }
     }
 
     /// Returns the changes that `query` selects up to the state's revision, newest first, each as

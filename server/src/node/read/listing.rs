@@ -18,12 +18,15 @@ pub const PINS: usize = 64;
 pub const PIN_TTL: Duration = Duration::from_secs(60);
 
 const CURSOR_FORMAT: u8 = 1;
+const PAST_CURSOR_FORMAT: u8 = 2;
 
 /// A page cursor: a revision and the first entry of the next page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
     pub revision: u64,
     pub start: String,
+    /// The listing reads history, so any node can continue it.
+    pub is_past: bool,
 }
 
 impl Cursor {
@@ -31,7 +34,11 @@ impl Cursor {
     #[must_use]
     pub fn encode(&self) -> String {
         let mut bytes = Vec::with_capacity(9 + self.start.len());
-        bytes.push(CURSOR_FORMAT);
+        bytes.push(if self.is_past {
+            PAST_CURSOR_FORMAT
+        } else {
+            CURSOR_FORMAT
+        });
         bytes.extend_from_slice(&self.revision.to_be_bytes());
         bytes.extend_from_slice(self.start.as_bytes());
         BASE64_URL_SAFE_NO_PAD.encode(bytes)
@@ -46,13 +53,15 @@ impl Cursor {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
         let (format, rest) = bytes.split_first()?;
         let (revision, start) = rest.split_first_chunk::<8>()?;
-        if *format != CURSOR_FORMAT {
+        let is_past = *format == PAST_CURSOR_FORMAT;
+        if *format != CURSOR_FORMAT && !is_past {
             return None;
         }
         let start = String::from_utf8(start.to_vec()).ok()?;
         Some(Self {
             revision: u64::from_be_bytes(*revision),
             start,
+            is_past,
         })
     }
 }
@@ -177,9 +186,10 @@ mod tests {
         let cursor = Cursor {
             revision: u64::MAX,
             start: "a/é \n".into(),
+            is_past: true,
         };
         assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));
-        for garbage in ["", "!", "AAAA", "AQ", "AgAAAAAAAAAB", &"A".repeat(9_999)] {
+        for garbage in ["", "!", "AAAA", "AQ", "AwAAAAAAAAAB", &"A".repeat(9_999)] {
             assert_eq!(Cursor::decode(garbage), None, "{garbage}");
         }
     }

@@ -6,6 +6,7 @@ mod batch;
 #[cfg(not(feature = "simulation"))]
 pub mod history;
 pub mod listing;
+mod past;
 mod revocations;
 mod rounds;
 pub(super) mod staleness;
@@ -42,6 +43,7 @@ pub(super) struct ReadState {
     has_caught_up: AtomicBool,
     /// Limits concurrent backups.
     backups: Arc<Semaphore>,
+    past_turns: Arc<Semaphore>,
     /// This node's history; set once, before requests are served.
     #[cfg(not(feature = "simulation"))]
     history: history::HistoryAccess,
@@ -65,6 +67,7 @@ impl ReadState {
             quorum_rounds: rounds(ReadLevel::Consistent),
             has_caught_up: AtomicBool::new(false),
             backups: Arc::new(Semaphore::new(backup::AT_ONCE)),
+            past_turns: Arc::new(Semaphore::new(past::CONCURRENT_READS)),
             #[cfg(not(feature = "simulation"))]
             history: history::HistoryAccess::new(),
         }

@@ -6,10 +6,13 @@
 //! atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs). [`WatchEvent::Reset`] or
 //! [`WatchEvent::Lagged`] reports every gap.
 
+mod archive_reads;
 pub mod heartbeat;
+mod leader_contact;
 mod resume;
 mod slots;
 pub mod spans;
+mod state_parts;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -22,26 +25,27 @@ use smol_str::SmolStr;
 
 use super::{Node, ServiceError};
 use crate::clock;
-use crate::events::{ChangeKind, EventBatch, Events, Filter, Selection};
+use crate::events::{
+    ChangeSearch, Events, Filter, MissingChanges, Selection, Subscription, WokenWatches,
+};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::state::{Key, Lock, LockName, Record, StateView};
+use crate::state::StateView;
 use heartbeat::ClusterSample;
+pub(super) use leader_contact::follow_leader_contact;
+use state_parts::StateCursor;
+pub use state_parts::StatePart;
 
-/// Maximum concurrent streams per node.
-const WATCHERS: u64 = 2_048;
 /// Changes per batch. Small, because the batch of a stalled client stays in memory.
 const TAKE: usize = 64;
 const TAKE_BYTES: usize = 16 << 10;
-/// Maximum keys or locks in one `StatePart`.
-const STATE: usize = 64;
 /// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
 /// data in memory. A slower client gets `Lagged`.
 const STATE_LIMIT: Duration = Duration::from_secs(120);
 /// A client that has received no event id for this long is sent a progress event as a resume point.
 const PROGRESS: Duration = Duration::from_secs(5);
-/// Longest interval between checks for a leader change.
+/// Longest interval between checks for a new leader.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// What a client wants to watch.
@@ -96,15 +100,6 @@ pub struct WatchStart {
     pub oldest: u64,
 }
 
-/// One part of the state, sorted by name.
-#[derive(Debug, Default)]
-pub struct StatePart {
-    pub revision: u64,
-    pub log_time_ms: u64,
-    pub keys: Vec<(Key, Arc<Record>)>,
-    pub locks: Vec<(LockName, Lock)>,
-}
-
 /// One client's stream.
 pub struct Watch {
     node: Node,
@@ -113,6 +108,8 @@ pub struct Watch {
     stage: WatchStage,
     /// Every change up to this revision was sent or filtered out.
     sent_upto: u64,
+    subscription: Subscription,
+    woken: Arc<WokenWatches>,
     /// When the client was last sent an event id.
     id_given: Instant,
     /// The client is up to date; new changes are batched until this time.
@@ -133,18 +130,10 @@ enum WatchStage {
     Hello(WatchStart),
     /// The resume point is unavailable, so the next event is `Reset`.
     Reset,
-    State(Box<StateCursor>),
+    /// The state is being sent, since this time.
+    State(Box<StateCursor>, Instant),
     Follow,
     Ended,
-}
-
-/// An immutable view of the state, sent in parts.
-struct StateCursor {
-    view: Arc<StateView>,
-    began: Instant,
-    /// The key at which the next part starts; `None` once all keys are sent.
-    keys_from: Option<String>,
-    locks_from: Option<String>,
 }
 
 /// What a node's watchers share.
@@ -175,10 +164,10 @@ impl std::fmt::Debug for Watch {
 
 impl Node {
     fn count_watcher(&self) -> Result<WatcherGauge, ServiceError> {
-        let metrics = &self.0.options.metrics;
-        match metrics.watchers() < WATCHERS {
+        let (metrics, most) = (&self.0.options.metrics, self.0.options.max_streams as u64);
+        match metrics.watchers() < most {
             true => Ok(metrics.watcher()),
-            false => Err(ServiceError::TooManyStreams { most: WATCHERS }),
+            false => Err(ServiceError::TooManyStreams { most }),
         }
     }
 
@@ -215,7 +204,10 @@ impl Node {
             Err(error) => return Err(error),
         };
         let now = clock::now();
+        let woken = Arc::default();
         Ok(Watch {
+            subscription: events.subscribe(&request.filter, sent_upto, &woken, 0),
+            woken,
             node: self.clone(),
             events,
             stage: WatchStage::Hello(hello),
@@ -250,7 +242,7 @@ impl Watch {
                 Ok(Some(WatchEvent::Hello(hello)))
             }
             WatchStage::Reset => Ok(Some(self.reset())),
-            WatchStage::State(telling) => Ok(Some(self.tell_state(telling))),
+            WatchStage::State(cursor, began) => Ok(Some(self.tell_state(cursor, began))),
             // A removed node receives no more changes. Only streams with heartbeats stay open.
             WatchStage::Follow if self.node.is_removed() && self.request.heartbeat.is_none() => {
                 self.stage = WatchStage::Ended;
@@ -264,16 +256,18 @@ impl Watch {
         }
     }
 
+    /// Takes back the changes that were just returned. They come again.
+    pub fn put_back(&mut self, changes: &Selection) {
+        self.subscription.rewind(changes.after());
+    }
+
     fn reset(&mut self) -> WatchEvent {
         let published = self.node.0.consensus.published();
-        let view = Arc::new(published.read(StateView::clone));
+        let view = published.read(StateView::clone);
         let revision = view.applied_index;
-        self.stage = WatchStage::State(Box::new(StateCursor {
-            view,
-            began: clock::now(),
-            keys_from: Some(String::new()),
-            locks_from: Some(String::new()),
-        }));
+        let filter = &self.request.filter;
+        self.subscription = self.events.subscribe(filter, revision, &self.woken, 0);
+        self.stage = WatchStage::State(Box::new(StateCursor::new(view, filter)), clock::now());
         WatchEvent::Reset {
             revision,
             oldest: self.events.oldest(),
@@ -281,55 +275,17 @@ impl Watch {
     }
 
     /// Returns the next part of the state, or `Synced` after the last.
-    fn tell_state(&mut self, mut telling: Box<StateCursor>) -> WatchEvent {
-        if clock::since(telling.began) > STATE_LIMIT {
+    fn tell_state(&mut self, mut cursor: Box<StateCursor>, began: Instant) -> WatchEvent {
+        if clock::since(began) > STATE_LIMIT {
             return self.lag(self.events.oldest());
         }
-        let filter = &self.request.filter;
-        let state = &telling.view.state;
-        let mut part = StatePart {
-            revision: state.revision(),
-            log_time_ms: state.log_time_ms(),
-            ..StatePart::default()
-        };
-        if let Some(from) = telling
-            .keys_from
-            .take()
-            .filter(|_| filter.has(ChangeKind::Put))
-        {
-            let (mut walked, mut bytes) = (0, 0);
-            for (key, record) in state.from(&from) {
-                if walked == 16 * STATE || part.keys.len() == STATE || bytes > TAKE_BYTES {
-                    telling.keys_from = Some(key.to_string());
-                    break;
-                }
-                walked += 1;
-                if filter.has_name(key) {
-                    bytes += record.value.len();
-                    part.keys.push((key.clone(), record.clone()));
-                }
-            }
-        } else if let Some(from) = telling
-            .locks_from
-            .take()
-            .filter(|_| filter.has(ChangeKind::Lock))
-        {
-            for (name, lock) in state.locks().from(&from) {
-                if part.locks.len() == STATE {
-                    telling.locks_from = Some(name.to_string());
-                    break;
-                }
-                if filter.has_name(name) {
-                    part.locks.push((name.clone(), lock.clone()));
-                }
-            }
-        } else {
-            self.sent_upto = telling.view.applied_index;
+        let Some(part) = cursor.next_part(&self.request.filter) else {
+            self.sent_upto = cursor.view.applied_index;
             self.is_foreign = Some(false);
             self.id_given = clock::now();
             return WatchEvent::Synced(self.sent_upto);
-        }
-        self.stage = WatchStage::State(telling);
+        };
+        self.stage = WatchStage::State(cursor, began);
         WatchEvent::State(part)
     }
 
@@ -344,6 +300,9 @@ impl Watch {
 
     async fn follow(&mut self) -> Result<WatchEvent, ServiceError> {
         loop {
+            self.woken.take();
+            let unread_upto = self.subscription.unread_upto();
+            self.sent_upto = self.subscription.resume_point();
             if let Some(event) = self.due() {
                 return Ok(event);
             }
@@ -352,18 +311,28 @@ impl Watch {
                 continue;
             }
             self.gathers_until = None;
+            let Some(upto) = unread_upto else {
+                if self.is_foreign.is_none() {
+                    self.is_foreign = self.node.is_ahead_of_all(Some(self.sent_upto)).await;
+                }
+                match self.is_foreign {
+                    Some(true) if self.request.reset_when_gone => return Ok(self.reset()),
+                    Some(true) => return Ok(self.lag(self.events.oldest())),
+                    Some(false) | None => self.wait().await,
+                }
+                continue;
+            };
             let slots = self.node.slots();
             let before = slots.map(|slots| slots.began(clock::now()));
-            let (filter, sent_upto) = (&self.request.filter, self.sent_upto);
-            let taken = self
-                .events
-                .select(sent_upto, filter, before, TAKE, TAKE_BYTES);
-            match taken
-                .await
-                .map_err(|error| ServiceError::Internal(error.to_string()))?
-            {
-                EventBatch::Changes(selection) => {
-                    self.sent_upto = selection.upto();
+            let search = ChangeSearch::new(
+                &self.request.filter,
+                (self.sent_upto, upto),
+                TAKE,
+                TAKE_BYTES,
+            );
+            match self.events.select(search, before).await {
+                Ok(selection) => {
+                    self.subscription.advance(selection.resume_point());
                     if selection.is_all() {
                         self.gathers_until = slots.map(|slots| slots.end(clock::now()));
                     }
@@ -373,39 +342,30 @@ impl Watch {
                     }
                     runtime::yield_now().await;
                 }
-                EventBatch::UpTo(applied) => {
-                    if self.is_foreign.is_none() {
-                        self.is_foreign = self.node.is_ahead_of_all(Some(self.sent_upto)).await;
-                    }
-                    match self.is_foreign {
-                        Some(true) if self.request.reset_when_gone => return Ok(self.reset()),
-                        Some(true) => return Ok(self.lag(self.events.oldest())),
-                        Some(false) | None => {}
-                    }
-                    self.sent_upto = self.sent_upto.max(applied);
-                    self.wait().await;
+                Err(MissingChanges::Gone { .. }) if mutants::is(Mutant::SilentLag) => {
+                    self.subscription.advance(self.events.applied());
                 }
-                EventBatch::Gone { .. } if mutants::is(Mutant::SilentLag) => {
-                    self.sent_upto = self.events.applied();
-                }
-                EventBatch::Gone { oldest } => return Ok(self.lag(oldest)),
+                Err(MissingChanges::Gone { oldest }) => return Ok(self.lag(oldest)),
+                Err(error) => return Err(ServiceError::Internal(error.to_string())),
             }
         }
     }
 
+    /// Returns the leader and the term, if the client wants them and they have changed.
+    fn new_leader(&self) -> Option<(Option<SmolStr>, u64)> {
+        let facts = self.request.leader.then(|| self.node.facts())?;
+        let now = (
+            facts.leader.as_ref().map(|leader| leader.name.clone()),
+            facts.term,
+        );
+        (now != self.leader).then_some(now)
+    }
+
     /// Returns an event that must be sent before any further change.
     fn due(&mut self) -> Option<WatchEvent> {
-        if self.request.leader {
-            let facts = self.node.facts();
-            let now = (
-                facts.leader.as_ref().map(|leader| leader.name.clone()),
-                facts.term,
-            );
-            if now != self.leader {
-                self.leader = now.clone();
-                let (leader, term) = now;
-                return Some(WatchEvent::Leader { leader, term });
-            }
+        if let Some((leader, term)) = self.new_leader() {
+            self.leader = (leader.clone(), term);
+            return Some(WatchEvent::Leader { leader, term });
         }
         let now = clock::now();
         if let Some(interval) = self.request.heartbeat
@@ -439,14 +399,17 @@ impl Watch {
             until = until.min(self.heartbeat_due);
         }
         let mut limit = until.saturating_duration_since(clock::now());
-        if self.request.leader {
+        if self.request.leader && self.leader.0.is_none() {
             limit = limit.min(LOOK);
         }
         if self.is_foreign.is_none() {
             limit = limit.min(LOOK / 10);
         }
-        let (slots, gathers_until) = (self.node.slots(), self.gathers_until);
+        let gathers_until = self.gathers_until;
         let facts_changed = self.node.0.watches.facts_changed.notified();
+        if self.new_leader().is_some() {
+            return;
+        }
         let sampling = &mut self.sampling;
         let sample = async {
             match sampling {
@@ -456,10 +419,10 @@ impl Watch {
         };
         let changes = async {
             if gathers_until.is_none() {
-                self.events.changed(self.sent_upto).await;
+                self.woken.any().await;
             }
             let now = clock::now();
-            let end = gathers_until.or_else(|| slots.map(|slots| slots.end(now)));
+            let end = gathers_until.or_else(|| self.node.slots().map(|slots| slots.end(now)));
             if let Some(rest) = end.and_then(|end| end.checked_duration_since(now)) {
                 runtime::sleep(rest).await;
             }

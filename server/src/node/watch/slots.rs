@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::node::Node;
 
-/// Batching delay added per watcher, and its maximum. Without batching, every change would cost one
+/// Batching delay added per active watcher, and its maximum. Without batching, every change would cost one
 /// system call per watcher.
 const GATHER_EACH: Duration = Duration::from_micros(20);
 const GATHER_MOST: Duration = Duration::from_millis(20);
@@ -21,10 +21,11 @@ pub(super) struct Slots {
 }
 
 impl Node {
-    /// Returns the time slots for batching changes; `None` when there are too few watchers to
+    /// Returns the time slots for batching changes; `None` when there are too few active watchers to
     /// batch.
     pub(super) fn slots(&self) -> Option<Slots> {
-        let watchers = self.0.options.metrics.watchers();
+        let active = self.0.consensus.published().events().active_watches();
+        let watchers = self.0.options.metrics.watchers().min(active as u64);
         let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
         let length = length.min(GATHER_MOST);
         (length >= GATHER_LEAST).then_some(Slots {

@@ -1,31 +1,33 @@
 //! Streams of many watches on spans, as the etcd API has them.
 //!
-//! A stream has one resume point, and reads the changes after it for all its watches. A watch that
-//! starts earlier moves the resume point back; the other watches skip what they already have. The
-//! stream holds one small batch of changes, however slowly its client reads (invariant 17).
+//! Each watch has its own resume point. The stream works in rounds: it fixes a target revision, and
+//! gives each woken watch one batch of changes up to it. A watch that needs the archive reads in a
+//! task of its own, so the others go on. Progress is sent only at the end of a round, for watches
+//! that have reached the target. The stream holds a few small batches, however slowly its client
+//! reads (invariant 17).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use bytes::Bytes;
-
+use super::archive_reads::{ArchiveRead, ArchiveReads};
 use super::{PROGRESS, TAKE, TAKE_BYTES};
-use crate::events::{EventBatch, Events, RingEntry};
+use crate::events::{
+    ChangeKind, ChangeSearch, Events, Filter, MissingChanges, Subscription, WokenWatches,
+};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
 use crate::node::{Node, ServiceError};
-use crate::state::{Change, KeyChange, Span};
+use crate::state::{Change, Span};
 use crate::{clock, runtime};
 
 /// Maximum number of watches in all streams of a node.
 const WATCHES: usize = 65_536;
 /// Unanswered progress requests of one stream. Further ones share an answer.
 const PROGRESS_REQUESTS: usize = 64;
-/// A stream that needs a leader ends after this long without one.
-const LEADERLESS: Duration = Duration::from_secs(3);
-const LOOK_FOR_LEADER: Duration = Duration::from_millis(500);
+/// Watches that are read without a result before the stream lets other tasks run.
+const READS_PER_CALL: usize = 32;
 
 /// What one watch selects.
 #[derive(Debug, Clone)]
@@ -65,17 +67,14 @@ pub enum SpanEvent {
 
 #[derive(Debug)]
 struct OpenWatch {
-    selects: SpanWatch,
-    /// The watch wants no change up to this revision, even if the stream reads it again.
+    filter: Filter,
+    subscription: Subscription,
+    /// The watch began after this revision, which may be in the future.
     after: u64,
+    has_previous: bool,
+    has_progress: bool,
     is_idle: bool,
-}
-
-/// A message that is due. Its changes are selected only when it is sent.
-#[derive(Debug)]
-enum DueEvent {
-    Changes { id: i64, after: u64 },
-    Ready(SpanEvent),
+    archive_read: Option<ArchiveRead>,
 }
 
 /// One client's stream.
@@ -84,18 +83,23 @@ pub struct SpanStream {
     node: Node,
     events: Events,
     watches: BTreeMap<i64, OpenWatch>,
-    /// The watches of single keys, and all others.
-    by_key: BTreeMap<Bytes, BTreeSet<i64>>,
-    ranges: BTreeSet<i64>,
     next_id: i64,
-    /// Every change up to this revision was sent or is due. Never above the state's revision.
-    resume_point: u64,
-    /// The changes that `due` refers to.
-    entries: Vec<Arc<RingEntry>>,
-    due: VecDeque<DueEvent>,
+    woken: Arc<WokenWatches>,
+    archive_reads: ArchiveReads,
+    /// The log index up to which this round reads, and the revision that stands for it in messages.
+    target: u64,
+    revision: u64,
+    /// The watches that wait for their batch in this round, and those that need another batch.
+    round: BTreeSet<i64>,
+    unfinished: BTreeSet<i64>,
+    /// The watches that began in the past or needed the archive, and have reached no target since.
+    catching_up: BTreeSet<i64>,
+    due: VecDeque<SpanEvent>,
     /// For each progress request, the state's revision when it arrived.
     progress_requests: VecDeque<u64>,
-    idle_check: Instant,
+    /// When idle watches get their progress messages; `None` until a watch wants them.
+    idle_check: Option<Instant>,
+    round_began: Instant,
     _counted: WatcherGauge,
 }
 
@@ -114,38 +118,19 @@ impl Node {
             node: self.clone(),
             events: self.0.consensus.published().events().clone(),
             watches: BTreeMap::new(),
-            by_key: BTreeMap::new(),
-            ranges: BTreeSet::new(),
             next_id: 0,
-            resume_point: self.revision().max(1),
-            entries: Vec::new(),
+            woken: Arc::default(),
+            archive_reads: ArchiveReads::default(),
+            target: 0,
+            revision: 0,
+            round: BTreeSet::new(),
+            unfinished: BTreeSet::new(),
+            catching_up: BTreeSet::new(),
             due: VecDeque::new(),
             progress_requests: VecDeque::new(),
-            idle_check: clock::now() + PROGRESS,
+            idle_check: None,
+            round_began: clock::now(),
         })
-    }
-
-    /// Returns true if this node is in contact with a leader that can commit.
-    #[must_use]
-    pub fn has_leader(&self) -> bool {
-        let facts = self.facts();
-        let is_recent = |age| age < self.leader_wait();
-        match self.is_leader(&facts) {
-            true => self.0.consensus.quorum_age().is_some_and(is_recent),
-            false => facts.leader.is_some(),
-        }
-    }
-
-    /// Completes when this node was removed, or if `needs_leader`, has had no leader for 3 s. Its
-    /// streams would look healthy, but show no changes. Cancel safe.
-    pub async fn cut_off(&self, needs_leader: bool) {
-        let mut last_seen = clock::now();
-        while !self.is_removed() && clock::since(last_seen) < LEADERLESS {
-            runtime::sleep(LOOK_FOR_LEADER).await;
-            if !needs_leader || self.has_leader() {
-                last_seen = clock::now();
-            }
-        }
     }
 }
 
@@ -175,13 +160,9 @@ impl SpanStream {
         let (revision, compacted) =
             published.read(|view| (view.state.revision().max(1), view.state.compacted()));
         let after = start.map_or(revision, |start| start.saturating_sub(1));
-        let mut oldest = self.events.oldest().max(compacted);
-        if start.is_some() && after + 1 >= oldest {
-            oldest = self.events.after_restore(after).await.unwrap_or(oldest);
-        }
+        let oldest = self.events.oldest().max(compacted);
         if start.is_some() && after + 1 < oldest {
-            self.due
-                .push_back(DueEvent::Ready(SpanEvent::Compacted { id, oldest }));
+            self.due.push_back(SpanEvent::Compacted { id, oldest });
             return Ok(Ok((id, revision)));
         }
         let open = &self.node.0.watches.span_watches;
@@ -189,19 +170,32 @@ impl SpanStream {
             open.fetch_sub(1, Ordering::Relaxed);
             return Ok(Err(WatchRefusal::TooMany));
         }
-        self.move_back_to(after);
-        match &selects.span {
-            Span::Key(key) => self.by_key.entry(key.clone()).or_default().insert(id),
-            Span::Range { .. } => self.ranges.insert(id),
+        if after < revision {
+            self.catching_up.insert(id);
+        }
+        if selects.has_progress {
+            self.idle_check
+                .get_or_insert_with(|| clock::now() + PROGRESS);
+        }
+        let has = |kind: &ChangeKind| {
+            if *kind == ChangeKind::Put {
+                selects.has_puts
+            } else {
+                selects.has_deletes
+            }
         };
-        self.watches.insert(
-            id,
-            OpenWatch {
-                selects,
-                after,
-                is_idle: true,
-            },
-        );
+        let filter = Filter::span(ChangeKind::OF_KEYS.into_iter().filter(has), selects.span);
+        let watch = OpenWatch {
+            subscription: self.events.subscribe(&filter, after, &self.woken, id),
+            filter,
+            after,
+            has_previous: selects.has_previous,
+            has_progress: selects.has_progress,
+            is_idle: true,
+            archive_read: None,
+        };
+        self.watches.insert(id, watch);
+        self.woken.add(id);
         Ok(Ok((id, revision)))
     }
 
@@ -213,48 +207,37 @@ impl SpanStream {
         self.next_id - 1
     }
 
-    fn move_back_to(&mut self, revision: u64) {
-        if revision < self.resume_point {
-            for watch in self.watches.values_mut() {
-                watch.after = watch.after.max(self.resume_point);
-            }
-            self.resume_point = revision;
-        }
-    }
-
     /// Ends a watch, and drops its due messages. Returns false if there is no such watch.
     pub fn cancel(&mut self, id: i64) -> bool {
-        let is_open = self.remove(id);
-        if is_open {
-            self.due.retain(|due| match due {
-                DueEvent::Changes { id: other, .. }
-                | DueEvent::Ready(SpanEvent::Progress {
-                    id: Some(other), ..
-                }) => *other != id,
-                DueEvent::Ready(_) => true,
-            });
-        }
-        is_open
-    }
-
-    fn remove(&mut self, id: i64) -> bool {
-        let Some(watch) = self.watches.remove(&id) else {
+        if self.watches.remove(&id).is_none() {
             return false;
-        };
+        }
         self.node
             .0
             .watches
             .span_watches
             .fetch_sub(1, Ordering::Relaxed);
-        self.ranges.remove(&id);
-        if let Span::Key(key) = &watch.selects.span
-            && let Some(ids) = self.by_key.get_mut(key)
-            && ids.remove(&id)
-            && ids.is_empty()
-        {
-            self.by_key.remove(key);
+        for ids in [&mut self.round, &mut self.unfinished, &mut self.catching_up] {
+            ids.remove(&id);
         }
+        self.due
+            .retain(|due| !matches!(due, SpanEvent::Progress { id: Some(it), .. } if *it == id));
         true
+    }
+
+    /// Takes back the changes that were just returned, from revision `first` on. They come again.
+    pub fn put_back(&mut self, id: i64, first: u64) {
+        if let Some(watch) = self.watches.get_mut(&id) {
+            watch.subscription.rewind(first - 1);
+            self.catching_up.insert(id);
+            self.round.insert(id);
+        }
+    }
+
+    /// Returns true if a watch has older changes to come.
+    #[must_use]
+    pub fn is_catching_up(&self) -> bool {
+        !self.catching_up.is_empty()
     }
 
     /// Asks for a progress message, which follows every change up to the present revision.
@@ -262,163 +245,171 @@ impl SpanStream {
         if self.progress_requests.len() == PROGRESS_REQUESTS {
             self.progress_requests.pop_back();
         }
-        self.progress_requests.push_back(self.node.revision());
+        self.progress_requests
+            .push_back(self.node.revision().max(1));
     }
 
-    /// Returns the next message, after reading at most one batch of changes. Call [`Self::changed`]
-    /// after `None`. Cancel safe.
-    pub async fn next(&mut self) -> Option<SpanEvent> {
-        if let Some(event) = self.pop() {
-            return Some(event);
-        }
-        match self.events.take(self.resume_point, TAKE, TAKE_BYTES).await {
-            Ok(EventBatch::Changes(entries)) => self.select(entries),
-            Ok(EventBatch::UpTo(_)) => {}
-            Ok(EventBatch::Gone { oldest }) => self.end_watches_before(oldest),
-            Err(error) => {
-                tracing::warn!(%error, "history cannot be read: {error}");
-                self.end_watches_before(self.node.revision() + 1);
-            }
-        }
-        self.pop()
-    }
-
-    /// Waits until [`Self::next`] may have a message. Cancel safe.
-    pub async fn changed(&self) {
-        let changed = async {
-            self.events.changed(self.resume_point).await;
-            let is_behind = self.resume_point + (TAKE as u64) < self.node.revision();
-            match self
-                .node
-                .slots()
-                .filter(|_| !is_behind && self.progress_requests.is_empty())
-            {
-                Some(slots) => {
-                    runtime::sleep(
-                        slots
-                            .end(clock::now())
-                            .saturating_duration_since(clock::now()),
-                    )
-                    .await
-                }
-                None => runtime::yield_now().await,
-            }
-        };
-        let limit = self.idle_check.saturating_duration_since(clock::now());
-        let (Ok(()) | Err(runtime::Elapsed)) = runtime::timeout(limit, changed).await;
-    }
-
-    fn pop(&mut self) -> Option<SpanEvent> {
+    /// Returns the next message. Call [`Self::changed`] after `None`.
+    pub fn next_event(&mut self) -> Option<SpanEvent> {
         if mutants::is(Mutant::EarlyProgress)
             && let Some(revision) = self.progress_requests.pop_front()
         {
             return Some(SpanEvent::Progress { id: None, revision });
         }
-        match self.due.pop_front() {
-            Some(DueEvent::Ready(event)) => Some(event),
-            Some(DueEvent::Changes { id, after }) => self.changes_of(id, after),
-            None => {
-                self.entries.clear();
-                self.progress()
+        let (mut reads, mut may_begin) = (0, true);
+        loop {
+            if self.round.is_empty() && self.due.is_empty() {
+                self.add_progress();
+            }
+            if !self.due.is_empty() || reads == READS_PER_CALL {
+                return self.due.pop_front();
+            }
+            if let Some(id) = self.round.pop_first() {
+                reads += 1;
+                if let Some(event) = self.read(id) {
+                    return Some(event);
+                }
+            } else if std::mem::take(&mut may_begin) {
+                self.begin_round();
+            } else {
+                return None;
             }
         }
     }
 
-    /// Returns a due progress message. No other message may be due: all changes up to the resume
-    /// point must have been sent.
-    fn progress(&mut self) -> Option<SpanEvent> {
-        let revision = self.resume_point;
-        // A client resumes after the reported revision, so no watch may be ahead of it.
-        if self
-            .progress_requests
-            .front()
-            .is_some_and(|wanted| *wanted <= revision)
-            && self.watches.values().all(|watch| watch.after <= revision)
+    /// Waits until [`Self::next_event`] may have a message. Cancel safe.
+    pub async fn changed(&self) {
+        let wants_progress = !self.progress_requests.is_empty();
+        let lags = self.progress_requests.front() > Some(&self.revision)
+            && self.events.matched_upto() > self.target;
+        if lags || !self.round.is_empty() || !self.unfinished.is_empty() {
+            return runtime::yield_now().await;
+        }
+        let until = |end: Instant| runtime::sleep(end.saturating_duration_since(clock::now()));
+        tokio::select! {
+            biased;
+            () = self.woken.any() => {}
+            () = self.events.changed(self.target), if wants_progress && self.catching_up.is_empty() => {}
+            () = until(self.idle_check.unwrap_or(self.round_began)), if self.idle_check.is_some() => return,
+        }
+        match self
+            .node
+            .slots()
+            .filter(|_| !wants_progress && self.catching_up.is_empty())
         {
+            Some(slots) => until(slots.end(clock::now())).await,
+            None => runtime::yield_now().await,
+        }
+    }
+
+    fn begin_round(&mut self) {
+        self.round = std::mem::take(&mut self.unfinished);
+        self.round_began = clock::now();
+        // The target stays until the request is answered. A busy stream might never reach a moving one.
+        if !self.can_answer_progress() {
+            // Read before the ids, so that they include every watch with a change up to the target.
+            self.target = self.events.matched_upto();
+            self.revision = self.target.min(self.node.revision()).max(1);
+            self.round.append(&mut self.woken.take());
+        }
+    }
+
+    /// Returns true if the oldest progress request can be answered once the target is reached.
+    fn can_answer_progress(&self) -> bool {
+        // A client resumes after the reported revision, so no watch may be ahead of it.
+        self.progress_requests
+            .front()
+            .is_some_and(|wanted| *wanted <= self.revision)
+            && self.catching_up.is_empty()
+            && self
+                .watches
+                .values()
+                .all(|watch| watch.after <= self.revision)
+    }
+
+    /// Adds the progress messages that are due at the end of a round.
+    fn add_progress(&mut self) {
+        let revision = self.revision;
+        if self.unfinished.is_empty() && self.can_answer_progress() {
             self.progress_requests.pop_front();
-            return Some(SpanEvent::Progress { id: None, revision });
+            // First in the queue: a watch that is added later must not receive it.
+            self.due
+                .push_back(SpanEvent::Progress { id: None, revision });
         }
-        if clock::now() < self.idle_check {
-            return None;
+        if self.idle_check.is_none_or(|check| self.round_began < check) {
+            return;
         }
-        self.idle_check = clock::now() + PROGRESS;
+        self.idle_check = Some(clock::now() + PROGRESS);
         for (id, watch) in &mut self.watches {
-            if watch.selects.has_progress && watch.is_idle && watch.after <= revision {
-                let id = Some(*id);
-                self.due
-                    .push_back(DueEvent::Ready(SpanEvent::Progress { id, revision }));
+            let is_behind = self.unfinished.contains(id) || self.catching_up.contains(id);
+            if watch.has_progress && watch.is_idle && !is_behind && watch.after <= revision {
+                self.due.push_back(SpanEvent::Progress {
+                    id: Some(*id),
+                    revision,
+                });
             }
             watch.is_idle = true;
         }
-        self.pop()
     }
 
-    /// Makes a message due for each watch that selects any of these changes.
-    fn select(&mut self, entries: Vec<Arc<RingEntry>>) {
-        let mut selected = BTreeMap::new();
-        for entry in &entries {
-            for change in entry.set().changes.iter().filter_map(Change::of_key) {
-                let of_key = self.by_key.get(change.key.as_bytes()).into_iter().flatten();
-                for id in of_key.chain(&self.ranges) {
-                    let watch = &self.watches[id];
-                    if entry.revision() > watch.after && watch.selects.has(change) {
-                        selected.insert(*id, watch.after);
-                    }
-                }
-            }
-            self.resume_point = entry.revision();
-        }
-        self.entries = entries;
-        let due = selected
-            .into_iter()
-            .map(|(id, after)| DueEvent::Changes { id, after });
-        self.due.extend(due);
-    }
-
-    fn changes_of(&mut self, id: i64, after: u64) -> Option<SpanEvent> {
+    /// Gives a watch its batch of this round.
+    fn read(&mut self, id: i64) -> Option<SpanEvent> {
         let watch = self.watches.get_mut(&id)?;
-        watch.is_idle = false;
-        let mut changes = Vec::new();
-        for entry in self.entries.iter().filter(|entry| entry.revision() > after) {
-            let is_selected =
-                |change: &&Change| change.of_key().is_some_and(|it| watch.selects.has(it));
-            let selected = entry.set().changes.iter().filter(is_selected);
-            changes.extend(selected.map(|change| (entry.revision(), change.clone())));
-        }
-        Some(SpanEvent::Changes {
-            id,
-            revision: self.entries.last()?.revision(),
-            changes,
-            has_previous: watch.selects.has_previous,
-        })
-    }
-
-    /// Ends the watches that need a change before revision `oldest`. The others continue.
-    fn end_watches_before(&mut self, oldest: u64) {
-        let floor = oldest.saturating_sub(1).max(self.resume_point + 1);
-        let is_behind = |(id, watch): (&i64, &OpenWatch)| (watch.after < floor).then_some(*id);
-        for id in self
-            .watches
-            .iter()
-            .filter_map(is_behind)
-            .collect::<Vec<_>>()
-        {
-            self.remove(id);
-            self.due
-                .push_back(DueEvent::Ready(SpanEvent::Compacted { id, oldest }));
-        }
-        let afters = self.watches.values().map(|watch| watch.after);
-        self.resume_point = afters.fold(self.node.revision().max(1), u64::min);
-    }
-}
-
-impl SpanWatch {
-    fn has(&self, change: KeyChange<'_>) -> bool {
-        let has_kind = match change.record {
-            Some(_) => self.has_puts,
-            None => self.has_deletes,
+        let searched = if let Some(read) = &mut watch.archive_read {
+            read.result()?
+        } else {
+            let upto = watch
+                .subscription
+                .unread_upto()
+                .unwrap_or(0)
+                .min(self.target);
+            let revisions = (watch.subscription.resume_point(), upto);
+            let mut search = ChangeSearch::new(&watch.filter, revisions, TAKE, TAKE_BYTES);
+            match self.events.search_recent(&mut search) {
+                Ok(false) => {
+                    watch.archive_read =
+                        Some(
+                            self.archive_reads
+                                .start(&self.events, search, &self.woken, id),
+                        );
+                    self.catching_up.insert(id);
+                    return None;
+                }
+                searched => searched.map(|_| search),
+            }
         };
-        has_kind && self.span.contains(change.key)
+        watch.archive_read = None;
+        let oldest = match searched {
+            Ok(search) => return self.deliver(id, &search),
+            Err(MissingChanges::Gone { oldest }) => oldest,
+            Err(MissingChanges::Failed(_)) => self.node.revision() + 1,
+        };
+        self.cancel(id);
+        Some(SpanEvent::Compacted { id, oldest })
+    }
+
+    fn deliver(&mut self, id: i64, search: &ChangeSearch) -> Option<SpanEvent> {
+        let watch = self.watches.get_mut(&id)?;
+        let has_unread = watch.subscription.advance(search.after).is_some();
+        if has_unread && watch.subscription.resume_point() < self.target {
+            self.unfinished.insert(id);
+        } else {
+            self.catching_up.remove(&id);
+            if has_unread {
+                self.woken.add(id);
+            }
+        }
+        let sets = search.found.iter().map(|entry| entry.set());
+        let changes: Vec<_> = sets
+            .flat_map(|set| set.changes.iter().map(|it| (set.revision, it.clone())))
+            .collect();
+        watch.is_idle &= changes.is_empty();
+        (!changes.is_empty()).then(|| SpanEvent::Changes {
+            id,
+            revision: search.after.min(self.revision),
+            changes,
+            has_previous: watch.has_previous,
+        })
     }
 }
 

@@ -1,7 +1,6 @@
 //! Runs batches: those that write on the state, and those that only read on a view of it.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use conclave_shared::limits;
@@ -10,12 +9,9 @@ use super::ApplyContext;
 use crate::state::batch::PathStep;
 use crate::state::{
     Allowance, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime, Operand,
-    Outcome, PutStep, Record, Rejection, Relation, Span, State, StepResult,
+    Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span, State,
+    StepResult,
 };
-
-/// For each revision that a batch names: a state with the batch's spans as they were then, or why
-/// there is none.
-pub type EarlierStates = BTreeMap<u64, Result<State, Rejection>>;
 
 impl From<BatchLimit> for Rejection {
     fn from(limit: BatchLimit) -> Self {
@@ -70,7 +66,7 @@ impl State {
         }
     }
 
-    /// Runs the steps of a batch that only read. A range at a revision uses `earlier`.
+    /// Runs the steps of a batch that only read. A range at a revision is passed to `read_past`.
     ///
     /// # Errors
     ///
@@ -78,20 +74,17 @@ impl State {
     pub fn read_batch(
         &self,
         batch: &Batch,
-        earlier: &EarlierStates,
+        read_past: impl Fn(&RangeQuery, u64, &mut Allowance) -> Result<RangeResult, Rejection>,
         mut left: Allowance,
     ) -> Result<BatchOutcome, Rejection> {
         let mut results = Vec::new();
         for next in batch.path(|comparisons| self.all_hold(comparisons, &mut left))? {
             results.push(match next {
                 PathStep::Chose(succeeded) => StepResult::If { succeeded },
-                PathStep::Range(query) => {
-                    let state = match query.revision.and_then(|revision| earlier.get(&revision)) {
-                        Some(state) => state.as_ref().map_err(Rejection::clone)?,
-                        None => self,
-                    };
-                    StepResult::Range(query.run(state, &mut left)?)
-                }
+                PathStep::Range(query) => StepResult::Range(match query.revision {
+                    Some(revision) => read_past(query, revision, &mut left)?,
+                    None => query.run(self, &mut left)?,
+                }),
                 PathStep::Put(_) | PathStep::Delete(..) => continue,
             });
         }
@@ -100,19 +93,6 @@ impl State {
             revision: self.revision,
             results,
         })
-    }
-
-    /// Returns a copy in which the given keys have their earlier records; `None` removes a key.
-    #[must_use]
-    pub fn with_records(&self, records: BTreeMap<Key, Option<Arc<Record>>>) -> Self {
-        let mut copy = self.clone();
-        for (key, record) in records {
-            copy.keys.remove(&key);
-            if let Some(record) = record {
-                copy.keys.insert(&key, record);
-            }
-        }
-        copy
     }
 
     fn all_hold(&self, all: &[Comparison], left: &mut Allowance) -> Result<bool, BatchLimit> {

@@ -21,8 +21,6 @@ use super::{
 };
 use crate::mutants::{self, Mutant};
 
-pub use batch::EarlierStates;
-
 /// Estimated memory of a lock's holder or waiter with the longest names, bytes.
 const CLAIM_BYTES: u64 = 1 << 10;
 /// Estimated memory of a lease without its keys, bytes.
@@ -406,7 +404,10 @@ impl State {
     }
 
     /// Returns the keys of a span, in byte order.
-    pub fn span<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
+    pub fn span<'a>(
+        &'a self,
+        span: &Span,
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> + use<'a> {
         self.keys.span(span)
     }
 

@@ -4,6 +4,8 @@
 //! keeps ("pins") the immutable state view of the first page and reads later pages from it.
 //! Concurrent writes therefore cause no gaps or duplicates.
 
+mod past;
+
 use std::borrow::Cow;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -27,10 +29,10 @@ use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
-use crate::node::{Answer, ReadOptions, ServiceError, StateView};
+use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
 use crate::serving::Edge;
-use crate::state::Key;
 use crate::state::listing::{self, ListEntry, Listing, Page};
+use crate::state::{Key, KeySource};
 
 /// Maximum size of the keys and values in one page, in bytes.
 const PAGE_BYTES: usize = 8 << 20;
@@ -45,6 +47,15 @@ pub(crate) async fn list(
 ) -> Result<Response, Failure> {
     let query = Query::parse(&mut params)?;
     let options = extract::read_options(&mut params)?;
+    if let Some(point) = past::point(&mut params, &query)? {
+        return Box::pin(past::list(
+            edge,
+            query,
+            (point, options),
+            accepts_lines(headers),
+        ))
+        .await;
+    }
     if accepts_lines(headers) {
         query.check_streamable()?;
         let answer = edge
@@ -59,16 +70,9 @@ pub(crate) async fn list(
     let answer = view(edge, &query, &options).await?;
     let shared = edge.clone();
     let render = move || {
-        if let Some(search) = query.search() {
-            return render::json_with_meta(
-                StatusCode::OK,
-                &search.page(&answer.value),
-                &answer.meta,
-            );
-        }
-        let page = query.page(&answer.value);
-        let body = page_body(&answer.value, &page, &query);
-        page_response(&shared, &body, &query, (&answer, requested_at))
+        let state = &answer.value.state;
+        let response = query.respond(state, ListedAt::of(&answer.value), &answer.meta)?;
+        Ok(pinned(&shared, response, (&answer, requested_at)))
     };
     edge.budget().page_turn().await?.render(render).await
 }
@@ -100,18 +104,37 @@ pub(crate) async fn children(
     };
     let shared = edge.clone();
     let render = move || {
-        let page = query.page(&view);
+        let page = query.page(&view.state);
         let record = view.state.get(&key);
         if record.is_none() && page.entries.is_empty() {
             return Err(render::key_not_found(&key, answer.meta));
         }
-        let mut body = page_body(&view, &page, &query);
+        let mut body = page_body(&view.state, ListedAt::of(&view), &page, &query);
         body.record = Some(record.map(|record| {
             envelope_ref(&key, record, ListDetail::Values, view.state.log_time_ms())
         }));
-        page_response(&shared, &body, &query, (&answer, requested_at))
+        let response = page_response(&body, &query, &answer.meta)?;
+        Ok(pinned(&shared, response, (&answer, requested_at)))
     };
     edge.budget().page_turn().await?.render(render).await
+}
+
+/// The revision that a listing shows, and the log time from which its TTLs count.
+#[derive(Debug, Clone, Copy)]
+struct ListedAt {
+    revision: u64,
+    now_ms: u64,
+    is_past: bool,
+}
+
+impl ListedAt {
+    const fn of(view: &StateView) -> Self {
+        Self {
+            revision: view.state.revision(),
+            now_ms: view.state.log_time_ms(),
+            is_past: false,
+        }
+    }
 }
 
 /// The options of a listing.
@@ -188,7 +211,6 @@ impl Query {
             prefix: &self.prefix,
             start: &self.start,
             text: self.contains.as_ref()?,
-            show: self.show,
             limit: self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
             bytes: self.most_bytes(),
         })
@@ -218,13 +240,31 @@ impl Query {
         }
     }
 
-    fn page(&self, view: &StateView) -> Page {
+    /// Renders a page of a listing or of a search.
+    fn respond(
+        &self,
+        keys: &impl KeySource,
+        at: ListedAt,
+        meta: &AnswerMeta,
+    ) -> Result<Response, Failure> {
+        if let Some(search) = self.search() {
+            let page = search.page(keys);
+            return render::json_with_meta(
+                StatusCode::OK,
+                &page.body(at.revision, at.now_ms, self.show),
+                meta,
+            );
+        }
+        page_response(&page_body(keys, at, &self.page(keys), self), self, meta)
+    }
+
+    fn page(&self, keys: &impl KeySource) -> Page {
         let bytes = self.most_bytes();
         let limit = self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
         let (prefix, start) = (&*self.prefix, &*self.start);
         let delimiter = self.delimiter.as_deref();
         listing::page(
-            &view.state,
+            keys,
             &Listing {
                 prefix,
                 delimiter,
@@ -304,8 +344,17 @@ async fn view(
     Err(Failure::from(error).with_meta(current.meta))
 }
 
-fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a str> {
-    let (revision, now_ms) = (view.state.revision(), view.state.log_time_ms());
+fn page_body<'a>(
+    source: &impl KeySource,
+    at: ListedAt,
+    page: &'a Page,
+    query: &Query,
+) -> KeyPage<&'a str> {
+    let ListedAt {
+        revision,
+        now_ms,
+        is_past,
+    } = at;
     let (mut keys, mut folders) = (Vec::new(), Vec::new());
     for entry in &page.entries {
         match entry {
@@ -323,13 +372,17 @@ fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a
             }
         }
     }
-    let next = page
-        .next
-        .clone()
-        .map(|start| Cursor { revision, start }.encode());
+    let next = page.next.clone().map(|start| {
+        Cursor {
+            revision,
+            start,
+            is_past,
+        }
+        .encode()
+    });
     let count = query
         .is_counted
-        .then(|| listing::count(&view.state, &query.prefix));
+        .then(|| listing::count(source, &query.prefix));
     KeyPage {
         revision,
         keys,
@@ -340,19 +393,28 @@ fn page_body<'a>(view: &StateView, page: &'a Page, query: &Query) -> KeyPage<&'a
     }
 }
 
-/// Renders a page, and pins its view if more pages follow.
-fn page_response(
+/// Pins the view of a page that links to another.
+fn pinned(
     edge: &Edge,
+    page: Response,
+    (answer, requested_at): (&Answer<Arc<StateView>>, Instant),
+) -> Response {
+    if page.headers().contains_key(LINK) {
+        edge.pins().keep(answer, requested_at);
+    }
+    page
+}
+
+fn page_response(
     body: &KeyPage<&str>,
     query: &Query,
-    (answer, requested_at): (&Answer<Arc<StateView>>, Instant),
+    meta: &AnswerMeta,
 ) -> Result<Response, Failure> {
-    let mut response = render::json_with_meta(StatusCode::OK, body, &answer.meta)?;
-    if let Some(cursor) = &body.next {
-        edge.pins().keep(answer, requested_at);
-        if let Ok(link) = format!("<{}>; rel=\"next\"", query.link(cursor)).parse() {
-            response.headers_mut().insert(LINK, link);
-        }
+    let mut response = render::json_with_meta(StatusCode::OK, body, meta)?;
+    if let Some(cursor) = &body.next
+        && let Ok(link) = format!("<{}>; rel=\"next\"", query.link(cursor)).parse()
+    {
+        response.headers_mut().insert(LINK, link);
     }
     Ok(response)
 }
@@ -374,12 +436,16 @@ fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     let Answer { value: view, meta } = answer;
     let start = Some(query.start.clone());
     let lines = stream::unfold((view, query, start), |(view, query, start)| async move {
-        let (chunk, next) = chunk_of_lines(&view, &query, &start?);
+        let (chunk, next) = chunk_of_lines(&view.state, view.state.log_time_ms(), &query, &start?);
         (!chunk.is_empty()).then(|| (Ok::<_, Infallible>(chunk), (view, query, next)))
     });
-    let mut response = Response::new(Body::from_stream(lines));
+    lines_response(Body::from_stream(lines), &meta)
+}
+
+fn lines_response(lines: Body, meta: &AnswerMeta) -> Response {
+    let mut response = Response::new(lines);
     let head = response.headers_mut();
-    headers::put(head, &meta);
+    headers::put(head, meta);
     head.insert(
         CONTENT_TYPE,
         HeaderValue::from_static("application/x-ndjson; charset=utf-8"),
@@ -387,18 +453,25 @@ fn stream_lines(answer: Answer<Arc<StateView>>, query: Query) -> Response {
     response
 }
 
-fn chunk_of_lines(view: &StateView, query: &Query, start: &str) -> (Bytes, Option<String>) {
+fn chunk_of_lines(
+    keys: &impl KeySource,
+    now_ms: u64,
+    query: &Query,
+    start: &str,
+) -> (Bytes, Option<String>) {
     let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
     let from = start.max(&query.prefix);
-    for (key, record) in view
-        .state
-        .from(from)
+    for (key, handle) in keys
+        .keys_from(from)
         .take_while(|(key, _)| key.starts_with(&query.prefix))
     {
         if chunk.len() >= CHUNK_BYTES {
             return (chunk.into(), Some(key.to_string()));
         }
-        let line = envelope_ref(key, record, query.show, view.state.log_time_ms());
+        let Some(record) = keys.record(handle) else {
+            break;
+        };
+        let line = envelope_ref(&key, &record, query.show, now_ms);
         json_text::write_line(&mut chunk, &line);
     }
     (chunk.into(), None)
@@ -416,8 +489,8 @@ mod tests {
         view: &StateView,
         query: &Query,
     ) -> serde_json::Result<(Vec<u8>, Option<String>)> {
-        let page = query.page(view);
-        let body = page_body(view, &page, query);
+        let page = query.page(&view.state);
+        let body = page_body(&view.state, ListedAt::of(view), &page, query);
         Ok((serde_json::to_vec(&body)?, body.next))
     }
 

@@ -1,6 +1,9 @@
 //! Tests of reading changes from the ring and from its archive.
 
+mod watches;
+
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -69,10 +72,23 @@ impl Archive for FakeArchive {
         (!self.given_up.load(Ordering::Relaxed)).then_some(taken)
     }
 
-    fn read(&self, after: u64, _bytes: usize) -> io::Result<Vec<ChangeSet>> {
-        let sets = self.sets.lock();
-        let wanted = sets.iter().filter(|set| set.revision > after);
-        Ok(wanted.cloned().collect())
+    fn search(&self, search: &mut ChangeSearch) -> Result<(), MissingChanges> {
+        for set in self.sets.lock().iter() {
+            if set.revision > search.after
+                && !search.examine(&Arc::new(RingEntry::new(set.clone())))?
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn find_replaced(&self, _: &mut ReplacedRecords, _: u64) -> Result<(), MissingChanges> {
+        unreachable!("the tests of history read the past")
+    }
+
+    fn replaced_record(&self, _: ChangeLocation, _: u64) -> Result<Arc<Record>, MissingChanges> {
+        unreachable!("the tests of history read the past")
     }
 
     fn sync(&self) -> io::Result<()> {
@@ -154,7 +170,7 @@ async fn what_the_archive_has_not_taken_stays_in_the_ring() {
     let floor = events.0.ring.read().floor();
     assert!(floor > 20, "{floor}");
     // Changes come from the archive first, then from the ring, without a gap.
-    let old = revisions(&events.take(0, 100, 1 << 20).await.unwrap());
+    let old = revisions(&events.take(0, 100, 64 << 20).await.unwrap());
     assert_eq!(old, (1..=32).collect::<Vec<_>>());
     assert_eq!(events.oldest(), 1);
 }
@@ -341,10 +357,8 @@ fn children_are_one_level_below() {
 }
 
 async fn selected(events: &Events, filter: &Filter, before: Option<Instant>) -> Arc<Selection> {
-    match events.select(0, filter, before, 100, 1 << 20).await {
-        Ok(EventBatch::Changes(selection)) => selection,
-        other => panic!("{other:?}"),
-    }
+    let search = ChangeSearch::new(filter, (0, events.applied()), 100, 1 << 20);
+    events.select(search, before).await.unwrap()
 }
 
 #[tokio::test]
@@ -356,11 +370,11 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
     );
     events.publish(vec![set(3, 1), set(5, 1)], 5);
     let first = selected(&events, &all, None).await;
-    assert_eq!((first.entries().len(), first.upto()), (2, 5));
+    assert_eq!((first.entries().len(), first.resume_point()), (2, 5));
     assert!(first.is_all());
     let other = selected(&events, &none, None).await;
     assert_eq!(
-        (other.entries().len(), other.upto()),
+        (other.entries().len(), other.resume_point()),
         (0, 5),
         "the resume point advances without a match"
     );
@@ -375,7 +389,7 @@ async fn readers_at_one_place_with_one_filter_share_what_is_chosen_and_shown() {
     assert!(Arc::ptr_eq(&pieces, &shared));
     events.publish(vec![set(9, 1)], 10);
     let later = selected(&events, &all, None).await;
-    assert_eq!(later.upto(), 9, "newer changes are included");
+    assert_eq!(later.resume_point(), 9, "newer changes are included");
 }
 
 #[tokio::test]
@@ -383,16 +397,11 @@ async fn a_selection_ends_where_it_is_full_and_a_large_one_is_not_kept() {
     let events = Events::default();
     let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     events.publish(vec![set(3, 1), set(5, 1 << 20)], 5);
-    let Ok(EventBatch::Changes(one)) = events.select(0, &all, None, 1, 1 << 20).await else {
-        panic!("there are changes");
-    };
-    assert_eq!((one.upto(), one.is_all()), (3, false));
-    let large = || async { events.select(3, &all, None, 1, 1).await.unwrap() };
-    let (EventBatch::Changes(first), EventBatch::Changes(second)) = (large().await, large().await)
-    else {
-        panic!("there are changes");
-    };
-    assert_eq!(first.upto(), 5);
+    let next = |after| events.select(ChangeSearch::new(&all, (after, 5), 1, 1 << 20), None);
+    let one = next(0).await.unwrap();
+    assert_eq!((one.resume_point(), one.is_all()), (3, false));
+    let (first, second) = (next(3).await.unwrap(), next(3).await.unwrap());
+    assert_eq!(first.resume_point(), 5);
     assert!(!Arc::ptr_eq(&first, &second));
 }
 
@@ -402,15 +411,10 @@ async fn what_came_after_the_moment_is_left_for_later() {
     let all = Filter::prefixes(ChangeKind::ALL, Vec::new());
     let before = clock::now();
     events.publish(vec![set(3, 1)], 4);
-    let early = events.select(0, &all, Some(before), 100, 1 << 20).await;
-    assert!(
-        matches!(early, Ok(EventBatch::UpTo(0))),
-        "changes published after `before` are hidden: {early:?}"
-    );
+    let early = selected(&events, &all, Some(before)).await;
+    assert_eq!((early.resume_point(), early.entries().len()), (0, 0));
     let after = clock::now() + Duration::from_millis(1);
-    assert_eq!(selected(&events, &all, Some(after)).await.upto(), 3);
-    let batch = events.select(3, &all, Some(before), 100, 1 << 20).await;
-    assert!(matches!(batch, Ok(EventBatch::UpTo(4))), "{batch:?}");
+    assert_eq!(selected(&events, &all, Some(after)).await.resume_point(), 3);
 }
 
 #[tokio::test]

@@ -1,0 +1,81 @@
+//! Ranges of key and lock names, as the index of watches and the index of history use them.
+
+use bytes::Bytes;
+
+use crate::state::Span;
+
+/// The names from `start` on, in byte order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NameRange {
+    pub start: Bytes,
+    pub end: RangeEnd,
+}
+
+/// The upper bound of a range. A greater bound includes more names.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RangeEnd {
+    Before(Bytes),
+    Open,
+}
+
+impl RangeEnd {
+    pub(super) const fn bound(&self) -> Option<&Bytes> {
+        match self {
+            Self::Before(end) => Some(end),
+            Self::Open => None,
+        }
+    }
+
+    #[must_use]
+    pub fn is_above(&self, name: &str) -> bool {
+        match self {
+            Self::Before(end) => name.as_bytes() < &end[..],
+            Self::Open => true,
+        }
+    }
+}
+
+impl NameRange {
+    pub(super) fn only(name: &[u8]) -> Self {
+        let end = Bytes::from([name, &[0]].concat());
+        Self {
+            start: end.slice(..name.len()),
+            end: RangeEnd::Before(end),
+        }
+    }
+
+    pub(super) fn of_prefix(prefix: &str) -> Self {
+        Self::from(&Span::of_prefix(prefix))
+    }
+
+    /// Returns the keys of the range from `start` on.
+    #[must_use]
+    pub fn rest(&self, start: &[u8]) -> Span {
+        Span::Range {
+            start: Bytes::copy_from_slice(start.max(&self.start)),
+            end: self.end.bound().cloned(),
+        }
+    }
+
+    #[must_use]
+    pub fn starts_above(&self, name: &str) -> bool {
+        name.as_bytes() < &self.start[..]
+    }
+
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        !self.starts_above(name) && self.end.is_above(name)
+    }
+}
+
+impl From<&Span> for NameRange {
+    fn from(span: &Span) -> Self {
+        match span {
+            Span::Key(key) => Self::only(key),
+            Span::Range { start, end } => Self {
+                start: start.clone(),
+                end: end.clone().map_or(RangeEnd::Open, RangeEnd::Before),
+            },
+        }
+    }
+}

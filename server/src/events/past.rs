@@ -1,0 +1,260 @@
+//! The keys of a span as they were at a past revision.
+//!
+//! A record that was current at revision R is either still in the state, or exactly one later change
+//! has replaced it: the one whose previous record was written at or before R. Replaced records are
+//! looked up in windows of key order, and their values are read only on demand.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{Archive, ChangeSearch, Events, MissingChanges, NameRange, RangeEnd, RingEntry};
+use crate::state::{Key, KeySource, Record, Span, State};
+
+/// Number of records in the first window, and in the largest one. Each is twice the one before.
+const FIRST_WINDOW_KEYS: usize = if cfg!(test) { 16 } else { 1_024 };
+const MAX_WINDOW_KEYS: usize = 16_384;
+
+/// Where the archive stores one change.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct ChangeLocation {
+    pub segment: u64,
+    /// The offset of the change set in the segment, and the size of its fields before the changes.
+    pub set_offset: u64,
+    pub head_bytes: u32,
+    /// The offset of the change in its set, and its size.
+    pub offset: u32,
+    pub bytes: u32,
+    /// Covers the set's fields and the change.
+    pub checksum: u32,
+}
+
+/// A record that may not have been read yet.
+#[derive(Debug, Clone)]
+pub enum PastRecord<'a> {
+    Loaded(Cow<'a, Arc<Record>>),
+    ReplacedBy(ChangeLocation),
+}
+
+/// Collects the records of revision `revision` that changes have replaced. When there are too many,
+/// the end of the range is lowered.
+#[derive(Debug)]
+pub struct ReplacedRecords {
+    pub revision: u64,
+    pub range: NameRange,
+    records: BTreeMap<Key, PastRecord<'static>>,
+    max_keys: usize,
+}
+
+impl ReplacedRecords {
+    /// Adds a record. Returns false if its key is above the range.
+    pub fn add(&mut self, key: &str, record: PastRecord<'static>) -> bool {
+        if !self.range.end.is_above(key) {
+            return false;
+        }
+        self.records
+            .extend(Key::try_from(key).map(|key| (key, record)));
+        if self.records.len() > self.max_keys
+            && let Some((last, _)) = self.records.pop_last()
+        {
+            self.range.end = RangeEnd::Before(Bytes::copy_from_slice(last.as_bytes()));
+        }
+        true
+    }
+
+    /// Adds the records that changes in memory have replaced.
+    pub fn add_entries(&mut self, entries: &[Arc<RingEntry>], upto: u64) {
+        let range = self.range.clone();
+        for entry in entries.iter().filter(|entry| entry.revision() <= upto) {
+            for change in entry.in_range(&range).filter_map(|(_, it)| it.of_key()) {
+                if let Some(previous) = change.previous
+                    && previous.mod_revision <= self.revision
+                {
+                    self.add(change.key, PastRecord::Loaded(Cow::Owned(previous.clone())));
+                }
+            }
+        }
+    }
+}
+
+/// All replaced records of a range, in key order.
+struct PastWindow {
+    range: NameRange,
+    records: Vec<(Key, PastRecord<'static>)>,
+}
+
+/// The keys of a span at a past revision. After a failure, its iterators end early.
+pub struct PastKeys<'a> {
+    state: &'a State,
+    range: NameRange,
+    revision: u64,
+    /// The archive with the last revision to read from it, and the ring's entries after that.
+    archive: Option<(&'a Arc<dyn Archive>, u64)>,
+    recent: Vec<Arc<RingEntry>>,
+    window: RefCell<Option<Rc<PastWindow>>>,
+    failure: RefCell<Option<MissingChanges>>,
+}
+
+impl std::fmt::Debug for PastKeys<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:?} at revision {}", self.range, self.revision)
+    }
+}
+
+impl Events {
+    /// Passes the keys of a span at `revision` to `read`. The changes up to the revision of `state`
+    /// must have been published. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// A change after `revision` is missing. The result of `read` is dropped then.
+    pub fn read_past<T>(
+        &self,
+        state: &State,
+        span: &Span,
+        revision: u64,
+        read: impl FnOnce(&PastKeys<'_>) -> T,
+    ) -> Result<T, MissingChanges> {
+        let mut keys = PastKeys {
+            state,
+            range: span.into(),
+            revision,
+            archive: None,
+            recent: Vec::new(),
+            window: RefCell::default(),
+            failure: RefCell::default(),
+        };
+        if revision < state.revision() {
+            self.find_later_changes(&mut keys)?;
+        }
+        let result = read(&keys);
+        keys.failure.into_inner().map_or(Ok(result), Err)
+    }
+
+    fn find_later_changes<'a>(&'a self, keys: &mut PastKeys<'a>) -> Result<(), MissingChanges> {
+        let (revision, upto) = (keys.revision, keys.state.revision());
+        let ring = self.0.ring.read();
+        if revision < ring.floor() || self.is_archive_faster(&ring, revision, upto) {
+            keys.archive = self
+                .archive_after(revision)
+                .map(|(archive, taken)| (archive, taken.min(upto)));
+        }
+        let archived = keys.archive.map_or(revision, |(_, archived)| archived);
+        let is_complete = archived >= ring.floor().min(upto);
+        keys.recent = ring
+            .since(archived)
+            .take_while(|it| it.revision() <= upto)
+            .cloned()
+            .collect();
+        drop(ring);
+        let mut probe = ChangeSearch::probe(revision);
+        match (keys.archive, keys.recent.first()) {
+            _ if !is_complete => Err(self.gone()),
+            (Some((archive, _)), _) => archive.search(&mut probe),
+            (None, Some(first)) => probe.examine(first).map(drop),
+            (None, None) => Ok(()),
+        }
+    }
+}
+
+impl PastKeys<'_> {
+    fn unless_failed<T>(&self, result: Result<T, MissingChanges>) -> Option<T> {
+        result
+            .map_err(|failure| self.failure.replace(Some(failure)))
+            .ok()
+    }
+
+    /// Returns a window that contains `start`.
+    fn window_at(&self, start: &Bytes) -> Option<Rc<PastWindow>> {
+        let mut cached = self.window.borrow_mut();
+        if let Some(window) = &*cached
+            && window.range.start <= start
+            && RangeEnd::Before(start.clone()) < window.range.end
+        {
+            return Some(window.clone());
+        }
+        let last_keys = cached.take().map_or(0, |window| window.records.len());
+        let mut replaced = ReplacedRecords {
+            revision: self.revision,
+            range: NameRange {
+                start: start.clone(),
+                end: self.range.end.clone(),
+            },
+            records: BTreeMap::new(),
+            max_keys: (2 * last_keys).clamp(FIRST_WINDOW_KEYS, MAX_WINDOW_KEYS),
+        };
+        if let Some((archive, upto)) = self.archive {
+            self.unless_failed(archive.find_replaced(&mut replaced, upto))?;
+        }
+        replaced.add_entries(&self.recent, u64::MAX);
+        let window = PastWindow {
+            range: replaced.range,
+            records: replaced.records.into_iter().collect(),
+        };
+        Some(cached.insert(Rc::new(window)).clone())
+    }
+
+    /// Merges a window from `start` on with the state's records that have not changed since.
+    fn merged<'a>(
+        &'a self,
+        window: Rc<PastWindow>,
+        start: &[u8],
+    ) -> impl Iterator<Item = (Cow<'a, Key>, PastRecord<'a>)> + use<'a> {
+        let revision = self.revision;
+        let mut position = window
+            .records
+            .partition_point(|(key, _)| key.as_bytes() < start);
+        let mut present = self.state.span(&window.range.rest(start)).peekable();
+        std::iter::from_fn(move || {
+            let replaced = window.records.get(position);
+            while let Some((key, record)) =
+                present.next_if(|(key, _)| replaced.is_none_or(|(other, _)| *key < other))
+            {
+                if record.mod_revision <= revision {
+                    return Some((
+                        Cow::Borrowed(key),
+                        PastRecord::Loaded(Cow::Borrowed(record)),
+                    ));
+                }
+            }
+            position += 1;
+            replaced.map(|(key, record)| (Cow::Owned(key.clone()), record.clone()))
+        })
+    }
+}
+
+impl KeySource for PastKeys<'_> {
+    type Handle<'a>
+        = PastRecord<'a>
+    where
+        Self: 'a;
+
+    fn keys_from<'a>(
+        &'a self,
+        start: &'a str,
+    ) -> impl Iterator<Item = (Cow<'a, Key>, PastRecord<'a>)> {
+        let start = Bytes::copy_from_slice(start.as_bytes().max(&self.range.start));
+        let mut next = RangeEnd::Before(start);
+        let windows = std::iter::from_fn(move || {
+            let start = next.bound().filter(|_| next < self.range.end)?.clone();
+            let window = self.window_at(&start)?;
+            next = window.range.end.clone();
+            Some(self.merged(window, &start))
+        });
+        windows.flatten()
+    }
+
+    fn record(&self, handle: PastRecord<'_>) -> Option<Arc<Record>> {
+        match handle {
+            PastRecord::Loaded(record) => Some(record.into_owned()),
+            PastRecord::ReplacedBy(change) => {
+                self.unless_failed(self.archive?.0.replaced_record(change, self.revision))
+            }
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Forward reads by key and range: the changes for a watch, and the records of a past revision.
+
+use std::io;
+use std::sync::Arc;
+
+use super::HistoryInner;
+use super::names::{self, Posting, PostingQuery};
+use super::page::{self, damaged};
+use super::store::Store;
+use crate::events::{
+    ChangeLocation, ChangeSearch, MissingChanges, PastRecord, ReplacedRecords, RingEntry,
+};
+use crate::state::Record;
+
+/// Runs and pages that one search looks at before other readers get their turn.
+const SEARCH_STEPS: usize = 128;
+
+fn missing(after: u64) -> io::Error {
+    damaged(format!("revisions after {after} are missing"))
+}
+
+impl HistoryInner {
+    /// Runs a read that needs every change after a revision. Missing data is damage, unless it was
+    /// trimmed meanwhile.
+    fn reading_after<T>(
+        &self,
+        revision: u64,
+        read: impl FnOnce(&Store) -> Result<T, MissingChanges>,
+    ) -> Result<T, MissingChanges> {
+        self.using(|store| match (read(store), self.floor()) {
+            (_, floor) if floor > revision => Ok(Err(MissingChanges::Gone { oldest: floor + 1 })),
+            (Err(MissingChanges::Failed(error)), _) => Err(error),
+            (result, _) => Ok(result),
+        })?
+    }
+
+    /// Returns the open page's sets after a revision. Call this before looking for a stored page,
+    /// so that a page that is stored meanwhile is not missed.
+    fn open_after(&self, revision: u64) -> Vec<Arc<RingEntry>> {
+        let open = self.open.read();
+        open[open.partition_point(|entry| entry.revision() <= revision)..].to_vec()
+    }
+
+    /// See [`crate::events::Archive::search`].
+    pub(super) fn search(&self, search: &mut ChangeSearch) -> Result<(), MissingChanges> {
+        let (upto, filter) = (search.upto.min(self.taken()), search.filter.clone());
+        self.reading_after(search.after, |store| {
+            for _ in 0..SEARCH_STEPS {
+                let after = search.after;
+                if after >= upto {
+                    break;
+                }
+                let query = PostingQuery {
+                    ranges: filter.ranges(),
+                    kinds: filter.kinds(),
+                    after,
+                    upto,
+                    is_for_past: false,
+                };
+                let mut postings = Vec::new();
+                let run = store.visit_postings(after + 1, &query, &mut |name, posting| {
+                    postings.extend((name.is_empty() || filter.has_name(name)).then_some(*posting));
+                    true
+                })?;
+                // Only a scan sees whether a restore has skipped the resume point.
+                let goes_on = match run.filter(|run| run.restored_at <= after) {
+                    Some(run) => examine_postings(store, postings, run.last.min(upto), search)?,
+                    None => self.examine_page(store, search)?,
+                };
+                if !goes_on {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Examines the rest of the page at the search's position. Returns false if the search has ended.
+    fn examine_page(
+        &self,
+        store: &Store,
+        search: &mut ChangeSearch,
+    ) -> Result<bool, MissingChanges> {
+        let after = search.after;
+        let mut entries = self.open_after(after);
+        if let Some(record) = page::following(&store.index, after)? {
+            let sets = record.read(store)?.into_iter().flat_map(|page| page.sets);
+            entries = sets
+                .filter(|set| set.revision > after)
+                .map(|set| Arc::new(RingEntry::new(set)))
+                .collect();
+        }
+        if entries.is_empty() {
+            return Err(missing(after).into());
+        }
+        for entry in &entries {
+            if !search.examine(entry)? {
+                return Ok(false);
+            }
+        }
+        // The next page would rarely fit into the batch, and would be decoded twice.
+        Ok(search.found.is_empty())
+    }
+
+    /// See [`crate::events::Archive::find_replaced`].
+    pub(super) fn find_replaced(
+        &self,
+        replaced: &mut ReplacedRecords,
+        upto: u64,
+    ) -> Result<(), MissingChanges> {
+        let after = replaced.revision;
+        self.reading_after(after, |store| {
+            let open = self.open_after(after);
+            replaced.add_entries(&open, upto);
+            let mut position = after;
+            while position < upto {
+                let range = replaced.range.clone();
+                let ranges = std::slice::from_ref(&range);
+                let query = PostingQuery {
+                    ranges,
+                    kinds: u8::MAX,
+                    after,
+                    upto,
+                    is_for_past: true,
+                };
+                let add = &mut |key: &str, posting: &Posting| {
+                    replaced.add(key, PastRecord::ReplacedBy(posting.location))
+                };
+                let last = match store.visit_postings(position + 1, &query, add)? {
+                    Some(run) => run.last,
+                    None => store.scan_postings(position, &query, add)?,
+                };
+                if last == position {
+                    // Only the open page may remain.
+                    let stored = page::following(&store.index, position)?;
+                    let is_next = |first: &Arc<RingEntry>| {
+                        stored.is_none_or(|page| page.header.last >= first.revision())
+                    };
+                    return open
+                        .first()
+                        .filter(|it| is_next(it))
+                        .map(drop)
+                        .ok_or_else(|| missing(position).into());
+                }
+                position = last;
+            }
+            Ok(())
+        })
+    }
+
+    /// See [`crate::events::Archive::replaced_record`].
+    pub(super) fn replaced_record(
+        &self,
+        change: ChangeLocation,
+        revision: u64,
+    ) -> Result<Arc<Record>, MissingChanges> {
+        self.reading_after(revision, |store| {
+            let set = names::read_changes(&store.segments, &[change])?;
+            let record = set.and_then(|set| set.changes.first()?.of_key()?.previous.cloned());
+            record.ok_or_else(|| missing(revision).into())
+        })
+    }
+}
+
+/// Examines all matches up to revision `last`. Returns false if the search has ended.
+fn examine_postings(
+    store: &Store,
+    mut postings: Vec<Posting>,
+    last: u64,
+    search: &mut ChangeSearch,
+) -> Result<bool, MissingChanges> {
+    postings.sort_unstable_by_key(|it| (it.revision, it.location.offset));
+    for revision in postings.chunk_by(|one, other| one.revision == other.revision) {
+        let locations: Vec<_> = revision.iter().map(|posting| posting.location).collect();
+        if !search.has_room(locations.iter().map(|it| it.bytes as usize).sum()) {
+            return Ok(false);
+        }
+        let set = names::read_changes(&store.segments, &locations)?;
+        if !search.examine(&Arc::new(RingEntry::new(
+            set.ok_or_else(|| missing(search.after))?,
+        )))? {
+            return Ok(false);
+        }
+    }
+    search.after = last;
+    Ok(true)
+}

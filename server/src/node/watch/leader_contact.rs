@@ -1,0 +1,57 @@
+//! Tells streams that their node has lost its leader. One task checks that for all of them.
+
+use std::time::Duration;
+
+use crate::node::Node;
+use crate::{clock, runtime};
+
+/// A stream that needs a leader ends after this long without one.
+const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Wakes the streams when a silent leader counts as lost, or is heard again. Never returns.
+pub(in crate::node) async fn follow_leader_contact(node: Node) {
+    let mut had_leader = false;
+    loop {
+        runtime::sleep(CHECK_INTERVAL).await;
+        let has_leader = node.has_leader();
+        // A stream may have seen a leader that came and went between two checks.
+        if !(had_leader && has_leader) {
+            node.0.watches.wake();
+        }
+        had_leader = has_leader;
+    }
+}
+
+impl Node {
+    /// Returns true if this node is in contact with a leader that can commit.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        let facts = self.facts();
+        let is_recent = |age| age < self.leader_wait();
+        match self.is_leader(&facts) {
+            true => self.0.consensus.quorum_age().is_some_and(is_recent),
+            false => facts.leader.is_some(),
+        }
+    }
+
+    /// Completes when this node was removed, or if `needs_leader`, has had no leader for 3 s. Its
+    /// streams would look healthy, but show no changes. Cancel safe.
+    pub async fn cut_off(&self, needs_leader: bool) {
+        let mut lost_at = None;
+        loop {
+            let changed = self.0.watches.facts_changed.notified();
+            if self.is_removed() {
+                return;
+            }
+            if !needs_leader || self.has_leader() {
+                lost_at = None;
+                changed.await;
+            } else if clock::since(*lost_at.get_or_insert_with(clock::now)) < LEADERLESS_LIMIT {
+                runtime::sleep(CHECK_INTERVAL).await;
+            } else {
+                return;
+            }
+        }
+    }
+}
