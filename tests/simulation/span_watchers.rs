@@ -93,7 +93,16 @@ impl SpanWatcher {
             if random::once_in(10) {
                 stream.request_progress();
             }
-            match stream.next_event() {
+            let mut event = stream.next_event();
+            // As a stream does that must wait for memory.
+            if let Some(waiting) = event.take_if(|_| random::once_in(20)) {
+                let wait = runtime::sleep(Duration::from_millis(random::below(50)));
+                event = stream
+                    .read_again_after(waiting, wait)
+                    .await
+                    .map(|(event, ())| event);
+            }
+            match event {
                 None => stream.changed().await,
                 Some(SpanEvent::Changes { id, changes, .. }) => {
                     for set in changes.chunk_by(|one, other| one.0 == other.0) {

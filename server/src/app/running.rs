@@ -398,7 +398,7 @@ mod tests {
         let consensus = Consensus::new(raft.clone(), id, &options, published);
         raft.run();
         let options = NodeOptions {
-max_streams: 2_048,
+            max_streams: 2_048,
             cluster,
             env: String::new(),
             member,

@@ -26,15 +26,12 @@ struct EtcdWatch {
     /// `None` once the client has ended its side. The watches continue.
     requests: Option<RequestStream>,
     watches: SpanStream,
-    /// The memory for changes that were put back.
-    reserved: Option<BudgetShare>,
 }
 
 pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStream, Status> {
     let watch = EtcdWatch {
         call: call.clone(),
         requests: Some(requests),
-        reserved: None,
         watches: call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?,
     };
     call.guarded(stream::unfold(watch, |mut watch| async {
@@ -55,15 +52,13 @@ async fn next_request(requests: &mut Option<RequestStream>) -> Result<Bytes, Sta
 impl EtcdWatch {
     async fn next(&mut self) -> Result<EncodedReply, Status> {
         loop {
-            self.reserved.take_if(|_| !self.watches.is_catching_up());
             let request = match next_request(&mut self.requests).now_or_never() {
                 Some(request) => request,
                 None => match self.watches.next_event() {
-                    Some(event) => match self.send(event).await {
-                        Some(reply) => return reply,
+                    Some(event) => match self.reserve(event).await {
+                        Some((event, share)) => return self.send(event, share).await,
                         None => continue,
                     },
-                    None if self.reserved.is_some() && !self.watches.is_catching_up() => continue,
                     None => tokio::select! {
                         request = next_request(&mut self.requests) => request,
                         () = self.watches.changed() => continue,
@@ -154,8 +149,22 @@ impl EtcdWatch {
         }))
     }
 
-    /// Returns `None` if the event had to wait for memory, and will come again.
-    async fn send(&mut self, event: SpanEvent) -> Option<Result<EncodedReply, Status>> {
+    /// Reserves the memory for an event's message. If that needs a wait, the changes are read again
+    /// afterwards: those from disk would stay in memory meanwhile, once for each stream.
+    async fn reserve(&mut self, event: SpanEvent) -> Option<(SpanEvent, BudgetShare)> {
+        let (bytes, budget) = (message_bytes(&event), self.call.edge.budget());
+        if bytes <= SMALL_BYTES || bytes > self.call.reply_limit() {
+            return Some((event, BudgetShare::default()));
+        }
+        let mut share = Box::pin(budget.reserve_for_stream(REPLY_COPIES * bytes));
+        match share.as_mut().now_or_never() {
+            Some(share) => Some((event, share)),
+            None => Box::pin(self.watches.read_again_after(event, share)).await,
+        }
+    }
+
+    async fn send(&mut self, event: SpanEvent, share: BudgetShare) -> Result<EncodedReply, Status> {
+        let bytes = message_bytes(&event);
         let (id, revision, changes, has_previous) = match event {
             SpanEvent::Changes {
                 id,
@@ -163,47 +172,19 @@ impl EtcdWatch {
                 changes,
                 has_previous,
             } => (id, revision, changes, has_previous),
-            SpanEvent::Compacted { id, oldest } => return Some(self.compacted(id, oldest)),
+            SpanEvent::Compacted { id, oldest } => return self.compacted(id, oldest),
             SpanEvent::Progress { id, revision } => {
-                let response = self.response(id.unwrap_or(NO_WATCH), Some(revision));
-                return Some(response.and_then(|it| self.call.reply(&it)));
+                return self
+                    .call
+                    .reply(&self.response(id.unwrap_or(NO_WATCH), Some(revision))?);
             }
         };
-        let of_change = |change: KeyChange<'_>| {
-            let records = change
-                .record
-                .into_iter()
-                .chain(change.previous.filter(|_| has_previous));
-            change.key.len()
-                + records
-                    .map(|it| RECORD_BYTES + change.key.len() + it.value.len())
-                    .sum::<usize>()
-        };
-        let bytes = changes
-            .iter()
-            .filter_map(|(_, change)| change.of_key())
-            .map(of_change)
-            .sum();
         if bytes > self.call.reply_limit() {
             // A revision is never split. This answer makes the client read the keys again.
             self.watches.cancel(id);
-            return Some(self.compacted(id, revision + 1));
+            return self.compacted(id, revision + 1);
         }
-        let (budget, mut share) = (self.call.edge.budget(), Some(BudgetShare::default()));
-        if bytes > SMALL_BYTES {
-            share = budget.try_reserve_for_stream(REPLY_COPIES * bytes, self.reserved.take());
-        }
-        let Some(share) = share else {
-            // Changes from disk would stay in memory during the wait, once for each stream.
-            self.watches.put_back(id, changes.first()?.0);
-            drop(changes);
-            self.reserved = Some(Box::pin(budget.reserve_for_stream(REPLY_COPIES * bytes)).await);
-            return None;
-        };
-        let response = match self.response(id, Some(revision)) {
-            Ok(response) => response,
-            Err(status) => return Some(Err(status)),
-        };
+        let response = self.response(id, Some(revision))?;
         let build = move || {
             let events = changes
                 .iter()
@@ -213,7 +194,7 @@ impl EtcdWatch {
                 ..response
             }
         };
-        Some(self.call.large_reply((bytes, share), build).await)
+        self.call.large_reply((bytes, share), build).await
     }
 
     fn compacted(&self, id: i64, oldest: u64) -> Result<EncodedReply, Status> {
@@ -223,6 +204,32 @@ impl EtcdWatch {
             ..self.response(id, None)?
         })
     }
+}
+
+fn message_bytes(event: &SpanEvent) -> usize {
+    let SpanEvent::Changes {
+        changes,
+        has_previous,
+        ..
+    } = event
+    else {
+        return 0;
+    };
+    let of_change = |change: KeyChange<'_>| {
+        let records = change
+            .record
+            .into_iter()
+            .chain(change.previous.filter(|_| *has_previous));
+        change.key.len()
+            + records
+                .map(|it| RECORD_BYTES + change.key.len() + it.value.len())
+                .sum::<usize>()
+    };
+    changes
+        .iter()
+        .filter_map(|(_, change)| change.of_key())
+        .map(of_change)
+        .sum()
 }
 
 fn key_event(revision: u64, change: &Change, has_previous: bool) -> Option<KeyEvent> {

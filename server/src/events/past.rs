@@ -6,7 +6,6 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,9 +15,12 @@ use serde::{Deserialize, Serialize};
 use super::{Archive, ChangeSearch, Events, MissingChanges, NameRange, RangeEnd, RingEntry};
 use crate::state::{Key, KeySource, Record, Span, State};
 
-/// Number of records in the first window, and in the largest one. Each is twice the one before.
-const FIRST_WINDOW_KEYS: usize = if cfg!(test) { 16 } else { 1_024 };
-const MAX_WINDOW_KEYS: usize = 16_384;
+/// Number of records in the first window, which is enough for a page, and in the later ones.
+const WINDOW_KEYS: [usize; 2] = if cfg!(test) {
+    [16, 64]
+} else {
+    [1_024, 16_384]
+};
 
 /// Where the archive stores one change.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -47,7 +49,7 @@ pub enum PastRecord<'a> {
 pub struct ReplacedRecords {
     pub revision: u64,
     pub range: NameRange,
-    records: BTreeMap<Key, PastRecord<'static>>,
+    records: Vec<(Key, PastRecord<'static>)>,
     max_keys: usize,
 }
 
@@ -59,12 +61,20 @@ impl ReplacedRecords {
         }
         self.records
             .extend(Key::try_from(key).map(|key| (key, record)));
-        if self.records.len() > self.max_keys
-            && let Some((last, _)) = self.records.pop_last()
-        {
-            self.range.end = RangeEnd::Before(Bytes::copy_from_slice(last.as_bytes()));
+        if self.records.len() >= 2 * self.max_keys {
+            self.sort_and_trim();
         }
         true
+    }
+
+    fn sort_and_trim(&mut self) {
+        self.records.sort_by(|(one, _), (other, _)| one.cmp(other));
+        // The archive may report a change twice while it stores a page or replaces a damaged run.
+        self.records.dedup_by(|(one, _), (other, _)| one == other);
+        if let Some((excluded, _)) = self.records.get(self.max_keys) {
+            self.range.end = RangeEnd::Before(Bytes::copy_from_slice(excluded.as_bytes()));
+            self.records.truncate(self.max_keys);
+        }
     }
 
     /// Adds the records that changes in memory have replaced.
@@ -178,23 +188,24 @@ impl PastKeys<'_> {
         {
             return Some(window.clone());
         }
-        let last_keys = cached.take().map_or(0, |window| window.records.len());
+        let is_later = cached.take().is_some();
         let mut replaced = ReplacedRecords {
             revision: self.revision,
             range: NameRange {
                 start: start.clone(),
                 end: self.range.end.clone(),
             },
-            records: BTreeMap::new(),
-            max_keys: (2 * last_keys).clamp(FIRST_WINDOW_KEYS, MAX_WINDOW_KEYS),
+            records: Vec::new(),
+            max_keys: WINDOW_KEYS[usize::from(is_later)],
         };
         if let Some((archive, upto)) = self.archive {
             self.unless_failed(archive.find_replaced(&mut replaced, upto))?;
         }
         replaced.add_entries(&self.recent, u64::MAX);
+        replaced.sort_and_trim();
         let window = PastWindow {
             range: replaced.range,
-            records: replaced.records.into_iter().collect(),
+            records: replaced.records,
         };
         Some(cached.insert(Rc::new(window)).clone())
     }

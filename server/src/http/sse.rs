@@ -208,7 +208,16 @@ impl<S: EventFormat> SseWriter<S> {
     }
 
     async fn begin(&mut self, selection: Arc<Selection>, budget: &RequestBudget) {
-        let (bytes, spare) = (selection.own_bytes(), self.share.take());
+        // Checking the first entry is enough: a large revision is never batched with others.
+        let large = selection
+            .entries()
+            .first()
+            .filter(|it| it.bytes() >= LARGE_BYTES);
+        let largest_part = large.and_then(|it| it.set().changes.iter().map(value_bytes).max());
+        let (bytes, spare) = (
+            selection.own_bytes().max(largest_part.unwrap_or(0)),
+            self.share.take(),
+        );
         if bytes > UNRESERVED_BYTES {
             self.share = budget.try_reserve_for_stream(CHANGE_COPIES * bytes, spare);
             if self.share.is_none() {
@@ -218,9 +227,7 @@ impl<S: EventFormat> SseWriter<S> {
                 return;
             }
         }
-        let is_large = |entry: &Arc<RingEntry>| entry.bytes() >= LARGE_BYTES;
-        // Checking the first entry is enough: a large revision is never batched with others.
-        if selection.entries().first().is_some_and(is_large) {
+        if largest_part.is_some() {
             let written = 0;
             self.large = Some(LargeRevision { selection, written });
         } else {
@@ -240,8 +247,10 @@ impl<S: EventFormat> SseWriter<S> {
                 selection: large.selection.clone(),
                 written,
             });
-            self.share.take_if(|_| written == 0);
-            return Some(part);
+            return Some(match self.share.take_if(|_| written == 0) {
+                Some(share) => share.hold(part),
+                None => part,
+            });
         }
         let piece = self.pieces.get(self.next)?.clone();
         self.next += 1;
@@ -271,6 +280,14 @@ impl<S: EventFormat> SseWriter<S> {
         }
         (out.freeze(), 0)
     }
+}
+
+fn value_bytes(change: &Change) -> usize {
+    let records = change
+        .of_key()
+        .into_iter()
+        .flat_map(|it| [it.record, it.previous]);
+    records.flatten().map(|record| record.value.len()).sum()
 }
 
 /// Packs whole revisions into chunks of at most [`PIECE_BYTES`]. A larger revision gets its own

@@ -2,7 +2,7 @@
 //! so is an HTTP/2 call. Its transport can then tell whether a slow client keeps memory from others.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::budget::ConnectionQuota;
 
@@ -13,6 +13,7 @@ tokio::task_local! {
 #[derive(Debug)]
 struct MemoryAccount {
     claimed_bytes: AtomicUsize,
+    is_stream: AtomicBool,
     quota: Option<Arc<ConnectionQuota>>,
 }
 
@@ -24,6 +25,7 @@ pub(crate) fn with_account<F: Future>(
     ACCOUNT.scope(
         Arc::new(MemoryAccount {
             claimed_bytes: AtomicUsize::new(0),
+            is_stream: AtomicBool::new(false),
             quota,
         }),
         task,
@@ -34,6 +36,16 @@ pub(super) fn claimed_bytes() -> usize {
     ACCOUNT
         .try_with(|it| it.claimed_bytes.load(Ordering::Relaxed))
         .unwrap_or(0)
+}
+
+pub(super) fn is_stream() -> bool {
+    ACCOUNT
+        .try_with(|it| it.is_stream.load(Ordering::Relaxed))
+        .unwrap_or(false)
+}
+
+pub(super) fn mark_as_stream() {
+    let (Ok(()) | Err(_)) = ACCOUNT.try_with(|it| it.is_stream.store(true, Ordering::Relaxed));
 }
 
 pub(super) fn quota() -> Option<Arc<ConnectionQuota>> {

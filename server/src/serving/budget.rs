@@ -81,11 +81,22 @@ pub(crate) struct RequestBudget {
 #[derive(Debug)]
 pub(crate) struct ConnectionQuota {
     call_kib: PermitPool,
+    pages: PermitPool,
     stream_kib: PermitPool,
     call_slots: PermitPool,
 }
 
 impl ConnectionQuota {
+    /// Returns true if another call of the connection waits for what this task holds.
+    pub(super) fn has_waiters(&self) -> bool {
+        let own = if account::is_stream() {
+            &self.stream_kib
+        } else {
+            &self.call_kib
+        };
+        account::claimed_bytes() > SMALL_BYTES && own.has_waiters()
+    }
+
     pub(crate) const fn calls(&self) -> usize {
         self.call_slots.size
     }
@@ -102,7 +113,7 @@ pub(crate) struct BudgetShare {
 /// The permission to render one page.
 #[derive(Debug)]
 pub(crate) struct PageTurn {
-    _permit: Option<OwnedSemaphorePermit>,
+    _permit: BudgetShare,
     budget: RequestBudget,
 }
 
@@ -138,17 +149,20 @@ impl RequestBudget {
     pub(crate) fn connection_quota(&self) -> ConnectionQuota {
         ConnectionQuota {
             call_kib: PermitPool::new(self.kib.size / 2),
+            pages: PermitPool::new(self.pages.size / 2),
             stream_kib: PermitPool::new(self.stream_kib.size / 2),
             call_slots: PermitPool::new(CALLS_PER_CONNECTION),
         }
     }
 
-    /// Returns true if anybody waits for memory of the node, or of this task's connection.
+    /// Returns true if anybody waits for what this task holds of the node's budget.
     pub(super) fn has_waiters(&self) -> bool {
-        let quota = account::quota();
-        let own = quota.iter().flat_map(|it| [&it.call_kib, &it.stream_kib]);
-        own.chain([&self.kib, &self.stream_kib, &self.call_slots])
-            .any(PermitPool::has_waiters)
+        let own = if account::is_stream() {
+            &self.stream_kib
+        } else {
+            &self.call_slots
+        };
+        own.has_waiters() || (account::claimed_bytes() > SMALL_BYTES && self.kib.has_waiters())
     }
 
     /// Takes a slot for a call of the etcd API.
@@ -172,6 +186,7 @@ impl RequestBudget {
     /// Reserves the memory for a stream's message. The wait has no time limit: every share ahead of
     /// it is either in use or taken away.
     pub(crate) async fn reserve_for_stream(&self, bytes: usize) -> BudgetShare {
+        account::mark_as_stream();
         let (taken, pools) = (
             bytes.min(self.stream_kib.size << 10),
             [&self.stream_kib, &self.kib],
@@ -227,7 +242,7 @@ impl RequestBudget {
     /// As [`Self::reserve`].
     pub(crate) async fn page_turn(&self) -> Result<PageTurn, RequestRefusal> {
         Ok(PageTurn {
-            _permit: within_wait(self.pages.take(1)).await?,
+            _permit: within_wait(BudgetShare::take(1, |it| &it.pages, &[&self.pages])).await?,
             budget: self.clone(),
         })
     }

@@ -54,7 +54,19 @@ impl TransferPace {
             return Some(now + self.step_time);
         }
         let deadline = *self.step_deadline.get_or_insert(now + self.step_time);
-        (now < deadline || !budget.has_waiters()).then(|| deadline.max(now + CHECK_INTERVAL))
+        if now < deadline {
+            return Some(deadline);
+        }
+        if budget.has_waiters() {
+            return None;
+        }
+        // A client that delays only its own calls may be slow, as long as it moves.
+        if self.step_bytes >= MIN_STEP_BYTES {
+            *self = Self::new(self.step_time);
+        } else if account::quota().is_some_and(|quota| quota.has_waiters()) {
+            return None;
+        }
+        Some(now + CHECK_INTERVAL)
     }
 
     /// Waits for the client. Returns `None` if the transfer must end.

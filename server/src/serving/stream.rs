@@ -120,7 +120,7 @@ impl<S> ClientStream<S> {
         done: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if done.is_ready() {
-            (self.waits_until, self.pace) = (None, TransferPace::RESPONSE);
+            self.waits_until = None;
             return done;
         }
         let (now, timeout) = (
@@ -215,7 +215,10 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
     ) -> Poll<io::Result<usize>> {
         self.apply_socket_options();
         let done = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.progressed(cx, done)
+        self.progressed(cx, done).map_ok(|bytes| {
+            self.pace.moved(bytes);
+            bytes
+        })
     }
 
     fn poll_write_vectored(
@@ -225,7 +228,10 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
     ) -> Poll<io::Result<usize>> {
         self.apply_socket_options();
         let done = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.progressed(cx, done)
+        self.progressed(cx, done).map_ok(|bytes| {
+            self.pace.moved(bytes);
+            bytes
+        })
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -235,6 +241,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let done = Pin::new(&mut self.stream).poll_flush(cx);
         self.progressed(cx, done)
+            .map_ok(|()| self.pace = TransferPace::RESPONSE)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

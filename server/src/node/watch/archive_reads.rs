@@ -51,6 +51,10 @@ impl ArchiveReads {
 }
 
 impl ArchiveRead {
+    pub(super) async fn wait(&mut self) -> SearchResult {
+        (&mut self.result).await.map_err(std::io::Error::other)?.0
+    }
+
     /// Returns `None` while the search runs.
     pub(super) fn result(&mut self) -> Option<SearchResult> {
         self.result.try_recv().ok().map(|(result, _turn)| result)

@@ -225,19 +225,48 @@ impl SpanStream {
         true
     }
 
-    /// Takes back the changes that were just returned, from revision `first` on. They come again.
-    pub fn put_back(&mut self, id: i64, first: u64) {
-        if let Some(watch) = self.watches.get_mut(&id) {
-            watch.subscription.rewind(first - 1);
-            self.catching_up.insert(id);
-            self.round.insert(id);
+    /// Drops the changes that were just returned, and reads them again after `wait`. Fewer may come
+    /// back; the others follow later. Not cancel safe.
+    pub async fn read_again_after<T>(
+        &mut self,
+        event: SpanEvent,
+        wait: impl Future<Output = T>,
+    ) -> Option<(SpanEvent, T)> {
+        let SpanEvent::Changes { id, changes, .. } = event else {
+            return Some((event, wait.await));
+        };
+        let revisions = (changes.first()?.0 - 1, changes.last()?.0);
+        drop(changes);
+        // The reads of other watches would keep their results in memory too, and all turns.
+        for other in &self.catching_up {
+            if self
+                .watches
+                .get_mut(other)
+                .and_then(|it| it.archive_read.take())
+                .is_some()
+            {
+                self.unfinished.insert(*other);
+            }
         }
-    }
-
-    /// Returns true if a watch has older changes to come.
-    #[must_use]
-    pub fn is_catching_up(&self) -> bool {
-        !self.catching_up.is_empty()
+        let waited = wait.await;
+        let watch = self.watches.get_mut(&id)?;
+        let mut search = ChangeSearch::new(&watch.filter, revisions, TAKE, TAKE_BYTES);
+        let searched = match self.events.search_recent(&mut search) {
+            Ok(false) => {
+                self.archive_reads
+                    .start(&self.events, search, &self.woken, id)
+                    .wait()
+                    .await
+            }
+            searched => searched.map(|_| search),
+        };
+        if searched
+            .as_ref()
+            .is_ok_and(|search| search.after < search.upto)
+        {
+            watch.subscription.rewind(revisions.0);
+        }
+        Some((self.conclude(id, searched)?, waited))
     }
 
     /// Asks for a progress message, which follows every change up to the present revision.
@@ -379,6 +408,14 @@ impl SpanStream {
             }
         };
         watch.archive_read = None;
+        self.conclude(id, searched)
+    }
+
+    fn conclude(
+        &mut self,
+        id: i64,
+        searched: Result<ChangeSearch, MissingChanges>,
+    ) -> Option<SpanEvent> {
         let oldest = match searched {
             Ok(search) => return self.deliver(id, &search),
             Err(MissingChanges::Gone { oldest }) => oldest,
