@@ -1,70 +1,8 @@
-//! Thousands of streams on one node, on both APIs.
+//! Many streams on one node, on both APIs. `conclave-bench --growth` has the full size and a time limit.
 
-use std::time::{Duration, Instant};
-
-use conclave_tests::etcd::{GrpcClient, ServedCluster};
-use conclave_tests::load::fleet::FleetApi;
-use conclave_tests::report::measured;
-use conclave_tests::{Cluster, settings};
-use tokio::task::JoinSet;
-
-fn apis(served: &ServedCluster, node: usize) -> [FleetApi; 2] {
-    [
-        FleetApi::Grpc(served.addresses[node].clone()),
-        FleetApi::Native(served.cluster[node].http_address()),
-    ]
-}
+use conclave_tests::load::fleet_resume::resume_time;
 
 #[tokio::test]
-async fn the_streams_of_a_lost_node_resume_far_back_on_the_leader() {
-    let (streams, changes) = settings::by_tier((300, 12_000), (5_000, 100_000));
-    let builder = settings::by_tier(Cluster::builder(), Cluster::builder().alone());
-    let mut served = ServedCluster::start(builder).await;
-    let (leader, lost) = (
-        served.cluster.leader().await,
-        served.cluster.followers().await[0],
-    );
-    let client = GrpcClient::connect(&served.addresses[leader]).await;
-    let folders = Vec::from_iter((0..streams).map(|n| format!("fleet/{n}/")));
-    let mut open = Vec::new();
-    for (api, folders) in apis(&served, lost).iter().zip(folders.chunks(streams / 2)) {
-        open.extend(api.watch_each(folders).await);
-    }
-    let resume_point = client.put_all(&["other".to_owned()], 1).await;
-    served.cluster[lost].kill();
-    drop(open);
-    let folder_of = |change: usize| change * 7_919 % streams;
-    let keys = Vec::from_iter((0..changes).map(|n| format!("{}k", folders[folder_of(n)])));
-    let revisions = client.load(&keys, 10, 500).await;
-    let mut expected = vec![Vec::new(); streams];
-    (0..changes).for_each(|n| expected[folder_of(n)].push(revisions[n / 10]));
-    let term = served.cluster[leader].status_number("term").await;
-    for api in apis(&served, leader) {
-        let began = Instant::now();
-        let resumed =
-            folders
-                .iter()
-                .cloned()
-                .zip(expected.clone())
-                .map(|(folder, mut expected)| {
-                    let api = api.clone();
-                    async move {
-                        expected.sort_unstable();
-                        let mut stream = api.watch(&folder, Some(resume_point)).await;
-                        assert_eq!(stream.revisions(expected.len()).await, expected);
-                        stream
-                    }
-                });
-        let _open = JoinSet::from_iter(resumed).join_all().await;
-        let (took, mib) = (
-            began.elapsed(),
-            served.cluster[leader].resident_bytes() >> 20,
-        );
-        measured(&format!(
-            "fleet: {streams} streams resumed {changes} changes back in {took:.1?}, with {mib} MiB, at {api:?}"
-        ));
-        // In CI, other tests share the machine.
-        assert!(took < Duration::from_secs(settings::by_tier(60, 10)));
-    }
-    assert_eq!(served.cluster[leader].status_number("term").await, term);
+async fn the_streams_of_a_lost_node_resume_far_back_and_miss_nothing() {
+    resume_time(300, 10_000).await;
 }

@@ -82,9 +82,8 @@ async fn refuse_at_once(node: &TestNode) {
     );
 }
 
-/// Reads and overwrites large values at once. Returns watches from the past that nobody reads.
-async fn etcd_clients(address: &str) -> Vec<GrpcStream> {
-    let client = GrpcClient::connect(address).await;
+/// Reads large values at once. Returns watches from the past that nobody reads.
+async fn etcd_readers(client: &GrpcClient) -> Vec<GrpcStream> {
     let mut stalled = Vec::from_iter((0..600).map(|_| client.open("Watch/Watch")));
     for (n, stream) in stalled.iter_mut().enumerate() {
         stream.send(create_watch(&format!("k-{}", n % 80), 0, 1));
@@ -95,13 +94,6 @@ async fn etcd_clients(address: &str) -> Vec<GrpcStream> {
         ..RangeRequest::default()
     };
     let reads = JoinSet::from_iter((0..6).map(|_| client.begin("KV/Range", &eleven).status()));
-    client
-        .load(
-            &Vec::from_iter((0..16).map(|n| format!("k-{n}"))),
-            1,
-            1 << 20,
-        )
-        .await;
     assert_eq!(reads.join_all().await, ["0"; 6]);
     stalled
 }
@@ -116,11 +108,22 @@ async fn no_node_passes_its_limit_and_writes_resume_after_a_delete() {
     } = ServedCluster::start(Cluster::builder().args(&flags)).await;
     let (leader, followers) = (cluster.leader().await, cluster.followers().await);
     let (through, away) = (followers[0], followers[1]);
-    refuse_at_once(&cluster[leader]).await;
+    let (client, keys) = (
+        GrpcClient::connect(&addresses[leader]).await,
+        vec!["etcd".to_owned(); 16],
+    );
+    tokio::join!(
+        refuse_at_once(&cluster[leader]),
+        client.load(&keys, 1, 1 << 20)
+    );
+    cluster[leader]
+        .delete("/api/keys/etcd")
+        .await
+        .expect_status(200);
 
     let written = fill(&cluster[through], "/api/keys/k", 1 << 20).await;
     assert!((80..96).contains(&written), "{written}");
-    let _stalled = etcd_clients(&addresses[leader]).await;
+    let _stalled = etcd_readers(&client).await;
     cluster.assert_converged().await;
     let mut peaks = vec![peak_mib(&cluster[away])];
     let missed = cluster[leader].status_number("applied_index").await + 1;

@@ -54,7 +54,7 @@ pub(crate) struct Options {
     pub(crate) etcd_api: bool,
     /// Measure the processor time of listings, past reads, watches and renewals beside --etcd, at two
     /// sizes. Exits with 1 if a row takes more than 1.5 times etcd's at the larger size. --only selects
-    /// the groups `listings`, `history`, `watches` and `leases`.
+    /// the groups `listings`, `history`, `watches`, `leases` and `resume`.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
     pub(crate) growth: bool,
     /// Compare with another server build, and print each row's median ratio with its 95 % interval.

@@ -4,6 +4,7 @@
 
 pub mod feed;
 pub mod fleet;
+pub mod fleet_resume;
 pub mod increments;
 pub mod lock_contenders;
 pub mod marks;

@@ -6,8 +6,10 @@ mod subject;
 mod workloads;
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use conclave_tests::load::fleet_resume::resume_time;
 
 use crate::etcd;
 use crate::options::Options;
@@ -17,6 +19,7 @@ const SCALES: [usize; 2] = [1, 10];
 const GROUPS: [&str; 4] = ["listings", "history", "watches", "leases"];
 /// The highest ratio to etcd that passes, at the larger size.
 const MAX_RATIO: f64 = 1.5;
+const MAX_RESUME_TIME: Duration = Duration::from_secs(10);
 
 /// The names of rows, with their processor time in milliseconds.
 type Costs = Vec<(&'static str, f64)>;
@@ -32,10 +35,8 @@ pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
     );
     println!("|---|---:|---:|---:|---:|");
     let mut slow = Vec::new();
-    for group in GROUPS
-        .into_iter()
-        .filter(|it| options.only.iter().any(|text| it.contains(text)))
-    {
+    let is_wanted = |group: &&str| options.only.iter().any(|text| group.contains(text));
+    for group in GROUPS.into_iter().filter(is_wanted) {
         let mut columns: [Vec<Costs>; 3] = Default::default();
         for scale in SCALES {
             for (costs, column) in
@@ -68,6 +69,13 @@ pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
             );
             println!("| {name} | {} | {} |", cells.join(" | "), cell(ratios));
         }
+    }
+    if is_wanted(&"resume") {
+        let took = resume_time(5_000, 100_000).await;
+        ensure!(
+            took <= MAX_RESUME_TIME,
+            "the streams took {took:?} to resume"
+        );
     }
     ensure!(
         slow.is_empty(),
