@@ -86,7 +86,7 @@ impl Subject {
             .await
             .expect("a response");
         assert!(response.status < 300, "{response:?}");
-        Some(response.json())
+        Some(serde_json::from_slice(&response.body).unwrap_or_default())
     }
 
     async fn range(&self, request: RangeRequest) -> RangeResponse {
