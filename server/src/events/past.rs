@@ -50,12 +50,39 @@ pub struct ReplacedRecords {
     pub revision: u64,
     pub range: NameRange,
     records: Vec<(Key, PastRecord<'static>)>,
+    /// With 0, the records are only counted.
     max_keys: usize,
+    pub count: u64,
 }
 
 impl ReplacedRecords {
+    #[must_use]
+    pub fn of_key(key: &str, revision: u64) -> Self {
+        Self::new(NameRange::only(key.as_bytes()), revision, 1)
+    }
+
+    const fn new(range: NameRange, revision: u64, max_keys: usize) -> Self {
+        Self {
+            revision,
+            range,
+            records: Vec::new(),
+            max_keys,
+            count: 0,
+        }
+    }
+
+    /// Returns the result of [`Self::of_key`].
+    #[must_use]
+    pub fn into_record(mut self) -> Option<PastRecord<'static>> {
+        self.records.pop().map(|(_, record)| record)
+    }
+
     /// Adds a record. Returns false if its key is above the range.
     pub fn add(&mut self, key: &str, record: PastRecord<'static>) -> bool {
+        if self.max_keys == 0 {
+            self.count += 1;
+            return true;
+        }
         if !self.range.end.is_above(key) {
             return false;
         }
@@ -69,7 +96,7 @@ impl ReplacedRecords {
 
     fn sort_and_trim(&mut self) {
         self.records.sort_by(|(one, _), (other, _)| one.cmp(other));
-        // The archive may report a change twice while it stores a page or replaces a damaged run.
+        // The archive may report a change twice when it finds its index damaged.
         self.records.dedup_by(|(one, _), (other, _)| one == other);
         if let Some((excluded, _)) = self.records.get(self.max_keys) {
             self.range.end = RangeEnd::Before(Bytes::copy_from_slice(excluded.as_bytes()));
@@ -179,6 +206,15 @@ impl PastKeys<'_> {
             .ok()
     }
 
+    fn replaced(&self, range: NameRange, max_keys: usize) -> Option<ReplacedRecords> {
+        let mut replaced = ReplacedRecords::new(range, self.revision, max_keys);
+        if let Some((archive, upto)) = self.archive {
+            self.unless_failed(archive.find_replaced(&mut replaced, upto))?;
+        }
+        replaced.add_entries(&self.recent, u64::MAX);
+        Some(replaced)
+    }
+
     /// Returns a window that contains `start`.
     fn window_at(&self, start: &Bytes) -> Option<Rc<PastWindow>> {
         let mut cached = self.window.borrow_mut();
@@ -189,19 +225,11 @@ impl PastKeys<'_> {
             return Some(window.clone());
         }
         let is_later = cached.take().is_some();
-        let mut replaced = ReplacedRecords {
-            revision: self.revision,
-            range: NameRange {
-                start: start.clone(),
-                end: self.range.end.clone(),
-            },
-            records: Vec::new(),
-            max_keys: WINDOW_KEYS[usize::from(is_later)],
+        let range = NameRange {
+            start: start.clone(),
+            end: self.range.end.clone(),
         };
-        if let Some((archive, upto)) = self.archive {
-            self.unless_failed(archive.find_replaced(&mut replaced, upto))?;
-        }
-        replaced.add_entries(&self.recent, u64::MAX);
+        let mut replaced = self.replaced(range, WINDOW_KEYS[usize::from(is_later)])?;
         replaced.sort_and_trim();
         let window = PastWindow {
             range: replaced.range,
@@ -258,6 +286,23 @@ impl KeySource for PastKeys<'_> {
             Some(self.merged(window, &start))
         });
         windows.flatten()
+    }
+
+    fn count(&self, prefix: &str) -> u64 {
+        let NameRange { start, end } = NameRange::of_prefix(prefix);
+        let range = NameRange {
+            start: start.max(self.range.start.clone()),
+            end: end.min(self.range.end.clone()),
+        };
+        let present = self.state.span(&range.rest(&[]));
+        let unchanged = present
+            .filter(|(_, it)| it.mod_revision <= self.revision)
+            .count() as u64;
+        unchanged
+            + match &*self.window.borrow() {
+                Some(window) if window.range == range => window.records.len() as u64,
+                _ => self.replaced(range, 0).map_or(0, |replaced| replaced.count),
+            }
     }
 
     fn record(&self, handle: PastRecord<'_>) -> Option<Arc<Record>> {

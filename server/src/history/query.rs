@@ -7,13 +7,15 @@ use std::sync::atomic::Ordering;
 use super::page::{self, HistoryPage, damaged};
 use super::store::Store;
 use super::{History, HistoryInner};
-use crate::events::{ChangeKind, RingEntry};
+use crate::events::{ChangeKind, MissingChanges, RingEntry};
 use crate::state::{Change, ChangeSet, Record};
 
 /// Maximum total size of the values in one response. A single version may exceed it.
 const ANSWER_BYTES: usize = 8 << 20;
 /// Maximum pages read by one query. With the default retention limits, history has fewer pages.
 pub(super) const PAGES: u32 = 128 << 10;
+/// A value that is more pages back in its key's chain is looked up in the name index.
+const CHAIN_PAGES: u32 = 4;
 
 /// Why a history query failed.
 #[derive(Debug, thiserror::Error)]
@@ -83,7 +85,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// `Gone`, `Behind`, `TooFar`, or `Failed`.
+    /// `Gone`, `Behind`, or `Failed`.
     pub fn value_at(
         &self,
         key: &str,
@@ -91,7 +93,17 @@ impl History {
         revision: u64,
     ) -> Result<Option<Arc<Record>>, HistoryError> {
         let ask = |walk: &mut Walk<'_>| walk.value_at(current, revision);
-        self.0.walk((key, PAGES), ask)
+        match self.0.walk((key, CHAIN_PAGES), ask) {
+            Err(HistoryError::TooFar { .. }) => {
+                self.0
+                    .replaced_value(key, revision)
+                    .map_err(|missing| match missing {
+                        MissingChanges::Gone { oldest } => HistoryError::Gone { oldest },
+                        MissingChanges::Failed(error) => error.into(),
+                    })
+            }
+            value => value,
+        }
     }
 
     /// Returns the newest revision written at or before `wall_ms`, or 0 if there is none. Leaders'

@@ -112,6 +112,10 @@ impl HistoryInner {
         self.reading_after(after, |store| {
             let open = self.open_after(after);
             replaced.add_entries(&open, upto);
+            // The open page may be stored meanwhile, and must not count twice.
+            let upto = open
+                .first()
+                .map_or(upto, |first| upto.min(first.revision() - 1));
             let mut position = after;
             while position < upto {
                 let range = replaced.range.clone();
@@ -123,12 +127,18 @@ impl HistoryInner {
                     upto,
                     is_for_past: true,
                 };
-                let add = &mut |key: &str, posting: &Posting| {
-                    replaced.add(key, PastRecord::ReplacedBy(posting.location))
+                let add = |replaced: &mut ReplacedRecords, key: &str, posting: &Posting| {
+                    posting.revision <= position
+                        || replaced.add(key, PastRecord::ReplacedBy(posting.location))
                 };
-                let last = match store.visit_postings(position + 1, &query, add)? {
-                    Some(run) => run.last,
-                    None => store.scan_postings(position, &query, add)?,
+                let counted = replaced.count;
+                let run = store
+                    .visit_postings(position + 1, &query, &mut |key, it| add(replaced, key, it))?;
+                let last = if let Some(run) = run {
+                    run.last
+                } else {
+                    replaced.count = counted;
+                    store.scan_postings(position, &query, &mut |key, it| add(replaced, key, it))?
                 };
                 if last == position {
                     // Only the open page may remain.
@@ -146,6 +156,21 @@ impl HistoryInner {
             }
             Ok(())
         })
+    }
+
+    /// Returns the record at `revision` of a key that has changed since.
+    pub(super) fn replaced_value(
+        &self,
+        key: &str,
+        revision: u64,
+    ) -> Result<Option<Arc<Record>>, MissingChanges> {
+        let mut replaced = ReplacedRecords::of_key(key, revision);
+        self.find_replaced(&mut replaced, self.taken())?;
+        let record = replaced.into_record().map(|record| match record {
+            PastRecord::Loaded(record) => Ok(record.into_owned()),
+            PastRecord::ReplacedBy(change) => self.replaced_record(change, revision),
+        });
+        record.transpose()
     }
 
     /// See [`crate::events::Archive::replaced_record`].

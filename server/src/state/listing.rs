@@ -93,7 +93,7 @@ pub fn page(state: &impl KeySource, listing: &Listing<'_>) -> Page {
 /// Returns the number of keys that start with `prefix`. Walks all of them.
 #[must_use]
 pub fn count(state: &impl KeySource, prefix: &str) -> u64 {
-    count_up_to(state, prefix, usize::MAX)
+    state.count(prefix)
 }
 
 fn count_up_to(state: &impl KeySource, prefix: &str, limit: usize) -> u64 {

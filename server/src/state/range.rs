@@ -168,8 +168,7 @@ impl RangeQuery {
         let is_unfiltered = [&self.create_revisions, &self.mod_revisions]
             .iter()
             .all(|it| *it.start() <= 1 && *it.end() == u64::MAX);
-        let mut count = 0;
-        let mut all = keys.keys_from("").inspect(|_| count += 1).fuse();
+        let mut all = keys.keys_from("").fuse();
         let mut last = VecDeque::new();
         if is_by_key && is_unfiltered && self.is_descending && self.limit.is_some() {
             for key in all.by_ref() {
@@ -182,14 +181,14 @@ impl RangeQuery {
             _ if is_by_key && !self.is_descending => limit.saturating_add(1),
             _ => usize::MAX,
         };
-        let candidates = last.into_iter().chain(all.by_ref());
+        let candidates = last.into_iter().chain(all);
         let records =
             candidates.map_while(|(key, handle)| Some((key.into_owned(), keys.record(handle)?)));
         let admitted = records
             .filter(|(_, record)| self.admits(record))
             .take(wanted);
         let (records, more) = self.first_in_order(admitted, limit, left)?;
-        all.for_each(drop);
+        let count = keys.count("");
         Ok(RangeResult {
             records,
             more,

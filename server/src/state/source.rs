@@ -17,6 +17,9 @@ pub trait KeySource {
         start: &'a str,
     ) -> impl Iterator<Item = (Cow<'a, Key>, Self::Handle<'a>)>;
 
+    /// Returns the number of keys that start with `prefix`.
+    fn count(&self, prefix: &str) -> u64;
+
     /// Returns `None` if the record cannot be read. The source's owner then reports the failure.
     fn record(&self, handle: Self::Handle<'_>) -> Option<Arc<Record>>;
 }
@@ -30,6 +33,10 @@ impl KeySource for State {
     ) -> impl Iterator<Item = (Cow<'a, Key>, &'a Arc<Record>)> {
         self.from(start)
             .map(|(key, record)| (Cow::Borrowed(key), record))
+    }
+
+    fn count(&self, prefix: &str) -> u64 {
+        self.with_prefix(prefix).count() as u64
     }
 
     fn record(&self, handle: &Arc<Record>) -> Option<Arc<Record>> {
