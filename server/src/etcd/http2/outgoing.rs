@@ -53,7 +53,7 @@ pub(super) async fn send(
     }
     connection.report(SlowClient::NotReading);
     if is_grpc {
-        // Trailers need no window. Clients open their watches again after this code.
+        // Flow control does not apply to trailers. etcd clients resume after `Unavailable`.
         let status = error::own(
             Code::Unavailable,
             "the client did not read this response in time",
