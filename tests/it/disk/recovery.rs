@@ -61,6 +61,18 @@ async fn propose_without_a_quorum(
         ends.ok_or_else(|| status.to_string())
     })
     .await;
+    // The status also counts entries that wait in memory for the previous sync to end.
+    let log = cluster[leader].data_dir().join("raft");
+    wait_for("the entries in the log's files", SOON, async || {
+        let files = contents(&log);
+        let is_written = |key: &String| {
+            let mut parts = files.values().flat_map(|file| file.windows(key.len()));
+            parts.any(|part| part == key.as_bytes())
+        };
+        let mut keys = (0..count).map(|n| format!("open-{n}"));
+        keys.find(|key| !is_written(key)).map_or(Ok(()), Err)
+    })
+    .await;
     cluster[leader].kill();
     for open in open {
         let answer = open.await.expect("no panic");
