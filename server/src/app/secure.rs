@@ -10,6 +10,7 @@ use crate::security::{NodeSecurity, SECRET_FILE, Secret, certificate_names};
 /// Loads or creates the secret and the certificate. Returns `None` for a node without a secret.
 /// `is_new` is true if the data directory has no identity yet.
 pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Arc<NodeSecurity>>> {
+    let authority = config.clients.authority().map_err(anyhow::Error::msg)?;
     let mut warnings = Vec::new();
     let plan = config.secret_plan(is_new, &mut warnings);
     for warning in warnings {
@@ -36,8 +37,14 @@ pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Ar
         .chain(config.etcd_addresses().map(|address| &address.host))
         .chain(&config.hosts);
     let names = certificate_names(hosts.map(String::as_str));
-    let security = NodeSecurity::new(&secret, &names, directory)
+    let mut security = NodeSecurity::new(&secret, &names, directory)
         .context("cannot create this node's certificate")?;
+    if let Some(authority) = authority {
+        let names = config.clients.etcd_client_allow.clone();
+        security
+            .admit_etcd_clients(&secret, authority, names)
+            .context("cannot use -etcd-client-ca")?;
+    }
     tracing::info!(
         secret_id = %secret.id(),
         "secured by {file}: nodes join with -secret, clients get in with \

@@ -11,6 +11,7 @@ use clap::{Args, Parser};
 use conclave_shared::ReadLevel;
 
 use super::backup_source::{BackupOrigin, BackupReader};
+use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
 use super::tool::{Report, ToolError, summary};
@@ -33,10 +34,11 @@ Examples:
   conclave backup --from n0:11000 -token t -cacert ca.pem --out n0.snap    (a secured cluster)
   conclave backup --data-dir ./node0 --out node0.snap                      (the node is stopped)
   conclave backup --from localhost:11000 --out - | ssh vault 'cat > conclave.snap'
+  conclave backup --from-etcd e0:2379,e1:2379 --cacert ca.crt --cert c.crt --key c.key --out e.snap
 
 A backup includes only the newest changes of the history. Use conclave restore to restore it.
 
-Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged,
+Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged or beyond a limit,
 66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
 cannot be created, 74 disk error, 75 the directory is in use by a node."
 )]
@@ -53,6 +55,8 @@ pub(super) struct BackupFlags {
     pub(super) level: ReadLevel,
     #[command(flatten)]
     pub(super) credentials: CredentialFlags,
+    #[command(flatten)]
+    pub(super) etcd_login: EtcdLoginFlags,
 }
 
 #[derive(Debug, Args)]
@@ -62,13 +66,19 @@ struct BackupSource {
         long,
         env = "CONCLAVE_ADDR",
         value_name = "HOST:PORT",
-        required_unless_present = "data_dir"
+        required_unless_present_any = ["data_dir", "from_etcd"]
     )]
     from: Option<String>,
 
     /// Data directory of a stopped node.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+
+    /// Read the keys and leases of a running etcd, to move them to Conclave. Endpoints, --cacert,
+    /// --cert, --key, --user and --password are those of etcdctl, as are these flags' variables.
+    #[arg(long, value_name = "ENDPOINTS",
+          conflicts_with_all = ["from", "data_dir", "level", "secret", "token"])]
+    from_etcd: Option<String>,
 }
 
 impl BackupFlags {
@@ -76,13 +86,16 @@ impl BackupFlags {
     ///
     /// # Panics
     ///
-    /// Neither source is set, which the command-line parser rejects.
+    /// No source is set, which the command-line parser rejects.
     #[must_use]
     pub(super) fn source(&self) -> BackupOrigin<'_> {
+        if let Some(endpoints) = &self.source.from_etcd {
+            return BackupOrigin::Etcd(endpoints);
+        }
         match (&self.source.from, &self.source.data_dir) {
             (_, Some(directory)) => BackupOrigin::Directory(directory),
             (Some(node), None) => BackupOrigin::Node(node),
-            (None, None) => unreachable!("clap requires --from or --data-dir"),
+            (None, None) => unreachable!("clap requires a source"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the two parts of a backup from a running node or from a stopped node's directory, and
+//! Reads the two parts of a backup from a running node, a stopped node's directory or etcd, and
 //! verifies them while they are copied.
 
 use std::io::{self, Read, Write as _};
@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::backup::BackupFlags;
+use super::from_etcd::EtcdSource;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
@@ -24,6 +25,7 @@ use crate::storage::{DataDirectory, FullState, StateSummary};
 #[derive(Debug)]
 pub(super) enum BackupOrigin<'a> {
     Node(&'a str),
+    Etcd(&'a str),
     Directory(&'a PathBuf),
 }
 
@@ -36,6 +38,7 @@ const PROGRESS: Duration = Duration::from_secs(2);
 pub(super) enum BackupReader<'a> {
     Running(RunningSource<'a>),
     Stopped(DataDirectory),
+    Etcd(EtcdSource),
 }
 
 pub(super) struct RunningSource<'a> {
@@ -63,6 +66,15 @@ impl<'a> BackupReader<'a> {
                     .build()?,
                 say,
             }),
+            BackupOrigin::Etcd(endpoints) => {
+                let cacert = options.credentials.cacert.as_deref();
+                Self::Etcd(EtcdSource::new(
+                    endpoints,
+                    &options.etcd_login,
+                    cacert,
+                    say,
+                )?)
+            }
             BackupOrigin::Directory(path) => {
                 let directory = DataDirectory::open_stopped(path)?;
                 directory.identity(None)?;
@@ -75,6 +87,7 @@ impl<'a> BackupReader<'a> {
         match self {
             Self::Running(source) => source.options.credentials.logs_in(),
             Self::Stopped(directory) => directory.path().join(SECRET_FILE).exists(),
+            Self::Etcd(source) => source.is_secured(),
         }
     }
 
@@ -98,6 +111,13 @@ impl<'a> BackupReader<'a> {
                 let (whole, _) = whole.map_err(|error| unreadable(&error))?;
                 let written = whole.write(&mut *out);
                 written.map_err(|error| out.blame(&error, unreadable(&error)))?;
+                Ok(whole.figures())
+            }
+            Self::Etcd(source) => {
+                let whole = source.read().await?;
+                whole.write(&mut *out).map_err(|error| {
+                    out.blame(&error, ToolError::new(Status::Data, error.to_string()))
+                })?;
                 Ok(whole.figures())
             }
         }
@@ -129,6 +149,7 @@ impl<'a> BackupReader<'a> {
                 let state = state.map_err(|error| ToolError::reading(directory.path(), &error))?;
                 Ok((state.keys() > 0).then_some(MultiPart::Loaded(state)))
             }
+            Self::Etcd(_) => Ok(None),
         }
     }
 }

@@ -8,6 +8,7 @@ mod backup;
 mod backup_source;
 mod client;
 mod doctor;
+mod from_etcd;
 mod new_directory;
 mod new_node;
 mod output;
@@ -261,7 +262,7 @@ fn run(config: config::Config) -> anyhow::Result<()> {
     let result = runtime.block_on(async {
         let stop = CancellationToken::new();
         let signals = signals::watch(stop.clone())?;
-        let result = app::run(config, clients, stop).await;
+        let result = Box::pin(app::run(config, clients, stop)).await;
         signals.abort();
         result
     });

@@ -4,11 +4,12 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use clap::parser::ValueSource;
-use clap::{CommandFactory, FromArgMatches};
+use clap::{Command, CommandFactory, FromArgMatches};
 
 use super::backup::BackupFlags;
 use super::client::ClientCommand;
 use super::doctor::DoctorFlags;
+use super::from_etcd::choose_variables;
 use super::parse_client::{self, ClientLine};
 use super::recover::Recover;
 use super::restore::Restore;
@@ -31,7 +32,7 @@ const GROUPS: [&str; 2] = ["secret", "token"];
 #[derive(Debug)]
 pub(super) enum Tool {
     Doctor { config: Box<Config>, json: bool },
-    Backup(BackupFlags),
+    Backup(Box<BackupFlags>),
     Restore(Restore),
     Recover(Recover),
     Secret(SecretCommand),
@@ -208,7 +209,10 @@ fn configure(
 /// Parses the arguments of the subcommand `command`.
 fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
     let tool = match command {
-        "backup" => Tool::Backup(parsed(arguments)?),
+        "backup" => {
+            let command = choose_variables(BackupFlags::command(), arguments);
+            Tool::Backup(Box::new(parsed_with(command, arguments)?))
+        }
         "restore" => Tool::Restore(parsed(arguments)?),
         "secret" => Tool::Secret(parsed(arguments)?),
         "token" => Tool::Token(parsed(arguments)?),
@@ -224,7 +228,14 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
 }
 
 fn parsed<T: CommandFactory + FromArgMatches>(arguments: &[OsString]) -> Result<T, EarlyExit> {
-    let matches = matches_of(T::command(), arguments)?;
+    parsed_with(T::command(), arguments)
+}
+
+fn parsed_with<T: FromArgMatches>(
+    command: Command,
+    arguments: &[OsString],
+) -> Result<T, EarlyExit> {
+    let matches = matches_of(command, arguments)?;
     // clap cannot refuse only the flag: `--data-dir` wins over the variable of `--from`.
     let is_given = |name| {
         matches.try_contains_id(name).is_ok()

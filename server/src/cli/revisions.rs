@@ -18,6 +18,8 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be
 /// above that of every later restore.
 const AHEAD_MS: u64 = 20 * 365 * DAY_MS;
+/// Least distance to the revision of a backup of etcd, which may have been written to afterwards.
+const SKIPPED_ETCD_REVISIONS: u64 = 1_000_000;
 
 /// Returns the first revision of the new cluster; `None` with `--keep-revisions`.
 pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>, ToolError> {
@@ -25,7 +27,13 @@ pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>,
         return Ok(None);
     }
     let now_ms = clock::wall_ms();
-    let revision = at(now_ms, whole.wall_time_ms(), whole.figures().last.index);
+    let (figures, written_ms) = (whole.figures(), whole.wall_time_ms());
+    let revision = if figures.is_of_etcd() {
+        // etcd's revision says nothing about the clock: `etcdutl --bump-revision` sets any.
+        at(now_ms, written_ms, 0).map(|it| it.max(figures.revision + SKIPPED_ETCD_REVISIONS))
+    } else {
+        at(now_ms, written_ms, figures.last.index)
+    };
     revision.map(Some).map_err(|reason| {
         let text = format!(
             "the clock seems wrong: it shows {}, {reason}. The new cluster's revisions are derived \

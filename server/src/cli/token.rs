@@ -13,7 +13,7 @@ use super::secret::CredentialFlags;
 use super::tool::{HOW_TO_LOG_IN, Report, Status, ToolError};
 use crate::clock;
 use crate::config::values::duration;
-use crate::security::{Secret, revocation_key, token_name};
+use crate::security::{Secret, client_name, revocation_key, token_name};
 
 const TOKEN_HELP: &str = "\
 Permissions (an empty PREFIX matches everything):
@@ -63,11 +63,14 @@ pub(super) enum TokenCommand {
         )]
         secret: PathBuf,
     },
-    /// Makes the cluster refuse all tokens of a name, including those created later.
+    /// Makes the cluster refuse all tokens and certificates of a name, including those created later.
     Revoke {
-        /// The name that the token was created with.
-        #[arg(value_parser = token_name)]
+        /// The name that the token was created with, or the common name of a client certificate.
+        #[arg(value_parser = client_name)]
         name: String,
+        /// Confirm that NAME is the common name of a certificate. Only the name root needs this.
+        #[arg(long)]
+        common_name: bool,
         /// HTTP address of any member.
         #[arg(
             long,
@@ -126,9 +129,19 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
         }
         TokenCommand::Revoke {
             name,
+            common_name: false,
+            ..
+        } if name == "root" => Err(ToolError::new(
+            Status::Usage,
+            "the name root is reserved for nodes and tools, which cannot be revoked; add \
+                 -common-name to revoke the client certificates of that name",
+        )),
+        TokenCommand::Revoke {
+            name,
             at,
             credentials,
-        } => revoke(credentials, name, at).await,
+            ..
+        } => revoke(credentials, name, at, say).await,
     }
 }
 
@@ -173,6 +186,7 @@ async fn revoke(
     credentials: &CredentialFlags,
     name: &str,
     node: &str,
+    say: fn(&str),
 ) -> Result<Report, ToolError> {
     let client = credentials
         .builder(node)?
@@ -183,6 +197,11 @@ async fn revoke(
         return Err(ToolError::new(
             Status::Usage,
             format!("revoking needs admin access: {HOW_TO_LOG_IN}"),
+        ));
+    }
+    if let Err(reason) = token_name(name) {
+        say(&format!(
+            "warning: this revokes only client certificates: {reason}"
         ));
     }
     let failed = |reason: conclave_client::Error| {

@@ -179,6 +179,9 @@ pub(super) fn summary(figures: &StateSummary) -> String {
         last,
         members,
     } = figures;
+    if figures.is_of_etcd() {
+        return format!("revision {revision} of etcd, keys {keys}");
+    }
     let members: Vec<_> = members
         .iter()
         .map(|(id, (member, votes))| {

@@ -14,7 +14,9 @@ use super::values::{
     address, data_format, dead_after, duration, host_name, memory_limit, refuse_secret_text,
     round_trip, size,
 };
-use super::{Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat};
+use super::{
+    ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat,
+};
 use crate::memory::MemoryLimit;
 use crate::platform;
 use crate::raft::RaftOptions;
@@ -113,6 +115,8 @@ pub(crate) struct Flags {
         hide_env_values = true
     )]
     tls_key: Option<PathBuf>,
+    #[command(flatten)]
+    clients: ClientAccessFlags,
 
     /// Join the cluster of any of these members; HTTP or Raft addresses, `:11000` is localhost.
     #[arg(
@@ -313,6 +317,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         etcd: EtcdAddresses::of(flags.etcd_addr.as_deref(), flags.etcd_listen.as_deref())?,
         memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
         tls_files: flags.tls_cert.zip(flags.tls_key),
+        clients: flags.clients,
         name_given,
         name,
         http,
@@ -356,6 +361,7 @@ fn check_security(
     )?;
     let has_secret =
         flags.secret.is_some() || data_dir.is_some_and(|path| path.join(SECRET_FILE).exists());
+    flags.clients.check(has_secret || flags.secure)?;
     let missing = match (&flags.tls_cert, &flags.tls_key) {
         (Some(_), None) => Some("-tls-cert needs -tls-key"),
         (None, Some(_)) => Some("-tls-key needs -tls-cert"),

@@ -3,6 +3,7 @@
 
 mod address;
 pub(crate) mod cli;
+mod clients;
 mod file;
 mod forming;
 pub(crate) mod layers;
@@ -12,6 +13,7 @@ pub(crate) mod values;
 mod yzma;
 
 pub use address::{HostPort, InvalidAddress};
+pub use clients::ClientAccessFlags;
 pub use forming::{CompatEnvironment, FormationMode};
 pub use security::{SecretError, SecretPlan};
 pub use settings::{Config, ConfigError, EtcdAddresses, HistoryOptions, LogFormat};

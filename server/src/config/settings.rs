@@ -8,7 +8,7 @@ use conclave_shared::limits;
 
 use super::cli::listen;
 use super::values::address;
-use super::{FormationMode, HostPort, InvalidAddress};
+use super::{ClientAccessFlags, FormationMode, HostPort, InvalidAddress};
 use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
@@ -88,6 +88,7 @@ pub struct Config {
     pub secret_file: Option<PathBuf>,
     /// `-tls-cert` and `-tls-key`.
     pub tls_files: Option<(PathBuf, PathBuf)>,
+    pub clients: ClientAccessFlags,
     /// The TLS configuration and credentials of a secured node. Set at startup, once the data
     /// directory is locked.
     pub security: Option<Arc<NodeSecurity>>,

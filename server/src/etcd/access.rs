@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use conclave_shared::ErrorCode;
 use http::HeaderMap;
@@ -11,8 +12,12 @@ use parking_lot::Mutex;
 use tonic::{Code, Status};
 
 use super::error;
+use crate::clock;
 use crate::gateway::{Caller, GatewayError};
-use crate::security::{NodeSecurity, TokenCache, VerifiedToken};
+use crate::security::{CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken};
+
+/// Longest wait before the wall clock is read again, because it may have been set.
+const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// One client connection of a secured node. Its calls may have different tokens.
 #[derive(Debug)]
@@ -20,22 +25,21 @@ pub(super) struct EtcdClient {
     security: Arc<NodeSecurity>,
     address: IpAddr,
     is_tls: bool,
-    certificate: Option<Arc<VerifiedToken>>,
+    certificate: CertificateAccess,
     last_token: Mutex<TokenCache>,
 }
 
 impl EtcdClient {
-    pub(super) fn new(
+    pub(super) fn new<S>(
         security: Arc<NodeSecurity>,
         address: IpAddr,
-        is_tls: bool,
-        certificate: Option<VerifiedToken>,
+        stream: &MaybeTls<S>,
     ) -> Self {
         Self {
+            certificate: security.certificate_access(stream),
             security,
             address: address.to_canonical(),
-            is_tls,
-            certificate: certificate.map(Arc::new),
+            is_tls: matches!(stream, MaybeTls::Right(_)),
             last_token: Mutex::default(),
         }
     }
@@ -56,7 +60,16 @@ impl EtcdClient {
     fn token(&self, headers: &HeaderMap) -> Result<Arc<VerifiedToken>, Status> {
         self.check_private()?;
         let Some(value) = headers.get("token").or_else(|| headers.get(AUTHORIZATION)) else {
-            return Ok(self.certificate.clone().ok_or(GatewayError::NoToken)?);
+            return match &self.certificate {
+                CertificateAccess::Claims(token) | CertificateAccess::Listed(token) => {
+                    Ok(token.clone())
+                }
+                CertificateAccess::Anonymous => Err(GatewayError::NoToken.into()),
+                CertificateAccess::Unlisted(name) => {
+                    self.security.report_unlisted(name);
+                    Err(error::denied())
+                }
+            };
         };
         let text = value.to_str().unwrap_or_default();
         let bare = text
@@ -82,6 +95,23 @@ impl EtcdClient {
                 Code::PermissionDenied,
                 "this node is secured: use https://. A token that was sent without TLS must be revoked",
             )),
+        }
+    }
+}
+
+/// Completes in the last second of a listed certificate. Its connection must then be closed: a client
+/// shows a renewed certificate only on a new connection, and a refusal does not make it open one.
+pub(super) fn certificate_end(client: Option<&EtcdClient>) -> impl Future<Output = ()> + use<> {
+    let expires = match client.map(|it| &it.certificate) {
+        Some(CertificateAccess::Listed(token)) => token.claims.expires,
+        _ => None,
+    };
+    async move {
+        let Some(end_ms) = expires.map(|seconds| (seconds - 1) * 1_000) else {
+            return std::future::pending().await;
+        };
+        while let Some(left_ms) = end_ms.checked_sub(clock::wall_ms()) {
+            tokio::time::sleep(Duration::from_millis(left_ms).min(CLOCK_CHECK_INTERVAL)).await;
         }
     }
 }

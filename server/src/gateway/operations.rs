@@ -1,11 +1,9 @@
 //! The only methods through which an API reaches the node and the multi-master store. Each chooses
 //! the permission to check, and then runs one operation or returns a narrow handle.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
-use conclave_shared::api::access::Permission;
 use conclave_shared::api::cluster::MemberPlan;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -86,7 +84,9 @@ impl Gateway {
             Op::GrantLease { owner, .. } => {
                 *owner = self.token().map(|it| it.claims.name.as_str().into())
             }
-            Op::RevokeLease(access) => access.user = self.lease_user(),
+            &mut Op::RevokeLease(LeaseAccess { id, .. }) => {
+                request.op = Box::pin(self.lease_revocation(&node, id, &request)).await?;
+            }
             _ => {}
         }
         let is_split = self.shared.is_secured && wide_deletes::split(&mut request.op);
@@ -97,18 +97,11 @@ impl Gateway {
         Ok(answer)
     }
 
-    /// Returns the name that a lease's owner must have for this caller to renew it, revoke it or see
-    /// its keys; `None` if the caller may do that with every lease.
-    pub(crate) fn lease_user(&self) -> Option<Arc<str>> {
-        let claims = &self.token()?.claims;
-        (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
-    }
-
     /// Renews a lease of the caller, and returns its TTL in milliseconds.
     pub(crate) async fn renew_lease(&self, id: LeaseId) -> Result<Answer<u64>, GatewayError> {
         let node = self.node_for_write(Need::AnyWrite).await?;
-        let user = self.lease_user();
-        Ok(node.renew_lease(LeaseAccess { id, user }).await?)
+        let access = self.lease_access(&node, id).await?;
+        Ok(node.renew_lease(access).await?)
     }
 
     /// Returns the outcome of a request, or withdraws the request if it has none.

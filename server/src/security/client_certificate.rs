@@ -10,9 +10,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use conclave_shared::api::access::TokenClaims;
 use rcgen::{ExtendedKeyUsagePurpose, SanType};
-use tokio_util::either::Either;
+use rustls_pki_types::CertificateDer;
 
-use super::{MaybeTls, Secret, VerifiedToken, certificate, files};
+use super::{Secret, VerifiedToken, certificate, files};
 
 const CLAIMS_URI: &str = "conclave:claims:";
 
@@ -31,14 +31,8 @@ impl Secret {
     }
 }
 
-/// Returns the claims in the certificate that a client has shown. The handshake has checked that
-/// the secret signed it.
-#[must_use]
-pub fn client_token<S>(stream: &MaybeTls<S>) -> Option<VerifiedToken> {
-    let Either::Right(tls) = stream else {
-        return None;
-    };
-    let shown = tls.get_ref().1.peer_certificates()?.first()?;
+/// Returns the claims in a certificate. The caller has checked that the secret signed it.
+pub(super) fn claims_in(shown: &CertificateDer<'_>) -> Option<VerifiedToken> {
     let parsed = webpki::EndEntityCert::try_from(shown).ok()?;
     let claims = parsed
         .valid_uri_names()

@@ -4,23 +4,29 @@
 //! are signed with a key derived from it, so nothing about security is replicated except the
 //! revoked token names. This module does not depend on HTTP, Raft or the state.
 
+mod authority;
 mod certificate;
+mod certificate_fields;
 mod client_certificate;
 mod credentials;
 mod crypto;
 mod custom;
+mod etcd_tls;
 mod files;
+mod listed_clients;
 mod secret;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod token;
 
+pub use authority::AuthorityFile;
 pub use certificate::{certificate_names, missing_from_certificate};
-pub use client_certificate::client_token;
 pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
+pub use etcd_tls::EtcdTls;
 pub use files::{keep_new_files_private, read_text};
+pub use listed_clients::{AllowedName, CertificateAccess, client_name};
 pub use secret::{SECRET_FILE, Secret};
 pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,

@@ -9,11 +9,13 @@ use std::{fmt, io};
 
 use parking_lot::Mutex;
 use rustls::client::{Resumption, WantsClientCert};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{Acceptor, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
 use rustls::{
-    AlertDescription, ClientConfig, ConfigBuilder, InvalidMessage, RootCertStore, ServerConfig,
+    AlertDescription, CertificateError, ClientConfig, ConfigBuilder, InvalidMessage, RootCertStore,
+    ServerConfig,
 };
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -21,10 +23,15 @@ use tokio::net::TcpStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 
+use super::authority::AuthorityVerifier;
 use super::certificate::{self, INTERNAL_NAME};
+use super::client_certificate::claims_in;
 use super::crypto::{provider, trusting};
 use super::custom::CertificateChoice;
-use super::{Credentials, CustomCertificate, Secret, TokenKey};
+use super::listed_clients::ListedClients;
+use super::{
+    AllowedName, AuthorityFile, CertificateAccess, Credentials, CustomCertificate, Secret, TokenKey,
+};
 
 /// The ALPN protocol names of the two ports.
 pub(super) const HTTP: &[u8] = b"http/1.1";
@@ -74,6 +81,9 @@ pub struct NodeSecurity {
     peer_client: Arc<ClientConfig>,
     unknown_names: LoggedOnce,
     other_secrets: LoggedOnce,
+    refused_clients: LoggedOnce,
+    /// `None` without `-etcd-client-ca`.
+    listed: Option<ListedClients>,
 }
 
 impl fmt::Debug for NodeSecurity {
@@ -113,10 +123,7 @@ impl NodeSecurity {
         let members =
             WebPkiClientVerifier::builder_with_provider(Arc::new(roots.clone()), provider());
         let optional = members.clone().allow_unauthenticated().build();
-        let mut etcd = server(rustls::ALL_VERSIONS)?
-            .with_client_cert_verifier(optional.map_err(io::Error::other)?)
-            .with_cert_resolver(choice.clone());
-        etcd.alpn_protocols = vec![b"h2".to_vec(), HTTP.to_vec()];
+        let etcd = etcd_server(optional.map_err(io::Error::other)?, &choice)?;
 
         let only_newest = [&TLS13];
         let mut peer_server = server(&only_newest)?
@@ -138,12 +145,53 @@ impl NodeSecurity {
             certificate: pair.certificate,
             choice,
             https: Arc::new(https),
-            etcd: Arc::new(etcd),
+            etcd,
             peer_server: Arc::new(peer_server),
             peer_client: Arc::new(peer_client),
             unknown_names: LoggedOnce::default(),
             other_secrets: LoggedOnce::default(),
+            refused_clients: LoggedOnce::default(),
+            listed: None,
         })
+    }
+
+    /// Lets the etcd port, and no other, also accept the client certificates of `authority`.
+    ///
+    /// # Errors
+    ///
+    /// No certificate can be an authority.
+    pub fn admit_etcd_clients(
+        &mut self,
+        secret: &Secret,
+        mut authority: AuthorityFile,
+        names: Vec<AllowedName>,
+    ) -> io::Result<()> {
+        authority.0.push(secret.certificate().clone());
+        self.etcd = etcd_server(AuthorityVerifier::new(authority)?, &self.choice)?;
+        let secret = AuthorityVerifier::new(AuthorityFile(vec![secret.certificate().clone()]))?;
+        self.listed = Some(ListedClients { secret, names });
+        Ok(())
+    }
+
+    /// Judges the certificate that a client of the etcd port has shown in its handshake.
+    pub fn certificate_access<S>(&self, stream: &MaybeTls<S>) -> CertificateAccess {
+        let Either::Right(tls) = stream else {
+            return CertificateAccess::Anonymous;
+        };
+        let Some([shown, ..]) = tls.get_ref().1.peer_certificates() else {
+            return CertificateAccess::Anonymous;
+        };
+        let listed = self.listed.as_ref().and_then(|it| it.access(shown));
+        listed
+            .or_else(|| Some(CertificateAccess::Claims(Arc::new(claims_in(shown)?))))
+            .unwrap_or(CertificateAccess::Anonymous)
+    }
+
+    /// Logs once that a common name has no permissions.
+    pub fn report_unlisted(&self, name: &str) {
+        self.refused_clients.warn(format!(
+            "refused a client whose certificate has the common name {name:?}: to admit it, add the name to -etcd-client-allow"
+        ));
     }
 
     /// Shows clients another certificate on new connections.
@@ -203,13 +251,39 @@ impl NodeSecurity {
     ///
     /// # Errors
     ///
-    /// The handshake fails, or the secret has not signed the client's certificate.
+    /// The handshake fails, or no trusted authority has signed the client's certificate.
     pub async fn accept_etcd_client<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
         from: IpAddr,
     ) -> io::Result<MaybeTls<S>> {
-        self.accept_with(&self.etcd, stream, from).await
+        let accepted = self.accept_with(&self.etcd, stream, from).await;
+        // Clients of etcd report only a timeout.
+        if let Err(Some(rustls::Error::InvalidCertificate(reason))) =
+            accepted.as_ref().map_err(tls_error)
+        {
+            let reason = match reason {
+                CertificateError::UnknownIssuer => {
+                    "its authority is not in -etcd-client-ca".to_owned()
+                }
+                CertificateError::BadSignature
+                | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                    "it is of another authority with the same name, or its key is wrong".to_owned()
+                }
+                // These texts of rustls have the current time, so each would count as a new warning.
+                CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                    "it has expired".to_owned()
+                }
+                CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+                    "it is not valid yet".to_owned()
+                }
+                other => other.to_string(),
+            };
+            self.refused_clients.warn(format!(
+                "refused the client certificate of {from}: {reason}"
+            ));
+        }
+        accepted
     }
 
     async fn accept_with<S: AsyncRead + AsyncWrite + Unpin>(
@@ -262,6 +336,19 @@ impl LoggedOnce {
             logged.insert(text);
         }
     }
+}
+
+fn etcd_server(
+    clients: Arc<dyn ClientCertVerifier>,
+    choice: &Arc<CertificateChoice>,
+) -> io::Result<Arc<ServerConfig>> {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(rustls::ALL_VERSIONS)
+        .map_err(io::Error::other)?
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(choice.clone());
+    config.alpn_protocols = vec![b"h2".to_vec(), HTTP.to_vec()];
+    Ok(Arc::new(config))
 }
 
 pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {

@@ -107,6 +107,12 @@ pub fn last_known_members(directory: &Path) -> io::Result<Vec<Member>> {
 }
 
 impl StateSummary {
+    /// Returns true for the state of [`FullState::of_etcd`]. That of a cluster always has a member.
+    #[must_use]
+    pub fn is_of_etcd(&self) -> bool {
+        self.members.is_empty()
+    }
+
     /// Verifies all checksums of a snapshot and summarises it. Blocks; memory is bounded by one
     /// record.
     ///
@@ -125,6 +131,23 @@ impl StateSummary {
 }
 
 impl FullState {
+    /// Wraps the keys and leases of an etcd. They have no members and no history.
+    #[must_use]
+    pub fn of_etcd(state: State) -> Self {
+        Self {
+            meta: SnapshotMeta {
+                last_log_id: Some(LogId::new_term_index(1, state.revision())),
+                last_membership: Membership::default(),
+            },
+            requests: Requests::default(),
+            tail: Tail {
+                floor: state.revision(),
+                entries: Vec::new(),
+            },
+            state,
+        }
+    }
+
     /// Reads and verifies a snapshot. Blocks.
     ///
     /// # Errors
@@ -285,6 +308,10 @@ impl FullState {
     /// Moves the state from the log index `last` to `revision`, and records that for watchers.
     fn skip(&mut self, (last, revision): (u64, u64), membership: &Membership) {
         let mut changes = self.state.continue_at(revision);
+        if self.figures().is_of_etcd() {
+            // All of etcd's revisions count as compacted, as after `etcdutl --mark-compacted`.
+            self.state.restore_format(self.state.format(), revision);
+        }
         changes.push(Change::Members {
             before: members(&self.meta.last_membership),
             after: members(membership),

@@ -23,6 +23,11 @@ async fn clients_see_a_company_certificate_and_its_renewal() {
 }
 
 #[tokio::test]
+async fn existing_client_certificates_work_only_on_the_etcd_port() {
+    run("security/client-authority.sh").await;
+}
+
+#[tokio::test]
 async fn containers_that_lose_all_volumes_come_back_as_the_manual_says() {
     run_with("-mn", "security/drill.sh").await;
 }

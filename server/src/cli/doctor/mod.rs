@@ -168,6 +168,7 @@ pub(super) async fn examine(config: &Config) -> Findings {
     let (client, findings) = security::examine(config, &dir_info);
     checks.extend(findings);
     checks.extend(security::custom_certificate(config));
+    checks.extend(security::client_authority(config));
     let running = members::running_here(&client, config).await;
     checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(running.as_ref().and_then(memory::of_node));

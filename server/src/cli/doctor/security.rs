@@ -37,6 +37,11 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe
     )
 }
 
+/// Reports a file of `-etcd-client-ca` with which the node would not start.
+pub(super) fn client_authority(config: &Config) -> Option<Finding> {
+    Some(Finding::fail(WHAT, config.clients.authority().err()?))
+}
+
 /// Checks the files of `-tls-cert` and `-tls-key`.
 pub(super) fn custom_certificate(config: &Config) -> Option<Finding> {
     const WHAT: &str = "certificate";

@@ -2,6 +2,8 @@
 
 use axum::extract::{Request, State};
 use axum::response::Response;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use conclave_shared::api::lease::{GrantLease, LeaseGrant, LeaseInfo, LeaseList, LeaseRevoked};
 use conclave_shared::limits;
 use http::{StatusCode, Uri};
@@ -94,15 +96,10 @@ pub(crate) async fn show(State(edge): State<Edge>, uri: Uri) -> Result<Response,
     let id = id_in(uri.path())?;
     let node = edge.reader(ReadNeed::AnyData, &options).await?;
     let Answer { value: view, meta } = node.view(&options).await?;
-    let user = edge.lease_user();
+    let caller = edge.clone();
     let render = move || match view.state.leases().get(id) {
         Some(lease) => {
-            let shown = info(
-                &view.state,
-                (id, lease),
-                user.as_deref(),
-                limits::LEASE_KEYS,
-            );
+            let shown = info(&view.state, (id, lease), &caller, limits::LEASE_KEYS);
             render::json_with_meta(StatusCode::OK, &shown, &meta)
         }
         None => Err(Failure::from(ServiceError::from(LeaseRefusal::Gone(id))).with_meta(meta)),
@@ -119,11 +116,11 @@ pub(crate) async fn list(State(edge): State<Edge>, uri: Uri) -> Result<Response,
     params.finish()?;
     let node = edge.reader(ReadNeed::AnyData, &options).await?;
     let Answer { value: view, meta } = node.view(&options).await?;
-    let user = edge.lease_user();
+    let caller = edge.clone();
     let render = move || {
         let state = &view.state;
         let mut leases = state.leases().from(start);
-        let shown = |lease| info(state, lease, user.as_deref(), LISTED_KEYS);
+        let shown = |lease| info(state, lease, &caller, LISTED_KEYS);
         let page = LeaseList {
             leases: leases.by_ref().take(limit).map(shown).collect(),
             count: state.leases().len() as u64,
@@ -141,19 +138,23 @@ fn id_in(path: &str) -> Result<LeaseId, Failure> {
 fn info(
     state: &state::State,
     (id, lease): (LeaseId, &Lease),
-    user: Option<&str>,
+    caller: &Edge,
     most_keys: usize,
 ) -> LeaseInfo {
-    let keys = state
-        .lease_keys(id)
-        .take(most_keys)
-        .map(ToString::to_string);
+    let keys = || state.lease_keys(id).take(most_keys);
+    let shows_keys = caller.may_use_lease(lease);
+    let shows_base64 = shows_keys && keys().any(|key| key.as_text().is_none());
     LeaseInfo {
         id: id.to_string(),
         ttl_ms: lease.remaining_ms(state.log_time_ms()),
         granted_ttl_ms: lease.ttl_ms,
         owner: lease.owner.as_deref().map(str::to_owned),
         key_count: state.lease_key_count(id) as u64,
-        keys: lease.is_open_to(user).then(|| keys.collect()),
+        keys: shows_keys.then(|| keys().map(|key| key.shown().into_owned()).collect()),
+        keys_base64: shows_base64.then(|| {
+            keys()
+                .map(|key| BASE64_STANDARD.encode(key.as_bytes()))
+                .collect()
+        }),
     }
 }
