@@ -1,4 +1,5 @@
-//! Configuration reload: keeps a copy of the keys below `config/`, and prints it after each change.
+//! Configuration reload: keeps a copy of the text keys below `config/`, and prints it after each
+//! change.
 //!
 //! `cargo run -p conclave-client --example config_reload -- localhost:11000`
 
@@ -21,10 +22,11 @@ async fn main() -> Result<()> {
                 config = state
                     .records
                     .into_iter()
+                    .filter(|it| it.binary_key.is_none())
                     .map(|it| (it.key, it.value))
                     .collect();
             }
-            Update::Change(change) => match change.record {
+            Update::Change(change) if change.binary_key.is_none() => match change.record {
                 Some(record) => drop(config.insert(record.key, record.value)),
                 None => drop(config.remove(&change.key)),
             },

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use conclave_shared::api::lease::{LeaseGrant, LeaseInfo};
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 
+use crate::binary_key::decode_key;
 use crate::error::parse;
 use crate::{Conclave, Error, ErrorKind, Request, Result, WriteRequest};
 
@@ -26,6 +28,8 @@ pub struct Lease {
     pub key_count: u64,
     /// The keys; in a listing only the first three. `None` unless the client is the owner or has `admin`.
     pub keys: Option<Vec<String>>,
+    /// The exact bytes of all of `keys`, if one is not UTF-8. `keys` is then only for display.
+    pub binary_keys: Option<Vec<Bytes>>,
     /// The lease as the node has sent it.
     pub json: String,
 }
@@ -33,6 +37,9 @@ pub struct Lease {
 impl Lease {
     fn parse(json: &str) -> Result<Self> {
         let info: LeaseInfo = parse(json.as_bytes())?;
+        let decode_all = |keys: Vec<String>| -> Result<Vec<Bytes>> {
+            keys.iter().map(|key| decode_key(key)).collect()
+        };
         Ok(Self {
             id: parse_id(&info.id)?,
             ttl: Duration::from_millis(info.ttl_ms),
@@ -40,6 +47,7 @@ impl Lease {
             owner: info.owner,
             key_count: info.key_count,
             keys: info.keys,
+            binary_keys: info.keys_base64.map(decode_all).transpose()?,
             json: json.trim_end().to_owned(),
         })
     }

@@ -4,6 +4,7 @@
 #![warn(missing_docs)]
 
 mod address;
+mod binary_key;
 mod clock;
 mod cluster;
 mod connection;

@@ -28,7 +28,7 @@ pub struct Listing {
     request: Request,
     cursor: Option<String>,
     /// The last key or folder that was returned, and its page's revision.
-    last: Option<(String, u64)>,
+    last: Option<(Vec<u8>, u64)>,
     is_done: bool,
 }
 
@@ -95,7 +95,7 @@ impl Listing {
             let request = match (&self.cursor, &self.last, self.request.clone()) {
                 (Some(cursor), _, request) => request.query("cursor", cursor),
                 (None, Some((name, revision)), request) => {
-                    request.query("start", name).at_level(level, *revision)
+                    request.query_key("start", name).at_level(level, *revision)
                 }
                 (None, None, request) => request.at_level(level, 0),
             };
@@ -112,16 +112,18 @@ impl Listing {
             folders: body.folders.into_iter().map(|it| it.prefix).collect(),
         };
         if let Some((last, _)) = &self.last {
-            page.records.retain(|record| record.key > *last);
-            page.folders.retain(|folder| folder > last);
+            page.records
+                .retain(|record| record.key_bytes() > last.as_slice());
+            page.folders
+                .retain(|folder| folder.as_bytes() > last.as_slice());
         }
         if let Some(last) = page
             .records
             .last()
-            .map(|it| &it.key)
-            .max(page.folders.last())
+            .map(Record::key_bytes)
+            .max(page.folders.last().map(String::as_bytes))
         {
-            self.last = Some((last.clone(), page.revision));
+            self.last = Some((last.to_vec(), page.revision));
         }
         (self.is_done, self.cursor) = (body.next.is_none(), body.next);
         Ok(Some(page))

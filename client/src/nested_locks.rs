@@ -7,13 +7,30 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use conclave_shared::api::txn::{Condition, Operation, Transaction, TransactionResult};
-use conclave_shared::limits;
+use conclave_shared::api::txn::TransactionResult;
+use conclave_shared::{NodeStatus, limits};
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::binary_key::decode_key;
 use crate::{Conclave, Error, ErrorKind, Request, Response, Result};
+
+/// The first data format with more than [`limits::OPS_PER_REQUEST`] conditions.
+const LARGE_TRANSACTIONS_FORMAT: u8 = 5;
+
+/// A transaction whose parts only the node checks. The shared types have no `key_base64`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct UncheckedTransaction {
+    #[serde(rename = "if", default)]
+    conditions: Vec<Value>,
+    #[serde(default)]
+    then: Vec<Value>,
+    #[serde(rename = "else", default, skip_serializing_if = "Option::is_none")]
+    or_else: Option<Vec<Value>>,
+}
 
 /// Returns the lock's name and the fencing token of a guard.
 pub(crate) fn parse_guard(guard: &str) -> Option<(String, u64)> {
@@ -35,9 +52,12 @@ pub(crate) async fn send(request: Request, id: Option<String>) -> Result<Respons
         None => serde_json::from_slice(&request.body).ok(),
     };
     let fenced = transaction.and_then(|transaction| with_locks(transaction, outer));
-    let Some(fenced) = fenced else {
-        check(&cluster, outer).await?;
-        return request.send_once(id).await;
+    let fenced = match fenced {
+        Some(fenced) if takes_conditions(&cluster, fenced.conditions.len()).await? => fenced,
+        _ => {
+            check(&cluster, outer).await?;
+            return request.send_once(id).await;
+        }
     };
     let mut request = request
         .header("content-type", "application/json")
@@ -65,18 +85,29 @@ pub(crate) async fn send(request: Request, id: Option<String>) -> Result<Respons
     Ok(response)
 }
 
-/// Adds the locks' conditions. Returns `None` if they do not fit, or if a lost lock would cause the
-/// writes of `else`.
-fn with_locks(mut transaction: Transaction, guards: &[String]) -> Option<Transaction> {
+/// Adds the locks' conditions. Returns `None` if a lost lock would cause the writes of `else`.
+fn with_locks(
+    mut transaction: UncheckedTransaction,
+    guards: &[String],
+) -> Option<UncheckedTransaction> {
     for guard in guards {
         let (lock, token) = parse_guard(guard)?;
-        let condition: Condition =
-            serde_json::from_value(json!({"lock": lock, "token": token})).ok()?;
-        transaction.conditions.push(condition);
+        transaction
+            .conditions
+            .push(json!({"lock": lock, "token": token}));
     }
     let mut or_else = transaction.or_else.iter().flatten();
-    let is_safe = or_else.all(|it| matches!(it, Operation::Get { .. }));
-    (is_safe && transaction.conditions.len() <= limits::OPS_PER_REQUEST).then_some(transaction)
+    let is_safe = or_else.all(|it| it["op"] == "get");
+    is_safe.then_some(transaction)
+}
+
+/// Returns whether the cluster's data format allows a transaction with so many conditions.
+async fn takes_conditions(cluster: &Conclave, count: usize) -> Result<bool> {
+    if count <= limits::OPS_PER_REQUEST {
+        return Ok(true);
+    }
+    let status: NodeStatus = cluster.request("GET", "/api/status").send().await?.json()?;
+    Ok(status.format >= Some(LARGE_TRANSACTIONS_FORMAT) && count <= limits::TXN_OPERATIONS)
 }
 
 /// Fails with the error of a guarded write, unless all these locks are held.
@@ -100,7 +131,9 @@ async fn check(cluster: &Conclave, guards: &[String]) -> Result<()> {
 
 /// A request to `/api/keys`.
 struct KeyWrite {
+    /// Only for display if there is a `key_base64`.
     key: String,
+    key_base64: Option<String>,
     parameters: BTreeMap<String, String>,
 }
 
@@ -111,8 +144,16 @@ impl KeyWrite {
         let mut parameters: BTreeMap<_, _> = pairs
             .map(|(name, value)| (name.to_owned(), unescape(value)))
             .collect();
-        let key = parameters.remove("key")?;
-        Some(Self { key, parameters })
+        let key_base64 = parameters.remove("key_base64");
+        let key = match &key_base64 {
+            Some(encoded) => decode_key(encoded).ok()?.escape_ascii().to_string(),
+            None => parameters.remove("key")?,
+        };
+        Some(Self {
+            key,
+            key_base64,
+            parameters,
+        })
     }
 
     fn is_of_prefix(&self) -> bool {
@@ -120,30 +161,34 @@ impl KeyWrite {
     }
 
     /// Returns the transaction that has the same effect, if there is one.
-    fn transaction(&self, request: &Request) -> Option<Transaction> {
-        let (key, is_put) = (&self.key, request.method == "PUT");
+    fn transaction(&self, request: &Request) -> Option<UncheckedTransaction> {
+        let (field, key) = match &self.key_base64 {
+            Some(encoded) => ("key_base64", encoded),
+            None => ("key", &self.key),
+        };
+        let is_put = request.method == "PUT";
         let (mut operation, mut conditions) = if is_put {
             let (value, kind) = (
                 BASE64_STANDARD.encode(&request.body),
                 content_type(request)?,
             );
             (
-                json!({"op": "put", "key": key, "value_base64": value, "content_type": kind}),
+                json!({"op": "put", field: key, "value_base64": value, "content_type": kind}),
                 vec![],
             )
         } else if self.is_of_prefix() {
             (json!({"op": "delete_prefix", "prefix": key}), vec![])
         } else {
             (
-                json!({"op": "delete", "key": key}),
-                vec![json!({"key": key, "exists": true})],
+                json!({"op": "delete", field: key}),
+                vec![json!({field: key, "exists": true})],
             )
         };
         for (name, value) in &self.parameters {
             let number = value.trim_end_matches("ms").parse::<u64>().ok();
             match name.as_str() {
                 "cas" if !self.is_of_prefix() => {
-                    conditions.push(json!({"key": key, "revision": number?}))
+                    conditions.push(json!({field: key, "revision": number?}))
                 }
                 "ttl" if is_put => operation["ttl_ms"] = json!(number?),
                 "lease" if is_put => operation["lease"] = json!(value),
@@ -182,7 +227,10 @@ impl KeyWrite {
             json!({name: self.key, "revision": result.revision}),
             json!(result.results.first()),
         );
-        for field in ["create_revision", "version", "created", "count"] {
+        if let Some(encoded) = &self.key_base64 {
+            body["key_base64"] = json!(encoded);
+        }
+        for field in ["key", "create_revision", "version", "created", "count"] {
             if let Some(value) = first.get(field) {
                 body[field] = value.clone();
             }

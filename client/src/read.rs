@@ -8,6 +8,7 @@ use bytes::Bytes;
 use conclave_shared::Envelope;
 use futures::future::BoxFuture;
 
+use crate::binary_key::decode_key;
 use crate::error::parse;
 use crate::lease::parse_id;
 use crate::{Conclave, Error, ReadLevel, Request, Result};
@@ -18,6 +19,8 @@ use crate::{Conclave, Error, ReadLevel, Request, Result};
 pub struct Record {
     /// The whole name, with its folders.
     pub key: String,
+    /// The key, if it is not UTF-8. `key` is then only for display, and may equal another key.
+    pub binary_key: Option<Bytes>,
     /// Empty in a listing without values.
     pub value: Bytes,
     /// Size of the value in bytes.
@@ -39,6 +42,12 @@ pub struct Record {
 }
 
 impl Record {
+    /// Returns the exact key, whether it is text or not.
+    #[must_use]
+    pub fn key_bytes(&self) -> &[u8] {
+        self.binary_key.as_deref().unwrap_or(self.key.as_bytes())
+    }
+
     pub(crate) fn parse(json: &str) -> Result<Self> {
         let envelope: Envelope = parse(json.as_bytes())?;
         let value = match (envelope.value, envelope.value_base64) {
@@ -53,6 +62,7 @@ impl Record {
         Ok(Self {
             size: envelope.value_bytes.unwrap_or(value.len() as u64),
             key: envelope.key,
+            binary_key: envelope.key_base64.as_deref().map(decode_key).transpose()?,
             value: value.into(),
             content_type: envelope.content_type,
             create_revision: envelope.create_revision,
@@ -77,9 +87,14 @@ pub struct Get {
 impl Conclave {
     /// Reads a key. At every read level, the result includes this client's earlier writes.
     pub fn get(&self, key: &str) -> Get {
+        self.get_bytes(key.as_bytes())
+    }
+
+    /// Like [`get`](Self::get), for a key of any bytes.
+    pub fn get_bytes(&self, key: &[u8]) -> Get {
         let request = self.request("GET", "/api/keys?format=json");
         Get {
-            request: request.query("key", key),
+            request: request.query_key("key", key),
             level: self.shared.level,
             min_revision: 0,
         }

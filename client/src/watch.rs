@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use conclave_shared::NodeStatus;
 use conclave_shared::sse::{SseMessage, SseParser, TooLong};
 use conclave_shared::verdict::is_cut_off;
@@ -16,6 +17,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use crate::binary_key::decode_key;
 use crate::error::parse;
 use crate::outage::OutageReports;
 use crate::{Availability, Conclave, Error, ErrorCause, ErrorKind, Record, Response, Result};
@@ -69,12 +71,22 @@ pub struct Change {
     pub kind: ChangeKind,
     /// The whole name of the key.
     pub key: String,
+    /// The key, if it is not UTF-8. `key` is then only for display, and may equal another key.
+    pub binary_key: Option<Bytes>,
     /// The revision of the change. The changes of one transaction share it.
     pub revision: u64,
     /// The new record of a put, unless the watch is without values.
     pub record: Option<Record>,
     /// The event as the node has sent it.
     pub json: String,
+}
+
+impl Change {
+    /// Returns the exact key, whether it is text or not.
+    #[must_use]
+    pub fn key_bytes(&self) -> &[u8] {
+        self.binary_key.as_deref().unwrap_or(self.key.as_bytes())
+    }
 }
 
 /// All keys of the watched prefixes.
@@ -125,6 +137,7 @@ struct NodeStream {
 #[derive(Deserialize)]
 struct ChangeBody<'a> {
     key: String,
+    key_base64: Option<String>,
     revision: u64,
     #[serde(borrow)]
     record: Option<&'a RawValue>,
@@ -311,7 +324,11 @@ impl Watcher {
             };
             while let Some(page) = listing.next_page().await? {
                 revision = revision.min(page.revision);
-                records.extend(page.records.into_iter().map(|it| (it.key.clone(), it)));
+                records.extend(
+                    page.records
+                        .into_iter()
+                        .map(|it| (it.key_bytes().to_vec(), it)),
+                );
             }
         }
         let records = records.into_values().collect();
@@ -399,6 +416,7 @@ impl NodeStream {
             _ => self.pending.push(Update::Change(Box::new(Change {
                 kind,
                 key,
+                binary_key: body.key_base64.as_deref().map(decode_key).transpose()?,
                 revision,
                 record,
                 json: event.data,

@@ -56,13 +56,23 @@ impl Conclave {
 
     /// Stores the value again that the key had at `revision`.
     pub fn restore(&self, key: &str, revision: u64) -> WriteRequest {
-        let request = self.request("PUT", "/api/keys").query("key", key);
+        self.restore_bytes(key.as_bytes(), revision)
+    }
+
+    /// Like [`restore`](Self::restore), for a key of any bytes.
+    pub fn restore_bytes(&self, key: &[u8], revision: u64) -> WriteRequest {
+        let request = self.request("PUT", "/api/keys").query_key("key", key);
         WriteRequest::of(request.query("restore", revision))
     }
 
     /// Deletes a key. An absent key is the error `key_not_found`.
     pub fn delete(&self, key: &str) -> WriteRequest {
-        WriteRequest::of(self.request("DELETE", "/api/keys").query("key", key))
+        self.delete_bytes(key.as_bytes())
+    }
+
+    /// Like [`delete`](Self::delete), for a key of any bytes.
+    pub fn delete_bytes(&self, key: &[u8]) -> WriteRequest {
+        WriteRequest::of(self.request("DELETE", "/api/keys").query_key("key", key))
     }
 
     /// Deletes the keys that start with `prefix`, at most 10,000.

@@ -202,8 +202,8 @@ pub struct NodeStatus {
     /// the old and the new voters (Raft, section 6).
     #[serde(default)]
     pub joint: bool,
-    /// The cluster's data format. From 4 on it has leases and keys with a leading slash. Version
-    /// 0.2.0 reports none, and has format 3.
+    /// The cluster's data format. From 4 on it has leases and keys with a leading slash, and from
+    /// 5 on binary and long keys. Version 0.2.0 reports none, and has format 3.
     #[serde(default)]
     pub format: Option<u8>,
     /// The highest data format that this node's program can write.

@@ -13,6 +13,9 @@ use super::keys::Envelope;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyChange<S = String> {
     pub key: S,
+    /// The key in standard base64, when it is not UTF-8. `key` is then only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
     pub revision: u64,
     /// Name of the node that received the write from the client.
     pub origin: S,
@@ -147,6 +150,9 @@ pub struct StreamReset {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotKey<S = String> {
     pub key: S,
+    /// The key in standard base64, when it is not UTF-8. `key` is then only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
     pub revision: u64,
     pub origin: S,
     /// Always true.

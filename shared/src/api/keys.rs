@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Envelope<S = String> {
     pub key: S,
+    /// The key in standard base64, when it is not UTF-8. `key` is then only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
     /// The value, when it is UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<S>,
@@ -53,6 +56,9 @@ pub struct WriteResult {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyHistory {
     pub key: String,
+    /// The key in standard base64, when it is not UTF-8. `key` is then only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
     /// State revision at the time of the read.
     pub revision: u64,
     pub versions: Vec<KeyVersion>,
@@ -85,6 +91,9 @@ pub struct KeyVersion {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct KeyDeleted<S = String> {
     pub key: S,
+    /// The key in standard base64, when it is not UTF-8. `key` is then only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
     pub revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub previous: Option<Envelope>,

@@ -40,6 +40,9 @@ pub struct LeaseInfo {
     /// The keys, in byte order. Only the owner and `admin` get them. A listing has the first three.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<String>>,
+    /// All of `keys` in standard base64, when one of them is not UTF-8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys_base64: Option<Vec<String>>,
 }
 
 /// `GET /api/leases`: one page, in the order of the ids.

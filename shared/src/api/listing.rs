@@ -30,6 +30,9 @@ pub struct KeyPage<S = String> {
     /// With `contains=`: the `start` at which the search continues. Absent at the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_start: Option<String>,
+    /// The `start_base64` at which the search continues, when that key is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_start_base64: Option<String>,
 }
 
 /// The keys that share a prefix up to the delimiter.

@@ -10,10 +10,11 @@ use super::keys::Envelope;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
-    /// The conditions, at most 128.
+    /// The conditions: at most 20,000, or 128 before data format 5.
     #[serde(rename = "if", default)]
     pub conditions: Vec<Condition>,
-    /// Operations to run if all conditions hold. `then` and `else` together may have at most 128.
+    /// Operations to run if all conditions hold. `then` and `else` together have the same
+    /// limit as the conditions.
     #[serde(default)]
     pub then: Vec<Operation>,
     /// Operations to run if a condition fails. Without `else`, a failed condition is an error and

@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use conclave_client::{Conclave, ErrorKind, ReadLevel, StreamExt as _, Update, Watch};
 use conclave_tests::{Cluster, wait_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -172,11 +174,20 @@ async fn an_address_that_leads_to_another_cluster_is_not_used() {
 async fn a_listing_goes_on_after_its_last_key_when_its_node_is_killed() {
     let mut cluster = Cluster::start().await;
     let client = through(&cluster, 0).await;
-    let names: Vec<_> = (0..2_100).map(|n| format!("k{n:04}")).collect();
+    // The first page ends with a binary key, whose displayed name sorts before all keys.
+    let name = |n: u16| {
+        [
+            &b"k"[..],
+            if n < 500 { b"z" } else { b"\xff" },
+            &n.to_be_bytes(),
+        ]
+        .concat()
+    };
+    let names: Vec<_> = (0..2_100).map(name).collect();
     for part in names.chunks(100) {
         let puts: Vec<_> = part
             .iter()
-            .map(|key| serde_json::json!({"op": "put", "key": key, "value": ""}))
+            .map(|key| serde_json::json!({"op": "put", "key_base64": BASE64_STANDARD.encode(key), "value": ""}))
             .collect();
         client
             .transaction(serde_json::json!({"then": puts}).to_string())
@@ -197,7 +208,7 @@ async fn a_listing_goes_on_after_its_last_key_when_its_node_is_killed() {
         records.extend(page.records);
     }
     assert_eq!(
-        records.into_iter().map(|it| it.key).collect::<Vec<_>>(),
+        records.iter().map(|it| it.key_bytes()).collect::<Vec<_>>(),
         names
     );
 }

@@ -33,6 +33,11 @@ async fn leases_and_leading_slashes_work_from_a_shell() {
 }
 
 #[tokio::test]
+async fn binary_and_long_keys_work_from_a_shell() {
+    run("commands/binary-keys.sh").await;
+}
+
+#[tokio::test]
 async fn commands_work_while_a_node_restarts_all_the_time() {
     run("commands/restarts.sh").await;
 }

@@ -2,7 +2,7 @@
 
 use super::{Login, http::FetchRequest};
 use crate::model::{
-    access::ListedNames, address::escape, failure::ApiError, keys::tree::PageRequest,
+    access::ListedNames, address::escape, failure::ApiError, key_id, keys::tree::PageRequest,
 };
 use conclave_shared::KeyPage;
 use leptos::prelude::GetUntracked;
@@ -26,9 +26,10 @@ pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<
     } else {
         ""
     };
-    let (prefix, start) = (escape(&page_request.level), escape(&page_request.start));
+    let prefix = escape(&page_request.level);
+    let start = key_id::parameter("start", &page_request.start);
     FetchRequest::get(format!(
-        "/api/keys?stale&keys=true&prefix={prefix}&delimiter={}&start={start}&limit={limit}{count}",
+        "/api/keys?stale&keys=true&prefix={prefix}&delimiter={}&{start}&limit={limit}{count}",
         escape(delimiter)
     ))
     .json()
@@ -54,9 +55,9 @@ pub(crate) async fn first(
 /// Reads a flat page of keys from the leader's state, starting at `start`.
 pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError> {
     FetchRequest::get(format!(
-        "/api/keys?keys=true&prefix={}&start={}&limit={ENTRIES}",
+        "/api/keys?keys=true&prefix={}&{}&limit={ENTRIES}",
         escape(prefix),
-        escape(start)
+        key_id::parameter("start", start)
     ))
     .json()
     .await
@@ -66,7 +67,8 @@ pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError>
 const SEARCH_REQUESTS: usize = 50;
 const SEARCH_MS: u32 = 3_000;
 
-/// Returns the first `most` keys whose name contains `text` in any case, within the token's prefixes.
+/// Returns the ids of the first `most` keys whose name contains `text` in any case, within
+/// the token's prefixes.
 pub(crate) async fn search(text: &str, most: usize) -> Result<Vec<String>, ApiError> {
     let token = Login::of_tab().token.get_untracked();
     let prefixes = token.map_or_else(|| vec![String::new()], |it| it.prefixes(ListedNames::Keys));
@@ -77,17 +79,24 @@ pub(crate) async fn search(text: &str, most: usize) -> Result<Vec<String>, ApiEr
             let Some(from) = start.filter(|_| found.len() < most) else {
                 break;
             };
-            let (prefix, from, text) = (escape(&prefix), escape(&from), escape(text));
+            let (prefix, from, text) = (
+                escape(&prefix),
+                key_id::parameter("start", &from),
+                escape(text),
+            );
             let target = format!(
-                "/api/keys?stale&keys=true&contains={text}&prefix={prefix}&start={from}&limit={}",
+                "/api/keys?stale&keys=true&contains={text}&prefix={prefix}&{from}&limit={}",
                 most - found.len()
             );
             let page: KeyPage = FetchRequest::get(target).timeout(SEARCH_MS).json().await?;
             if page.scanned.is_none() {
                 return Err(ApiError::Malformed("its version has no search.".to_owned()));
             }
-            found.extend(page.keys.into_iter().map(|line| line.key));
-            start = page.next_start;
+            found.extend(page.keys.iter().map(key_id::of_record));
+            let encoded = page.next_start_base64.as_deref();
+            start = page
+                .next_start
+                .map(|name| key_id::of_fields(&name, encoded));
         }
     }
     Ok(found)

@@ -10,6 +10,7 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
+        key_id,
         value::record::{CopyAge, KeyRecord, RecordStamps},
     },
 };
@@ -48,7 +49,7 @@ pub(crate) async fn value_at(
         let level = level
             .map(|level| format!("&level={level}"))
             .unwrap_or_default();
-        let target = format!("/api/keys?key={}{level}", escape(key));
+        let target = format!("{}{level}", key_id::target(key));
         found(FetchRequest::get(target).exchange().await?)
     };
     match read(level).await {
@@ -63,10 +64,7 @@ pub(crate) async fn value_at(
 ///
 /// If the node no longer keeps that revision.
 pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, ApiError> {
-    let target = format!(
-        "/api/keys?key={}&revision={revision}&level=stale",
-        escape(key)
-    );
+    let target = format!("{}&revision={revision}&level=stale", key_id::target(key));
     record(FetchRequest::get(target).send().await?)
 }
 
@@ -128,10 +126,7 @@ pub(crate) async fn history(
     limit: usize,
 ) -> Result<KeyHistory, ApiError> {
     let before = before.map_or_else(String::new, |before| format!("&before={before}"));
-    let target = format!(
-        "/api/keys?key={}&history=true&limit={limit}{before}",
-        escape(key)
-    );
+    let target = format!("{}&history=true&limit={limit}{before}", key_id::target(key));
     match FetchRequest::get(target.clone()).json().await {
         Err(why) if is_leaderless(&why) => FetchRequest::get(target + "&level=stale").json().await,
         other => other,
@@ -141,7 +136,7 @@ pub(crate) async fn history(
 /// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if
 /// nothing was compacted or the request fails.
 pub(crate) async fn oldest(key: &str) -> Option<u64> {
-    let target = format!("/api/keys?key={}&revision=1", escape(key));
+    let target = format!("{}&revision=1", key_id::target(key));
     match FetchRequest::get(target).send().await {
         Err(ApiError::Refused {
             problem: Some(problem),
@@ -154,11 +149,11 @@ pub(crate) async fn oldest(key: &str) -> Option<u64> {
 /// Returns the lock's holder and fencing token; `None` if the lock is free or the request fails.
 pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
     // The node refuses names that a key can have, but no lock.
-    if name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') {
+    if name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') || key_id::is_binary(name) {
         return None;
     }
     // The name goes in the query because browsers normalise `.` and `..` path segments.
-    let target = format!("/api/locks?name={}", escape(name));
+    let target = format!("/api/locks?name={}", escape(key_id::text(name)));
     let info: LockInfo = FetchRequest::get(target).json().await.ok()?;
     let holder = info.holder?;
     Some((holder.owner, holder.token))

@@ -15,6 +15,7 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
+        key_id,
         live::tracker::{WriteStep, WriteTracker},
         value::record::beginning,
     },
@@ -68,19 +69,19 @@ impl ApiWrite {
 
     /// Puts a value under a key.
     pub(crate) fn put(key: &str) -> Self {
-        Self::of(Method::PUT, format!("/api/keys?key={}", escape(key)))
+        Self::of(Method::PUT, key_id::target(key))
     }
 
     /// Deletes a key.
     pub(crate) fn delete(key: &str) -> Self {
-        Self::of(Method::DELETE, format!("/api/keys?key={}", escape(key)))
+        Self::of(Method::DELETE, key_id::target(key))
     }
 
     /// Gives a key the value that it had at `revision`.
     pub(crate) fn restore(key: &str, revision: u64) -> Self {
         Self::of(
             Method::POST,
-            format!("/api/keys?key={}&restore={revision}", escape(key)),
+            format!("{}&restore={revision}", key_id::target(key)),
         )
     }
 

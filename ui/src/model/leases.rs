@@ -75,6 +75,7 @@ mod tests {
             owner: None,
             key_count: 0,
             keys: None,
+            keys_base64: None,
         };
         assert_eq!(time_left(&lease, 15_000), ("30 s".to_owned(), 50));
         assert_eq!(time_left(&lease, 50_000), ("due".to_owned(), 0));

@@ -5,6 +5,7 @@ pub mod address;
 pub mod connection;
 pub mod events;
 pub mod failure;
+pub mod key_id;
 pub mod keys;
 pub mod lab;
 pub mod leases;

@@ -5,6 +5,8 @@ use conclave_shared::api::{
     history::RecordedEvent,
 };
 
+use super::key_id;
+
 /// Type of a key event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum KeyEvent {
@@ -67,7 +69,25 @@ impl LiveEvent {
         }
     }
 
-    /// Returns the key or lock that changed.
+    /// Returns the id of the key that changed.
+    #[must_use]
+    pub fn key_id(&self) -> Option<String> {
+        let Self::Key(_, change) = self else {
+            return None;
+        };
+        Some(key_id::of_change(change))
+    }
+
+    /// Returns the part of the name that a prefix can match.
+    #[must_use]
+    pub fn name_text(&self) -> Option<String> {
+        match self.key_id() {
+            Some(id) => Some(key_id::text(&id).to_owned()),
+            None => self.name().map(str::to_owned),
+        }
+    }
+
+    /// Returns the key or lock that changed, for display.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match self {

@@ -13,6 +13,7 @@ use crate::{
     browser::copy,
     model::{
         address::{Address, Screen},
+        key_id,
         search::begins_words,
     },
     parts::{ViewState, toast},
@@ -89,7 +90,7 @@ impl PaletteItem {
 pub(super) fn find(query: &str, keys: &[String], layers: Overlays) -> Vec<PaletteItem> {
     let mut found: Vec<_> = keys
         .iter()
-        .map(|key| PaletteItem::key(key.clone(), key))
+        .map(|key| PaletteItem::key(key_id::label(key), key))
         .collect();
     found.extend(
         commands(layers)
@@ -97,7 +98,10 @@ pub(super) fn find(query: &str, keys: &[String], layers: Overlays) -> Vec<Palett
             .filter(|it| begins_words(query, &it.word)),
     );
     if !query.is_empty() && !keys.iter().any(|key| key == query) {
-        found.push(PaletteItem::key(format!("Open the key {query}"), query));
+        found.push(PaletteItem::key(
+            format!("Open the key {query}"),
+            &key_id::of(query.as_bytes()),
+        ));
     }
     found
 }

@@ -40,7 +40,7 @@ _conclave_with_keys() {
             [[ $name == "$word" && $name == */ ]] || name=${word%"${word##*/}"}$name
             printf -v name %q "${name#"$typed"}"
             COMPREPLY+=("$name")
-        done < <("$1" ls --timeout 300ms --level stale -- "$word" 2>/dev/null | head -n 1000)
+        done < <("$1" ls --text-only --timeout 300ms --level stale -- "$word" 2>/dev/null | head -n 1000)
         [[ ${COMPREPLY[0]-} != */ ]] || compopt -o nospace 2>/dev/null
         return 0
     fi
@@ -53,7 +53,7 @@ complete -F _conclave_with_keys -o bashdefault -o default conclave
 const ZSH: &str = r#"
 _conclave_with_keys() {
     if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|ls|history|undo|watch|export|hold) && $PREFIX != -* ]]; then
-        local -a names=(${(f)"$($words[1] ls --timeout 300ms --level stale -- ${(Q)PREFIX} 2>/dev/null | head -n 1000)"})
+        local -a names=(${(f)"$($words[1] ls --text-only --timeout 300ms --level stale -- ${(Q)PREFIX} 2>/dev/null | head -n 1000)"})
         compset -P '*/'
         compadd -S '' -- ${(M)names:#*/}
         compadd -- ${names:#*/}
@@ -72,7 +72,7 @@ const FISH: &str = r"
 function __conclave_keys
     set -l word (commandline -ct | string unescape)
     set -l folder (string replace -r '[^/]*$' '' -- $word)
-    for name in (conclave ls --timeout 300ms --level stale -- $word 2>/dev/null | head -n 1000)
+    for name in (conclave ls --text-only --timeout 300ms --level stale -- $word 2>/dev/null | head -n 1000)
         printf '%s%s\n' $folder $name
     end
 end

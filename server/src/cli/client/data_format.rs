@@ -11,13 +11,18 @@ use super::terminal::print_line;
 use crate::cli::tool::ToolError;
 
 pub(super) const HELP: &str = "\
-Data format 4 adds leases and keys that start with /. New clusters start in it. The switch of an
-older cluster keeps all data. It needs admin, and every member must be reachable and run version
-0.3.0 or later. It cannot be undone: 0.2.0 can no longer run on the cluster's data, or join it.
+Data format 4 adds leases and keys that start with /. It needs version 0.3.0 or later.
+
+Data format 5 adds binary keys, keys of up to 4,096 bytes, 100,000 deleted keys per etcd request,
+and transactions of 20,000 operations and as many conditions. It needs version 0.4.0 or later. New
+clusters start in it; only this command switches an older cluster to it.
+
+A switch keeps all data. It needs admin, and every member must be reachable and run such a version.
+It cannot be undone: older versions can no longer run on the cluster's data, or join it.
 
 Examples:
   conclave format
-  conclave format 4
+  conclave format 5
 
 Exit codes: 0 done, 64 invalid command line, 69 no node, no leader, or a member is too old or
 unreachable, 75 the outcome is unknown (run it again), 77 refused.";
@@ -26,6 +31,8 @@ unreachable, 75 the outcome is unknown (run it again), 77 refused.";
 const UNREPORTED: u8 = 3;
 /// The first format in which a key may start with `/`.
 pub(super) const WITH_LEADING_SLASHES: u8 = 4;
+/// The first format with binary and long keys.
+pub(super) const WITH_BINARY_KEYS: u8 = 5;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DataFormatFlags {

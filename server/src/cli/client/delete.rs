@@ -1,5 +1,7 @@
 //! `conclave del`.
 
+use std::ffi::OsString;
+
 use clap::Args;
 use conclave_client::Conclave;
 use conclave_shared::api::access::REVOCATION_KEYS;
@@ -8,14 +10,17 @@ use serde_json::json;
 
 use super::connection::WriteFlags;
 use super::terminal::print_line;
-use super::{CommandResult, multi, say};
+use super::{CommandResult, key_name, multi, say};
 use crate::cli::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct DelFlags {
     /// The key.
     #[arg(required_unless_present = "prefix")]
-    key: Option<String>,
+    key: Option<OsString>,
+    /// KEY is in base64, as --json prints a binary key.
+    #[arg(long, conflicts_with = "prefix")]
+    key_base64: bool,
     /// Delete only if the key's last write has this revision.
     #[arg(long, value_name = "N")]
     if_revision: Option<u64>,
@@ -36,16 +41,16 @@ pub(in crate::cli) struct DelFlags {
 }
 
 pub(super) async fn run(flags: DelFlags) -> CommandResult {
-    let key = flags.key.as_deref().unwrap_or_default();
+    let key = &key_name::decode(flags.key.as_deref().unwrap_or_default(), flags.key_base64)?;
     if flags.multi {
-        return multi::write(&flags.write, key, None).await;
+        return multi::write(&flags.write, key_name::of_multi(key)?, None).await;
     }
     let cluster = flags.write.open()?;
     let deletion = match (&flags.prefix, flags.if_revision) {
         (Some(prefix), _) if flags.dry_run => cluster.delete_prefix(prefix).dry_run(),
         (Some(prefix), _) => return delete_prefix(&flags, &cluster, prefix).await,
-        (None, Some(revision)) => cluster.delete(key).if_revision(revision),
-        (None, None) => cluster.delete(key),
+        (None, Some(revision)) => cluster.delete_bytes(key).if_revision(revision),
+        (None, None) => cluster.delete_bytes(key),
     };
     flags.write.send(deletion).await
 }
@@ -62,7 +67,9 @@ async fn delete_prefix(flags: &DelFlags, cluster: &Conclave, prefix: &str) -> Co
             return Ok(0);
         }
         Ok(written) => return flags.write.print(written),
-        Err(error) if error.status() == Some(413) && prefix.len() <= limits::KEY_BYTES => error,
+        Err(error) if error.status() == Some(413) && prefix.len() <= limits::LONG_KEY_BYTES => {
+            error
+        }
         Err(error) => return Err(error.into()),
     };
     if !flags.in_parts {
@@ -98,12 +105,13 @@ async fn delete_in_parts(
     while let Some(mut page) = listing.next_page().await? {
         // Deleting a wider prefix must not make revoked tokens valid again.
         page.records.retain(|it| {
-            prefix.starts_with(REVOCATION_KEYS) || !it.key.starts_with(REVOCATION_KEYS)
+            prefix.starts_with(REVOCATION_KEYS)
+                || !it.key_bytes().starts_with(REVOCATION_KEYS.as_bytes())
         });
         for part in page.records.chunks(limits::OPS_PER_REQUEST) {
             let deletes: Vec<_> = part
                 .iter()
-                .map(|it| json!({"op": "delete", "key": it.key}))
+                .map(|it| key_name::operation("delete", it.key_bytes()))
                 .collect();
             let transaction = cluster.transaction(json!({"then": deletes}).to_string());
             revision = transaction.send().await?.revision;

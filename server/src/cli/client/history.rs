@@ -10,14 +10,15 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::connection::{ClusterFlags, WriteFlags};
+use super::key_name::{self, KeyArgument};
 use super::terminal::{Table, print_line};
 use super::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HistoryFlags {
-    /// The key.
-    key: String,
+    #[command(flatten)]
+    key: KeyArgument,
     /// Print the API's JSON with values, one version per line.
     #[arg(long)]
     json: bool,
@@ -30,15 +31,15 @@ struct RawVersions {
     versions: Vec<Box<RawValue>>,
 }
 
-fn versions(cluster: &Conclave, key: &str, level: ReadLevel) -> Request {
+fn versions(cluster: &Conclave, key: &[u8], level: ReadLevel) -> Request {
     let request = cluster.request("GET", "/api/keys?history=true");
-    request.query("key", key).query("level", level)
+    request.query_key("key", key).query("level", level)
 }
 
 pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
     let first = versions(
         &flags.connection.open()?,
-        &flags.key,
+        &flags.key.bytes()?,
         flags.connection.level,
     );
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT"]);
@@ -77,8 +78,8 @@ fn row(version: &KeyVersion) -> [String; 4] {
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UndoFlags {
-    /// The key.
-    key: String,
+    #[command(flatten)]
+    key: KeyArgument,
     /// Go back to the key as it was at this revision [default: before its last change].
     #[arg(long, value_name = "N")]
     to: Option<u64>,
@@ -87,9 +88,9 @@ pub(in crate::cli) struct UndoFlags {
 }
 
 pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
-    let (cluster, key) = (flags.write.open()?, &flags.key);
+    let (cluster, key) = (flags.write.open()?, &flags.key.bytes()?);
     if let Some(revision) = flags.to {
-        return flags.write.send(cluster.restore(key, revision)).await;
+        return flags.write.send(cluster.restore_bytes(key, revision)).await;
     }
     let mut before = None;
     if let Some(id) = &flags.write.id {
@@ -130,7 +131,7 @@ async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, Too
 /// Returns the write that takes back a key's last change, or its last change `before` a revision.
 async fn take_back(
     cluster: &Conclave,
-    key: &str,
+    key: &[u8],
     before: Option<u64>,
 ) -> Result<WriteRequest, ToolError> {
     let mut request = versions(cluster, key, ReadLevel::Consistent).query("limit", 1);
@@ -139,12 +140,13 @@ async fn take_back(
     }
     let history: KeyHistory = request.send().await?.json()?;
     let Some(last) = history.versions.first() else {
+        let key = key_name::shown(key);
         let text = format!("the last change of `{key}` is no longer kept");
         return Err(ToolError::new(Status::No, text));
     };
     let write = match &last.record {
-        Some(record) if record.version == 1 => cluster.delete(key),
-        _ => cluster.restore(key, last.revision - 1),
+        Some(record) if record.version == 1 => cluster.delete_bytes(key),
+        _ => cluster.restore_bytes(key, last.revision - 1),
     };
     // The condition keeps a change that somebody has made since the history was read.
     let unchanged = last.record.as_ref().map_or(0, |record| record.mod_revision);

@@ -11,6 +11,7 @@ use clap::Args;
 use conclave_shared::limits;
 
 use super::connection::{ClusterFlags, WriteFlags};
+use super::key_name::{self, KeyArgument};
 use super::terminal::{print, print_line, print_value};
 use super::{CommandResult, NO, multi, say};
 use crate::cli::tool::{Status, ToolError};
@@ -19,8 +20,8 @@ use crate::util::text::decode;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct GetFlags {
-    /// The key.
-    key: String,
+    #[command(flatten)]
+    key: KeyArgument,
     /// Print this instead if the key does not exist.
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     or: Option<OsString>,
@@ -47,12 +48,12 @@ pub(in crate::cli) struct GetFlags {
 }
 
 pub(super) async fn get(flags: GetFlags) -> CommandResult {
-    let cluster = flags.connection.open()?;
+    let (key, cluster) = (flags.key.bytes()?, flags.connection.open()?);
     let found = if flags.multi {
-        multi::get(&cluster, &flags.key, flags.json).await?
+        multi::get(&cluster, key_name::of_multi(&key)?, flags.json).await?
     } else {
         let mut get = cluster
-            .get(&flags.key)
+            .get_bytes(&key)
             .min_revision(flags.min_revision.unwrap_or(0));
         if let Some(revision) = flags.revision {
             get = get.revision(revision);
@@ -71,7 +72,7 @@ pub(super) async fn get(flags: GetFlags) -> CommandResult {
         (None, None) => {
             return Err(ToolError::new(
                 Status::No,
-                format!("no key `{}`", flags.key),
+                format!("no key `{}`", key_name::shown(&key)),
             ));
         }
     }

@@ -6,7 +6,7 @@ use conclave_shared::api::multi::MultiKey;
 
 use super::connection::ClusterFlags;
 use super::terminal::{Table, print, print_line, seconds};
-use super::{CommandResult, multi};
+use super::{CommandResult, key_name, multi, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
 
@@ -27,6 +27,9 @@ pub(in crate::cli) struct ListFlags {
     /// End each name with a zero byte, and escape nothing.
     #[arg(short = '0', long, conflicts_with = "json")]
     null: bool,
+    /// Leave out binary keys. For completion, which must not offer their displayed names.
+    #[arg(long, hide = true, conflicts_with = "count")]
+    text_only: bool,
     /// List multi-master keys.
     #[arg(long)]
     multi: bool,
@@ -39,7 +42,7 @@ pub(in crate::cli) struct ListFlags {
 
 /// A key or a folder.
 struct ListedName {
-    name: String,
+    name: Vec<u8>,
     json: String,
     /// Revision, size and TTL.
     details: [String; 3],
@@ -49,7 +52,7 @@ impl ListedName {
     fn bare(name: String, json: String) -> Self {
         let details = ["-"; 3].map(str::to_owned);
         Self {
-            name,
+            name: name.into_bytes(),
             json,
             details,
         }
@@ -69,7 +72,7 @@ impl ListedName {
                     .lease
                     .map_or(seconds(record.ttl), |_| "lease".to_owned()),
             ],
-            name: record.key,
+            name: record.key_bytes().to_vec(),
             json: record.json,
         }
     }
@@ -79,6 +82,7 @@ struct NamePrinter<'a> {
     flags: &'a ListFlags,
     table: Table<4>,
     count: usize,
+    has_binary_keys: bool,
 }
 
 impl NamePrinter<'_> {
@@ -88,6 +92,11 @@ impl NamePrinter<'_> {
         if flags.count {
             return Ok(());
         }
+        let is_text = |entry: &ListedName| str::from_utf8(&entry.name).is_ok();
+        if flags.text_only {
+            entries.retain(is_text);
+        }
+        self.has_binary_keys |= !entries.iter().all(is_text);
         entries.sort_by(|one, other| one.name.cmp(&other.name));
         let folder = flags
             .prefix
@@ -95,7 +104,7 @@ impl NamePrinter<'_> {
             .filter(|_| !flags.recursive)
             .map_or(0, |at| at + 1);
         // A key that is named like the folder keeps its whole name.
-        let short = |name: &str| {
+        let short = |name: &[u8]| {
             name.get(folder..)
                 .filter(|it| !it.is_empty())
                 .unwrap_or(name)
@@ -104,15 +113,15 @@ impl NamePrinter<'_> {
         if flags.long {
             return self.table.print(entries.into_iter().map(|entry| {
                 let [revision, size, ttl] = entry.details;
-                [revision, size, ttl, short(&entry.name)]
+                [revision, size, ttl, key_name::shown(&short(&entry.name))]
             }));
         }
         let line = |entry: ListedName| match (flags.json, flags.null) {
-            (true, _) => entry.json + "\n",
-            (_, true) => short(&entry.name) + "\0",
-            _ => escape_controls(&short(&entry.name)) + "\n",
+            (true, _) => (entry.json + "\n").into_bytes(),
+            (_, true) => [short(&entry.name), vec![0]].concat(),
+            _ => (escape_controls(&key_name::shown(&short(&entry.name))) + "\n").into_bytes(),
         };
-        print(entries.into_iter().map(line).collect::<String>().as_bytes())
+        print(&entries.into_iter().map(line).collect::<Vec<_>>().concat())
     }
 }
 
@@ -122,6 +131,7 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
         flags: &flags,
         table: Table::new(["REVISION", "SIZE", "TTL", "NAME"]),
         count: 0,
+        has_binary_keys: false,
     };
     if flags.multi {
         list_multi(&cluster, &mut printer).await?;
@@ -147,6 +157,9 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
     }
     if flags.count {
         print_line(&printer.count.to_string())?;
+    }
+    if printer.has_binary_keys && !flags.json && !flags.null {
+        say("some keys are not UTF-8, and are shown with \\xNN; --json has their exact names");
     }
     Ok(0)
 }

@@ -13,6 +13,7 @@ mod history;
 mod hold;
 mod import;
 mod job;
+mod key_name;
 mod keys;
 mod leases;
 mod list;

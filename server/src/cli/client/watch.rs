@@ -2,11 +2,14 @@
 
 use std::ffi::OsString;
 use std::io::{Seek as _, Write as _};
+use std::os::unix::ffi::OsStringExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use conclave_client::{Conclave, Update, Watch};
+use conclave_client::{Conclave, Record, Update, Watch};
 use futures::{FutureExt as _, StreamExt as _};
 use rustix::process::Signal;
 use tokio::time::timeout;
@@ -15,7 +18,7 @@ use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
 use super::terminal::print;
 use super::watch_state::SavedPoint;
-use super::{CommandResult, say};
+use super::{CommandResult, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
 use crate::{clock, platform};
@@ -25,7 +28,7 @@ A line is `put`, `delete` or `expire`, the revision and the key. A gap is the li
 followed by a `put` for every present key.
 
 COMMAND gets the changes as lines of JSON on standard input, and the last one in CONCLAVE_REVISION and
-CONCLAVE_KEY. Changes that come while it runs cause one further run.
+CONCLAVE_KEY (or CONCLAVE_KEY_BASE64). Changes that come while it runs cause one further run.
 
 Examples:
   conclave watch jobs/ --json
@@ -77,7 +80,7 @@ pub(in crate::cli) struct WatchFlags {
 struct ChangeBatch {
     lines: String,
     /// The last change's revision and key.
-    last: (u64, String),
+    last: (u64, Vec<u8>),
     /// The point at which to resume once the lines are handled.
     resume_point: Option<SavedPoint>,
 }
@@ -97,19 +100,15 @@ impl BatchReader {
                 Update::Change(change) => self.add(
                     &change.kind.to_string(),
                     change.revision,
-                    change.key,
+                    change.key_bytes(),
                     &change.json,
                 ),
                 Update::Reset(state) => {
                     let json = format!("{{\"revision\":{}}}", state.revision);
-                    self.add("reset", state.revision, String::new(), &json);
+                    self.add("reset", state.revision, b"", &json);
                     for record in state.records {
-                        let (key, revision) = (serde_json::json!(record.key), record.mod_revision);
-                        let json = format!(
-                            "{{\"key\":{key},\"revision\":{revision},\"snapshot\":true,\"record\":{}}}",
-                            record.json
-                        );
-                        self.add("put", revision, record.key, &json);
+                        let json = snapshot_event(&record);
+                        self.add("put", record.mod_revision, record.key_bytes(), &json);
                     }
                     self.batch.last.0 = state.revision;
                 }
@@ -124,13 +123,16 @@ impl BatchReader {
         Err(ToolError::new(Status::Unavailable, "the watch has ended"))
     }
 
-    fn add(&mut self, kind: &str, revision: u64, key: String, json: &str) {
-        self.batch.lines += &match (self.is_json, key.as_str()) {
+    fn add(&mut self, kind: &str, revision: u64, key: &[u8], json: &str) {
+        self.batch.lines += &match (self.is_json, key) {
             (true, _) => format!("{{\"type\":\"{kind}\",{}\n", json.trim_start_matches('{')),
-            (false, "") => format!("{kind} {revision}\n"),
-            (false, key) => format!("{kind} {revision} {}\n", escape_controls(key)),
+            (false, []) => format!("{kind} {revision}\n"),
+            (false, key) => format!(
+                "{kind} {revision} {}\n",
+                escape_controls(&key_name::shown(key))
+            ),
         };
-        self.batch.last = (revision, key);
+        self.batch.last = (revision, key.to_vec());
     }
 
     /// Puts the changes of a failed run before those that have come since.
@@ -161,6 +163,17 @@ impl BatchReader {
         }
         Ok(())
     }
+}
+
+fn snapshot_event(record: &Record) -> String {
+    let (key, revision) = (serde_json::json!(record.key), record.mod_revision);
+    let encoded = record.binary_key.as_ref().map_or_else(String::new, |key| {
+        format!(",\"key_base64\":\"{}\"", BASE64_STANDARD.encode(key))
+    });
+    format!(
+        "{{\"key\":{key}{encoded},\"revision\":{revision},\"snapshot\":true,\"record\":{}}}",
+        record.json
+    )
 }
 
 pub(super) async fn run(mut flags: WatchFlags) -> CommandResult {
@@ -294,7 +307,9 @@ async fn start(
     command.stdin(input.map_err(ToolError::system)?);
     command.env("CONCLAVE_REVISION", batch.last.0.to_string());
     // A variable cannot hold a zero byte.
-    command.env("CONCLAVE_KEY", batch.last.1.replace('\0', "\\0"));
+    let parts: Vec<_> = batch.last.1.split(|byte| *byte == 0).collect();
+    command.env("CONCLAVE_KEY", OsString::from_vec(parts.join(&b"\\0"[..])));
+    command.env("CONCLAVE_KEY_BASE64", BASE64_STANDARD.encode(&batch.last.1));
     ChildProcess::start(&mut command)
 }
 

@@ -11,6 +11,7 @@ pub fn line(event: &LiveEvent, time_ms: u64) -> String {
         LiveEvent::Key(_, change) => line
             .number("revision", Some(change.revision))
             .text("key", Some(&change.key))
+            .text("key_base64", change.key_base64.as_deref())
             .text("origin", Some(&change.origin))
             .text("client", change.client.as_deref())
             .number("wall_time_ms", Some(change.wall_time_ms))

@@ -49,7 +49,7 @@ impl RowFilter {
         // Events without a name, such as membership changes, match any prefix.
         (self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == event.kind()))
             && event
-                .name()
+                .name_text()
                 .is_none_or(|name| name.starts_with(&self.prefix))
             && client.contains(&self.by)
             && times.contains(&event.time_ms().unwrap_or(now_ms))

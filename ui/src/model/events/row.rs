@@ -6,6 +6,7 @@ use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberCh
 
 use crate::model::{
     address::{Address, Screen},
+    key_id,
     news::{KeyEvent, LiveEvent},
     text::{grouped, size},
 };
@@ -57,15 +58,15 @@ impl EventRow {
     }
 
     /// Returns the name that all events have, or else their common folder or beginning.
-    fn common_prefix(&self) -> &str {
-        let mut names = self.events.iter().filter_map(LiveEvent::name);
+    fn common_prefix(&self) -> String {
+        let mut names = self.events.iter().filter_map(LiveEvent::name_text);
         let first = names.next().unwrap_or_default();
         names.fold(first, |common, name| {
             let same = common.bytes().zip(name.bytes()).take_while(|(a, b)| a == b);
             let shared = &common[..common.floor_char_boundary(same.count())];
             match shared.rfind('/') {
-                Some(last) if common != name => &shared[..=last],
-                _ => shared,
+                Some(last) if common != name => shared[..=last].to_owned(),
+                _ => shared.to_owned(),
             }
         })
     }
@@ -73,6 +74,9 @@ impl EventRow {
     /// Returns the key or lock that changed; for several, their common prefix.
     #[must_use]
     pub fn name(&self) -> String {
+        if let [LiveEvent::Key(_, change)] = &self.events[..] {
+            return key_id::label(&key_id::of_change(change));
+        }
         let more = if self.events.len() > 1 && self.revision().is_some() {
             "…"
         } else {
@@ -90,14 +94,13 @@ impl EventRow {
             LiveEvent::Member(_) | LiveEvent::Leader(_) => return Address::of(Screen::Nodes),
             LiveEvent::Gap { .. } => return Address::of(Screen::Events),
         };
-        let is_one = self
-            .events
-            .iter()
-            .all(|it| it.name() == self.events[0].name());
-        Address::of(screen).with(
-            if is_one { one } else { "prefix" },
-            Some(self.common_prefix()),
-        )
+        let exact = |event: &LiveEvent| event.key_id().or_else(|| event.name_text());
+        let first = exact(&self.events[0]);
+        if self.events.iter().all(|it| exact(it) == first) {
+            Address::of(screen).with(one, first.as_deref())
+        } else {
+            Address::of(screen).with("prefix", Some(&self.common_prefix()))
+        }
     }
 
     /// Returns who made the change. A lock's event does not say who has broken the lock.
@@ -206,6 +209,7 @@ pub(super) mod tests {
     pub(in crate::model::events) fn put(revision: u64, key: &str) -> LiveEvent {
         let change = KeyChange {
             key: key.to_owned(),
+            key_base64: None,
             revision,
             origin: "node0".to_owned(),
             client: Some("deploy".to_owned()),

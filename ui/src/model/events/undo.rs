@@ -1,6 +1,7 @@
 //! Undoing a revision: which keys it concerns, and the outcome in words.
 
 use crate::model::{
+    key_id,
     keys::erase::counted,
     news::{KeyEvent, LiveEvent},
     text::grouped,
@@ -24,7 +25,7 @@ impl UndoStep {
             return None;
         };
         change.previous_revision.map(|_| Self {
-            key: change.key.clone(),
+            key: key_id::of_change(change),
             restore: change.revision - 1,
             expected: if *kind == KeyEvent::Put {
                 change.revision

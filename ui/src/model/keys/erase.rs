@@ -83,10 +83,14 @@ pub fn parts(keys: &[Envelope]) -> impl Iterator<Item = &[Envelope]> {
 pub fn transaction(keys: &[Envelope]) -> String {
     let (mut conditions, mut operations) = (Vec::new(), Vec::new());
     for line in keys {
-        let key = serde_json::Value::from(line.key.as_str());
+        let (field, key) = match &line.key_base64 {
+            Some(encoded) => ("key_base64", encoded),
+            None => ("key", &line.key),
+        };
+        let key = serde_json::Value::from(key.as_str());
         let revision = line.mod_revision;
-        conditions.push(format!(r#"{{"key":{key},"revision":{revision}}}"#));
-        operations.push(format!(r#"{{"op":"delete","key":{key}}}"#));
+        conditions.push(format!(r#"{{"{field}":{key},"revision":{revision}}}"#));
+        operations.push(format!(r#"{{"op":"delete","{field}":{key}}}"#));
     }
     let (conditions, operations) = (conditions.join(","), operations.join(","));
     format!(r#"{{"if":[{conditions}],"then":[{operations}]}}"#)

@@ -9,6 +9,7 @@ use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
 
 use super::KeyUpdate;
+use crate::model::key_id;
 
 /// Up to this many changes are inserted one by one; more are merged in one pass.
 const FEW: usize = 8;
@@ -16,7 +17,7 @@ const FEW: usize = 8;
 /// A key or a folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TreeEntry {
-    /// The whole key, or the folder's whole prefix with the delimiter.
+    /// The key's id, or the folder's whole prefix with the delimiter.
     pub name: String,
     pub what: EntryKind,
 }
@@ -202,17 +203,19 @@ impl Level {
                 self.recount(change);
             }
         }
+        let is_beyond = |(edge, next)| is_before(edge, next);
         if next.is_none()
             || self
                 .edge
-                .as_ref()
-                .is_some_and(|edge| Some(edge) < next.as_ref())
+                .as_deref()
+                .zip(next.as_deref())
+                .is_some_and(is_beyond)
         {
             self.edge.clone_from(&next);
         }
         let is_in_page = |change: &&KeyUpdate| {
             let (name, _) = self.entry_name(&change.key);
-            name >= start.as_str() && next.as_deref().is_none_or(|next| name < next)
+            !is_before(name, &start) && next.as_deref().is_none_or(|next| is_before(name, next))
         };
         let meanwhile: Vec<KeyUpdate> = meanwhile.iter().filter(is_in_page).cloned().collect();
         self.apply_entries(&meanwhile);
@@ -229,11 +232,11 @@ impl Level {
         drop(self.entries.splice(from..to.max(from), fresh));
         let beyond = next.map(|next| (next.to_owned(), self.read_at(next)));
         self.spans.retain(|(name, _)| {
-            name.as_str() < start || next.is_some_and(|next| name.as_str() > next)
+            is_before(name, start) || next.is_some_and(|next| is_before(next, name))
         });
         let at = self
             .spans
-            .partition_point(|(name, _)| name.as_str() < start);
+            .partition_point(|(name, _)| is_before(name, start));
         let mut spans = vec![(start.to_owned(), revision)];
         spans.extend(beyond);
         drop(self.spans.splice(at..at, spans));
@@ -277,7 +280,7 @@ impl Level {
     /// The insertion index, if there is no such entry.
     pub fn find(&self, name: &str) -> Result<usize, usize> {
         self.entries
-            .binary_search_by(|entry| entry.name.as_str().cmp(name))
+            .binary_search_by(|entry| key_id::order(&entry.name, name))
     }
 
     /// Returns the entry under which `key` is listed (the key itself or a subfolder), and whether
@@ -285,7 +288,7 @@ impl Level {
     #[must_use]
     pub fn entry_name<'k>(&self, key: &'k str) -> (&'k str, bool) {
         let from = self.prefix.len();
-        let rest = key.get(from..).unwrap_or_default();
+        let rest = key_id::text(key).get(from..).unwrap_or_default();
         match rest.find(&self.delimiter) {
             Some(at) if !self.delimiter.is_empty() => {
                 let end = from + at + self.delimiter.len();
@@ -311,7 +314,7 @@ impl Level {
     fn read_at(&self, name: &str) -> u64 {
         let at = self
             .spans
-            .partition_point(|(from, _)| from.as_str() <= name);
+            .partition_point(|(from, _)| !is_before(name, from));
         at.checked_sub(1)
             .and_then(|at| self.spans.get(at))
             .map_or(0, |(_, revision)| *revision)
@@ -322,7 +325,10 @@ impl Level {
         let mut delta: BTreeMap<String, Option<EntryKind>> = BTreeMap::new();
         for change in changes {
             let (name, is_folder) = self.entry_name(&change.key);
-            let is_shown = self.edge.as_deref().is_none_or(|edge| name < edge);
+            let is_shown = self
+                .edge
+                .as_deref()
+                .is_none_or(|edge| is_before(name, edge));
             if !is_shown || change.revision <= self.read_at(name) {
                 continue;
             }
@@ -369,9 +375,11 @@ impl Level {
         }
         let old = mem::take(&mut self.entries);
         let mut merged = Vec::with_capacity(old.len() + delta.len());
+        let mut delta: Vec<_> = delta.into_iter().collect();
+        delta.sort_unstable_by(|one, other| key_id::order(&one.0, &other.0));
         let mut delta = delta.into_iter().peekable();
         for entry in old {
-            while let Some((name, what)) = delta.next_if(|(name, _)| *name < entry.name) {
+            while let Some((name, what)) = delta.next_if(|(name, _)| is_before(name, &entry.name)) {
                 merged.extend(what.map(|what| TreeEntry { name, what }));
             }
             match delta.next_if(|(name, _)| *name == entry.name) {
@@ -391,6 +399,10 @@ pub struct LevelChanges {
     pub names: Vec<String>,
     /// Folders with a capped count that lost a key, so the node must recount them.
     pub doubts: Vec<String>,
+}
+
+fn is_before(one: &str, other: &str) -> bool {
+    key_id::order(one, other).is_lt()
 }
 
 fn key_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
@@ -432,7 +444,7 @@ fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
     let at = page.revision;
     let mut entries: Vec<TreeEntry> = Vec::with_capacity(page.keys.len() + page.folders.len());
     entries.extend(page.keys.into_iter().map(|line| TreeEntry {
-        name: line.key,
+        name: key_id::of_record(&line),
         what: EntryKind::Key {
             revision: line.mod_revision,
             bytes: line.value_bytes.unwrap_or(0),
@@ -446,31 +458,14 @@ fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
             at,
         },
     }));
-    entries.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    entries.sort_unstable_by(|one, other| key_id::order(&one.name, &other.name));
     entries
 }
 
 /// Returns the smallest name that can follow an entry; none when there can be no such name.
 fn after(entry: &TreeEntry) -> Option<String> {
     match entry.what {
-        EntryKind::Key { .. } => Some(format!("{}\0", entry.name)),
-        EntryKind::Folder { .. } => after_prefix(&entry.name),
+        EntryKind::Key { .. } => key_id::after(&entry.name),
+        EntryKind::Folder { .. } => key_id::after_prefix(&entry.name),
     }
-}
-
-/// Returns the smallest text above every text that starts with `prefix`: UTF-8 orders as code
-/// points do. None when there is no such text.
-fn after_prefix(prefix: &str) -> Option<String> {
-    let mut text = prefix.to_owned();
-    while let Some(last) = text.pop() {
-        let next = match last {
-            '\u{D7FF}' => Some('\u{E000}'),
-            other => char::from_u32(other as u32 + 1),
-        };
-        if let Some(next) = next {
-            text.push(next);
-            return Some(text);
-        }
-    }
-    None
 }

@@ -13,10 +13,12 @@ pub mod tree;
 pub mod window;
 
 use super::news::{KeyEvent, LiveEvent};
+use crate::model::key_id;
 
 /// A change to one key, taken from an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyUpdate {
+    /// See [`key_id`].
     pub key: String,
     pub revision: u64,
     /// Size of the value; none when the key is gone.
@@ -34,7 +36,7 @@ impl KeyUpdate {
         };
         let is_put = *event == KeyEvent::Put;
         Some(Self {
-            key: change.key.clone(),
+            key: key_id::of_change(change),
             revision: change.revision,
             bytes: is_put.then(|| change.bytes.unwrap_or_default()),
             is_new: is_put && change.previous_revision.is_none(),

@@ -5,7 +5,7 @@
 pub struct KeyRow {
     /// Index in the whole list, from 0.
     pub at: usize,
-    /// The full key or folder prefix. A [`RowKind::More`] row has its level's prefix.
+    /// The key's id or the folder's prefix. A [`RowKind::More`] row has its level's prefix.
     pub name: String,
     /// The displayed text; the first part may be truncated.
     pub label: (String, String),

@@ -15,6 +15,7 @@ use super::{
     name::{label_from, split},
     row::{KeyRow, RowFlags, RowKind},
 };
+use crate::model::key_id;
 
 /// A page to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -406,7 +407,10 @@ impl Tree {
         KeyRow {
             at,
             name: name.clone(),
-            label: split(name.get(from..).unwrap_or(name), &self.delimiter),
+            label: split(
+                &key_id::shown(name.get(from..).unwrap_or(name)),
+                &self.delimiter,
+            ),
             depth,
             position: position + 1,
             of: None,

@@ -15,6 +15,7 @@ use crate::{
             undo::{UndoStep, UndoTally},
         },
         failure::ApiError,
+        key_id,
         keys::erase::counted,
         news::LiveEvent,
         text::{count, size},
@@ -78,12 +79,10 @@ fn ValueChange(change: KeyChange) -> impl IntoView {
     let texts = LocalResource::new(move || {
         let change = change.clone();
         async move {
-            let before = text_at(
-                &change.key,
-                change.previous_revision.map(|_| change.revision - 1),
-            )
-            .await?;
-            let after = text_at(&change.key, change.bytes.map(|_| change.revision)).await?;
+            let key = key_id::of_change(&change);
+            let before =
+                text_at(&key, change.previous_revision.map(|_| change.revision - 1)).await?;
+            let after = text_at(&key, change.bytes.map(|_| change.revision)).await?;
             Ok::<_, ApiError>((before, after))
         }
     });

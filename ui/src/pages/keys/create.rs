@@ -11,6 +11,7 @@ use crate::{
     },
     browser::{focus, pause, spawn},
     model::{
+        key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
         value::json,
@@ -141,9 +142,10 @@ impl CreateForm {
     /// Fetches name suggestions and checks whether the key exists.
     async fn look_up(self, name: String) {
         pause(TYPED_MS).await;
-        let Ok(page) = api::keys::first(&name, "/", OFFERED).await else {
+        let Ok(mut page) = api::keys::first(&name, "/", OFFERED).await else {
             return;
         };
+        page.keys.retain(|line| line.key_base64.is_none());
         let own = page.keys.iter().find(|line| line.key == name);
         self.exists.set(own.map_or(0, |line| line.mod_revision));
         let keys = page.keys.into_iter().map(|line| line.key);
@@ -155,7 +157,9 @@ impl CreateForm {
 
     /// Closes the dialog and opens a key.
     fn open(self, name: &str) {
-        self.keys.route.open("key", Some(name));
+        self.keys
+            .route
+            .open("key", Some(&key_id::of(name.as_bytes())));
         self.keys.creating.set(None);
     }
 
@@ -166,7 +170,7 @@ impl CreateForm {
         } else {
             "text/plain"
         };
-        let mut write = ApiWrite::put(&name)
+        let mut write = ApiWrite::put(&key_id::of(name.as_bytes()))
             .cas(0)
             .content_type(kind)
             .body_text(&value);

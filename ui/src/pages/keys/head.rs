@@ -12,6 +12,7 @@ use crate::{
     api::{Live, Login},
     browser::{after, focus},
     model::{
+        key_id,
         keys::{erase::counted, tree::Tree},
         text::grouped,
     },
@@ -182,7 +183,7 @@ fn Matches(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
     let line = move |key: String| {
         let name = key.clone();
         let href = move || keys.route.link("key", Some(&name));
-        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=href><bdi>{key}</bdi></a></li> }
+        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=href><bdi>{key_id::label(&key)}</bdi></a></li> }
     };
     view! {
         <Line class="keys-scope" testid="matches-count" role="status" text=heading />

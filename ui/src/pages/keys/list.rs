@@ -14,6 +14,7 @@ use crate::{
     api::Login,
     browser::copy,
     model::{
+        key_id,
         keys::{
             erase::counted,
             row::{KeyRow, RowKind},
@@ -143,7 +144,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             data-key=named("key-row")
             data-prefix=named("folder-row")
             data-level=named("more-row")
-            title=(!is_more).then(|| name.clone())
+            title=(!is_more).then(|| key_id::label(&name))
             aria-expanded=move || match row.read().kind { RowKind::Folder { is_open, .. } => Some(aria(is_open)), _ => None }
             {..custom_attribute("aria-level", (depth + 1).to_string())}
             aria-posinset=move || row.read().position.to_string()
@@ -166,6 +167,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
                 {(class == "folder-row").then(|| view! { <Icon name="chevron-right" /> })}
                 <span class="keys-head">{(!is_more).then_some(head)} {text(0)}</span>
                 <span class="keys-tail">{(!is_more).then_some(tail)}</span>
+                {key_id::is_binary(&name).then(|| view! { <span class="keys-binary">"binary"</span> })}
             </span>
             <span class="keys-note" role="gridcell">{text(1)}</span>
             <span class=if class == "folder-row" { "keys-tools" } else { "keys-revision" } role="gridcell">

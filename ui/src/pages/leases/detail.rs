@@ -8,6 +8,7 @@ use crate::{
     api::{Login, leases},
     browser::{after, focus, spawn, spawn_apart},
     model::{
+        key_id,
         keys::erase::counted,
         leases::hexadecimal,
         text::{age, grouped},
@@ -103,7 +104,13 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
 fn AllKeys(open: OpenLease) -> impl IntoView {
     let is_all = RwSignal::new(false);
     // A memo, so that the links are not built again at each read.
-    let keys = Memo::new(move |_| open.lease.get().and_then(|it| it.keys).unwrap_or_default());
+    let keys = Memo::new(move |_| {
+        open.lease
+            .read()
+            .as_ref()
+            .map(key_id::of_lease)
+            .unwrap_or_default()
+    });
     let is_cut = move || !is_all.get() && keys.read().len() > FIRST_KEYS;
     let links = move || {
         let keys = keys.read();

@@ -13,6 +13,7 @@ use crate::{
     browser::{every, is_hidden, monotonic_ms, pause, spawn},
     model::{
         address::Screen,
+        key_id,
         leases::{parse_id, time_left},
     },
     parts::{Icon, Title, ViewState, link_to},
@@ -122,7 +123,7 @@ async fn pause_while_hidden(ms: u32) {
 fn key_links(keys: &[String]) -> AnyView {
     let link = |key: &String| {
         let href = link_to(Screen::Keys, "key", key);
-        view! { <li><a class="mono" data-testid="lease-key" href=href><bdi>{key.clone()}</bdi></a></li> }
+        view! { <li><a class="mono" data-testid="lease-key" href=href><bdi>{key_id::label(key)}</bdi></a></li> }
     };
     view! { <ul class="ls-keys">{keys.iter().map(link).collect_view()}</ul> }.into_any()
 }

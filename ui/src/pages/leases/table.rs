@@ -9,6 +9,7 @@ use crate::{
     api::{Live, Login},
     browser::node_url,
     model::{
+        key_id,
         leases::hexadecimal,
         text::{age, count, grouped},
     },
@@ -76,7 +77,7 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
         }
     };
     // A memo, so that a link keeps the focus while the TTL changes.
-    let keys = Memo::new(move |_| lease.get().keys.unwrap_or_default());
+    let keys = Memo::new(move |_| lease.with(key_id::of_lease));
     view! {
         <tr
             data-testid="lease-row"

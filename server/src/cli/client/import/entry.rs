@@ -9,9 +9,12 @@ use serde::de::{Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use crate::cli::client::key_name;
+
 /// The fields of all three formats. Those that [`ExportEntry`] lacks say nothing about the value.
-const FIELDS: [&str; 12] = [
+const FIELDS: [&str; 13] = [
     "key",
+    "key_base64",
     "value",
     "value_base64",
     "value_bytes",
@@ -38,7 +41,7 @@ pub(super) enum ExportFormat {
 /// A key of the input.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ImportedKey {
-    pub(super) key: String,
+    pub(super) key: Vec<u8>,
     pub(super) value: Vec<u8>,
     pub(super) content_type: Option<String>,
     pub(super) ttl_ms: Option<u64>,
@@ -49,6 +52,7 @@ pub(super) struct ImportedKey {
 #[derive(Default)]
 pub(super) struct ExportEntry {
     key: String,
+    key_base64: Option<String>,
     value: Option<String>,
     value_base64: Option<String>,
     content_type: Option<String>,
@@ -83,7 +87,13 @@ impl ExportEntry {
             &self.key,
             self.has_any(&["create_revision", "mod_revision", "version"]),
         );
-        let is_own = self.has_any(&["value_base64", "value_bytes", "content_type", "origin"]);
+        let is_own = self.has_any(&[
+            "key_base64",
+            "value_base64",
+            "value_bytes",
+            "content_type",
+            "origin",
+        ]);
         if self.has_any(&["flags"]) && (is_own || !is_in_list) {
             Err(format!(
                 "`{key}` has Consul's field `flags`, so its value may be base64; add --from consul if it is, else --from conclave"
@@ -97,6 +107,8 @@ impl ExportEntry {
                 "the key `{key}` may be base64; add --from etcd if it is, else --from conclave"
             ))
         } else if !is_in_list || has_revisions || self.has_any(&["ttl_ms"]) {
+            let may_be_binary = has_revisions && BASE64_STANDARD.decode(key).is_ok();
+            self.warn_if(may_be_binary, "are read as text, but may be etcd's binary keys in base64; --from names the format");
             Ok(ExportFormat::Conclave)
         } else if self.value.as_deref().is_none_or(is_encoded_text) {
             self.warnings
@@ -115,7 +127,9 @@ impl ExportEntry {
                 .decode(text)
                 .map_err(|error| format!("{what} is not base64: {error}"))
         };
-        if format != ExportFormat::Conclave && self.has_any(&["value_base64", "origin"]) {
+        if format != ExportFormat::Conclave
+            && self.has_any(&["key_base64", "value_base64", "origin"])
+        {
             return Err(format!(
                 "`{}` is from an export of Conclave; check --from",
                 self.key
@@ -125,14 +139,12 @@ impl ExportEntry {
             format == ExportFormat::Consul && !self.has_value(),
             "have no value, and become empty",
         );
-        let key = match format {
-            ExportFormat::Etcd => {
-                String::from_utf8(base64("the key", &self.key)?).map_err(|error| {
-                    format!("the key `{}` is not UTF-8", error.as_bytes().escape_ascii())
-                })?
-            }
-            ExportFormat::Conclave | ExportFormat::Consul => self.key,
+        let bytes = match (format, self.key_base64) {
+            (_, Some(encoded)) => base64("`key_base64`", &encoded)?,
+            (ExportFormat::Etcd, None) => base64("the key", &self.key)?,
+            (ExportFormat::Conclave | ExportFormat::Consul, None) => self.key.into_bytes(),
         };
+        let key = key_name::shown(&bytes);
         let what = format!("the value of `{key}`");
         let value = match (format, self.value, self.value_base64) {
             (ExportFormat::Conclave, Some(text), None) => text.into_bytes(),
@@ -143,7 +155,7 @@ impl ExportEntry {
             (_, text, _) => base64(&what, &text.unwrap_or_default())?,
         };
         Ok(ImportedKey {
-            key,
+            key: bytes,
             value,
             content_type: self.content_type,
             ttl_ms: self.ttl_ms,
@@ -173,6 +185,7 @@ impl<'de> Visitor<'de> for ExportEntry {
             match known {
                 Some(name) if self.has_any(&[name]) => return Err(A::Error::duplicate_field(name)),
                 Some("key") => self.key = fields.next_value()?,
+                Some("key_base64") => self.key_base64 = fields.next_value()?,
                 Some("value") => self.value = fields.next_value()?,
                 Some("value_base64") => self.value_base64 = fields.next_value()?,
                 Some("content_type") => self.content_type = fields.next_value()?,
@@ -186,12 +199,12 @@ impl<'de> Visitor<'de> for ExportEntry {
                 }
                 _ => {
                     fields.next_value::<IgnoredAny>()?;
-                    self.warn_if(known.is_none(), "lose unknown fields; an import stores key, value, value_base64, content_type and ttl_ms");
+                    self.warn_if(known.is_none(), "lose unknown fields; an import stores key, key_base64, value, value_base64, content_type and ttl_ms");
                 }
             }
             self.fields.extend(known);
         }
-        if !self.has_any(&["key"]) {
+        if !self.has_any(&["key"]) && self.key_base64.is_none() {
             return Err(A::Error::missing_field("key"));
         }
         Ok(self)

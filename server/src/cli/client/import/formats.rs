@@ -85,7 +85,7 @@ pub(super) fn read(
     })
 }
 
-fn shorten(text: &str) -> String {
+pub(super) fn shorten(text: &str) -> String {
     let mut offsets = text.char_indices().map(|(offset, _)| offset);
     match (
         offsets.nth(MESSAGE_END_CHARS),
@@ -176,10 +176,10 @@ impl EntryReader<'_> {
             .map_or_else(|| entry.recognise(self.is_list), Ok)?;
         let mut key = entry.decode(format)?;
         // The decoder replaces what is not valid UTF-16.
-        let is_replaced = |text: &str| text.contains(char::REPLACEMENT_CHARACTER);
-        if self.is_utf16
-            && (is_replaced(&key.key) || str::from_utf8(&key.value).is_ok_and(is_replaced))
-        {
+        let is_replaced = |bytes: &[u8]| {
+            str::from_utf8(bytes).is_ok_and(|text| text.contains(char::REPLACEMENT_CHARACTER))
+        };
+        if self.is_utf16 && (is_replaced(&key.key) || is_replaced(&key.value)) {
             key.warnings
                 .push("have the character U+FFFD, which may stand for damaged text");
         }
@@ -265,7 +265,7 @@ mod tests {
     fn keys(input: &[u8]) -> Result<Vec<(String, Vec<u8>)>, String> {
         let mut keys = Vec::new();
         let mut sink = |it: ImportedKey| {
-            keys.push((it.key, it.value));
+            keys.push((String::from_utf8(it.key).unwrap(), it.value));
             Ok(())
         };
         read(input, None, &mut sink).map(|_| keys)
@@ -367,8 +367,8 @@ mod tests {
                 "entry 1: the value of `a` is not base64",
             ),
             (
-                r#"{"header":{},"kvs":[{"key":"/w=="}]}"#,
-                r"entry 1: the key `\xff` is not UTF-8",
+                r#"{"header":{},"kvs":[{"key":"!"}]}"#,
+                "entry 1: the key is not base64",
             ),
             (
                 r#"[{"key":"a","value":"true"}]"#,

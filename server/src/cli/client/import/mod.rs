@@ -14,7 +14,6 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
-use conclave_shared::api::txn::Operation;
 use conclave_shared::limits;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -22,14 +21,14 @@ use self::entry::{ExportFormat, ImportedKey};
 use super::connection::{ClusterFlags, GuardFlags};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
-use super::{CommandResult, data_format, say};
+use super::{CommandResult, data_format, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
-existing keys. Prints the number of keys. Keys that start with / need data format 4: see
-conclave format.
+existing keys. Prints the number of keys. Keys that start with / need data format 4. Binary keys,
+and keys above 1,024 bytes, need format 5: see conclave format.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
@@ -91,34 +90,38 @@ struct ImportPlan<'a> {
     seen: HashSet<u64>,
     /// The first key that starts with `/`.
     with_slash: Option<String>,
+    /// The first key that is binary or long.
+    binary_or_long: Option<String>,
 }
 
 impl ImportPlan<'_> {
-    fn name(&mut self, original: &str) -> Result<String, String> {
+    fn name(&mut self, original: &[u8]) -> Result<Vec<u8>, String> {
         let ImportFlags {
             under,
             strip_prefix,
             ..
         } = self.flags;
-        let key = format!(
-            "{under}{}",
-            original.strip_prefix(strip_prefix).unwrap_or(original)
-        );
+        let rest = original.strip_prefix(strip_prefix.as_bytes());
+        let key = [under.as_bytes(), rest.unwrap_or(original)].concat();
         let problem = if key.is_empty() {
             "would be empty; add a name with --under"
-        } else if key.len() > limits::KEY_BYTES {
-            "is longer than 1,024 bytes; shorten it with --strip-prefix"
+        } else if key.len() > limits::LONG_KEY_BYTES {
+            "is longer than 4,096 bytes; shorten it with --strip-prefix"
         } else if self.seen.try_reserve(1).is_err() {
             "is one too many for the memory; split the input"
-        } else if !self.seen.insert(xxh3_64(key.as_bytes())) {
+        } else if !self.seen.insert(xxh3_64(&key)) {
             "would replace an earlier entry of this input"
         } else {
-            if key.starts_with('/') {
-                self.with_slash.get_or_insert_with(|| key.clone());
+            if key.starts_with(b"/") {
+                self.with_slash.get_or_insert_with(|| key_name::shown(&key));
+            }
+            if key_name::short_text(&key).is_none() {
+                self.binary_or_long
+                    .get_or_insert_with(|| key_name::shown(&key));
             }
             return Ok(key);
         };
-        Err(format!("the key `{original}` {problem}"))
+        Err(format!("the key `{}` {problem}", key_name::shown(original)))
     }
 
     fn add(&mut self, entry: ImportedKey) -> Result<(), String> {
@@ -130,7 +133,7 @@ impl ImportPlan<'_> {
         if entry.value.len() > limits::VALUE_BYTES {
             return Err(format!(
                 "the value of `{}` has {} bytes; the limit is 1 MiB, and only the etcd API stores larger values",
-                entry.key,
+                key_name::shown(&entry.key),
                 entry.value.len()
             ));
         }
@@ -138,23 +141,21 @@ impl ImportPlan<'_> {
         {
             return Err(format!(
                 "the content type or the TTL of `{}` is not valid",
-                entry.key
+                key_name::shown(&entry.key)
             ));
         }
-        let (value, value_base64) = match String::from_utf8(entry.value) {
-            Ok(text) => (Some(text), None),
-            Err(binary) => (None, Some(BASE64_STANDARD.encode(binary.as_bytes()))),
-        };
-        let put = Operation::Put {
-            key,
-            value,
-            value_base64,
-            content_type: entry.content_type,
-            ttl_ms: entry.ttl_ms.map(|ttl| ttl.max(*limits::KEY_TTL_MS.start())),
-            lease: None,
-            prev: false,
-        };
-        let json = serde_json::to_string(&put).map_err(|error| error.to_string())?;
+        let mut put = key_name::operation("put", &key);
+        match String::from_utf8(entry.value) {
+            Ok(text) => put["value"] = text.into(),
+            Err(binary) => put["value_base64"] = BASE64_STANDARD.encode(binary.as_bytes()).into(),
+        }
+        if let Some(content_type) = entry.content_type {
+            put["content_type"] = content_type.into();
+        }
+        if let Some(ttl) = entry.ttl_ms {
+            put["ttl_ms"] = ttl.max(*limits::KEY_TTL_MS.start()).into();
+        }
+        let json = put.to_string();
         self.operations.1 += json.len();
         self.operations.0.push(json);
         if self.operations.0.len() == limits::OPS_PER_REQUEST
@@ -193,7 +194,7 @@ fn no_space(error: &io::Error) -> ToolError {
 
 /// Fails unless the cluster can store `key`, which starts with `/`. The switch is left to the user,
 /// because it is final.
-async fn check_data_format(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
+async fn check_leading_slash(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
     let format = data_format::current(cluster).await?;
     if format >= data_format::WITH_LEADING_SLASHES {
         return Ok(());
@@ -202,6 +203,21 @@ async fn check_data_format(cluster: &Conclave, key: &str) -> Result<(), ToolErro
         "nothing was imported: the key `{key}` starts with `/`, which needs data format 4, and the \
          cluster has format {format}; switch with `conclave format 4`, which cannot be undone, or \
          remove the slash with --strip-prefix /"
+    );
+    Err(ToolError::new(Status::Data, text))
+}
+
+/// Fails unless the cluster can store `key`, which is binary or long.
+async fn check_binary_or_long(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
+    let format = data_format::current(cluster).await?;
+    if format >= data_format::WITH_BINARY_KEYS {
+        return Ok(());
+    }
+    let text = format!(
+        "nothing was imported: the key `{}` is not UTF-8 or is longer than 1,024 bytes, which needs \
+         data format 5, and the cluster has format {format}; switch with `conclave format 5`, which \
+         cannot be undone",
+        formats::shorten(key)
     );
     Err(ToolError::new(Status::Data, text))
 }
@@ -217,6 +233,7 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
         operations: (Vec::new(), 0),
         seen: HashSet::new(),
         with_slash: None,
+        binary_or_long: None,
     };
     let read = formats::read(input, flags.from, &mut |entry| plan.add(entry));
     let invalid =
@@ -226,8 +243,10 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
     if flags.strict && !warnings.is_empty() {
         return Err(invalid(warnings.join("; ")));
     }
-    if let Some(key) = &plan.with_slash {
-        check_data_format(cluster, key).await?;
+    if let Some(key) = &plan.binary_or_long {
+        check_binary_or_long(cluster, key).await?;
+    } else if let Some(key) = &plan.with_slash {
+        check_leading_slash(cluster, key).await?;
     }
     for warning in warnings {
         say(&format!("warning: {warning} (--strict refuses such input)"));

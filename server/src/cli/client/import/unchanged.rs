@@ -11,7 +11,10 @@ pub(super) async fn leave_out(cluster: &Conclave, transaction: String) -> Result
     };
     let gets: Vec<_> = puts
         .iter()
-        .map(|put| json!({"op": "get", "key": put["key"]}))
+        .map(|put| match put.get("key_base64") {
+            Some(encoded) => json!({"op": "get", "key_base64": encoded}),
+            None => json!({"op": "get", "key": put["key"]}),
+        })
         .collect();
     let read = cluster.transaction(json!({"then": gets}).to_string());
     let stored: Value = match read.dry_run().send().await {

@@ -12,6 +12,7 @@ use crate::{
     },
     model::{
         failure::ApiError,
+        key_id,
         keys::erase::{DeleteProgress, is_one_request, parts, transaction},
         text::grouped,
     },
@@ -35,7 +36,7 @@ impl Erase {
 
     /// Deletes the prefix in one request. Returns false if it now has too many keys.
     async fn at_once(self, prefix: &str) -> bool {
-        let write = ApiWrite::delete(prefix).query("recursive", "true");
+        let write = ApiWrite::delete(&key_id::of(prefix.as_bytes())).query("recursive", "true");
         match write.send(|_: WritePhase| ()).await {
             Ok(answer) => {
                 // A recovered response has no count, so the preview's count is the estimate.
@@ -80,8 +81,9 @@ impl Erase {
                     return;
                 }
             }
-            match page.keys.last() {
-                Some(last) if page.next.is_some() => start = format!("{}\0", last.key),
+            let last = page.keys.last().map(key_id::of_record);
+            match last.as_deref().and_then(key_id::after) {
+                Some(next) if page.next.is_some() => start = next,
                 _ => return,
             }
         }
@@ -116,7 +118,7 @@ impl Erase {
     /// Deletes keys individually, skipping those that changed since they were listed.
     async fn one_by_one(self, keys: &[Envelope]) -> bool {
         for line in keys {
-            let write = ApiWrite::delete(&line.key).cas(line.mod_revision);
+            let write = ApiWrite::delete(&key_id::of_record(line)).cas(line.mod_revision);
             let result = write.send(|_: WritePhase| ()).await;
             let failure = match result {
                 Ok(_) => None,

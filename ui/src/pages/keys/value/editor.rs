@@ -8,6 +8,7 @@ use crate::{
     api::{Login, write::USER_NAME},
     browser::{chosen_file, download, spawn, store, stored},
     model::{
+        key_id,
         text::size,
         value::{
             binary,
@@ -274,7 +275,10 @@ fn Actions(pane: PaneState) -> impl IntoView {
     let is_absent = move || work.state.read().opened().is_none();
     let save_file = move || {
         if let Some(record) = work.state.read_untracked().opened() {
-            download(&file_name(&work.key(), record), &record.bytes);
+            download(
+                &file_name(&key_id::shown(&work.key()), record),
+                &record.bytes,
+            );
         }
     };
     let choose = move |event: Event| {
@@ -300,13 +304,14 @@ fn Actions(pane: PaneState) -> impl IntoView {
             <Button
                 class="primary"
                 testid="key-save"
+                hidden=move || key_id::why_not_editable(&work.key()).is_some()
                 label=move || if is_absent() { "Create key" } else { "Save" }
                 writes=true
                 off=move || work.write_off().or_else(|| is_clean().then(|| "No changes to save.".to_owned()))
                 on_click=move || pane.save()
             />
             <Button label="Discard changes" testid="key-discard" hidden=is_clean on_click=move || work.edit(EditState::discard) />
-            <label class="button value-replace" hidden=move || work.denied().is_some()>
+            <label class="button value-replace" hidden=move || work.is_read_only()>
                 "Replace from file" <input type="file" data-testid="value-replace" on:change=choose />
             </label>
             <Button label="Download" testid="value-download" hidden=is_absent on_click=save_file />

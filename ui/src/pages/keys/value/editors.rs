@@ -15,6 +15,7 @@ use crate::{
     },
     browser::{TaskScope, listen},
     model::{
+        key_id,
         news::{KeyEvent, LiveEvent},
         value::editing::{EditState, KeyState, RemoteEdit},
     },
@@ -136,12 +137,18 @@ impl KeyEditor {
         Login::of_tab().lacks(Permission::Write(&self.key()))
     }
 
+    /// Returns whether the value cannot be edited, because of the token or of the key's name.
+    pub(super) fn is_read_only(self) -> bool {
+        self.denied().is_some() || key_id::why_not_editable(&self.key()).is_some()
+    }
+
     /// Returns why a write button is disabled, apart from the state of the node.
     pub(super) fn write_off(self) -> Option<String> {
         self.denied()
             .or_else(|| self.state.read().is_writing().then(|| "Saving…".to_owned()))
     }
 
+    /// Returns the key's id, which is not for display.
     pub(super) fn key(self) -> String {
         self.key.get_value()
     }
@@ -205,7 +212,7 @@ impl KeyEditor {
         let mut is_old = false;
         for news in batch {
             match news {
-                LiveEvent::Key(event, change) if change.key == key => {
+                LiveEvent::Key(event, change) if key_id::of_change(change) == key => {
                     let change = RemoteEdit {
                         event: *event,
                         revision: change.revision,

@@ -8,8 +8,9 @@ use crate::{
     api::{Health, Live, Login, values},
     browser::node_url,
     model::{
-        address::{Screen, escape},
+        address::Screen,
         events::row::author,
+        key_id,
         nodes::join::quoted,
         text::{age, grouped, size},
         value::record::{KeyRecord, LineEndings},
@@ -48,17 +49,20 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
             author(version.client.as_deref(), &version.origin)
         ))
     };
-    let url = quoted(&node_url(&format!("/api/keys?key={}", escape(&key))));
+    let url = quoted(&node_url(&key_id::target(&key)));
     let link =
         window().location().origin().unwrap_or_default() + &link_to(Screen::Keys, "key", &key);
-    let compare = link_to(Screen::Lab, "key", &key);
+    let compare = link_to(Screen::Lab, "key", key_id::text(&key));
+    let (name, is_binary) = (key_id::shown(&key), key_id::is_binary(&key));
+    let note = key_id::why_not_editable(&key).unwrap_or_default();
     view! {
         <div class="value-head">
-            <h2 class="value-key mono" id="value-key"><bdi>{key}</bdi></h2>
+            <h2 class="value-key mono" id="value-key" tabindex=(!note.is_empty()).then_some("0")><bdi>{name}</bdi></h2>
+            <Line testid="value-key-note" text=note />
             <Line class="quiet" testid="value-author" text=move || changed().unwrap_or_default() />
             <div class="toolbar">
                 <LevelSwitch work />
-                <a class="hint" data-testid="value-compare-nodes" href=compare>"Compare on all nodes"</a>
+                <a class="hint" data-testid="value-compare-nodes" hidden=is_binary href=compare>"Compare on all nodes"</a>
             </div>
             <div class="toolbar value-copies" role="group" aria-label="Copy">
                 <Show when=move || work.state.read().opened().is_some_and(|it| it.text().is_some())>

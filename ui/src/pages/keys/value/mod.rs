@@ -21,6 +21,7 @@ pub(in crate::pages) use editors::start;
 use crate::{
     api::Live,
     model::{
+        key_id,
         text::{grouped, size},
         value::{editing::KeyState, json, record::ValueKind},
     },
@@ -75,12 +76,7 @@ pub(super) fn ValuePane(key: String) -> impl IntoView {
         }
     };
     let note = move || match &work.state.read().found {
-        KeyState::Absent(revision) => {
-            format!(
-                "This key does not exist at revision {}. Enter a value to create it.",
-                grouped(*revision)
-            )
-        }
+        KeyState::Absent(revision) => absent_note(&work.key(), *revision),
         _ => String::new(),
     };
     let is_compared = Memo::new(move |_| work.state.read().compared.is_some());
@@ -115,6 +111,14 @@ pub(super) fn ValuePane(key: String) -> impl IntoView {
     }
 }
 
+fn absent_note(key: &str, revision: u64) -> String {
+    let advice = key_id::why_not_editable(key).map_or(" Enter a value to create it.", |_| "");
+    format!(
+        "This key does not exist at revision {}.{advice}",
+        grouped(revision)
+    )
+}
+
 #[component]
 fn Confirmation(pane: PaneState, question: PaneQuestion) -> impl IntoView {
     let (work, close) = (pane.work, move || pane.question.set(None));
@@ -137,7 +141,7 @@ fn Confirmation(pane: PaneState, question: PaneQuestion) -> impl IntoView {
             let body = view! {
                 <h2>"Delete this key?"</h2>
                 <dl class="value-asked">
-                    <Fact label="Key" class="mono" value=work.key() />
+                    <Fact label="Key" class="mono" value=key_id::label(&work.key()) />
                     <Fact label="Revision" class="mono" value=grouped(revision) />
                     <Fact label="Size" class="mono" value=size(bytes as u64) />
                 </dl>
@@ -170,7 +174,7 @@ impl PaneState {
     /// Saves the draft, asking first if it would replace valid JSON with invalid JSON.
     fn save(self) {
         if Live::from_context().writes_off.read_untracked().is_some()
-            || untrack(|| self.work.denied()).is_some()
+            || untrack(|| self.work.is_read_only())
         {
             return;
         }

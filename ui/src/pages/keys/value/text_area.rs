@@ -7,7 +7,10 @@ use leptos::{html, prelude::*};
 
 use super::editors::KeyEditor;
 use crate::{
-    model::value::{highlight::pieces, json::JsonError},
+    model::{
+        key_id,
+        value::{highlight::pieces, json::JsonError},
+    },
     parts::aria,
 };
 
@@ -73,14 +76,14 @@ pub(super) fn TextArea(
                 node_ref=field
                 class="value-field mono"
                 data-testid="value-editor"
-                aria-label=format!("Value of {}", work.key())
+                aria-label=format!("Value of {}", key_id::label(&work.key()))
                 aria-describedby="value-fault"
                 aria-invalid=move || aria(fault.read().is_some())
                 spellcheck="false"
                 autocapitalize="off"
                 autocomplete="off"
                 wrap="off"
-                readonly=move || is_part.get() || work.denied().is_some()
+                readonly=move || is_part.get() || work.is_read_only()
                 on:scroll=move |_| scrolled.set(field.get_untracked().map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())))
                 on:input=move |event| work.edit(|state| state.typed(&event_target_value(&event)))
             ></textarea>

@@ -16,6 +16,7 @@ use crate::{
     browser::{after, monotonic_ms},
     model::{
         failure::ApiError,
+        key_id,
         news::KeyEvent,
         text::{above_limit, grouped, size},
         value::{
@@ -191,8 +192,10 @@ pub(super) fn undo(work: KeyEditor) {
     let Some(Deletion { record, .. }) = deleted else {
         return;
     };
-    // The etcd API stores larger values than a put accepts. Those come back from the history.
-    let (write, done) = if record.bytes.len() > limits::VALUE_BYTES {
+    // The etcd API stores keys and values that a put refuses. Those come back from the history.
+    let is_refused =
+        record.bytes.len() > limits::VALUE_BYTES || key_id::why_not_editable(&work.key()).is_some();
+    let (write, done) = if is_refused {
         let write = ApiWrite::restore(&work.key(), record.revision);
         (write, "Key restored, without a TTL or lease.")
     } else {
