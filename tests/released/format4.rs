@@ -53,7 +53,7 @@ async fn assert_whole(node: &TestNode) {
     assert_eq!(all_keys(node).await, ["/slash-log", "/slash-snapshot"]);
 }
 
-async fn prepare() -> Cluster {
+pub(crate) async fn prepare() -> Cluster {
     let builder = Cluster::builder().args(&["-history-age", "876000h"]);
     builder.nodes(1).prepare().await
 }

@@ -22,6 +22,7 @@ mod difference;
 mod directories;
 mod etcd;
 mod format4;
+mod format5;
 mod members;
 mod metrics;
 mod names;

@@ -360,7 +360,7 @@ fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<Strin
     let puts = |set: &ChangeSet| {
         set.changes.iter().any(|change| match change {
             Change::Put { key, record, .. } => {
-                **key == *guarded.key && *record.value == *guarded.value.as_bytes()
+                **key == *guarded.key.as_bytes() && *record.value == *guarded.value.as_bytes()
             }
             _ => false,
         })

@@ -1,7 +1,7 @@
 //! A member that reads only the first data format keeps the cluster from switching.
 
 use conclave_server::node::ServiceError;
-use conclave_server::state::{FIRST_FORMAT, LEASE_FORMAT};
+use conclave_server::state::{BINARY_FORMAT, FIRST_FORMAT, LEASE_FORMAT};
 
 use crate::assumptions::with_cluster;
 
@@ -11,7 +11,8 @@ fn the_switch_waits_until_an_old_follower_or_leader_is_upgraded() {
         with_cluster(3, async |cluster| {
             let node = cluster.network.process(asked).unwrap().node;
             *cluster.context.old_member.lock() = Some(old);
-            let Err(ServiceError::MembersTooOld(reason)) = node.raise_format().await else {
+            let Err(ServiceError::MembersTooOld(reason)) = node.raise_format(LEASE_FORMAT).await
+            else {
                 panic!("node {asked} did not wait for node {old}");
             };
             let name = cluster.member(old).name;
@@ -22,8 +23,18 @@ fn the_switch_waits_until_an_old_follower_or_leader_is_upgraded() {
             assert_eq!(node.format(), FIRST_FORMAT);
 
             *cluster.context.old_member.lock() = None;
-            node.raise_format().await.unwrap();
+            node.raise_format(LEASE_FORMAT).await.unwrap();
             assert_eq!(node.format(), LEASE_FORMAT);
+
+            *cluster.context.old_member.lock() = Some(old);
+            let refused = node.raise_format(BINARY_FORMAT).await;
+            assert!(
+                matches!(refused, Err(ServiceError::MembersTooOldForFormat5(_))),
+                "{refused:?}"
+            );
+            *cluster.context.old_member.lock() = None;
+            node.raise_format(BINARY_FORMAT).await.unwrap();
+            assert_eq!(node.format(), BINARY_FORMAT);
         });
     }
 }

@@ -200,7 +200,7 @@ impl SimReplay<'_> {
         seen.keys
             .retain(|key, _| filter.has(ChangeKind::Put) && filter.has_name(key));
         seen.locks
-            .retain(|lock, _| filter.has(ChangeKind::Lock) && filter.has_name(lock));
+            .retain(|lock, _| filter.has(ChangeKind::Lock) && filter.has_name(lock.as_bytes()));
         seen
     }
 

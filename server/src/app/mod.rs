@@ -4,6 +4,7 @@
 mod bootstrap;
 mod certificate;
 mod disk;
+mod etcd_port;
 mod listen;
 mod locate;
 mod parts;
@@ -34,6 +35,7 @@ use crate::serving::{Edge, HostCheck, HttpOptions, Threads};
 use crate::storage::{DataDirectory, IDENTITY_FILE};
 use crate::telemetry;
 use bootstrap::presence::Presence;
+use etcd_port::EtcdPort;
 use parts::{NodeParts, member};
 use rejoin::{moving, older_copy};
 use running::RunningNode;
@@ -84,10 +86,7 @@ pub async fn run(
         let serve = crate::http::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
         http_tasks.spawn_on(serve, clients.accepting());
     }
-    for listener in listeners.etcd {
-        let serve = crate::etcd::serve(listener, edge.clone(), clients.clone(), http_stop.clone());
-        http_tasks.spawn_on(serve, clients.accepting());
-    }
+    let etcd = EtcdPort::open(listeners.etcd, &edge, &clients, (&http_tasks, &http_stop));
     let _status = systemd::tell(gateway.clone(), stop.clone());
     let peers = PeerServer::start(
         listeners.raft,
@@ -106,7 +105,7 @@ pub async fn run(
         presence: &presence,
         discovery: discovery.as_ref(),
     };
-    let result = live(&parts, found, &stop).await;
+    let result = Box::pin(live(&parts, found, &etcd, &stop)).await;
 
     http_stop.cancel();
     http_tasks.close();
@@ -145,6 +144,7 @@ fn open_directory(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
 }
 
 fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
+    gateway.set_ownerless_lease_users(&config.clients.ownerless_lease_users);
     listen::check_file_limit();
     let limits = listen::ClientLimits::of(config);
     let options = HttpOptions {
@@ -195,6 +195,7 @@ enum AppEvent {
 async fn live(
     parts: &NodeParts<'_>,
     found: bootstrap::StartupData,
+    etcd: &EtcdPort,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let mut started = tokio::select! {
@@ -234,6 +235,9 @@ async fn live(
             AppEvent::Stop => Ok(()),
             AppEvent::Fatal(reason) => Err(anyhow::anyhow!("this node cannot continue: {reason}")),
         };
+        if result.is_ok() {
+            etcd.close().await;
+        }
         parts.gateway.drain();
         if result.is_ok() && parts.config.leave_on_stop && !started.node.is_removed() {
             leave(&started).await;

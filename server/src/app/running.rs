@@ -126,7 +126,11 @@ pub(super) async fn start(
     let mut started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
     if parts.config.etcd.is_some() {
         let raising = started.node.clone().keep_raising_format();
-        started.tasks.push(runtime::spawn(raising));
+        let addresses =
+            super::etcd_port::keep_addresses(started.node.clone(), parts.config.data_dir.clone());
+        started
+            .tasks
+            .extend([runtime::spawn(raising), runtime::spawn(addresses)]);
     }
     parts.presence.runs(&started.node);
     Ok(started)

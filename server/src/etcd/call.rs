@@ -222,14 +222,27 @@ impl EtcdCall {
         Ok(self.edge.stamp()?)
     }
 
-    /// Ends a stream with an error when the node stops or is cut off, or the token ends.
-    pub(super) fn guarded(
+    /// Reads the request of a call whose response is a stream.
+    pub(super) async fn only_request<T: Message + DeserializeOwned + Default>(
         &self,
-        replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
-    ) -> Result<ReplyStream, Status> {
+        mut requests: RequestStream,
+    ) -> Result<T, Status> {
+        let first =
+            tokio::time::timeout(self.edge.options().body_idle_timeout, requests.next()).await;
+        let first = first.map_err(|_elapsed| error::late_body())?.transpose()?;
+        self.encoding.decode(&first.unwrap_or_default())
+    }
+
+    /// Returns what ends a long call: the node stops or is cut off, or the token ends.
+    pub(super) fn interruption(
+        &self,
+    ) -> Result<impl Future<Output = Status> + Send + use<>, Status> {
         let (edge, needs_leader) = (self.edge.clone(), self.needs_leader);
-        let node = edge.local_reader(ReadNeed::AnyData)?;
-        let end = async move {
+        let (node, closing) = (
+            edge.local_reader(ReadNeed::AnyData)?,
+            self.connection.closing.clone(),
+        );
+        Ok(async move {
             let token_ended = async {
                 loop {
                     tokio::time::sleep(RECHECK).await;
@@ -239,12 +252,20 @@ impl EtcdCall {
                 }
             };
             tokio::select! {
-                () = edge.draining() => error::known(Code::Unavailable, "server stopped"),
+                () = edge.draining() => error::stopped(),
+                () = closing.cancelled() => error::stopped(),
                 () = node.cut_off(needs_leader) => error::no_leader(),
                 status = token_ended, if edge.token().is_some() => status,
             }
-        };
-        let open = Some((replies.boxed(), Box::pin(end)));
+        })
+    }
+
+    /// Ends a stream with the error of its [interruption](Self::interruption).
+    pub(super) fn guarded(
+        &self,
+        replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
+    ) -> Result<ReplyStream, Status> {
+        let open = Some((replies.boxed(), Box::pin(self.interruption()?)));
         let guarded = stream::unfold(open, |open| async {
             let (mut replies, mut end) = open?;
             let reply = tokio::select! {

@@ -7,13 +7,15 @@ use tonic::{Code, Status};
 use super::call::{EncodedReply, EtcdCall, header};
 use super::error;
 use super::messages::cluster::{
-    AlarmMember, AlarmRequest, AlarmResponse, AuthenticateRequest, AuthenticateResponse,
-    EmptyRequest, EmptyResponse, EtcdMember, MemberListResponse, ResponseHeader, StatusResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest,
+    AuthenticateResponse, EmptyRequest, EmptyResponse, EtcdMember, MemberListResponse,
+    MoveLeaderRequest, ResponseHeader, StatusResponse,
 };
 use crate::gateway::Need;
+use crate::node::ServiceError;
 
-/// The version that clients are told. From this one on, Kubernetes relies on progress requests.
-pub(super) const VERSION: &str = "3.5.13";
+/// The version that clients are told: the one that the tests compare with.
+pub(super) const VERSION: &str = "3.5.30";
 pub(super) const CLUSTER_VERSION: &str = "3.5.0";
 /// The `action` that lists alarms.
 const GET: i32 = 0;
@@ -92,6 +94,56 @@ pub(super) fn defragment(call: &EtcdCall, _request: &EmptyRequest) -> Result<Enc
     call.edge.authorize(Need::Status)?;
     call.reply(&EmptyResponse {
         header: present(call)?,
+    })
+}
+
+pub(super) fn snapshot(_call: &EtcdCall, _request: &EmptyRequest) -> Result<EncodedReply, Status> {
+    Err(error::own(
+        Code::Unimplemented,
+        "etcd's snapshots are not supported; run `conclave backup --from HOST:PORT --out FILE` with the node's HTTP address",
+    ))
+}
+
+/// As in etcd, only the leader takes this call.
+pub(super) async fn move_leader(
+    call: &EtcdCall,
+    request: MoveLeaderRequest,
+) -> Result<EncodedReply, Status> {
+    let (admin, status) = (call.edge.admin().await?, call.edge.status_view()?.status());
+    if status.role != Role::Leader {
+        return Err(error::known(Code::FailedPrecondition, "not leader"));
+    }
+    let bad_target = || error::known(Code::FailedPrecondition, "bad leader transferee");
+    let mut voters = status.members.into_iter().filter(|member| member.voter);
+    let target = voters
+        .find(|member| member.id == request.target_id.cast_unsigned())
+        .ok_or_else(bad_target)?;
+    match admin.transfer_leader(Some(target.node.clone())).await {
+        Ok(leader) if leader == target.node => call.reply(&EmptyResponse {
+            header: present(call)?,
+        }),
+        Ok(other) => Err(error::own(
+            Code::FailedPrecondition,
+            format_args!("`{other}` was elected instead"),
+        )),
+        Err(ServiceError::MemberNotFound(_)) => Err(bad_target()),
+        Err(error @ (ServiceError::MembershipConflict(_) | ServiceError::ChangeUnfinished(_))) => {
+            Err(error::own(Code::FailedPrecondition, error))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// There are no users or roles, so their revision stays the first.
+pub(super) fn auth_status(
+    call: &EtcdCall,
+    _request: &EmptyRequest,
+) -> Result<EncodedReply, Status> {
+    call.edge.authorize(Need::Status)?;
+    call.reply(&AuthStatusResponse {
+        header: present(call)?,
+        enabled: call.connection.client.is_some(),
+        auth_revision: 1,
     })
 }
 

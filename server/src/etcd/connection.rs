@@ -25,14 +25,14 @@ use tonic::{Code, Status};
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use super::access::{EtcdClient, refusal_code};
+use super::access::{EtcdClient, certificate_end, refusal_code};
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream};
 use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::clock;
 use crate::metrics::{self, Level, Method, RequestLabels, Route, SlowClient};
-use crate::security::{MaybeTls, client_token, starts_with_tls};
+use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
@@ -57,6 +57,8 @@ pub(super) struct EtcdConnection {
     /// Streams have slots of their own, so a call never waits for a stream to end.
     pub(super) stream_slots: Arc<Semaphore>,
     pub(super) backlog_bytes: Arc<Semaphore>,
+    /// Ends the streams once the client was told to go away, so that it opens them on another member.
+    pub(super) closing: CancellationToken,
 }
 
 impl EtcdConnection {
@@ -85,14 +87,21 @@ async fn serve_connection(edge: Edge, stop: CancellationToken, socket: TcpStream
         }
         Some(Err(_)) | None => return,
     };
-    let ended = if shared.is_http2 {
-        Box::pin(http2::serve(stream, shared, stop))
-            .await
-            .map_err(|error| error.to_string())
-    } else {
-        Box::pin(serve_http1(stream, shared, stop))
-            .await
-            .map_err(|error| error.to_string())
+    let expiry = certificate_end(shared.client.as_ref());
+    let served = async {
+        if shared.is_http2 {
+            Box::pin(http2::serve(stream, shared, stop))
+                .await
+                .map_err(|error| error.to_string())
+        } else {
+            Box::pin(serve_http1(stream, shared, stop))
+                .await
+                .map_err(|error| error.to_string())
+        }
+    };
+    let ended = tokio::select! {
+        ended = served => ended,
+        () = expiry => Err("the client's certificate has expired".to_owned()),
     };
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection of the etcd API ended: {error}");
@@ -120,6 +129,7 @@ async fn serve_http1(
         Some(ended) => ended,
         None => {
             connection.as_mut().graceful_shutdown();
+            shared.closing.cancel();
             tokio::time::timeout(options.stop_grace, connection)
                 .await
                 .unwrap_or(Ok(()))
@@ -145,7 +155,7 @@ async fn handshake(
         None => MaybeTls::Left(plain),
     };
     let security = options.security.clone();
-    let client = security.map(|it| EtcdClient::new(it, from, is_tls, client_token(&stream)));
+    let client = security.map(|it| EtcdClient::new(it, from, &stream));
     let mut stream = BufReader::with_capacity(PREFACE.len(), stream);
     let is_http2 = PREFACE.starts_with(stream.fill_buf().await?);
     let shared = EtcdConnection {
@@ -155,6 +165,7 @@ async fn handshake(
         is_http2,
         stream_slots: Arc::new(Semaphore::new(options.max_streams + SPARE_STREAMS)),
         backlog_bytes: Arc::new(Semaphore::new(BACKLOG_BYTES)),
+        closing: CancellationToken::new(),
     };
     Ok((stream, Arc::new(shared)))
 }
@@ -193,7 +204,7 @@ async fn answer_and_record(
         let (caller, token) = client.identify(headers);
         edge = edge.with_caller(caller);
         audit = Some(AuditEntry::new(edge.clone(), &request));
-        identified = if row.is_some_and(|row| !row.is_login()) {
+        identified = if row.is_some_and(MethodRow::needs_token) {
             token
         } else {
             Ok(())
@@ -238,12 +249,29 @@ async fn answer_and_record(
     response
 }
 
+/// Holds a call while the node starts, and refuses one that needs a leader if there is none.
+async fn admit(call: &EtcdCall) -> Result<(), Status> {
+    let started = call.edge.starts_within(call.edge.options().starting_wait);
+    if call.connection.closing.run_until_cancelled(started).await != Some(true)
+        && !call.edge.has_started()
+    {
+        return Err(error::no_leader());
+    }
+    if call.needs_leader && !call.edge.finds_leader().await? {
+        return Err(error::no_leader());
+    }
+    Ok(())
+}
+
 /// Runs a call. It keeps its slot until its response is sent.
 async fn dispatch(
     call: EtcdCall,
     row: Option<&MethodRow>,
     request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
+    if row.is_some() && (call.needs_leader || !call.edge.has_started()) {
+        Box::pin(admit(&call)).await?;
+    }
     let slot = match row.map(|row| row.handler) {
         Some(MethodHandler::Unary(_)) => {
             let slot = call.edge.budget().call_slot();
@@ -252,7 +280,7 @@ async fn dispatch(
                 None,
             )
         }
-        Some(MethodHandler::Stream(_)) => {
+        Some(MethodHandler::Stream(_) | MethodHandler::Waiting(_)) => {
             let slot = call.connection.stream_slots.clone().try_acquire_owned();
             let full = |_| {
                 error::own(

@@ -41,6 +41,10 @@ pub(super) fn no_leader() -> Status {
     known(Code::Unavailable, "no leader")
 }
 
+pub(super) fn stopped() -> Status {
+    known(Code::Unavailable, "server stopped")
+}
+
 /// The write may have been applied. Clients do not repeat it.
 pub(super) fn outcome_unknown() -> Status {
     known(Code::Unavailable, "request timed out")

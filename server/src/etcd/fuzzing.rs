@@ -1,13 +1,14 @@
-//! Checks arbitrary input of the etcd API: as gRPC frames and as JSON, as messages, and as batches.
+//! Checks arbitrary input of the etcd API: as HTTP/2, gRPC and JSON, as messages, and as batches.
 
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, stream};
 
-use super::call::{MessageEncoding, RequestStream, STREAMED_BYTES};
+use super::call::{MessageEncoding, RequestStream};
 use super::messages::keys::TxnRequest;
 use super::messages::leases::LeaseGrantRequest;
+use super::messages::locks::ProclaimRequest;
 use super::messages::watch::WatchStreamRequest;
-use super::{grpc, json, steps};
+use super::{grpc, http2, json, steps};
 use crate::state::{self, Batch, Command, Op, Outcome, RequestId, Requests, State};
 
 /// The first byte is the size of the chunks in which the rest arrives.
@@ -27,7 +28,8 @@ pub fn etcd(bytes: &[u8]) {
         stream::iter(chunks).boxed()
     };
     let size = usize::from(*size) + 1;
-    let frames = |size| collected(grpc::messages(chunks(size), STREAMED_BYTES));
+    http2::authority::check_arbitrary(body, size);
+    let frames = |size| collected(grpc::messages(chunks(size), true));
     assert_eq!(
         frames(size),
         frames(usize::MAX),
@@ -43,6 +45,7 @@ pub fn etcd(bytes: &[u8]) {
     {
         drop(encoding.decode::<WatchStreamRequest>(&message));
         drop(encoding.decode::<LeaseGrantRequest>(&message));
+        drop(encoding.decode::<ProclaimRequest>(&message));
         let mut list = Vec::new();
         if let Ok(request) = encoding.decode::<TxnRequest>(&message)
             && steps::transaction(&request, &mut list).is_ok()

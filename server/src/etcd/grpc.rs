@@ -1,45 +1,29 @@
-//! Calls over gRPC. tonic splits requests into messages, which the handlers decode. Responses are
-//! framed here, because tonic would copy each into a buffer that is outside the budget.
+//! Calls over gRPC. Messages are framed here, because tonic would copy and decompress them into
+//! buffers that are outside the budget.
 
+use std::io::Read as _;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use bytes::{Buf as _, BufMut as _, Bytes};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use conclave_shared::limits;
+use flate2::bufread::MultiGzDecoder;
 use futures::future::ready;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::{HeaderMap, Request, Response};
 use http_body::Frame;
-use http_body_util::StreamBody;
 use tonic::body::Body;
-use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
 use super::error;
 use super::methods::{MethodHandler, MethodRow};
+use crate::serving::SMALL_BYTES;
 
 /// A message begins with a flag for compression, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
-/// Initial size of a call's buffers, and the size from which responses are no longer gathered.
-const BUFFER_BYTES: usize = 512;
+/// The size from which responses are no longer gathered.
 const GATHERED_BYTES: usize = 16 << 10;
-
-/// Passes messages on as bytes.
-struct RawMessages;
-
-impl Decoder for RawMessages {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(from.copy_to_bytes(from.remaining())))
-    }
-
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(BUFFER_BYTES, GATHERED_BYTES)
-    }
-}
 
 pub(super) async fn answer(
     mut call: EtcdCall,
@@ -48,19 +32,21 @@ pub(super) async fn answer(
 ) -> Result<Answered, Status> {
     let (parts, chunks) = request.into_parts();
     let row = row.ok_or_else(|| error::unsupported(format_args!("{:.100}", parts.uri.path())))?;
-    if parts
-        .headers
-        .get("grpc-encoding")
-        .is_some_and(|it| it != "identity")
-    {
-        return Err(error::unsupported("compression"));
-    }
+    let has_gzip = match parts.headers.get("grpc-encoding").map(|it| it.as_bytes()) {
+        None | Some(b"identity") => false,
+        Some(b"gzip") => true,
+        Some(_) => return Err(error::unsupported("compression other than gzip")),
+    };
     let mut level = None;
     let replies = match row.handler {
-        MethodHandler::Stream(handler) => handler(&call, messages(chunks, STREAMED_BYTES))?,
-        MethodHandler::Unary(handler) => {
+        MethodHandler::Stream(handler) => handler(&call, messages(chunks, has_gzip))?,
+        MethodHandler::Unary(handler) | MethodHandler::Waiting(handler) => {
             let limit = call.edge.options().body_idle_timeout;
-            let received = tokio::time::timeout(limit, only_message(&mut call, chunks)).await;
+            let received = tokio::time::timeout(
+                limit,
+                only_message(&mut call, MessageReader::new(chunks, has_gzip)),
+            )
+            .await;
             let message = received.map_err(|_elapsed| error::late_body())??;
             let reply = handler(call, message).await?;
             level = reply.level;
@@ -79,42 +65,128 @@ pub(super) async fn answer(
     Ok((response, level))
 }
 
-/// Splits a body into messages of at most `limit` bytes.
-pub(super) fn messages(chunks: RequestStream, limit: usize) -> RequestStream {
-    let body = StreamBody::new(chunks.map_ok(Frame::data));
-    let messages = Streaming::new_request(RawMessages, body, None, Some(limit));
-    let explained = |status: Status| match status.code() {
-        Code::OutOfRange => error::too_large(),
-        Code::ResourceExhausted | Code::DeadlineExceeded => status,
-        _ => error::own(Code::InvalidArgument, status.message()),
-    };
-    messages.map_err(explained).boxed()
+fn malformed(why: &str) -> Status {
+    error::own(Code::InvalidArgument, format_args!("the request {why}"))
 }
 
-/// Reads the message of a unary call, after reserving the memory that its prefix announces.
-async fn only_message(call: &mut EtcdCall, mut chunks: RequestStream) -> Result<Bytes, Status> {
-    let missing = || error::own(Code::InvalidArgument, "the request has no message");
-    let mut start = chunks.try_next().await?.ok_or_else(missing)?;
-    while start.len() < PREFIX_BYTES {
-        start = [start, chunks.try_next().await?.ok_or_else(missing)?]
-            .concat()
-            .into();
+/// Reads the messages of a request body.
+struct MessageReader {
+    chunks: RequestStream,
+    /// The unread part of the last chunk.
+    rest: Bytes,
+    has_gzip: bool,
+}
+
+impl MessageReader {
+    const fn new(chunks: RequestStream, has_gzip: bool) -> Self {
+        Self {
+            chunks,
+            rest: Bytes::new(),
+            has_gzip,
+        }
     }
-    let length = (&start[1..]).get_u32() as usize;
-    if length > limits::ETCD_REQUEST_BYTES {
-        return Err(error::too_large());
+
+    async fn has_more(&mut self) -> Result<bool, Status> {
+        while self.rest.is_empty() {
+            let Some(chunk) = self.chunks.try_next().await? else {
+                return Ok(false);
+            };
+            self.rest = chunk;
+        }
+        Ok(true)
     }
-    let chunks = call.reserve(length, chunks).await?;
-    let mut all = messages(stream::once(ready(Ok(start))).chain(chunks).boxed(), length);
-    let message = all.try_next().await?.ok_or_else(missing)?;
+
+    /// Returns a copy, because a slice would keep the connection's receive buffer alive.
+    async fn take(&mut self, length: usize) -> Result<Bytes, Status> {
+        let mut bytes = BytesMut::with_capacity(length);
+        while bytes.len() < length {
+            if !self.has_more().await? {
+                return Err(malformed("ends within a message"));
+            }
+            bytes.put(
+                self.rest
+                    .split_to(self.rest.len().min(length - bytes.len())),
+            );
+        }
+        Ok(bytes.freeze())
+    }
+
+    /// Returns the length of the next message, and whether it is compressed.
+    async fn prefix(&mut self, limit: usize) -> Result<(usize, bool), Status> {
+        let mut prefix = self.take(PREFIX_BYTES).await?;
+        let (flag, length) = (prefix.get_u8(), prefix.get_u32() as usize);
+        if length > limit {
+            Err(error::too_large())
+        } else if flag > u8::from(self.has_gzip) {
+            Err(malformed(
+                "has a compression flag that `grpc-encoding` does not explain",
+            ))
+        } else {
+            Ok((length, flag == 1))
+        }
+    }
+}
+
+/// Returns `None` as soon as the message has more than `limit` bytes.
+fn decompressed(message: &[u8], limit: usize) -> Result<Option<Bytes>, Status> {
+    let mut plain = Vec::new();
+    let read = MultiGzDecoder::new(message)
+        .take(limit as u64 + 1)
+        .read_to_end(&mut plain);
+    read.map_err(|error| malformed(&format!("is not valid gzip: {error}")))?;
+    Ok((plain.len() <= limit).then(|| plain.into()))
+}
+
+/// Splits the body of a stream into messages.
+pub(super) fn messages(chunks: RequestStream, has_gzip: bool) -> RequestStream {
+    let next = |mut reader: MessageReader| async move {
+        if !reader.has_more().await? {
+            return Ok(None);
+        }
+        let (length, is_compressed) = reader.prefix(STREAMED_BYTES).await?;
+        let mut message = reader.take(length).await?;
+        if is_compressed {
+            message = decompressed(&message, STREAMED_BYTES)?.ok_or_else(error::too_large)?;
+        }
+        Ok(Some((message, reader)))
+    };
+    stream::try_unfold(MessageReader::new(chunks, has_gzip), next).boxed()
+}
+
+/// Reads the message of a unary call, after reserving its memory. A compressed message that is not
+/// small reserves the limit.
+async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<Bytes, Status> {
+    const LIMIT: usize = limits::ETCD_REQUEST_BYTES;
+    if !reader.has_more().await? {
+        return Err(malformed("has no message"));
+    }
+    let (length, is_compressed) = reader.prefix(LIMIT).await?;
+    let is_large = length > SMALL_BYTES;
+    reader.chunks = call
+        .reserve(
+            if is_compressed && is_large {
+                LIMIT
+            } else {
+                length
+            },
+            reader.chunks,
+        )
+        .await?;
+    let message = reader.take(length).await?;
     // Unless the end of the request is read, the client sees its call reset.
-    match all.try_next().await? {
-        None => Ok(message),
-        Some(_) => Err(error::own(
-            Code::InvalidArgument,
-            "the request has more than one message",
-        )),
+    if reader.has_more().await? {
+        return Err(malformed("has more than one message"));
     }
+    if !is_compressed {
+        return Ok(message);
+    }
+    if !is_large {
+        if let Some(small) = decompressed(&message, SMALL_BYTES)? {
+            return Ok(small);
+        }
+        drop(call.reserve(LIMIT, reader.chunks).await?);
+    }
+    decompressed(&message, LIMIT)?.ok_or_else(error::too_large)
 }
 
 pub(super) fn trailers(status: &Status) -> HeaderMap {

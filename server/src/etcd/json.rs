@@ -1,9 +1,9 @@
-//! Calls as JSON over HTTP, and the probes `/version` and `/health`.
+//! Calls as JSON over HTTP.
 
 use bytes::{Bytes, BytesMut};
 use conclave_shared::limits;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
@@ -14,37 +14,44 @@ use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
 use super::methods::{MethodHandler, MethodRow};
-use super::{cluster, error};
+use super::{error, probes};
 use crate::serving::browser;
 
-/// Largest body: a request in base64, with room for the names of its fields.
-const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + (256 << 10);
+/// Largest body: a request in base64, with room for the names of the fields of a long transaction.
+const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + limits::TXN_OPERATIONS * 192;
+/// Most objects and fields in a body. More would take many times their size once they are parsed.
+const BODY_VALUES: usize = 32 * limits::TXN_OPERATIONS;
 
 pub(super) async fn answer(
     mut call: EtcdCall,
     row: Option<&MethodRow>,
-    request: Request<RequestStream>,
+    mut request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
+    // HTTP/2 has the host in the URI.
+    if let Some(Ok(host)) = request
+        .uri()
+        .authority()
+        .map(|it| HeaderValue::from_str(it.as_str()))
+    {
+        request.headers_mut().entry(HOST).or_insert(host);
+    }
     browser::check(&call.edge, &request)
         .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
     let (parts, chunks) = request.into_parts();
-    let row = match (row, &parts.method, parts.uri.path()) {
-        (Some(row), &Method::POST, _) => row,
-        (None, &Method::GET | &Method::HEAD, "/version") => {
-            let versions =
-                json!({"etcdserver": cluster::VERSION, "etcdcluster": cluster::CLUSTER_VERSION});
-            return Ok((whole(StatusCode::OK, versions.to_string().into()), None));
-        }
-        (None, &Method::GET | &Method::HEAD, "/health") => return Ok((health(&call), None)),
-        (_, method, path) => {
-            return Err(error::unsupported(format_args!(
-                "{:.20} {path:.100}",
-                method.as_str()
-            )));
-        }
-    };
+    if let Some(response) = probes::answer(&call.edge, &parts) {
+        return Ok((response?, None));
+    }
+    let row = row
+        .filter(|_| parts.method == Method::POST)
+        .ok_or_else(|| {
+            error::unsupported(format_args!(
+                "{:.20} {:.100}",
+                parts.method.as_str(),
+                parts.uri.path()
+            ))
+        })?;
     match row.handler {
-        MethodHandler::Unary(handler) => {
+        MethodHandler::Unary(handler) | MethodHandler::Waiting(handler) => {
             let announced = parts
                 .headers
                 .get(CONTENT_LENGTH)
@@ -77,17 +84,6 @@ pub(super) async fn answer(
     }
 }
 
-fn health(call: &EtcdCall) -> Response<Body> {
-    let (status, body) = match call.edge.etcd_obstacle() {
-        None => (StatusCode::OK, json!({"health": "true"})),
-        Some(reason) => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            json!({"health": "false", "reason": reason}),
-        ),
-    };
-    whole(status, body.to_string().into())
-}
-
 /// Reads a whole body. One that is too long is read on for a while, so that its sender gets the error.
 async fn collected(mut chunks: RequestStream) -> Result<Bytes, Status> {
     let (mut body, mut length) = (BytesMut::new(), 0);
@@ -99,10 +95,15 @@ async fn collected(mut chunks: RequestStream) -> Result<Bytes, Status> {
             body.extend_from_slice(&chunk);
         }
     }
-    match length <= BODY_BYTES {
-        true => Ok(body.freeze()),
-        false => Err(error::too_large()),
+    let values = || {
+        body.iter()
+            .filter(|byte| matches!(byte, b'{' | b'[' | b','))
+            .count()
+    };
+    if length > BODY_BYTES || (length > BODY_VALUES && values() > BODY_VALUES) {
+        return Err(error::too_large());
     }
+    Ok(body.freeze())
 }
 
 /// Splits a body into its JSON values.
@@ -156,7 +157,7 @@ fn last_line(status: &Status) -> Bytes {
     format!("{}\n", json!({"error": error})).into()
 }
 
-fn whole(status: StatusCode, body: Bytes) -> Response<Body> {
+pub(super) fn whole(status: StatusCode, body: Bytes) -> Response<Body> {
     response(status, Body::new(Full::new(body)))
 }
 

@@ -20,11 +20,14 @@ use crate::gateway::ReadNeed;
 use crate::node::{NodeStamp, ReadOptions, ServiceError};
 use crate::serving::PageTurn;
 use crate::state::{
-    Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
+    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record,
+    Rejection, Step, StepResult,
 };
 
 /// Bytes of an encoded record besides its key and its value, at most.
 pub(super) const RECORD_BYTES: usize = 48;
+/// Bytes of an encoded result besides its records.
+const RESULT_BYTES: usize = 24;
 
 pub(super) async fn range(call: &EtcdCall, request: RangeRequest) -> Result<EncodedReply, Status> {
     let steps = vec![steps::range(&request)?];
@@ -123,6 +126,11 @@ async fn run<T: Message + Serialize>(
     respond: impl FnOnce(StepResults) -> T + Send + 'static,
 ) -> Result<EncodedReply, Status> {
     let batch = Batch::new(steps)?;
+    if batch.is_long() && !Box::pin(call.edge.status_view()?.has_format(BINARY_FORMAT)).await? {
+        return Err(error::invalid(&format!(
+            "too many operations in txn request: a longer transaction {BINARY_FORMAT_ADVICE}"
+        )));
+    }
     let may_write = batch.may_write();
     // Taken first: after a write, no error may say that it was not applied.
     let mut stamp = call.stamp()?;
@@ -155,6 +163,17 @@ async fn run<T: Message + Serialize>(
         .await?;
     let level = (!may_write).then_some(level);
     Ok(EncodedReply { level, ..reply })
+}
+
+/// Runs the steps of a lock or an election, which return few records. Reads are consistent.
+pub(super) async fn execute(call: &EtcdCall, steps: Vec<Step>) -> Result<BatchOutcome, Status> {
+    let batch = Batch::new(steps)?;
+    let (outcome, _term) = if batch.may_write() {
+        write(call, batch).await?
+    } else {
+        read(call, batch, ReadLevel::Consistent, &mut None).await?
+    };
+    Ok(outcome)
 }
 
 async fn write(call: &EtcdCall, batch: Batch) -> Result<(BatchOutcome, u64), Status> {
@@ -193,6 +212,10 @@ async fn read(
                 "the answer is above this node's limit of {limit} bytes; read it in pages, with a limit"
             ),
         )),
+        Err(Rejection::BatchTooLarge(BatchLimit::Visited)) => Err(error::own(
+            Code::InvalidArgument,
+            "the ranges of this long transaction cover too many keys; read them in several requests",
+        )),
         Err(rejection) => Err(rejection.into()),
     }
 }
@@ -207,7 +230,7 @@ fn returned_bytes(result: &StepResult) -> usize {
     records
         .iter()
         .map(|(key, record)| RECORD_BYTES + key.len() + record.value.len())
-        .sum()
+        .fold(RESULT_BYTES, usize::saturating_add)
 }
 
 pub(super) fn key_value(key: &Key, record: &Arc<Record>) -> KeyValue {

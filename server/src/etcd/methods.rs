@@ -5,12 +5,12 @@ use futures::future::BoxFuture;
 use tonic::Status;
 
 use super::call::{EncodedReply, EtcdCall, ReplyStream, RequestStream};
-use super::{cluster, keys, leases, watch};
-use crate::metrics::Method::{self, Read, Write};
+use super::{cluster, elections, keys, leases, locks, probes, watch};
+use crate::metrics::Method::{self, Other, Read, Write};
 
 /// One call of the API.
 pub(super) struct MethodRow {
-    /// The path of the gRPC call after `/etcdserverpb.`.
+    /// The path of the gRPC call after `/`.
     grpc: &'static str,
     /// The paths of the JSON call after `/v3/`.
     json: &'static [&'static str],
@@ -22,13 +22,18 @@ pub(super) struct MethodRow {
 #[derive(Clone, Copy)]
 pub(super) enum MethodHandler {
     Unary(fn(EtcdCall, Bytes) -> BoxFuture<'static, Result<EncodedReply, Status>>),
+    /// A unary call that may wait for long. It takes the slot of a stream, not that of a call.
+    Waiting(fn(EtcdCall, Bytes) -> BoxFuture<'static, Result<EncodedReply, Status>>),
     Stream(fn(&EtcdCall, RequestStream) -> Result<ReplyStream, Status>),
 }
 
 /// Decodes the request for a handler of one message.
 macro_rules! unary {
     ($handler:path) => {
-        MethodHandler::Unary(|call, bytes| {
+        unary!($handler, Unary)
+    };
+    ($handler:path, $kind:ident) => {
+        MethodHandler::$kind(|call, bytes| {
             Box::pin(async move {
                 let request = call.encoding.decode(&bytes)?;
                 drop(bytes);
@@ -61,31 +66,43 @@ const fn row(
     }
 }
 
-const AUTHENTICATE: &str = "Auth/Authenticate";
+const AUTHENTICATE: &str = "etcdserverpb.Auth/Authenticate";
 
 #[rustfmt::skip]
-pub(super) static METHODS: [MethodRow; 16] = [
-    row("KV/Range", &["kv/range"], Read, unary!(keys::range)),
-    row("KV/Put", &["kv/put"], Write, unary!(keys::put)),
-    row("KV/Txn", &["kv/txn"], Write, unary!(keys::txn)),
-    row("KV/DeleteRange", &["kv/deleterange"], Write, unary!(keys::delete_range)),
-    row("KV/Compact", &["kv/compaction"], Write, unary!(keys::compact)),
-    row("Watch/Watch", &["watch"], Read, MethodHandler::Stream(watch::watch)),
-    row("Lease/LeaseGrant", &["lease/grant"], Write, unary!(leases::grant)),
-    row("Lease/LeaseKeepAlive", &["lease/keepalive"], Write, MethodHandler::Stream(leases::keep_alive)),
-    row("Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], Write, unary!(leases::revoke)),
-    row("Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"], Read, unary!(leases::time_to_live)),
-    row("Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], Read, unary!(leases::list)),
-    row("Cluster/MemberList", &["cluster/member/list"], Read, unary!(cluster::members)),
-    row("Maintenance/Status", &["maintenance/status"], Read, at_once!(cluster::status)),
-    row("Maintenance/Alarm", &["maintenance/alarm"], Read, at_once!(cluster::alarms)),
-    row("Maintenance/Defragment", &["maintenance/defragment"], Read, at_once!(cluster::defragment)),
+pub(super) static METHODS: [MethodRow; 28] = [
+    row("etcdserverpb.KV/Range", &["kv/range"], Read, unary!(keys::range)),
+    row("etcdserverpb.KV/Put", &["kv/put"], Write, unary!(keys::put)),
+    row("etcdserverpb.KV/Txn", &["kv/txn"], Write, unary!(keys::txn)),
+    row("etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Write, unary!(keys::delete_range)),
+    row("etcdserverpb.KV/Compact", &["kv/compaction"], Write, unary!(keys::compact)),
+    row("etcdserverpb.Watch/Watch", &["watch"], Read, MethodHandler::Stream(watch::watch)),
+    row("etcdserverpb.Lease/LeaseGrant", &["lease/grant"], Write, unary!(leases::grant)),
+    row("etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], Write, MethodHandler::Stream(leases::keep_alive)),
+    row("etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], Write, unary!(leases::revoke)),
+    row("etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"], Read, unary!(leases::time_to_live)),
+    row("etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], Read, unary!(leases::list)),
+    row("etcdserverpb.Cluster/MemberList", &["cluster/member/list"], Read, unary!(cluster::members)),
+    row("etcdserverpb.Maintenance/Status", &["maintenance/status"], Read, at_once!(cluster::status)),
+    row("etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], Read, at_once!(cluster::alarms)),
+    row("etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], Read, at_once!(cluster::defragment)),
     row(AUTHENTICATE, &["auth/authenticate"], Read, at_once!(cluster::authenticate)),
+    row("etcdserverpb.Auth/AuthStatus", &["auth/status"], Read, at_once!(cluster::auth_status)),
+    row("etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], Read, at_once!(cluster::snapshot)),
+    row("etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], Write, unary!(cluster::move_leader)),
+    row("v3lockpb.Lock/Lock", &["lock/lock"], Other, unary!(locks::lock, Waiting)),
+    row("v3lockpb.Lock/Unlock", &["lock/unlock"], Write, unary!(locks::unlock)),
+    row("v3electionpb.Election/Campaign", &["election/campaign"], Other, unary!(elections::campaign, Waiting)),
+    row("v3electionpb.Election/Proclaim", &["election/proclaim"], Write, unary!(elections::proclaim)),
+    row("v3electionpb.Election/Resign", &["election/resign"], Write, unary!(elections::resign)),
+    row("v3electionpb.Election/Leader", &["election/leader"], Read, unary!(elections::leader)),
+    row("v3electionpb.Election/Observe", &["election/observe"], Read, MethodHandler::Stream(elections::observe)),
+    row("grpc.health.v1.Health/Check", &[], Other, at_once!(probes::check)),
+    row("grpc.health.v1.Health/Watch", &[], Other, MethodHandler::Stream(probes::watch)),
 ];
 
 impl MethodRow {
     pub(super) fn of_grpc(path: &str) -> Option<&'static Self> {
-        let name = path.strip_prefix("/etcdserverpb.")?;
+        let name = path.strip_prefix('/')?;
         METHODS.iter().find(|row| row.grpc == name)
     }
 
@@ -96,8 +113,8 @@ impl MethodRow {
         METHODS.iter().find(|row| row.json.contains(&name))
     }
 
-    /// Returns true if the call ignores the client's token, which may be the one to replace.
-    pub(super) fn is_login(&self) -> bool {
-        self.grpc == AUTHENTICATE
+    /// Probes need no token, and a login ignores it: it may be the one to replace.
+    pub(super) fn needs_token(&self) -> bool {
+        self.grpc != AUTHENTICATE && !self.grpc.starts_with("grpc.health.")
     }
 }

@@ -8,6 +8,7 @@ mod access;
 mod call;
 mod cluster;
 mod connection;
+mod elections;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -16,8 +17,12 @@ mod http2;
 mod json;
 mod keys;
 mod leases;
+mod locks;
 mod messages;
 mod methods;
+mod probes;
+mod queue;
+pub(crate) mod source;
 mod steps;
 mod watch;
 

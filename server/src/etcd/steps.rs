@@ -15,7 +15,7 @@ use crate::state::{
 };
 
 /// etcd's values have no content type.
-const CONTENT_TYPE: &str = "application/octet-stream";
+pub(super) const CONTENT_TYPE: &str = "application/octet-stream";
 
 /// Returns the span of a key and a range end. An end of one zero byte means that there is none.
 pub(super) fn span(key: &Bytes, end: &Bytes) -> Span {
@@ -77,22 +77,16 @@ pub(super) fn range(request: &RangeRequest) -> Result<Step, Status> {
 }
 
 pub(super) fn put(request: &PutRequest) -> Result<Step, Status> {
-    let text = std::str::from_utf8(required(&request.key)?);
+    let key = required(&request.key)?;
     if request.ignore_value && !request.value.is_empty() {
         return Err(invalid("value is provided"));
     }
     if request.ignore_lease && request.lease != 0 {
         return Err(invalid("lease is provided"));
     }
-    let text = text.map_err(|error| {
-        own(
-            Code::InvalidArgument,
-            format_args!("a key must be UTF-8: {error}"),
-        )
-    })?;
     Ok(Step::Put(PutStep {
         put: Put {
-            key: Key::try_from(text).map_err(|error| own(Code::InvalidArgument, error))?,
+            key: Key::from_bytes(key).map_err(|error| own(Code::InvalidArgument, error))?,
             value: request.value.clone(),
             content_type: state::shared(CONTENT_TYPE),
             lifetime: match request.lease {

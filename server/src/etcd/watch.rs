@@ -1,10 +1,12 @@
 //! The service `Watch`: translates the requests and the messages of one stream.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 
 use bytes::Bytes;
+use conclave_shared::limits;
 use futures::{FutureExt as _, StreamExt as _, stream};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::call::{EncodedReply, EtcdCall, REPLY_COPIES, ReplyStream, RequestStream, header};
 use super::keys::{RECORD_BYTES, key_value};
@@ -16,16 +18,33 @@ use super::{error, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
 use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
 use crate::serving::{BudgetShare, SMALL_BYTES};
-use crate::state::{Change, KeyChange, Span};
+use crate::state::{Change, KeyChange, Rejection, Span};
 
 /// The id of a message that belongs to no single watch.
 const NO_WATCH: i64 = -1;
+/// Size from which a watch with `fragment` continues in another message.
+const FRAGMENT_BYTES: usize = limits::ETCD_REQUEST_BYTES;
+/// Bytes of an encoded event besides its key and its records, at most.
+const EVENT_BYTES: usize = 24;
 
 struct EtcdWatch {
     call: EtcdCall,
     /// `None` once the client has ended its side. The watches continue.
     requests: Option<RequestStream>,
     watches: SpanStream,
+    /// The ids of the watches with `fragment`.
+    fragmenting: BTreeSet<i64>,
+    unsent: Option<Box<UnsentChanges>>,
+}
+
+/// Changes of one watch that are sent before anything else.
+struct UnsentChanges {
+    id: i64,
+    revision: u64,
+    changes: VecDeque<(u64, Change)>,
+    has_previous: bool,
+    /// Covers all changes, and leaves with the last message.
+    share: BudgetShare,
 }
 
 pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStream, Status> {
@@ -33,10 +52,24 @@ pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStr
         call: call.clone(),
         requests: Some(requests),
         watches: call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?,
+        fragmenting: BTreeSet::new(),
+        unsent: None,
     };
     call.guarded(stream::unfold(watch, |mut watch| async {
-        Some((watch.next().await, watch))
+        Some((watch.next().await.map_err(resumable), watch))
     }))
+}
+
+/// etcd's Go client gives up its watches after "no leader", and resumes them after another code 14.
+fn resumable(status: Status) -> Status {
+    if status.message() == error::no_leader().message() {
+        error::own(
+            Code::Unavailable,
+            "this node is starting, stopping or behind",
+        )
+    } else {
+        status
+    }
 }
 
 async fn next_request(requests: &mut Option<RequestStream>) -> Result<Bytes, Status> {
@@ -51,6 +84,9 @@ async fn next_request(requests: &mut Option<RequestStream>) -> Result<Bytes, Sta
 
 impl EtcdWatch {
     async fn next(&mut self) -> Result<EncodedReply, Status> {
+        if let Some(unsent) = self.unsent.take() {
+            return self.send_changes(*unsent).await;
+        }
         loop {
             let request = match next_request(&mut self.requests).now_or_never() {
                 Some(request) => request,
@@ -84,7 +120,10 @@ impl EtcdWatch {
         let request: WatchStreamRequest = self.call.encoding.decode(bytes)?;
         if let Some(create) = request.create_request {
             let response = match self.create(&create).await? {
-                Ok((id, revision)) => self.response(id, Some(revision))?,
+                Ok((id, revision)) => {
+                    self.fragmenting.extend(create.fragment.then_some(id));
+                    self.response(id, Some(revision))?
+                }
                 Err(cancel_reason) => WatchResponse {
                     canceled: true,
                     cancel_reason,
@@ -99,6 +138,7 @@ impl EtcdWatch {
         if let Some(cancel) = request.cancel_request
             && self.watches.cancel(cancel.watch_id)
         {
+            self.fragmenting.remove(&cancel.watch_id);
             return Ok(Some(WatchResponse {
                 canceled: true,
                 ..self.response(cancel.watch_id, None)?
@@ -115,6 +155,9 @@ impl EtcdWatch {
         &mut self,
         request: &WatchCreateRequest,
     ) -> Result<Result<(i64, u64), String>, Status> {
+        if request.start_revision < 0 {
+            return Ok(Err(Status::from(Rejection::Compacted).message().to_owned()));
+        }
         let span = steps::span(&request.key, &request.range_end);
         if matches!(&span, Span::Range { start, end: Some(end) } if end <= start) {
             return Ok(Err("mvcc: watcher range is empty".to_owned()));
@@ -180,11 +223,42 @@ impl EtcdWatch {
             }
         };
         if bytes > self.call.reply_limit() {
-            // A revision is never split. This answer makes the client read the keys again.
+            // A revision must fit in memory. This answer makes the client read the keys again.
             self.watches.cancel(id);
             return self.compacted(id, revision + 1);
         }
-        let response = self.response(id, Some(revision))?;
+        let changes = changes.into();
+        self.send_changes(UnsentChanges {
+            id,
+            revision,
+            changes,
+            has_previous,
+            share,
+        })
+        .await
+    }
+
+    /// Sends all changes, or their next fragment.
+    async fn send_changes(&mut self, mut unsent: UnsentChanges) -> Result<EncodedReply, Status> {
+        let mut response = self.response(unsent.id, Some(unsent.revision))?;
+        let (has_previous, may_split) =
+            (unsent.has_previous, self.fragmenting.contains(&unsent.id));
+        let (mut count, mut bytes) = (0, 0);
+        for (_, change) in &unsent.changes {
+            let with_change = bytes + event_bytes(change, has_previous);
+            if may_split && count > 0 && with_change > FRAGMENT_BYTES {
+                response.fragment = true;
+                break;
+            }
+            (count, bytes) = (count + 1, with_change);
+        }
+        let (changes, share) = if response.fragment {
+            let first = unsent.changes.drain(..count).collect();
+            self.unsent = Some(Box::new(unsent));
+            (first, BudgetShare::default())
+        } else {
+            (unsent.changes, unsent.share)
+        };
         let build = move || {
             let events = changes
                 .iter()
@@ -197,7 +271,8 @@ impl EtcdWatch {
         self.call.large_reply((bytes, share), build).await
     }
 
-    fn compacted(&self, id: i64, oldest: u64) -> Result<EncodedReply, Status> {
+    fn compacted(&mut self, id: i64, oldest: u64) -> Result<EncodedReply, Status> {
+        self.fragmenting.remove(&id);
         self.call.reply(&WatchResponse {
             canceled: true,
             compact_revision: oldest,
@@ -215,21 +290,25 @@ fn message_bytes(event: &SpanEvent) -> usize {
     else {
         return 0;
     };
-    let of_change = |change: KeyChange<'_>| {
-        let records = change
-            .record
-            .into_iter()
-            .chain(change.previous.filter(|_| *has_previous));
-        change.key.len()
-            + records
-                .map(|it| RECORD_BYTES + change.key.len() + it.value.len())
-                .sum::<usize>()
-    };
     changes
         .iter()
-        .filter_map(|(_, change)| change.of_key())
-        .map(of_change)
+        .map(|(_, change)| event_bytes(change, *has_previous))
         .sum()
+}
+
+fn event_bytes(change: &Change, has_previous: bool) -> usize {
+    change.of_key().map_or(
+        0,
+        |KeyChange {
+             key,
+             record,
+             previous,
+         }| {
+            let records = record.into_iter().chain(previous.filter(|_| has_previous));
+            let each = records.map(|it| RECORD_BYTES + key.len() + it.value.len());
+            EVENT_BYTES + key.len() + each.sum::<usize>()
+        },
+    )
 }
 
 fn key_event(revision: u64, change: &Change, has_previous: bool) -> Option<KeyEvent> {

@@ -135,7 +135,7 @@ impl Filter {
                 Change::Put { key, .. }
                 | Change::Delete { key, .. }
                 | Change::Expire { key, .. } => self.names.contain(key),
-                Change::Lock(change) => self.names.contain(&change.lock),
+                Change::Lock(change) => self.names.contain(change.lock.as_bytes()),
                 Change::Members { .. } => true,
             }
     }
@@ -148,7 +148,7 @@ impl Filter {
 
     /// Returns whether the filter matches this key or lock name.
     #[must_use]
-    pub fn has_name(&self, name: &str) -> bool {
+    pub fn has_name(&self, name: &[u8]) -> bool {
         self.names.contain(name)
     }
 
@@ -181,17 +181,20 @@ impl Names {
         }
     }
 
-    fn contain(&self, name: &str) -> bool {
+    fn contain(&self, name: &[u8]) -> bool {
         match self {
             Self::Prefixes(prefixes) => {
-                prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(prefix))
+                prefixes.is_empty()
+                    || prefixes
+                        .iter()
+                        .any(|prefix| name.starts_with(prefix.as_bytes()))
             }
-            Self::Key { key, children } => match name.strip_prefix(key.as_str()) {
-                Some("") => true,
+            Self::Key { key, children } => match name.strip_prefix(key.as_bytes()) {
+                Some([]) => true,
                 Some(rest) if *children => rest
-                    .strip_prefix('/')
+                    .strip_prefix(b"/")
                     .or_else(|| key.ends_with('/').then_some(rest))
-                    .is_some_and(|child| !child.is_empty() && !child.contains('/')),
+                    .is_some_and(|child| !child.is_empty() && !child.contains(&b'/')),
                 _ => false,
             },
             Self::Span(span) => span.contains(name),

@@ -53,6 +53,7 @@ pub(crate) const TAIL_BYTES: usize = 8 << 20;
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 /// Longest time that log replay waits to keep the ring within its usual limits.
 const ARCHIVE_PAUSE: Duration = Duration::from_millis(500);
+const ARCHIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum concurrent archive reads; further readers wait.
 const ARCHIVE_READS: usize = 4;
 
@@ -228,7 +229,9 @@ impl Events {
             if !is_full(&self.0.ring.read()) {
                 return;
             }
-            archived.await;
+            // The archive takes a large revision long before it has indexed it and reports progress.
+            let (Ok(()) | Err(runtime::Elapsed)) =
+                runtime::timeout(ARCHIVE_CHECK_INTERVAL, archived).await;
         }
     }
 

@@ -27,9 +27,9 @@ impl RangeEnd {
     }
 
     #[must_use]
-    pub fn is_above(&self, name: &str) -> bool {
+    pub fn is_above(&self, name: &[u8]) -> bool {
         match self {
-            Self::Before(end) => name.as_bytes() < &end[..],
+            Self::Before(end) => name < &end[..],
             Self::Open => true,
         }
     }
@@ -58,12 +58,12 @@ impl NameRange {
     }
 
     #[must_use]
-    pub fn starts_above(&self, name: &str) -> bool {
-        name.as_bytes() < &self.start[..]
+    pub fn starts_above(&self, name: &[u8]) -> bool {
+        name < &self.start[..]
     }
 
     #[must_use]
-    pub fn contains(&self, name: &str) -> bool {
+    pub fn contains(&self, name: &[u8]) -> bool {
         !self.starts_above(name) && self.end.is_above(name)
     }
 }

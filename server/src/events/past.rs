@@ -57,8 +57,8 @@ pub struct ReplacedRecords {
 
 impl ReplacedRecords {
     #[must_use]
-    pub fn of_key(key: &str, revision: u64) -> Self {
-        Self::new(NameRange::only(key.as_bytes()), revision, 1)
+    pub fn of_key(key: &[u8], revision: u64) -> Self {
+        Self::new(NameRange::only(key), revision, 1)
     }
 
     const fn new(range: NameRange, revision: u64, max_keys: usize) -> Self {
@@ -78,7 +78,7 @@ impl ReplacedRecords {
     }
 
     /// Adds a record. Returns false if its key is above the range.
-    pub fn add(&mut self, key: &str, record: PastRecord<'static>) -> bool {
+    pub fn add(&mut self, key: &[u8], record: PastRecord<'static>) -> bool {
         if self.max_keys == 0 {
             self.count += 1;
             return true;
@@ -86,8 +86,7 @@ impl ReplacedRecords {
         if !self.range.end.is_above(key) {
             return false;
         }
-        self.records
-            .extend(Key::try_from(key).map(|key| (key, record)));
+        self.records.push((Key::bound(key), record));
         if self.records.len() >= 2 * self.max_keys {
             self.sort_and_trim();
         }
@@ -275,9 +274,9 @@ impl KeySource for PastKeys<'_> {
 
     fn keys_from<'a>(
         &'a self,
-        start: &'a str,
+        start: &'a [u8],
     ) -> impl Iterator<Item = (Cow<'a, Key>, PastRecord<'a>)> {
-        let start = Bytes::copy_from_slice(start.as_bytes().max(&self.range.start));
+        let start = Bytes::copy_from_slice(start.max(&self.range.start));
         let mut next = RangeEnd::Before(start);
         let windows = std::iter::from_fn(move || {
             let start = next.bound().filter(|_| next < self.range.end)?.clone();

@@ -56,7 +56,7 @@ impl RangeTree {
     }
 
     /// Calls `found` once for each range that contains any of the sorted `names`.
-    pub(super) fn find(&self, names: &[&str], found: &mut impl FnMut(u64)) {
+    pub(super) fn find(&self, names: &[&[u8]], found: &mut impl FnMut(u64)) {
         let Some(node) = &self.0 else { return };
         let names = &names[..names.partition_point(|name| node.highest_end.is_above(name))];
         if names.is_empty() {

@@ -99,7 +99,7 @@ impl WatchIndex {
     /// Wakes the watches that a change set may match. Each topic is visited at most once per kind.
     pub(super) fn match_set(&mut self, set: &ChangeSet) {
         let mut matched = Vec::new();
-        let mut find = |kind: ChangeKind, names: &[&str]| {
+        let mut find = |kind: ChangeKind, names: &[&[u8]]| {
             self.tree.find(names, &mut |id| {
                 if self.topics[&id].kinds & kind.bit() != 0 {
                     matched.push(id);

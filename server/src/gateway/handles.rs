@@ -14,7 +14,9 @@ use crate::multi::{self, Multi, PeerContact};
 use crate::node::locks::Hold;
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
 use crate::node::watch::spans::SpanStream;
-use crate::node::{Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView};
+use crate::node::{
+    Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView, WriteRequest,
+};
 use crate::state::{
     Batch, BatchOutcome, Change, ChangeSet, Key, LockName, Op, Record, Rejection, RequestId,
     SettledRequest, Span, State,
@@ -32,6 +34,10 @@ impl StatusView {
 
     pub(crate) fn leader_id(&self) -> Option<u64> {
         self.0.leader_id()
+    }
+
+    pub(crate) async fn has_format(&self, format: u8) -> Result<bool, ServiceError> {
+        self.0.has_format(format).await
     }
 
     pub(crate) fn is_removed(&self) -> bool {
@@ -161,6 +167,19 @@ impl DataReader {
         state: &State,
     ) -> Result<(), ServiceError> {
         self.0.check_revocations_kept(op, state)
+    }
+}
+
+/// One write that was permitted earlier. It takes back another write, so it stays permitted when the
+/// token has ended or the node is stopping.
+pub(crate) struct CleanupWrite {
+    pub(super) node: Arc<Node>,
+    pub(super) request: WriteRequest,
+}
+
+impl CleanupWrite {
+    pub(crate) async fn run(&self) -> Result<(), ServiceError> {
+        self.node.write(self.request.clone()).await.map(drop)
     }
 }
 

@@ -8,16 +8,18 @@ mod caller;
 mod error;
 mod guarded;
 mod handles;
+mod lease_access;
 mod need;
 mod operations;
 mod wide_deletes;
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use conclave_shared::{NodeStatus, Role};
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::clock;
@@ -29,6 +31,8 @@ use crate::state::LEASE_FORMAT;
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
 pub(crate) use need::{Need, ReadNeed};
+
+const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A request to move this node into another cluster.
 #[derive(Debug)]
@@ -69,8 +73,11 @@ struct GatewayInner {
     waiting: ArcSwapOption<String>,
     mover: ArcSwapOption<mpsc::Sender<Move>>,
     multi: OnceLock<Multi>,
+    ownerless_lease_users: OnceLock<Vec<String>>,
     draining: CancellationToken,
     pins: Pins,
+    /// Held by the one call that polls for the end of the start.
+    start_poller: Mutex<()>,
 }
 
 impl fmt::Debug for Gateway {
@@ -97,8 +104,10 @@ impl Gateway {
             waiting: ArcSwapOption::empty(),
             mover: ArcSwapOption::empty(),
             multi: OnceLock::new(),
+            ownerless_lease_users: OnceLock::new(),
             draining: CancellationToken::new(),
             pins: Pins::default(),
+            start_poller: Mutex::default(),
         });
         Self {
             shared,
@@ -252,6 +261,31 @@ impl Gateway {
             }
             Ok(_) => None,
         }
+    }
+
+    /// See [`Node::has_started`].
+    pub(crate) fn has_started(&self) -> bool {
+        self.shared
+            .node
+            .load()
+            .as_ref()
+            .is_some_and(|node| node.has_started())
+    }
+
+    /// Waits at most `limit` for [`Self::has_started`], and returns it. Cancel safe.
+    pub(crate) async fn starts_within(&self, limit: Duration) -> bool {
+        let started = async {
+            let _turn = self.shared.start_poller.lock().await;
+            while !self.has_started() {
+                tokio::time::sleep(START_POLL_INTERVAL).await;
+            }
+        };
+        self.has_started() || tokio::time::timeout(limit, started).await.is_ok()
+    }
+
+    /// See [`Node::finds_leader`]. Needs no token.
+    pub(crate) async fn finds_leader(&self) -> Result<bool, ServiceError> {
+        Ok(self.unchecked_node()?.finds_leader().await)
     }
 
     /// Returns true once the node's state has been current since it started.

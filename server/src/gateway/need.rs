@@ -7,13 +7,13 @@ use super::GatewayError;
 use crate::events::{ChangeKind, Filter};
 use crate::mutants::{self, Mutant};
 use crate::node::WriteRequest;
-use crate::state::{Batch, Op, Release, Span, Step, TxnCommand, TxnCondition, TxnOp};
+use crate::state::{Batch, Key, Op, Release, Span, Step, TxnCommand, TxnCondition, TxnOp};
 
 /// Compaction needs the right to write this key, in which Kubernetes records its compactions.
 const COMPACTION_KEY: &str = "compact_rev_key";
 
 /// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
-/// of a listing.
+/// of a listing. For a binary key it is the [leading text](crate::state::leading_text).
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Need<'a> {
     Status,
@@ -132,9 +132,9 @@ impl<'a> PermissionCheck<'a> {
 
     fn operation(&mut self, op: &'a Op) -> PermissionResult<'a> {
         match op {
-            Op::Put { put, .. } => self.write(&put.key),
-            Op::PutMany { puts } => puts.iter().try_for_each(|put| self.write(&put.key)),
-            Op::Delete { key, .. } => self.write(key),
+            Op::Put { put, .. } => self.write_key(&put.key),
+            Op::PutMany { puts } => puts.iter().try_for_each(|put| self.write_key(&put.key)),
+            Op::Delete { key, .. } => self.write_key(key),
             Op::DeletePrefix { prefix } => self.delete_prefix(prefix),
             Op::Transaction(transaction) => self.transaction(transaction),
             Op::Batch(batch) => self.batch(batch),
@@ -167,13 +167,13 @@ impl<'a> PermissionCheck<'a> {
             .conditions
             .iter()
             .try_for_each(|condition| match condition {
-                TxnCondition::Key { key, .. } => self.require(Permission::Read(key)),
+                TxnCondition::Key { key, .. } => self.require(Permission::Read(key.leading_text())),
                 TxnCondition::Lock { lock, .. } => self.read_lock(lock),
             })?;
         transaction.operations().try_for_each(|op| match op {
-            TxnOp::Get { key } => self.require(Permission::Read(key)),
-            TxnOp::Put { put, .. } => self.write(&put.key),
-            TxnOp::Delete { key, .. } => self.write(key),
+            TxnOp::Get { key } => self.require(Permission::Read(key.leading_text())),
+            TxnOp::Put { put, .. } => self.write_key(&put.key),
+            TxnOp::Delete { key, .. } => self.write_key(key),
             TxnOp::DeletePrefix { prefix } => self.delete_prefix(prefix),
         })
     }
@@ -185,7 +185,7 @@ impl<'a> PermissionCheck<'a> {
                 .iter()
                 .try_for_each(|it| self.read_span(&it.span)),
             Step::Range(query) => self.read_span(&query.span),
-            Step::Put(step) => self.write(&step.put.key),
+            Step::Put(step) => self.write_key(&step.put.key),
             Step::Delete { span, .. } if span.overlaps(ADMIN_KEYS) => {
                 let start = String::from_utf8_lossy(span.start());
                 self.audited(format!("delete keys from {start:?} on"), Permission::Admin)
@@ -217,6 +217,14 @@ impl<'a> PermissionCheck<'a> {
             .or_else(|_| self.require(Permission::Read(name)))
     }
 
+    fn write_key(&mut self, key: &'a Key) -> PermissionResult<'a> {
+        if key.starts_with(ADMIN_KEYS) {
+            self.audited(format!("change {key:?}"), Permission::Admin)
+        } else {
+            self.write(key.leading_text())
+        }
+    }
+
     fn write(&mut self, key: &'a str) -> PermissionResult<'a> {
         match key.starts_with(ADMIN_KEYS) {
             true => self.audited(format!("change {key:?}"), Permission::Admin),
@@ -233,7 +241,7 @@ impl<'a> PermissionCheck<'a> {
 
     fn audited(&mut self, action: String, needed: Permission<&'a str>) -> PermissionResult<'a> {
         self.audited = Some(match self.audited.take() {
-            Some(earlier) => format!("{earlier}, {action}"),
+            Some(earlier) => earlier + ", " + &action,
             None => action,
         });
         self.require(needed)

@@ -7,7 +7,7 @@ use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberPlan;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::handles::{Admin, DataReader, LockAccess, MultiStatusView, StatusView};
+use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
 use super::{Gateway, GatewayError, Need, ReadNeed, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
 use crate::node::locks::ClaimRequest;
@@ -95,6 +95,18 @@ impl Gateway {
             wide_deletes::join(&mut answer.value);
         }
         Ok(answer)
+    }
+
+    pub(crate) fn cleanup(&self, op: Op) -> Result<CleanupWrite, GatewayError> {
+        let request = WriteRequest {
+            client: self.client_label(None),
+            ..WriteRequest::own(op)
+        };
+        self.check_changes()?;
+        Ok(CleanupWrite {
+            node: self.node(Need::Request(&request))?,
+            request,
+        })
     }
 
     /// Renews a lease of the caller, and returns its TTL in milliseconds.

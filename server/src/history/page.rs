@@ -87,12 +87,12 @@ pub(super) fn page_name(first: u64) -> [u8; 9] {
     name
 }
 
-pub(super) fn end_name(key: &str, revision: u64) -> Vec<u8> {
+pub(super) fn end_name(key: &[u8], revision: u64) -> Vec<u8> {
     let mut name = Vec::with_capacity(11 + key.len());
     name.push(b'e');
-    // A key has at most 1,024 bytes.
+    // A key has at most 4,096 bytes.
     name.extend((key.len() as u16).to_be_bytes());
-    name.extend(key.as_bytes());
+    name.extend(key);
     name.extend(revision.to_be_bytes());
     name
 }
@@ -118,7 +118,7 @@ pub(super) fn number(bytes: &[u8], skip: usize) -> io::Result<u64> {
 }
 
 /// Returns the keys that a change set deletes or expires.
-pub(super) fn ends(set: &ChangeSet) -> impl Iterator<Item = &str> {
+pub(super) fn ends(set: &ChangeSet) -> impl Iterator<Item = &[u8]> {
     set.changes.iter().filter_map(|change| match change {
         Change::Delete { key, .. } | Change::Expire { key, .. } => Some(&**key),
         Change::Put { .. } | Change::Lock(_) | Change::Members { .. } => None,

@@ -71,7 +71,7 @@ impl History {
     /// `Behind`, `TooFar` if the page limit is reached before any version is found, or `Failed`.
     pub fn versions(
         &self,
-        key: &str,
+        key: &[u8],
         current: Option<&Record>,
         before: Option<u64>,
         most: usize,
@@ -88,7 +88,7 @@ impl History {
     /// `Gone`, `Behind`, or `Failed`.
     pub fn value_at(
         &self,
-        key: &str,
+        key: &[u8],
         current: Option<&Arc<Record>>,
         revision: u64,
     ) -> Result<Option<Arc<Record>>, HistoryError> {
@@ -113,7 +113,7 @@ impl History {
     ///
     /// `Gone`, `TooFar`, or `Failed`.
     pub fn revision_at(&self, wall_ms: u64) -> Result<u64, HistoryError> {
-        self.0.walk(("", PAGES), |walk| walk.revision_at(wall_ms))
+        self.0.walk((&[], PAGES), |walk| walk.revision_at(wall_ms))
     }
 }
 
@@ -130,7 +130,7 @@ impl HistoryInner {
     /// Runs a backward query over a key's changes, reading at most `pages` pages.
     pub(super) fn walk<T>(
         &self,
-        (key, pages): (&str, u32),
+        (key, pages): (&[u8], u32),
         ask: impl FnOnce(&mut Walk<'_>) -> Result<T, HistoryError>,
     ) -> Result<T, HistoryError> {
         let open = self.open.read().clone();
@@ -162,7 +162,7 @@ impl HistoryInner {
 pub(super) struct Walk<'a> {
     inner: &'a HistoryInner,
     store: &'a Store,
-    key: &'a str,
+    key: &'a [u8],
     /// The open page as of the start of the query.
     open: Vec<Arc<RingEntry>>,
     /// The page that was read last: a key's next older change is often in it.
@@ -403,7 +403,7 @@ fn newest(current: Option<&Record>) -> VersionCursor {
     }
 }
 
-fn step_of(set: &ChangeSet, wanted: &str) -> Option<VersionStep> {
+fn step_of(set: &ChangeSet, wanted: &[u8]) -> Option<VersionStep> {
     let (change, record, previous) = set.changes.iter().find_map(|change| match change {
         Change::Put {
             key,

@@ -127,7 +127,7 @@ impl HistoryInner {
                     upto,
                     is_for_past: true,
                 };
-                let add = |replaced: &mut ReplacedRecords, key: &str, posting: &Posting| {
+                let add = |replaced: &mut ReplacedRecords, key: &[u8], posting: &Posting| {
                     posting.revision <= position
                         || replaced.add(key, PastRecord::ReplacedBy(posting.location))
                 };
@@ -161,7 +161,7 @@ impl HistoryInner {
     /// Returns the record at `revision` of a key that has changed since.
     pub(super) fn replaced_value(
         &self,
-        key: &str,
+        key: &[u8],
         revision: u64,
     ) -> Result<Option<Arc<Record>>, MissingChanges> {
         let mut replaced = ReplacedRecords::of_key(key, revision);

@@ -14,7 +14,7 @@ use crate::multi::{
     self, ChangeId, Content, Error, MultiOutcome, MultiState, MultiWrite, Sibling, distinct,
 };
 use crate::serving::Edge;
-use crate::state::Key;
+use crate::state::TextKey;
 
 /// The hint for features that multi-master keys do not support.
 const ELSEWHERE: &str =
@@ -71,7 +71,10 @@ pub(crate) async fn state(edge: &Edge, prefix: &str) -> Result<MultiState, Failu
 
 /// Parses `Conclave-Context` into the ids of the values that a write replaces; `None` without that
 /// header. Refuses headers that multi-master keys do not support.
-pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<ChangeId>>, Failure> {
+pub(crate) fn context(
+    headers: &HeaderMap,
+    key: &TextKey,
+) -> Result<Option<Vec<ChangeId>>, Failure> {
     for name in [IF_MATCH, IF_NONE_MATCH, TTL, LOCK, IDEMPOTENCY_KEY] {
         if headers.contains_key(&name) {
             return Err(Failure::invalid(format!("header `{name}`: {ELSEWHERE}")));
@@ -91,7 +94,7 @@ pub(crate) fn context(headers: &HeaderMap, key: &Key) -> Result<Option<Vec<Chang
 /// Writes a key, or deletes it if `content` is `None`.
 pub(crate) async fn write(
     edge: &Edge,
-    key: &Key,
+    key: &TextKey,
     context: Option<Vec<ChangeId>>,
     content: Option<Content>,
 ) -> Result<MultiOutcome, Failure> {
@@ -107,7 +110,7 @@ pub(crate) async fn write(
 }
 
 /// Returns the error for a key that this node does not have.
-pub(crate) fn not_found(key: &Key) -> Failure {
+pub(crate) fn not_found(key: &TextKey) -> Failure {
     let detail = format!("this node has no key `{key}`");
     Failure::new(ErrorCode::KeyNotFound, detail)
 }

@@ -1,5 +1,6 @@
 //! Renders records and outcomes for the native and the compatibility APIs.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -18,7 +19,7 @@ use super::error::Failure;
 use super::headers;
 use super::request::conditions;
 use crate::node::{Answer, AnswerMeta, ServiceError};
-use crate::state::{HolderInfo, Outcome, Record, Rejection, SessionId, Stamps};
+use crate::state::{HolderInfo, Key, Outcome, Record, Rejection, SessionId, Stamps};
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 pub(crate) const PLAIN: &str = "text/plain";
@@ -36,11 +37,11 @@ pub(crate) enum ListDetail {
 /// Returns a record's JSON form without copying its strings. The remaining TTL is computed at
 /// `now_ms`, a time on the replicated log's clock.
 pub(crate) fn envelope_ref<'a>(
-    key: &'a str,
+    key: &'a Key,
     record: &'a Record,
     show: ListDetail,
     now_ms: u64,
-) -> Envelope<&'a str> {
+) -> Envelope<Cow<'a, str>> {
     let text = std::str::from_utf8(&record.value);
     let (value, value_base64, value_bytes) = match (show, text) {
         (ListDetail::KeysOnly, _) => (None, None, Some(record.value.len() as u64)),
@@ -48,26 +49,28 @@ pub(crate) fn envelope_ref<'a>(
         (ListDetail::Values, Err(_)) => (None, Some(BASE64_STANDARD.encode(&record.value)), None),
     };
     Envelope {
-        key,
-        value,
+        key: key.shown(),
+        key_base64: key.base64(),
+        value: value.map(Cow::from),
         value_base64,
         value_bytes,
-        content_type: record.content_type(),
+        content_type: Cow::Borrowed(record.content_type()),
         create_revision: record.create_revision,
         mod_revision: record.mod_revision,
         version: record.version,
         ttl_ms: record.ttl_ms(now_ms),
         lease: record.lease().map(|id| id.to_string()),
-        origin: record.origin(),
+        origin: record.origin().into(),
     }
 }
 
 /// As `envelope_ref`, but owns its strings and always includes the value.
-pub(crate) fn envelope(key: &str, record: &Record, now_ms: u64) -> Envelope {
+pub(crate) fn envelope(key: &Key, record: &Record, now_ms: u64) -> Envelope {
     let shown = envelope_ref(key, record, ListDetail::Values, now_ms);
     Envelope {
-        key: key.to_owned(),
-        value: shown.value.map(str::to_owned),
+        key: shown.key.into_owned(),
+        key_base64: shown.key_base64,
+        value: shown.value.map(Cow::into_owned),
         value_base64: shown.value_base64,
         value_bytes: None,
         content_type: record.content_type().to_string(),
@@ -115,7 +118,7 @@ pub(crate) fn sandboxed(value: Bytes, stored_as: &Arc<str>) -> Response {
 /// 9110 §13.2.2). `None` if the conditions hold.
 pub(crate) fn unmet(
     request_headers: &HeaderMap,
-    key: &str,
+    key: &Key,
     record: &Arc<Record>,
     meta: &AnswerMeta,
 ) -> Option<Result<Response, Failure>> {
@@ -190,16 +193,21 @@ pub(crate) fn text(status: StatusCode, text: impl Into<Body>) -> Response {
 }
 
 /// Returns the error for a missing key, with the revision of the read.
-pub(crate) fn key_not_found(key: &str, meta: AnswerMeta) -> Failure {
+pub(crate) fn key_not_found(key: &Key, meta: AnswerMeta) -> Failure {
     Failure::new(ErrorCode::KeyNotFound, format!("there is no key `{key}`")).with_meta(meta)
 }
 
 /// Returns an applied outcome unchanged, and converts a rejection into its error response.
 /// `subject` is the key, prefix or lock name for the error message.
-pub(crate) fn applied(subject: &str, answer: Answer<Outcome>) -> Result<Answer<Outcome>, Failure> {
+pub(crate) fn applied(
+    subject: impl AsRef<[u8]>,
+    answer: Answer<Outcome>,
+) -> Result<Answer<Outcome>, Failure> {
     let Answer { value, meta } = answer;
     match value {
-        Outcome::Rejected(rejection) => Err(rejected(subject, rejection, meta)),
+        Outcome::Rejected(rejection) => {
+            Err(rejected(&Key::bound(subject.as_ref()), rejection, meta))
+        }
         value => Ok(Answer { value, meta }),
     }
 }
@@ -233,7 +241,7 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
     ))
 }
 
-fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
+fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) -> Failure {
     match rejection {
         Rejection::KeyNotFound => key_not_found(subject, meta),
         Rejection::PreconditionFailed { current } => {
@@ -276,7 +284,7 @@ fn rejected(subject: &str, rejection: Rejection, meta: AnswerMeta) -> Failure {
             Failure::new(ErrorCode::LockNotHeld, detail).with_meta(meta)
         }
         Rejection::LockHeld { holder, position } => {
-            lock_held(subject, holder.as_ref(), (None, position), meta)
+            lock_held(&subject.shown(), holder.as_ref(), (None, position), meta)
         }
         Rejection::LockQueueFull => {
             let most = limits::LOCK_WAITERS;
@@ -343,7 +351,7 @@ pub(crate) fn held_by(holder: &HolderInfo) -> LockHolder {
     }
 }
 
-fn precondition_failed(key: &str, current: Option<&Arc<Record>>, meta: AnswerMeta) -> Failure {
+fn precondition_failed(key: &Key, current: Option<&Arc<Record>>, meta: AnswerMeta) -> Failure {
     let detail = match current {
         _ if meta.replayed => {
             format!("the condition on `{key}` did not hold when this request was first applied")
@@ -424,14 +432,20 @@ pub(crate) mod tests {
     fn envelopes_read_back_as_the_shared_type() {
         for value in [&b"text"[..], b"\xff\x00", b""] {
             let record = record(value, "x/y");
-            let shown = envelope_ref("a/b", &record, ListDetail::Values, 0);
+            let key = Key::bound(b"a/\xff");
+            let shown = envelope_ref(&key, &record, ListDetail::Values, 0);
             let read: Envelope =
                 serde_json::from_str(&serde_json::to_string(&shown).unwrap()).unwrap();
-            assert_eq!(read, envelope("a/b", &record, 0));
+            assert_eq!(read, envelope(&key, &record, 0));
         }
         let record = record(b"text", "x/y");
-        let keys =
-            serde_json::to_value(envelope_ref("k", &record, ListDetail::KeysOnly, 0)).unwrap();
+        let keys = serde_json::to_value(envelope_ref(
+            &Key::bound(b"k"),
+            &record,
+            ListDetail::KeysOnly,
+            0,
+        ))
+        .unwrap();
         assert_eq!((keys.get("value"), &keys["value_bytes"]), (None, &4.into()));
     }
 

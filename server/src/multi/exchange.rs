@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::recent::MultiView;
 use super::state::{ChangeId, MultiChange, MultiState, Sibling, StateCopy};
-use crate::state::Key;
+use crate::state::TextKey;
 
 /// Frame size limit, bytes; a single change may exceed it.
 const FRAME_BYTES: usize = 256 << 10;
@@ -52,7 +52,7 @@ pub enum SyncMessage {
         /// The change ids of all values in this part, grouped by run.
         names: Vec<(u64, Vec<u64>)>,
         /// Those values that the receiver may lack.
-        values: Vec<(Key, Sibling)>,
+        values: Vec<(TextKey, Sibling)>,
     },
     End,
 }
@@ -192,7 +192,7 @@ pub struct Frames {
 enum CopyCursor {
     Start,
     /// Resume after this key, or start at the first key if `None`.
-    After(Option<Key>),
+    After(Option<TextKey>),
     End,
     Over,
 }
@@ -207,7 +207,7 @@ impl Frames {
         }
     }
 
-    fn part(&self, after: Option<&Key>) -> (SyncMessage, Option<Key>) {
+    fn part(&self, after: Option<&TextKey>) -> (SyncMessage, Option<TextKey>) {
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
         let mut names: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         let (mut values, mut bytes, mut end) = (Vec::new(), 0, None);
@@ -254,7 +254,7 @@ impl Iterator for Frames {
 
 impl StateCopy {
     /// Adds a part of a copy.
-    pub fn add(&mut self, names: Vec<(u64, Vec<u64>)>, values: Vec<(Key, Sibling)>) {
+    pub fn add(&mut self, names: Vec<(u64, Vec<u64>)>, values: Vec<(TextKey, Sibling)>) {
         let names = names.into_iter();
         let names = names.flat_map(|(run, all)| all.into_iter().map(move |n| ChangeId { run, n }));
         self.names.extend(names);
@@ -277,7 +277,7 @@ mod tests {
         let mut writer = ViewWriter::default();
         for at in 0..2_000 {
             let write = MultiWrite {
-                key: Key::try_from(format!("key-{}", at % keys).as_str()).unwrap(),
+                key: TextKey::try_from(format!("key-{}", at % keys).as_str()).unwrap(),
                 context: None,
                 content: Some(Content {
                     bytes: Bytes::from(at.to_string()),
@@ -310,7 +310,7 @@ mod tests {
         let mut state = MultiState::default();
         for n in 1..=VALUES {
             let write = MultiWrite {
-                key: Key::try_from(format!("key-{n}").as_str()).unwrap(),
+                key: TextKey::try_from(format!("key-{n}").as_str()).unwrap(),
                 context: None,
                 content: Some(Content {
                     bytes: Bytes::from(vec![b'x'; FRAME_BYTES / 3]),

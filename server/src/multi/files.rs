@@ -304,7 +304,7 @@ mod tests {
 
     use super::*;
     use crate::multi::state::{ChangeId, Content, MultiWrite};
-    use crate::state::{Key, shared};
+    use crate::state::{TextKey, shared};
 
     /// Writes `values` values, one per record, and returns the resulting state.
     fn fill(directory: &Path, run: u64, values: u64) -> (Files, ViewWriter) {
@@ -313,7 +313,7 @@ mod tests {
         let mut files = files.unwrap_or_else(|| Files::create(directory).unwrap());
         for n in 1..=values {
             let request = MultiWrite {
-                key: Key::try_from(format!("key{}", n % 3).as_str()).unwrap(),
+                key: TextKey::try_from(format!("key{}", n % 3).as_str()).unwrap(),
                 context: (n % 2 == 0).then(Vec::new),
                 content: Some(Content {
                     bytes: Bytes::from(n.to_string()),
@@ -405,7 +405,7 @@ mod tests {
     fn a_record_has_these_bytes() {
         let change = MultiChange {
             name: ChangeId { run: 300, n: 1 },
-            key: Key::try_from("a").unwrap(),
+            key: TextKey::try_from("a").unwrap(),
             replaces: vec![ChangeId { run: 2, n: 5 }],
             content: Some(Content {
                 bytes: Bytes::from("v"),

@@ -174,13 +174,13 @@ mod tests {
     use super::*;
     use crate::clock;
     use crate::multi::state::{ChangeId, Content, MultiWrite};
-    use crate::state::{Key, shared};
+    use crate::state::{TextKey, shared};
 
     fn state(run: u64, changes: u64) -> MultiState {
         let mut state = MultiState::default();
         for n in 1..=changes {
             let write = MultiWrite {
-                key: Key::try_from("a").unwrap(),
+                key: TextKey::try_from("a").unwrap(),
                 context: None,
                 content: Some(Content {
                     bytes: Bytes::new(),

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::mutants::{self, Mutant};
-use crate::state::{ContentType, Key, decode_shared, footprint};
+use crate::state::{ContentType, TextKey, decode_shared, footprint};
 
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
 pub const VALUES: usize = 16;
@@ -58,7 +58,7 @@ pub struct Sibling {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MultiChange {
     pub name: ChangeId,
-    pub key: Key,
+    pub key: TextKey,
     /// The values that this change replaces.
     pub replaces: Vec<ChangeId>,
     /// `None`: a delete.
@@ -81,7 +81,7 @@ impl MultiChange {
 /// A client's write request.
 #[derive(Debug, Clone)]
 pub struct MultiWrite {
-    pub key: Key,
+    pub key: TextKey,
     /// The values to replace; `None` replaces all values that the key has on this node.
     pub context: Option<Vec<ChangeId>>,
     /// `None`: a delete.
@@ -109,7 +109,7 @@ pub struct StateCopy {
     pub early: Vec<ChangeId>,
     /// The change ids of all values, including those omitted from `values`.
     pub names: BTreeSet<ChangeId>,
-    pub values: Vec<(Key, Sibling)>,
+    pub values: Vec<(TextKey, Sibling)>,
 }
 
 /// All multi-master keys. A clone is a point-in-time copy and takes constant time.
@@ -117,7 +117,7 @@ pub struct StateCopy {
 pub struct MultiState {
     seen: OrdMap<u64, u64>,
     /// Each key's values, newest first.
-    live: OrdMap<Key, Arc<[Sibling]>>,
+    live: OrdMap<TextKey, Arc<[Sibling]>>,
     early: OrdSet<ChangeId>,
     bytes: u64,
     footprint: u64,
@@ -147,7 +147,7 @@ impl MultiState {
     }
 
     /// Returns the keys in byte order, starting at the bound `from`.
-    pub fn range(&self, from: Bound<&str>) -> impl Iterator<Item = (&Key, &[Sibling])> {
+    pub fn range(&self, from: Bound<&str>) -> impl Iterator<Item = (&TextKey, &[Sibling])> {
         let keys = self.live.range::<_, str>((from, Bound::Unbounded));
         keys.map(|(key, values)| (key, &**values))
     }
@@ -208,7 +208,7 @@ impl MultiState {
         };
         let replaced = self.values(&write.key).iter().filter(is_replaced);
         write.content.as_ref().is_some_and(|new| {
-            footprint(&write.key, &new.bytes, &new.content_type)
+            footprint(write.key.as_bytes(), &new.bytes, &new.content_type)
                 > footprint_of(&write.key, replaced)
         })
     }
@@ -360,7 +360,7 @@ impl MultiState {
         }
     }
 
-    fn set(&mut self, key: &Key, mut values: Vec<Sibling>) {
+    fn set(&mut self, key: &TextKey, mut values: Vec<Sibling>) {
         values.sort_unstable_by_key(|value| std::cmp::Reverse((value.written_ms, value.name)));
         let new: Arc<[Sibling]> = values.into();
         let (bytes, is_conflict, hash) = figures(key, &new);
@@ -384,7 +384,7 @@ impl MultiState {
 
 /// Returns the size of a key with its values, whether the values are in conflict, and the key's
 /// part of the state's hash.
-fn figures(key: &Key, values: &[Sibling]) -> (u64, bool, u64) {
+fn figures(key: &TextKey, values: &[Sibling]) -> (u64, bool, u64) {
     let bytes = |value: &Sibling| (key.len() + value.content.bytes.len()) as u64;
     let digest = |value: &Sibling| {
         let ChangeId { run, n } = value.name;
@@ -397,10 +397,10 @@ fn figures(key: &Key, values: &[Sibling]) -> (u64, bool, u64) {
     )
 }
 
-fn footprint_of<'a>(key: &Key, values: impl Iterator<Item = &'a Sibling>) -> u64 {
+fn footprint_of<'a>(key: &TextKey, values: impl Iterator<Item = &'a Sibling>) -> u64 {
     let contents = values.map(|value| &value.content);
     contents
-        .map(|it| footprint(key, &it.bytes, &it.content_type))
+        .map(|it| footprint(key.as_bytes(), &it.bytes, &it.content_type))
         .sum()
 }
 
@@ -431,7 +431,7 @@ mod tests {
         wall_ms: u64,
     ) {
         let write = MultiWrite {
-            key: Key::try_from("k").unwrap(),
+            key: TextKey::try_from("k").unwrap(),
             context,
             content: Some(Content {
                 bytes: Bytes::copy_from_slice(value.as_bytes()),
@@ -469,7 +469,7 @@ mod tests {
         }
         assert_eq!((state.values("k").len(), state.conflicts()), (VALUES, 1));
         let write = MultiWrite {
-            key: Key::try_from("k").unwrap(),
+            key: TextKey::try_from("k").unwrap(),
             context: Some(Vec::new()),
             content: Some(state.values("k")[0].content.clone()),
         };

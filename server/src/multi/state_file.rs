@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{self, damaged, encode, named};
 use super::state::{ChangeId, MultiState, Sibling, StateCopy};
-use crate::state::Key;
+use crate::state::TextKey;
 
 /// Approximate size of one record.
 const PART_BYTES: usize = 1 << 20;
@@ -23,7 +23,7 @@ enum StateRecord {
         seen: Vec<(u64, u64)>,
         early: Vec<ChangeId>,
     },
-    Values(Vec<(Key, Sibling)>),
+    Values(Vec<(TextKey, Sibling)>),
     /// Ends the file, with the total number of values.
     End(u64),
 }
@@ -49,7 +49,7 @@ pub fn records(state: MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> +
     parts.map(|part| encode(&part))
 }
 
-fn values_after(state: &MultiState, after: Option<&Key>) -> Vec<(Key, Sibling)> {
+fn values_after(state: &MultiState, after: Option<&TextKey>) -> Vec<(TextKey, Sibling)> {
     let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
     let (mut part, mut bytes) = (Vec::new(), 0);
     for (key, values) in state.range(from) {

@@ -15,7 +15,7 @@ use super::recent::ViewWriter;
 use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy, new_run};
 use crate::clock;
 use crate::mutants::{self, Mutant};
-use crate::state::{Key, shared};
+use crate::state::{TextKey, shared};
 use crate::util::testing::{Xorshift, rounds};
 
 const SCHEDULES: u64 = 2_000;
@@ -186,7 +186,7 @@ impl MultiSim {
             content_type: shared("text/plain"),
         });
         let write = MultiWrite {
-            key: Key::try_from(key).expect("a key"),
+            key: TextKey::try_from(key).expect("a key"),
             context,
             content,
         };

@@ -123,6 +123,10 @@ pub enum ServiceError {
     MembersTooOld(String),
     #[error(transparent)]
     Lease(#[from] LeaseRefusal),
+    #[error(
+        "data format 5 needs every member to be reachable and to run version 0.4.0 or later: {0}"
+    )]
+    MembersTooOldForFormat5(String),
 }
 
 impl ServiceError {
@@ -160,7 +164,7 @@ impl ServiceError {
                 ErrorCode::TooLarge
             }
             Self::ReadOnly => ErrorCode::ReadOnly,
-            Self::MembersTooOld(_) => ErrorCode::MembersTooOld,
+            Self::MembersTooOld(_) | Self::MembersTooOldForFormat5(_) => ErrorCode::MembersTooOld,
             Self::Lease(LeaseRefusal::Gone(_)) => ErrorCode::LeaseGone,
             Self::Lease(LeaseRefusal::Exists(_)) => ErrorCode::LeaseExists,
             Self::Lease(LeaseRefusal::NotOwner(_)) => ErrorCode::Forbidden,

@@ -3,14 +3,17 @@
 
 use std::time::Duration;
 
-use conclave_shared::ReadLevel;
+use conclave_shared::{ReadLevel, limits};
 
 use super::consensus::{Facts, Leader};
 use super::members::add::unexpected;
 use super::{Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
 use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
-use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, LeaseRefusal, Op};
+use crate::state::{
+    BINARY_FORMAT, BINARY_FORMAT_ADVICE, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, LeaseRefusal,
+    Op,
+};
 use crate::{clock, runtime};
 
 /// Longest wait for the leader to switch.
@@ -32,18 +35,18 @@ impl Node {
             .read(|view| view.state.format())
     }
 
-    /// Switches the cluster to [`LEASE_FORMAT`], and waits until this node has applied the switch.
+    /// Switches the cluster to `format`, and waits until this node has applied the switch.
     ///
     /// # Errors
     ///
     /// `MembersTooOld`, `NoLeader`, `NotCaughtUp`, `DiskFull`. The call is safe to repeat.
-    pub async fn raise_format(&self) -> Result<(), ServiceError> {
-        if self.format() >= LEASE_FORMAT {
+    pub async fn raise_format(&self, format: u8) -> Result<(), ServiceError> {
+        if self.format() >= format {
             return Ok(());
         }
         let deadline = clock::now() + self.leader_wait();
-        let here = |_| self.raise_format_here();
-        let at_leader = |leader| self.raise_format_at(leader);
+        let here = |_| self.raise_format_here(format);
+        let at_leader = |leader| self.raise_format_at(leader, format);
         let raised = self.here_or_at_leader(Routing::Forward, |_| deadline, here, at_leader);
         match raised.await {
             Ok(index) => self.wait_applied(index, self.apply_wait()).await,
@@ -57,10 +60,10 @@ impl Node {
         }
     }
 
-    /// Repeats [`Self::raise_format`] until it succeeds.
+    /// Repeats the switch to [`LEASE_FORMAT`] until it succeeds.
     pub async fn keep_raising_format(self) {
         let mut logged = None;
-        while let Err(error) = self.raise_format().await {
+        while let Err(error) = self.raise_format(LEASE_FORMAT).await {
             if matches!(error, ServiceError::MembersTooOld(_)) && logged.as_ref() != Some(&error) {
                 tracing::warn!("the etcd API takes no writes yet: {error}");
                 logged = Some(error);
@@ -80,11 +83,8 @@ impl Node {
                 "`format` is {format}; the newest data format of this version is {HIGHEST_FORMAT}"
             )));
         }
-        if format >= LEASE_FORMAT {
-            self.raise_format().await?;
-        } else {
-            self.has_lease_format().await?;
-        }
+        self.raise_format(format).await?;
+        self.has_format(HIGHEST_FORMAT).await?;
         Ok(self.format())
     }
 
@@ -119,18 +119,22 @@ impl Node {
                 return Ok(());
             }
         }
-        self.raise_format().await
+        self.raise_format(LEASE_FORMAT).await
     }
 
-    async fn raise_format_at(&self, leader: Leader) -> Result<u64, ServiceError> {
+    async fn raise_format_at(&self, leader: Leader, format: u8) -> Result<u64, ServiceError> {
         // An earlier version would close the connection at a request that it cannot decode.
         let status = self.ask_peer(leader.id).await;
         let status = status.map_err(|why| self.no_leader(&format!("`{}`: {why}", leader.name)))?;
-        if status.highest_format.unwrap_or(FIRST_FORMAT) < LEASE_FORMAT {
-            self.check_member_formats(&self.facts()).await?;
+        if status.highest_format.unwrap_or(FIRST_FORMAT) < format {
+            self.check_member_formats(&self.facts(), format).await?;
             return Err(self.no_leader("the leader has changed"));
         }
-        let request = PeerRequest::RaiseFormat;
+        let request = if format == LEASE_FORMAT {
+            PeerRequest::RaiseFormat
+        } else {
+            PeerRequest::RaiseFormatTo(format)
+        };
         match self.ask_leader(&leader, request, SWITCH_WAIT).await? {
             PeerReply::ReadIndex(index) => Ok(index),
             _ => Err(unexpected()),
@@ -138,29 +142,33 @@ impl Node {
     }
 
     /// Switches on this node, which must be the leader. Returns a log index that includes the switch.
-    pub(super) async fn raise_format_here(&self) -> Result<u64, ServiceError> {
+    pub(super) async fn raise_format_here(&self, format: u8) -> Result<u64, ServiceError> {
         let applied = || self.0.consensus.published().position().applied_index;
         let checked = self.leading()?;
         // A new cluster's first leader may not have applied the founders' switch yet.
         self.wait_applied(FOUNDING_SWITCH_INDEX, self.leader_wait())
             .await?;
-        if self.format() >= LEASE_FORMAT {
+        if self.format() >= format {
             return Ok(applied());
         }
         // Asked before the turn, so that a silent member does not delay its own removal.
-        self.check_member_formats(&checked).await?;
+        self.check_member_formats(&checked, format).await?;
         let _turn = self.turn().await?;
         self.0.consensus.refresh_facts();
         let facts = self.leading()?;
         if facts.joint || facts.version != checked.version {
             return Err(self.no_leader("the membership is changing"));
         }
-        if self.format() < LEASE_FORMAT {
-            let format = LEASE_FORMAT;
+        if self.format() < format {
             self.propose(self.own_proposal(Op::RaiseFormat { format }), None)
                 .await?;
+            let version = if format == LEASE_FORMAT {
+                "0.2.0"
+            } else {
+                "0.3.0"
+            };
             tracing::info!(
-                "the cluster now has data format {format}: version 0.2.0 can no longer be a member"
+                "the cluster now has data format {format}: version {version} can no longer be a member"
             );
         }
         Ok(applied())
@@ -168,39 +176,55 @@ impl Node {
 
     /// Asks every member, learners too, for its highest format. An earlier answer would not do: the
     /// member may have gone back to the earlier version since.
-    async fn check_member_formats(&self, facts: &Facts) -> Result<(), ServiceError> {
+    async fn check_member_formats(&self, facts: &Facts, format: u8) -> Result<(), ServiceError> {
         let others = facts
             .members
             .keys()
             .filter(|id| **id != self.0.consensus.id());
-        let obstacles = futures::future::join_all(others.map(|id| self.obstacle(facts, *id))).await;
+        let obstacles =
+            futures::future::join_all(others.map(|id| self.obstacle(facts, *id, format))).await;
         let obstacles: Vec<_> = obstacles.into_iter().flatten().collect();
-        match obstacles.is_empty() || mutants::is(Mutant::FormatGateSkipped) {
-            true => Ok(()),
-            false => Err(ServiceError::MembersTooOld(obstacles.join(", "))),
+        if obstacles.is_empty() || mutants::is(Mutant::FormatGateSkipped) {
+            Ok(())
+        } else if format == LEASE_FORMAT {
+            Err(ServiceError::MembersTooOld(obstacles.join(", ")))
+        } else {
+            Err(ServiceError::MembersTooOldForFormat5(obstacles.join(", ")))
         }
     }
 
-    async fn obstacle(&self, facts: &Facts, id: NodeId) -> Option<String> {
+    async fn obstacle(&self, facts: &Facts, id: NodeId, format: u8) -> Option<String> {
         let name = facts.name_of(id);
         match self.ask_peer(id).await {
-            Ok(status) if status.highest_format >= Some(LEASE_FORMAT) => None,
+            Ok(status) if status.highest_format >= Some(format) => None,
             Ok(status) => Some(format!("`{name}` runs version {}", status.version)),
             Err(_unreachable) => Some(format!("`{name}` is unreachable")),
         }
     }
 
-    /// Makes sure that an operation of [`LEASE_FORMAT`] may be proposed. Only a lease grant and the
-    /// etcd API switch the format: a mistyped key must not end the way back.
+    /// Returns true if an operation needs a data format that this node has not applied.
+    pub(super) fn lacks_format_for(&self, op: &Op) -> bool {
+        (op.needs_binary_format() && self.format() < BINARY_FORMAT)
+            || (op.needs_lease_format() && self.format() < LEASE_FORMAT)
+    }
+
+    /// Makes sure that an operation of a newer format may be proposed. Only a lease grant and the
+    /// etcd API switch the format, and only to [`LEASE_FORMAT`]: a mistyped key must not end the way back.
     pub(super) async fn prepare_format(&self, op: &Op) -> Result<(), ServiceError> {
+        if op.needs_binary_format() && !self.has_format(BINARY_FORMAT).await? {
+            return Err(ServiceError::InvalidArgument(format!(
+                "a key that is not UTF-8, or is above the limit of {} bytes, {BINARY_FORMAT_ADVICE}",
+                limits::KEY_BYTES
+            )));
+        }
         if matches!(
             op,
             Op::GrantLease { .. } | Op::Batch(_) | Op::Compact { .. }
         ) {
-            return self.raise_format().await;
+            return self.raise_format(LEASE_FORMAT).await;
         }
         match op.lease() {
-            Some(id) if !self.has_lease_format().await? => Err(LeaseRefusal::Gone(id).into()),
+            Some(id) if !self.has_format(LEASE_FORMAT).await? => Err(LeaseRefusal::Gone(id).into()),
             Some(_) => Ok(()),
             None => self.allow_leading_slash().await,
         }
@@ -212,7 +236,7 @@ impl Node {
     ///
     /// `InvalidArgument`, which says how to allow such keys; else as [`Self::view`].
     pub async fn allow_leading_slash(&self) -> Result<(), ServiceError> {
-        match self.has_lease_format().await? {
+        match self.has_format(LEASE_FORMAT).await? {
             true => Ok(()),
             false => Err(ServiceError::InvalidArgument(format!(
                 "the key starts with `/`, which needs data format {LEASE_FORMAT}. Leave the slash \
@@ -224,11 +248,15 @@ impl Node {
     }
 
     /// Catches up before it returns false, because this node may not have applied the switch yet.
-    pub(super) async fn has_lease_format(&self) -> Result<bool, ServiceError> {
-        if self.format() < LEASE_FORMAT {
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::view`].
+    pub async fn has_format(&self, format: u8) -> Result<bool, ServiceError> {
+        if self.format() < format {
             self.view(&ReadOptions::level(ReadLevel::Consistent))
                 .await?;
         }
-        Ok(self.format() >= LEASE_FORMAT)
+        Ok(self.format() >= format)
     }
 }

@@ -3,16 +3,19 @@
 //! The steps are a flat list, so that decoding never recurses. An [`Step::If`] is followed by the
 //! steps of its two branches.
 
+use std::borrow::Borrow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 
+use super::transaction::entry_bytes;
 use super::{Key, Put, RangeQuery, RangeResult, Record, Span};
 
-/// Maximum number of steps in all branches together.
-const STEPS: usize = 1_024;
+/// Maximum number of steps in all branches together: one condition with two full branches.
+const STEPS: usize = 1 + 2 * limits::TXN_OPERATIONS;
+const STEPS_BEFORE_FORMAT_5: usize = 1_024;
 /// Maximum number of nested conditions.
 const DEPTH: usize = 8;
 /// Maximum number of keys that a batch in the log may look at.
@@ -113,7 +116,7 @@ pub enum StepResult {
 pub enum InvalidBatch {
     #[error(
         "a transaction has at most {} entries in a list, {STEPS} operations and {DEPTH} levels",
-        limits::OPS_PER_REQUEST
+        limits::TXN_OPERATIONS
     )]
     TooManySteps,
     #[error("a transaction must not put a key twice, or put and delete it")]
@@ -127,13 +130,20 @@ pub enum InvalidBatch {
 pub enum BatchLimit {
     #[error("a request that writes may look at {VISITED_KEYS} keys at most")]
     Visited,
-    #[error("a request may delete {} keys at most", limits::RECURSIVE_DELETE_KEYS)]
+    #[error(
+        "a request may delete {} keys at most. A delete of up to {} {}",
+        limits::RECURSIVE_DELETE_KEYS,
+        limits::ETCD_DELETE_KEYS,
+        super::BINARY_FORMAT_ADVICE
+    )]
     Deleted,
     #[error(
         "a request that writes may return {} bytes at most",
         limits::TXN_RESULT_BYTES
     )]
     Returned,
+    #[error("a request may delete {} keys at most", limits::ETCD_DELETE_KEYS)]
+    DeletedInFormat5,
 }
 
 /// One step of the branches that a batch takes.
@@ -151,17 +161,34 @@ impl Batch {
     /// The steps pass a limit, or could change a key twice: history has one change per key and
     /// revision.
     pub fn new(steps: Vec<Step>) -> Result<Self, InvalidBatch> {
-        if steps.len() > STEPS {
+        if steps.len() > STEPS || !fits(&steps, limits::TXN_OPERATIONS, DEPTH) {
             return Err(InvalidBatch::TooManySteps);
         }
-        if steps.len() > 1 || matches!(steps.first(), Some(Step::If { .. })) {
-            checked_writes(&steps, DEPTH)?;
+        if steps.len() > 1 {
+            check_writes(&steps)?;
         }
         let batch = Self { steps };
         match batch.may_write() && batch.ranges().any(|query| query.revision.is_some()) {
             true => Err(InvalidBatch::WritesAndReadsHistory),
             false => Ok(batch),
         }
+    }
+
+    /// Returns true if the batch passes the limits of the data formats before 5.
+    #[must_use]
+    pub fn is_long(&self) -> bool {
+        self.steps.len() > STEPS_BEFORE_FORMAT_5
+            || !fits(&self.steps, limits::OPS_PER_REQUEST, DEPTH)
+    }
+
+    /// Returns the number of steps and comparisons.
+    #[must_use]
+    pub fn entries(&self) -> usize {
+        let each = self.steps.iter().map(|step| match step {
+            Step::If { comparisons, .. } => 1 + comparisons.len(),
+            Step::Range(_) | Step::Put(_) | Step::Delete { .. } => 1,
+        });
+        each.sum()
     }
 
     /// Returns the steps of all branches.
@@ -255,7 +282,7 @@ impl Batch {
             Step::Range(RangeQuery { span, .. }) | Step::Delete { span, .. } => span.bytes(),
             Step::Put(step) => step.put.bytes(),
         });
-        each.sum()
+        each.sum::<usize>() + entry_bytes(self.entries())
     }
 
     /// Returns the steps that run when `holds` decides each condition.
@@ -303,55 +330,81 @@ fn branches(steps: &[Step], then: usize, or_else: usize) -> [&[Step]; 3] {
     [then, or_else, after]
 }
 
-/// What any branch of some steps may change.
-#[derive(Default)]
-struct PossibleWrites<'a> {
-    puts: Vec<&'a Key>,
-    deletes: Vec<&'a Span>,
+/// Splits a list into its entries: a single step, or an `If` with its branches.
+fn entries_of(mut list: &[Step]) -> impl Iterator<Item = &[Step]> {
+    std::iter::from_fn(move || {
+        let nested = match list.first()? {
+            Step::If { then, or_else, .. } => then.saturating_add(*or_else),
+            Step::Range(_) | Step::Put(_) | Step::Delete { .. } => 0,
+        };
+        list.split_off(..1 + nested.min(list.len() - 1))
+    })
 }
 
-impl PossibleWrites<'_> {
-    fn changes(&self, key: &Key) -> bool {
-        self.puts.contains(&key) || self.deletes.iter().any(|span| span.contains(key))
-    }
-
-    fn add(&mut self, other: Self) {
-        self.puts.extend(other.puts);
-        self.deletes.extend(other.deletes);
-    }
+/// Returns true if no list has more than `max_entries`, and conditions nest at most `depth` times.
+fn fits(list: &[Step], max_entries: usize, depth: usize) -> bool {
+    entries_of(list).enumerate().all(|(at, entry)| match entry {
+        _ if at >= max_entries => false,
+        [
+            Step::If {
+                comparisons,
+                then,
+                or_else,
+            },
+            rest @ ..,
+        ] => {
+            let fits = |branch: &&[Step]| fits(branch, max_entries, depth - 1);
+            depth > 0
+                && comparisons.len() <= max_entries
+                && branches(rest, *then, *or_else).iter().all(fits)
+        }
+        _ => true,
+    })
 }
 
-/// Checks one list of steps with its branches, which may be nested `depth` more times.
-fn checked_writes(mut list: &[Step], depth: usize) -> Result<PossibleWrites<'_>, InvalidBatch> {
-    let (mut all, mut entries) = (PossibleWrites::default(), 0);
-    while let Some((step, rest)) = list.split_first() {
-        (list, entries) = (rest, entries + 1);
-        let mut own = PossibleWrites::default();
-        match step {
-            Step::If { comparisons, .. }
-                if depth == 0 || comparisons.len() > limits::OPS_PER_REQUEST =>
-            {
-                return Err(InvalidBatch::TooManySteps);
+/// Checks that no entry of a list puts a key that another one puts or deletes, and then the branches.
+fn check_writes(list: &[Step]) -> Result<(), InvalidBatch> {
+    let (mut puts, mut deletes) = (Vec::new(), Vec::new());
+    for (number, entry) in entries_of(list).enumerate() {
+        if let [Step::If { then, or_else, .. }, rest @ ..] = entry {
+            branches(rest, *then, *or_else)
+                .into_iter()
+                .try_for_each(check_writes)?;
+        }
+        if entry.len() == list.len() {
+            return Ok(());
+        }
+        for step in entry {
+            match step {
+                Step::Put(step) => puts.push((&step.put.key, number)),
+                Step::Delete { span, .. } => deletes.push((span, number)),
+                Step::If { .. } | Step::Range(_) => {}
             }
-            Step::If { then, or_else, .. } => {
-                let [then, or_else, after] = branches(rest, *then, *or_else);
-                own = checked_writes(then, depth - 1)?;
-                own.add(checked_writes(or_else, depth - 1)?);
-                list = after;
-            }
-            Step::Put(step) => own.puts.push(&step.put.key),
-            Step::Delete { span, .. } => own.deletes.push(span),
-            Step::Range(_) => {}
         }
-        if entries > limits::OPS_PER_REQUEST {
-            return Err(InvalidBatch::TooManySteps);
-        }
-        let is_clash = own.puts.iter().any(|key| all.changes(key))
-            || all.puts.iter().any(|key| own.changes(key));
-        if is_clash {
-            return Err(InvalidBatch::KeyChangedTwice);
-        }
-        all.add(own);
     }
-    Ok(all)
+    changed_twice(puts, deletes).map_or(Ok(()), |_| Err(InvalidBatch::KeyChangedTwice))
+}
+
+/// Returns a key that one entry puts, and another one puts or deletes. Each put and each delete comes
+/// with the number of its entry.
+pub fn changed_twice(
+    mut puts: Vec<(&Key, usize)>,
+    deletes: Vec<(impl Borrow<Span>, usize)>,
+) -> Option<&Key> {
+    puts.sort_unstable();
+    // The positions at which a run of puts of one entry begins.
+    let runs: Vec<_> = (1..puts.len())
+        .filter(|at| puts[at - 1].1 != puts[*at].1)
+        .collect();
+    if let Some(at) = runs.iter().find(|at| puts[*at - 1].0 == puts[**at].0) {
+        return Some(puts[*at].0);
+    }
+    deletes.into_iter().find_map(|(span, entry)| {
+        let span: &Span = span.borrow();
+        let mut at = puts.partition_point(|(key, _)| key.as_bytes() < &span.start()[..]);
+        if puts.get(at)?.1 == entry {
+            at = *runs.get(runs.partition_point(|run| *run <= at))?;
+        }
+        Some(puts[at].0).filter(|key| span.contains(key))
+    })
 }

@@ -48,11 +48,11 @@ pub struct KeyChange<'a> {
 impl Change {
     /// Returns the name of the key or lock. It is empty for a change of the membership.
     #[must_use]
-    pub fn name(&self) -> &str {
+    pub fn name(&self) -> &[u8] {
         match self {
             Self::Put { key, .. } | Self::Delete { key, .. } | Self::Expire { key, .. } => key,
-            Self::Lock(change) => &change.lock,
-            Self::Members { .. } => "",
+            Self::Lock(change) => change.lock.as_bytes(),
+            Self::Members { .. } => &[],
         }
     }
 

@@ -14,65 +14,7 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{Batch, LeaseAccess, LeaseId, Step, TxnCommand, TxnOp, texts};
-
-/// A key: UTF-8, 1 to 1,024 bytes.
-///
-/// Up to 23 bytes are stored inline, because the map compares and copies keys constantly.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Key(SmolStr);
-
-/// Why a key is invalid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidKey {
-    #[error("key is empty; a key has 1 to {} bytes", limits::KEY_BYTES)]
-    Empty,
-    #[error("key of {0} bytes is above the limit of {limit} bytes", limit = limits::KEY_BYTES)]
-    TooLong(usize),
-}
-
-impl Key {
-    /// Sorts before every key. Only a bound: no key is empty.
-    pub(super) const LEAST: Self = Self(SmolStr::new_inline(""));
-}
-
-impl TryFrom<&str> for Key {
-    type Error = InvalidKey;
-
-    fn try_from(text: &str) -> Result<Self, InvalidKey> {
-        match text.len() {
-            0 => Err(InvalidKey::Empty),
-            n if n > limits::KEY_BYTES => Err(InvalidKey::TooLong(n)),
-            _ => Ok(Self(text.into())),
-        }
-    }
-}
-
-impl Deref for Key {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        &self.0
-    }
-}
-
-impl Borrow<str> for Key {
-    fn borrow(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&*self.0, f)
-    }
-}
-
-impl fmt::Display for Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+use super::{Batch, Key, LeaseAccess, LeaseId, Step, TxnCommand, TxnOp, texts};
 
 /// Identifies one write across retries: 1 to 64 visible ASCII characters.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -165,6 +107,12 @@ impl Deref for LockName {
 
     fn deref(&self) -> &str {
         &self.0
+    }
+}
+
+impl AsRef<[u8]> for LockName {
+    fn as_ref(&self) -> &[u8] {
+        self.0.as_bytes()
     }
 }
 
@@ -361,7 +309,7 @@ pub enum Release {
 }
 
 impl Op {
-    /// Returns the size of the operation's keys and values: a lower bound on its encoded size.
+    /// Returns the size of the operation's keys and values, and of the entries of a long transaction.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
@@ -467,6 +415,7 @@ impl fmt::Display for Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::InvalidKey;
 
     #[test]
     fn keys_have_1_to_1024_bytes() {
@@ -474,7 +423,10 @@ mod tests {
         assert!(Key::try_from("k".repeat(1024).as_str()).is_ok());
         assert_eq!(
             Key::try_from("k".repeat(1025).as_str()),
-            Err(InvalidKey::TooLong(1025))
+            Err(InvalidKey::TooLong {
+                bytes: 1025,
+                limit: 1024
+            })
         );
         assert_ne!(Key::try_from("/a").unwrap(), Key::try_from("a").unwrap());
         assert!(Key::try_from("a/b/../c").is_ok(), "a key is never a path");

@@ -3,20 +3,34 @@
 //! An empty state has [`FIRST_FORMAT`]. `Op::RaiseFormat` raises it for ever, once every member can
 //! read the newer format. A new cluster's log begins with that command.
 
-use super::{Key, LeaseId, Op, Put, TxnCondition, TxnOp};
+use conclave_shared::limits;
+
+use super::{Key, LeaseId, Op, Put, Step, TxnCondition, TxnOp};
 
 /// The format of version 0.2.0.
 pub const FIRST_FORMAT: u8 = 3;
 /// Adds leases, batches, compaction and keys with a leading slash.
 pub const LEASE_FORMAT: u8 = 4;
+/// Adds binary and long keys, longer transactions, and larger deletes in batches.
+pub const BINARY_FORMAT: u8 = 5;
 /// The highest format that this version reads and writes.
-pub const HIGHEST_FORMAT: u8 = LEASE_FORMAT;
+pub const HIGHEST_FORMAT: u8 = BINARY_FORMAT;
+/// Ends the refusal of a request that only [`BINARY_FORMAT`] allows.
+pub const BINARY_FORMAT_ADVICE: &str = "needs data format 5. Switch with `conclave format 5`: after \
+    that, no member can go back to version 0.3.0";
 
 impl Key {
     /// Returns true if only a cluster with [`LEASE_FORMAT`] may have this key.
     #[must_use]
     pub fn has_leading_slash(&self) -> bool {
-        self.starts_with('/')
+        self.starts_with("/")
+    }
+
+    /// Returns true if only a cluster with [`BINARY_FORMAT`] may have this key.
+    #[must_use]
+    pub fn needs_binary_format(&self) -> bool {
+        self.as_text()
+            .is_none_or(|text| text.len() > limits::KEY_BYTES)
     }
 }
 
@@ -32,6 +46,26 @@ impl Op {
             }),
             Self::RevokeLease(access) => Some(access.id),
             _ => None,
+        }
+    }
+
+    /// Returns true if the operation names a key that [needs](Key::needs_binary_format) format 5.
+    #[must_use]
+    pub fn needs_binary_format(&self) -> bool {
+        match self {
+            Self::Put {
+                put: Put { key, .. },
+                ..
+            }
+            | Self::Delete { key, .. } => key.needs_binary_format(),
+            Self::PutMany { puts } => puts.iter().any(|put| put.key.needs_binary_format()),
+            Self::Transaction(transaction) => transaction.keys().any(Key::needs_binary_format),
+            // Spans are bytes in every format.
+            Self::Batch(batch) => batch
+                .steps()
+                .iter()
+                .any(|step| matches!(step, Step::Put(it) if it.put.key.needs_binary_format())),
+            _ => false,
         }
     }
 

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::span::KeyBytes;
 use super::{Expiry, Key, KeyCondition, Labels, LeaseId, Lifetime, Put, Record, Span};
 use crate::mutants::{self, Mutant};
 
@@ -137,7 +136,7 @@ impl KeySpace {
     ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> + use<'a> {
         // A look-up is cheaper than a range, which needs a cursor for each end.
         let (one, many) = match span {
-            Span::Key(key) => (self.keys.get_key_value(&KeyBytes(key)), None),
+            Span::Key(key) => (self.keys.get_key_value(&key[..]), None),
             Span::Range {
                 start,
                 end: Some(end),
@@ -145,10 +144,13 @@ impl KeySpace {
             Span::Range { start, end } => {
                 let end = end
                     .as_ref()
-                    .map_or(Bound::Unbounded, |end| Bound::Excluded(KeyBytes(end)));
+                    .map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
                 (
                     None,
-                    Some(self.keys.range((Bound::Included(KeyBytes(start)), end))),
+                    Some(
+                        self.keys
+                            .range::<_, [u8]>((Bound::Included(&start[..]), end)),
+                    ),
                 )
             }
         };
@@ -176,16 +178,16 @@ impl KeySpace {
         self.hash
     }
 
-    pub(super) fn get(&self, key: &str) -> Option<&Arc<Record>> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Arc<Record>> {
         self.keys.get(key).map(|slot| &slot.record)
     }
 
     pub(super) fn from<'a>(
         &'a self,
-        start: &'a str,
+        start: &'a [u8],
     ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
         self.keys
-            .range::<_, str>((Bound::Included(start), Bound::Unbounded))
+            .range::<_, [u8]>((Bound::Included(start), Bound::Unbounded))
             .map(|(key, slot)| (key, &slot.record))
     }
 }
@@ -193,7 +195,7 @@ impl KeySpace {
 /// Estimates the memory that one stored value takes, in bytes: its data, the allocator's rounding,
 /// the record and its entries in the trees.
 #[must_use]
-pub fn footprint(key: &str, value: &[u8], content_type: &str) -> u64 {
+pub fn footprint(key: &[u8], value: &[u8], content_type: &str) -> u64 {
     const ENTRY_BYTES: usize = 320;
     let data = key.len() + value.len() + content_type.len();
     (data + data / 8 + ENTRY_BYTES) as u64

@@ -2,12 +2,13 @@
 //!
 //! Each page limits its number of entries, its size, and the keys scanned for folder counts. Page
 //! cursors and pinned revisions belong to `node::listing`; here the start of the next page is just
-//! a string, [`Page::next`].
+//! a key, [`Page::next`].
 
 use std::sync::Arc;
 
 use conclave_shared::limits;
 
+use super::span::after_prefix;
 use super::{Key, KeySource, Record};
 
 /// Maximum keys scanned per page for folder counts. Later folders get only the remaining budget.
@@ -18,11 +19,12 @@ const COUNT_BUDGET: u64 = 100_000;
 pub struct Listing<'a> {
     /// Only keys that start with this.
     pub prefix: &'a str,
-    /// Keys with this text after the prefix are grouped into a folder that ends with it.
+    /// Keys with this text after the prefix are grouped into a folder that ends with it. A
+    /// folder's name is text, so a delimiter after a byte that is not UTF-8 does not count.
     pub delimiter: Option<&'a str>,
     /// First key or folder of the page. If it lies inside a folder, the page begins with that
     /// folder.
-    pub start: &'a str,
+    pub start: &'a [u8],
     /// Maximum number of keys and folders combined; at least one is returned.
     pub limit: usize,
     /// Maximum total size of the page's keys and values. The first entry is returned even if it is
@@ -48,7 +50,7 @@ pub enum ListEntry {
 pub struct Page {
     pub entries: Vec<ListEntry>,
     /// Start of the following page; `None` at the end.
-    pub next: Option<String>,
+    pub next: Option<Key>,
 }
 
 /// Returns the page that starts at `listing.start`.
@@ -57,20 +59,20 @@ pub fn page(state: &impl KeySource, listing: &Listing<'_>) -> Page {
     let mut page = Page::default();
     let mut bytes = 0;
     let mut budget = COUNT_BUDGET;
-    let mut at = listing.start.max(listing.prefix).to_owned();
+    let mut at = listing.start.max(listing.prefix.as_bytes()).to_vec();
     loop {
         let mut jump = None;
         for (key, handle) in state.keys_from(&at) {
             if !key.starts_with(listing.prefix) {
                 return page;
             }
-            let folder = folder_of(&key, listing);
+            let folder = folder_of(key.leading_text(), listing);
             let record = folder.map_or_else(|| state.record(handle), |_| None);
             let value_bytes = record.as_ref().map_or(0, |record| record.value.len());
             let size = folder.map_or(key.len() + value_bytes, str::len);
             let is_full = page.entries.len() >= listing.limit || bytes + size > listing.bytes;
             if is_full && !page.entries.is_empty() {
-                page.next = Some(folder.unwrap_or(&key).to_owned());
+                page.next = Some(Key::bound(folder.map_or(key.as_bytes(), str::as_bytes)));
                 return page;
             }
             bytes += size;
@@ -80,7 +82,7 @@ pub fn page(state: &impl KeySource, listing: &Listing<'_>) -> Page {
                 continue;
             };
             page.entries.push(count_folder(state, folder, &mut budget));
-            jump = after_prefix(folder);
+            jump = Some(after_prefix(folder).to_vec());
             break;
         }
         match jump {
@@ -97,29 +99,8 @@ pub fn count(state: &impl KeySource, prefix: &str) -> u64 {
 }
 
 fn count_up_to(state: &impl KeySource, prefix: &str, limit: usize) -> u64 {
-    let keys = state.keys_from(prefix).take(limit);
+    let keys = state.keys_from(prefix.as_bytes()).take(limit);
     keys.take_while(|(key, _)| key.starts_with(prefix)).count() as u64
-}
-
-/// Returns the smallest string that sorts after every string that starts with `prefix`.
-///
-/// UTF-8 sorts by code point, so this increments the last code point that can be incremented.
-/// Returns `None` if there is no such code point.
-#[must_use]
-pub fn after_prefix(prefix: &str) -> Option<String> {
-    let mut text = prefix.to_owned();
-    while let Some(last) = text.pop() {
-        let next = match last {
-            '\u{D7FF}' => Some('\u{E000}'),
-            char::MAX => None,
-            other => char::from_u32(other as u32 + 1),
-        };
-        if let Some(next) = next {
-            text.push(next);
-            return Some(text);
-        }
-    }
-    None
 }
 
 fn folder_of<'k>(key: &'k str, listing: &Listing<'_>) -> Option<&'k str> {
@@ -166,7 +147,7 @@ mod tests {
         Listing {
             prefix: "",
             delimiter: None,
-            start: "",
+            start: b"",
             limit: 1_000,
             bytes: 1 << 20,
         }
@@ -218,14 +199,14 @@ mod tests {
         for delimiter in [None, Some("/")] {
             let whole = shown(&page(&state, &Listing { delimiter, ..all() }));
             for limit in 1..=names.len() {
-                let (mut start, mut joined) = (String::new(), Vec::new());
+                let (mut start, mut joined) = (Key::LEAST, Vec::new());
                 loop {
                     let one = page(
                         &state,
                         &Listing {
                             delimiter,
                             limit,
-                            start: &start,
+                            start: start.as_bytes(),
                             ..all()
                         },
                     );
@@ -250,12 +231,12 @@ mod tests {
         };
         assert_eq!(shown(&page(&state, &listing)), ["a/b/(2)", "a/c"]);
         let beyond_end = Listing {
-            start: "b",
+            start: b"b",
             ..listing.clone()
         };
         assert_eq!(page(&state, &beyond_end), Page::default());
         let within = Listing {
-            start: "a/b/2",
+            start: b"a/b/2",
             ..listing
         };
         assert_eq!(shown(&page(&state, &within)), ["a/b/(2)", "a/c"]);
@@ -267,7 +248,7 @@ mod tests {
         let one = page(&state, &Listing { bytes: 5, ..all() });
         assert_eq!(
             (shown(&one), one.next.as_deref()),
-            (vec!["a".to_owned()], Some("b"))
+            (vec!["a".to_owned()], Some(&b"b"[..]))
         );
         let two = page(&state, &Listing { bytes: 22, ..all() });
         assert_eq!(shown(&two), ["a", "b"]);
@@ -290,11 +271,8 @@ mod tests {
     }
 
     #[test]
-    fn the_text_after_a_prefix_is_above_all_that_start_with_it() {
-        assert_eq!(after_prefix("a/").as_deref(), Some("a0"));
-        assert_eq!(after_prefix("a\u{10FFFF}").as_deref(), Some("b"));
-        assert_eq!(after_prefix("\u{D7FF}").as_deref(), Some("\u{E000}"));
-        assert_eq!(after_prefix("\u{10FFFF}"), None);
-        assert_eq!(after_prefix(""), None);
+    fn the_bound_after_a_prefix_is_above_all_that_start_with_it() {
+        assert_eq!(after_prefix("a/"), "a0");
+        assert_eq!(after_prefix("a\u{10FFFF}"), b"a\xf4\x8f\xbf\xc0"[..]);
     }
 }

@@ -9,6 +9,7 @@ mod batch;
 mod change;
 mod command;
 mod format;
+mod key;
 mod keyspace;
 mod leases;
 pub mod listing;
@@ -27,14 +28,15 @@ mod view;
 
 pub use batch::{
     Batch, BatchLimit, BatchOutcome, Comparison, InvalidBatch, Operand, PutStep, Relation, Step,
-    StepResult,
+    StepResult, changed_twice,
 };
 pub use change::{Change, ChangeSet, ClaimChange, KeyChange, LockChangeKind};
 pub use command::{
-    Command, ContentType, Guard, Key, KeyCondition, Lifetime, LockName, Op, Put, Release,
-    RequestId, SessionId,
+    Command, ContentType, Guard, KeyCondition, Lifetime, LockName, Op, Put, Release, RequestId,
+    SessionId,
 };
-pub use format::{FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
+pub use format::{BINARY_FORMAT, BINARY_FORMAT_ADVICE, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
+pub use key::{InvalidKey, Key, TextKey, leading_text};
 pub use keyspace::footprint;
 pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};
 pub use locks::{Claim, HolderInfo, Lock, Locks};
@@ -70,6 +72,48 @@ pub fn apply(
     index: u64,
     command: &Command,
 ) -> ApplyResult {
+    apply_once(state, requests, (index, command), |state| {
+        execute(state, index, command)
+    })
+}
+
+/// A command that was executed on a copy of the state, while readers used the original.
+#[derive(Debug)]
+pub struct PreparedCommand {
+    state: State,
+    result: ApplyResult,
+}
+
+impl PreparedCommand {
+    /// `state` must be the one directly before `index`.
+    #[must_use]
+    pub fn new(mut state: State, index: u64, command: &Command) -> Self {
+        state.advance(command);
+        let result = execute(&mut state, index, command);
+        Self { state, result }
+    }
+
+    /// Has the effect of [`apply`] with the same index and command.
+    pub fn apply(
+        self,
+        state: &mut State,
+        requests: &mut Requests,
+        index: u64,
+        command: &Command,
+    ) -> ApplyResult {
+        apply_once(state, requests, (index, command), |state| {
+            *state = self.state;
+            self.result
+        })
+    }
+}
+
+fn apply_once(
+    state: &mut State,
+    requests: &mut Requests,
+    (index, command): (u64, &Command),
+    execute: impl FnOnce(&mut State) -> ApplyResult,
+) -> ApplyResult {
     state.advance(command);
     let unchanged = |outcome| ApplyResult {
         outcome,
@@ -81,10 +125,15 @@ pub fn apply(
     if let Some(outcome) = requests.refuse(command) {
         return unchanged(outcome);
     }
+    let result = execute(state);
+    requests.keep(index, state.log_time_ms(), command, &result.outcome);
+    result
+}
+
+fn execute(state: &mut State, index: u64, command: &Command) -> ApplyResult {
     // Avoid spare capacity: most commands make one change, and this vector stays in memory for
     // watchers.
     let mut changes = Vec::with_capacity(1);
     let outcome = state.execute(index, command, &mut changes);
-    requests.keep(index, state.log_time_ms(), command, &outcome);
     ApplyResult { outcome, changes }
 }

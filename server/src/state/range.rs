@@ -132,7 +132,14 @@ impl RangeQuery {
                 found.push((key, record));
             }
         }
-        if !is_sorted {
+        if !is_sorted && limit == 1 {
+            // Each waiter of a lock asks for one key of the whole queue.
+            if let Some(first) =
+                (0..found.len()).min_by(|one, other| self.compare(found[*one], found[*other]))
+            {
+                found.swap(0, first);
+            }
+        } else if !is_sorted {
             found.sort_by(|one, other| self.compare(*one, *other));
         }
         let records = found.iter().take(limit).map(|(key, record)| {
@@ -168,7 +175,7 @@ impl RangeQuery {
         let is_unfiltered = [&self.create_revisions, &self.mod_revisions]
             .iter()
             .all(|it| *it.start() <= 1 && *it.end() == u64::MAX);
-        let mut all = keys.keys_from("").fuse();
+        let mut all = keys.keys_from(&[]).fuse();
         let mut last = VecDeque::new();
         if is_by_key && is_unfiltered && self.is_descending && self.limit.is_some() {
             for key in all.by_ref() {

@@ -14,7 +14,7 @@ pub trait KeySource {
     /// Returns the keys from `start` on, each with a handle to its record.
     fn keys_from<'a>(
         &'a self,
-        start: &'a str,
+        start: &'a [u8],
     ) -> impl Iterator<Item = (Cow<'a, Key>, Self::Handle<'a>)>;
 
     /// Returns the number of keys that start with `prefix`.
@@ -29,7 +29,7 @@ impl KeySource for State {
 
     fn keys_from<'a>(
         &'a self,
-        start: &'a str,
+        start: &'a [u8],
     ) -> impl Iterator<Item = (Cow<'a, Key>, &'a Arc<Record>)> {
         self.from(start)
             .map(|(key, record)| (Cow::Borrowed(key), record))

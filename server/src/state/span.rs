@@ -1,12 +1,9 @@
 //! Spans: one key, or the keys between two bounds. Bounds are bytes, and need not be UTF-8.
 
-use std::cmp::Ordering;
-
 use bytes::Bytes;
-use equivalent::{Comparable, Equivalent};
 use serde::{Deserialize, Serialize};
 
-use super::Key;
+use super::leading_text;
 
 /// A set of keys that are adjacent in byte order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,22 +16,6 @@ pub enum Span {
     },
 }
 
-/// Bytes that can be looked up among keys.
-#[derive(Debug)]
-pub(super) struct KeyBytes<'a>(pub(super) &'a [u8]);
-
-impl Equivalent<Key> for KeyBytes<'_> {
-    fn equivalent(&self, key: &Key) -> bool {
-        self.0 == key.as_bytes()
-    }
-}
-
-impl Comparable<Key> for KeyBytes<'_> {
-    fn compare(&self, key: &Key) -> Ordering {
-        self.0.cmp(key.as_bytes())
-    }
-}
-
 impl Span {
     /// Contains no key.
     pub const EMPTY: Self = Self::Key(Bytes::new());
@@ -44,7 +25,7 @@ impl Span {
     pub fn of_prefix(prefix: &str) -> Self {
         Self::Range {
             start: Bytes::copy_from_slice(prefix.as_bytes()),
-            end: Some(after_prefix(prefix)),
+            end: (!prefix.is_empty()).then(|| after_prefix(prefix)),
         }
     }
 
@@ -81,8 +62,8 @@ impl Span {
     }
 
     #[must_use]
-    pub fn contains(&self, key: &str) -> bool {
-        let key = key.as_bytes();
+    pub fn contains(&self, key: impl AsRef<[u8]>) -> bool {
+        let key = key.as_ref();
         match self {
             Self::Key(only) => key == only,
             Self::Range { start, end } => {
@@ -112,8 +93,7 @@ impl Span {
                 same + usize::from(ends_prefix)
             }
         };
-        let mut chunks = start[..length].utf8_chunks();
-        chunks.next().map_or("", |chunk| chunk.valid())
+        leading_text(&start[..length])
     }
 
     /// Returns the size of the bounds, in bytes.
@@ -125,12 +105,13 @@ impl Span {
     }
 }
 
-/// Returns a bound directly above the keys that start with `prefix`.
-fn after_prefix(prefix: &str) -> Bytes {
+/// Returns a bound directly above the keys that start with `prefix`, which is not empty.
+pub(super) fn after_prefix(prefix: &str) -> Bytes {
     let mut bound = prefix.as_bytes().to_vec();
-    // UTF-8 never has the byte 0xff.
-    let last = bound.pop().map_or(0xff, |byte| byte + 1);
-    bound.push(last);
+    if let Some(last) = bound.last_mut() {
+        // UTF-8 never has the byte 0xff.
+        *last += 1;
+    }
     bound.into()
 }
 

@@ -65,7 +65,47 @@ pub enum TxnResult {
     },
 }
 
+/// Returns the size of the entries of a long transaction without their keys and values. Limits on
+/// the size of proposals and of peer messages must count it.
+pub(super) const fn entry_bytes(entries: usize) -> usize {
+    const ENTRY_BYTES: usize = 128;
+    entries.saturating_sub(limits::OPS_PER_REQUEST) * ENTRY_BYTES
+}
+
+impl TxnOp {
+    /// Returns `None` for an operation on a prefix.
+    #[must_use]
+    pub const fn key(&self) -> Option<&Key> {
+        match self {
+            Self::Get { key }
+            | Self::Put {
+                put: Put { key, .. },
+                ..
+            }
+            | Self::Delete { key, .. } => Some(key),
+            Self::DeletePrefix { .. } => None,
+        }
+    }
+}
+
 impl TxnCommand {
+    /// Returns the keys of all conditions and operations.
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
+        let conditions = self
+            .conditions
+            .iter()
+            .filter_map(|condition| match condition {
+                TxnCondition::Key { key, .. } => Some(key),
+                TxnCondition::Lock { .. } => None,
+            });
+        conditions.chain(self.operations().filter_map(TxnOp::key))
+    }
+
+    /// Returns the number of conditions and operations.
+    pub(super) fn entries(&self) -> usize {
+        self.conditions.len() + self.operations().count()
+    }
+
     /// Returns the operations of both branches.
     pub fn operations(&self) -> impl Iterator<Item = &TxnOp> {
         self.then.iter().chain(self.or_else.iter().flatten())
@@ -98,6 +138,6 @@ impl TxnCommand {
             TxnOp::Put { put, .. } => put.bytes(),
             TxnOp::DeletePrefix { prefix } => prefix.len(),
         });
-        conditions.chain(ops).sum()
+        conditions.chain(ops).sum::<usize>() + entry_bytes(self.entries())
     }
 }

@@ -178,7 +178,7 @@ pub enum DirectoryError {
     #[error("{SEEKING_FILE} in `{}` is damaged: {reason}", path.display())]
     SeekingDamaged { path: PathBuf, reason: String },
     #[error(
-        "data directory `{}` was written by another version: it has format {found}, this version reads {FIRST_FORMAT} and {HIGHEST_FORMAT}",
+        "data directory `{}` was written by another version: it has format {found}, this version reads {FIRST_FORMAT} to {HIGHEST_FORMAT}",
         path.display()
     )]
     OtherFormat { path: PathBuf, found: u32 },

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
 
-const OWN_ENTRIES: [&str; 16] = [
+const OWN_ENTRIES: [&str; 18] = [
     IDENTITY_FILE,
     "node.json.tmp",
     SEEKING_FILE,
@@ -14,6 +14,8 @@ const OWN_ENTRIES: [&str; 16] = [
     MOVING_FILE,
     "moving.json.tmp",
     LOCK_FILE,
+    super::etcd_addresses::FILE,
+    "etcd-addresses.json.tmp",
     "raft",
     "snapshots",
     "history",

@@ -18,6 +18,7 @@ mod address;
 mod codec;
 mod directory;
 mod disk_space;
+pub mod etcd_addresses;
 mod founding_log;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;

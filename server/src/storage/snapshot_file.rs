@@ -211,7 +211,7 @@ impl SnapshotHeader {
 
 fn too_new(format: u8) -> io::Error {
     codec::invalid(format!(
-        "the snapshot has format {format}, but this version reads only formats {FIRST_FORMAT} and {HIGHEST_FORMAT}"
+        "the snapshot has format {format}, but this version reads only formats {FIRST_FORMAT} to {HIGHEST_FORMAT}"
     ))
 }
 

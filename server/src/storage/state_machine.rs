@@ -25,11 +25,17 @@ use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
 use crate::runtime;
-use crate::state::{self, Change, ChangeSet, Op, Outcome, Requests, State};
+use crate::state::{self, Change, ChangeSet, Op, Outcome, PreparedCommand, Requests, State};
 
 /// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers
 /// wait. A single command, such as a recursive delete, may exceed it.
 const BATCH_WORK: usize = 512;
+/// A transaction with more work is applied off the consensus threads. The simulation has only small ones.
+const INLINE_WORK: usize = if cfg!(feature = "simulation") {
+    2
+} else {
+    BATCH_WORK
+};
 /// Overhead of a log entry: framing, ids, times and names. For small writes it dominates the replay
 /// at startup.
 const ENTRY_BYTES: usize = 96;
@@ -144,8 +150,44 @@ impl StateMachine {
         (meta, state, requests, self.published.events.tail())
     }
 
-    /// Applies entries in order, and responds once readers can see them.
-    async fn apply_batch(&mut self, batch: &mut Vec<EntryResponder<TypeConfig>>) {
+    /// Applies a batch. A large command, which ends its batch, runs on a copy of the state and on
+    /// another thread, so that heartbeats and reads go on.
+    async fn apply_ready(&mut self, batch: &mut Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+        let mut prepared = None;
+        if let Some((entry, _)) = batch.last()
+            && let EntryPayload::Normal(command) = &entry.payload
+            && work(entry) > INLINE_WORK
+            && self
+                .published
+                .read(|view| view.state.has_more_work(&command.op, INLINE_WORK))
+        {
+            let (index, command) = (entry.log_id.index(), command.clone());
+            let large = batch.pop();
+            if !batch.is_empty() {
+                self.apply_batch(batch, None).await;
+            }
+            batch.extend(large);
+            let copy = self.published.read(|view| view.state.clone());
+            prepared =
+                Some(runtime::blocking(move || PreparedCommand::new(copy, index, &command)).await?);
+        }
+        // The last reference to the replaced state frees it, which takes time too.
+        let replaced = prepared
+            .as_ref()
+            .map(|_| self.published.read(|view| view.state.clone()));
+        self.apply_batch(batch, prepared).await;
+        if replaced.is_some() {
+            runtime::blocking(move || drop(replaced)).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies entries in order, and responds once readers can see them. `prepared` is the first one.
+    async fn apply_batch(
+        &mut self,
+        batch: &mut Vec<EntryResponder<TypeConfig>>,
+        mut prepared: Option<PreparedCommand>,
+    ) {
         let bytes: usize = batch
             .iter()
             .map(|(entry, _)| ENTRY_BYTES + approximate_size(&entry.payload))
@@ -160,7 +202,7 @@ impl StateMachine {
         let applied = {
             let mut live = published.live.write();
             for (entry, responder) in batch.drain(..) {
-                let outcome = self.apply_entry(entry, &mut live, &mut changes);
+                let outcome = self.apply_entry(entry, prepared.take(), &mut live, &mut changes);
                 answers.extend(responder.map(|responder| (responder, outcome)));
             }
             self.stamp(&mut live);
@@ -186,6 +228,7 @@ impl StateMachine {
     fn apply_entry(
         &mut self,
         entry: Entry,
+        prepared: Option<PreparedCommand>,
         live: &mut PublishedData,
         sets: &mut Vec<ChangeSet>,
     ) -> Outcome {
@@ -197,7 +240,10 @@ impl StateMachine {
                 if mutants::is(Mutant::LocalClock) {
                     Arc::make_mut(&mut command).log_time_ms = clock::wall_ms();
                 }
-                let applied = state::apply(state, &mut live.requests, index, &command);
+                let applied = match prepared {
+                    Some(prepared) => prepared.apply(state, &mut live.requests, index, &command),
+                    None => state::apply(state, &mut live.requests, index, &command),
+                };
                 if !applied.changes.is_empty() {
                     sets.push(ChangeSet {
                         revision: index,
@@ -326,7 +372,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             {
                 wal.sync_commit(entry.log_id.index()).await?;
             }
-            self.apply_batch(&mut batch).await;
+            self.apply_ready(&mut batch).await?;
         }
         Ok(())
     }

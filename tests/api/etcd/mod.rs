@@ -1,8 +1,13 @@
 //! The etcd API in its JSON form, and its gRPC streams. `cargo xtask clients` runs real programs over gRPC.
 
+mod format5;
 mod grpc_streams;
 mod keys;
+mod locks;
+mod moving;
+mod operators;
 mod revocations;
+mod scripted_source;
 mod security;
 mod streams;
 

@@ -14,7 +14,7 @@ pub(super) async fn secured() -> ServedCluster {
 }
 
 /// Returns a new token, such as that of `jobs write:jobs/`.
-fn token(served: &ServedCluster, description: &str) -> String {
+pub(super) fn token(served: &ServedCluster, description: &str) -> String {
     let secret = secret_at(&served.cluster[0].http_address()).expect("a secret");
     secret.token(&format!("create {description}"))
 }
@@ -30,7 +30,8 @@ async fn every_call_but_the_login_needs_a_token() {
     let served = secured().await;
     let calls = "kv/range kv/put kv/deleterange kv/txn kv/compaction watch lease/grant lease/keepalive lease/revoke \
                  lease/timetolive lease/leases cluster/member/list maintenance/status maintenance/alarm \
-                 maintenance/defragment";
+                 maintenance/defragment maintenance/snapshot maintenance/transfer-leadership auth/status lock/lock \
+                 lock/unlock election/campaign election/proclaim election/resign election/leader election/observe";
     for call in calls.split(' ') {
         served
             .client(0)

@@ -130,3 +130,33 @@ async fn a_renewal_does_not_wait_for_a_frozen_leader() {
     .await;
     assert_eq!(renewed["TTL"], "4", "{renewed}");
 }
+
+#[tokio::test]
+async fn a_lock_call_of_unknown_outcome_leaves_no_holder() {
+    let mut served = ServedCluster::start(Cluster::builder()).await;
+    let (leader, followers) = (
+        served.cluster.leader().await,
+        served.cluster.followers().await,
+    );
+    let mut client = served.client(leader);
+    client
+        .ok("lease/grant", &json!({"ID": 1, "TTL": 3_600}))
+        .await;
+    served.cluster[followers[0]].kill();
+    served.cluster[followers[1]].pause();
+    client
+        .refused(
+            "lock/lock",
+            &json!({"name": "am9i", "lease": 1}),
+            (14, "etcdserver: "),
+        )
+        .await;
+    served.cluster[followers[1]].resume();
+    wait_for("the key is gone", Duration::from_secs(30), async || {
+        // A write comes after the lock's put in the log, whenever that is committed.
+        let txn = json!({"compare": [{"key": "am9iLzE=", "version": 0}], "success": [{"request_put": {"key": "YQ=="}}]});
+        let answer = client.send("kv/txn", &txn).await.json();
+        (answer["succeeded"] == true).then_some(()).ok_or(answer.to_string())
+    })
+    .await;
+}

@@ -6,6 +6,7 @@ mod forgotten_connections;
 mod half_open;
 mod idle_streams;
 mod large_messages;
+mod large_transactions;
 mod one_link;
 mod proxies;
 mod slow_clients;

@@ -1,5 +1,5 @@
 //! The switch to data format 4: on slow disks, under load while the leader is killed, and during an
-//! upgrade from version 0.2.0.
+//! upgrade from version 0.2.0. The switch to format 5 during an upgrade from version 0.3.0.
 //!
 //! The upgrade needs that version in `CONCLAVE_EARLIER_BIN`; `cargo xtask rolling 725153f` builds
 //! it and runs these tests.
@@ -79,7 +79,7 @@ async fn assert_leases_refused(cluster: &Cluster, old: usize) {
     }
 }
 
-/// Version 0.2.0 must name the reason, and leave the directory as it is.
+/// The earlier version must name the reason, and leave the directory as it is.
 async fn assert_no_way_back(node: &mut TestNode, earlier: &Path) {
     stop(node).await;
     let files = |node: &TestNode| {
@@ -93,7 +93,8 @@ async fn assert_no_way_back(node: &mut TestNode, earlier: &Path) {
     let status = node.wait_exit(READY_WITHIN).await;
     let tail = node.log_tail();
     assert!(status.code().is_some_and(|code| code != 0), "{tail}");
-    assert!(tail.contains("another version: it has format 4"), "{tail}");
+    let reason = format!("another version: it has format {}", stored_format(node));
+    assert!(tail.contains(&reason), "{tail}");
     assert!(files(node) == before, "the directory was changed");
     node.set_binary(None);
     node.start().await;
@@ -116,7 +117,7 @@ async fn assert_cannot_join(cluster: &mut Cluster, earlier: &Path) {
     cluster[old].set_binary(None);
     cluster[old].start().await;
     cluster.wait_voters(4).await;
-    assert_format(&cluster[old], 4).await;
+    assert_format(&cluster[old], stored_format(&cluster[0])).await;
 }
 
 async fn upgrade_and_switch(mut cluster: Cluster, earlier: &Path) {
@@ -149,6 +150,45 @@ async fn upgrade_and_switch(mut cluster: Cluster, earlier: &Path) {
         "switch to format 4 after an upgrade, with a leader kill: 0 of {acknowledged} acknowledged \
          writes lost; the earlier server can go back before it, and neither go back nor join after it"
     ));
+}
+
+/// Continues with a cluster of format 4 in which only node 2 runs the earlier version.
+async fn switch_to_format_5(cluster: &mut Cluster, writers: &Writers, earlier: &Path) {
+    let switch = async |node: &TestNode| node.post("/api/cluster/format", r#"{"format":5}"#).await;
+    for leader in [2, 0] {
+        transfer(cluster, leader).await;
+        assert_problem(&switch(&cluster[1]).await, 503, "members_too_old");
+        cluster[1]
+            .get("/api/keys?key_base64=/w==")
+            .await
+            .expect_status(404);
+    }
+    cluster[1]
+        .post("/api/cluster/snapshot", "")
+        .await
+        .expect_status(200);
+    for (node, binary) in [(2, None), (1, Some(earlier)), (1, None)] {
+        restart(cluster, node, binary).await;
+        settle(cluster, writers).await;
+        assert_format(&cluster[node], 4).await;
+    }
+    let follower = &cluster[cluster.followers().await[0]];
+    wait_for("all members are reachable", RECOVERED_WITHIN, async || {
+        let switched = switch(follower).await;
+        (switched.status == 200)
+            .then_some(())
+            .ok_or(switched.text())
+    })
+    .await;
+    for node in cluster.nodes() {
+        assert_format(node, 5).await;
+    }
+    assert_no_way_back(&mut cluster[1], earlier).await;
+    settle(cluster, writers).await;
+    assert_cannot_join(cluster, earlier).await;
+    measured(
+        "switch to format 5: the earlier server can go back before it, and neither go back nor join after it",
+    );
 }
 
 /// Prepares three nodes for data format 3. Earlier versions ignore the variable.
@@ -212,5 +252,8 @@ async fn the_switch_during_an_upgrade_loses_nothing() {
     }
     assert_format(&cluster[0], 3).await;
     switch_and_kill_the_leader(&mut cluster, &writers).await;
+    if cluster[2].status_number("highest_format").await == 4 {
+        switch_to_format_5(&mut cluster, &writers, &earlier).await;
+    }
     assert_nothing_lost(&cluster, writers).await;
 }

@@ -43,7 +43,15 @@ impl GrpcClient {
     /// Begins a call such as `Watch/Watch`.
     #[must_use]
     pub fn open(&self, method: &str) -> GrpcStream {
-        let request = http::Request::post(format!("http://localhost/etcdserverpb.{method}"))
+        self.open_with(http::Request::post(format!(
+            "http://localhost/etcdserverpb.{method}"
+        )))
+    }
+
+    /// Begins a call with this URL and these headers.
+    #[must_use]
+    pub fn open_with(&self, request: http::request::Builder) -> GrpcStream {
+        let request = request
             .header("content-type", "application/grpc")
             .body(())
             .expect("a request");

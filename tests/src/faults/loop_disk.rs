@@ -90,7 +90,22 @@ impl LoopDisk {
             run(Command::new("umount").arg(&self.folder))
         })
         .await;
-        self.mount().unwrap_or_else(|error| panic!("{error}"));
+        let mounted = self.detach_image().and_then(|()| self.mount());
+        mounted.unwrap_or_else(|error| panic!("{error}"));
+    }
+
+    /// Replaces an image that is still attached by its copy. A mount namespace that any program has
+    /// made meanwhile keeps the failed file system alive, and `mount` would use that one again.
+    fn detach_image(&self) -> Result<(), String> {
+        let devices = Command::new("losetup").arg("-j").arg(&self.image).output();
+        if devices.is_ok_and(|devices| devices.stdout.is_empty()) {
+            return Ok(());
+        }
+        let copy = self.image.with_extension("copy");
+        run(Command::new("cp")
+            .arg("--sparse=always")
+            .args([&self.image, &copy]))?;
+        fs::rename(copy, &self.image).map_err(|error| error.to_string())
     }
 
     fn format(&self) -> Result<(), String> {

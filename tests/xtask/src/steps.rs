@@ -46,6 +46,6 @@ pub(crate) fn run(
         println!("    {name} took {:.1} s", begin.elapsed().as_secs_f64());
     }
     report.set_whole(whole.elapsed());
-    println!("\n{}\n{report}", timings::slowest());
+    println!("\n{}\n{}{report}", timings::slowest(), suites::panics());
     Ok(report)
 }

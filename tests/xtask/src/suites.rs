@@ -4,9 +4,34 @@ use std::{
     collections::BTreeSet,
     env,
     process::{Command, Output},
+    sync::Mutex,
 };
 
 use crate::{process::read_lines, report::Tally, timings};
+
+/// Lines of a failed test's panic that are repeated at the end of the output.
+const PANIC_LINES: usize = 6;
+
+static PANICS: Mutex<String> = Mutex::new(String::new());
+
+/// Returns why tests have failed in all steps so far. A CI service may show only the end of a log.
+pub(crate) fn panics() -> String {
+    PANICS.lock().expect("no panic").clone()
+}
+
+fn panics_in(lines: &[String]) -> String {
+    let failed = lines
+        .iter()
+        .filter_map(|line| Some(line.strip_prefix("test ")?.split_once(" ... FAILED")?.0));
+    let messages = failed.flat_map(|name| {
+        let start = format!("thread '{name}'");
+        lines
+            .iter()
+            .skip_while(move |line| !line.starts_with(&start))
+            .take(PANIC_LINES)
+    });
+    messages.map(|line| format!("{line:.300}\n")).collect()
+}
 
 /// Returns the tests of `tests/it` that only `cargo xtask long` runs.
 pub fn long_tests() -> impl Iterator<Item = &'static str> {
@@ -60,6 +85,10 @@ pub(crate) fn run_and(cargo: Command, begun: impl FnOnce()) -> Tally {
         }
         lines.push(line.to_owned());
     });
+    PANICS
+        .lock()
+        .expect("no panic")
+        .push_str(&panics_in(&lines));
     with_exit_status(count(&lines.join("\n")), ended.is_ok())
 }
 
@@ -100,6 +129,21 @@ const fn with_exit_status(mut tally: Tally, is_success: bool) -> Tally {
 mod tests {
     use super::*;
     use crate::ahead::BackgroundJob;
+
+    #[test]
+    fn only_the_panics_of_failed_tests_are_repeated() {
+        let lines = [
+            "thread 'a' panicked",
+            "test a ... ok",
+            "test b ... FAILED <1s>",
+            "thread 'b' panicked",
+            "why",
+        ];
+        assert_eq!(
+            panics_in(&lines.map(String::from)),
+            "thread 'b' panicked\nwhy\n"
+        );
+    }
 
     #[test]
     fn every_long_test_exists() {

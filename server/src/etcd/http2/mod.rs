@@ -2,6 +2,7 @@
 //! receive a waiting call's data without inviting more (`incoming`), and end a single response that
 //! is not read (`outgoing`).
 
+pub(super) mod authority;
 mod incoming;
 mod outgoing;
 
@@ -22,6 +23,7 @@ use tonic::body::Body;
 use super::connection::{EtcdConnection, EtcdStream, answer};
 use crate::metrics::SlowClient;
 use crate::serving::with_account;
+use authority::AnyAuthority;
 use incoming::IncomingBody;
 
 /// Bytes that a client may send ahead on one call. A node with little memory takes the lower bound.
@@ -46,6 +48,11 @@ pub(super) async fn serve(
     stop: CancellationToken,
 ) -> Result<(), h2::Error> {
     let (options, budget) = (shared.edge.options(), shared.edge.budget().bytes());
+    // Until the handshake is answered, a client with several addresses calls the other members.
+    let started = Box::pin(shared.edge.starts_within(options.starting_wait));
+    if stop.run_until_cancelled(started).await != Some(true) {
+        return Ok(());
+    }
     let window = budget.unwrap_or(usize::MAX) / WINDOWS_PER_BUDGET;
     let quota = Arc::new(shared.edge.budget().connection_quota());
     let calls = quota.calls() + shared.stream_slots.available_permits();
@@ -57,7 +64,7 @@ pub(super) async fn serve(
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_send_buffer_size(SEND_BYTES)
         .max_header_list_size(HEADER_BYTES)
-        .handshake(stream);
+        .handshake(AnyAuthority::new(stream));
     let handshake = Box::pin(tokio::time::timeout(options.header_timeout, handshake));
     let Some(Ok(connection)) = stop.run_until_cancelled(handshake).await else {
         return Ok(());
@@ -79,6 +86,7 @@ pub(super) async fn serve(
                 () = &mut stopped, if !is_stopping => {
                     is_stopping = true;
                     connection.graceful_shutdown();
+                    shared.closing.cancel();
                 }
             }
         }

@@ -7,6 +7,12 @@ requests! {
     AlarmRequest {
         action: i32 = (int32, tag = 1),
     }
+    MoveLeaderRequest {
+        target_id: i64 = (int64, tag = 1),
+    }
+    HealthCheckRequest {
+        service: String = (string, tag = 1),
+    }
     AuthenticateRequest {
         name: String = (string, tag = 1),
         password: String = (string, tag = 2),
@@ -66,6 +72,15 @@ responses! {
         // The protocol has an enum, whose value 1 is `NOSPACE`.
         #[serde(rename = "alarm", serialize_with = "no_space")]
         has_no_space: bool = (bool, tag = 2),
+    }
+    HealthCheckResponse {
+        status: i32 = (int32, tag = 1),
+    }
+    AuthStatusResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        enabled: bool = (bool, tag = 2),
+        #[serde(rename = "authRevision")]
+        auth_revision: u64 = (uint64, tag = 3),
     }
     AuthenticateResponse {
         header: Option<ResponseHeader> = (message, optional, tag = 1),

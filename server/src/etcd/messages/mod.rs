@@ -32,4 +32,5 @@ pub(super) mod cluster;
 pub(super) mod json_form;
 pub(super) mod keys;
 pub(super) mod leases;
+pub(super) mod locks;
 pub(super) mod watch;

@@ -24,6 +24,7 @@ requests! {
         filters: Vec<i32> = (int32, repeated, tag = 5),
         prev_kv: bool = (bool, tag = 6),
         watch_id: i64 = (int64, tag = 7),
+        fragment: bool = (bool, tag = 8),
     }
     WatchCancelRequest {
         watch_id: i64 = (int64, tag = 1),
@@ -38,6 +39,7 @@ responses! {
         canceled: bool = (bool, tag = 4),
         compact_revision: u64 = (uint64, tag = 5),
         cancel_reason: String = (string, tag = 6),
+        fragment: bool = (bool, tag = 7),
         events: Vec<KeyEvent> = (message, repeated, tag = 11),
     }
     KeyEvent {

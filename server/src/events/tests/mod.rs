@@ -351,8 +351,8 @@ fn children_are_one_level_below() {
         ("a/", false, false),
         ("b", false, false),
     ] {
-        assert_eq!(alone.has_name(name), is_alone, "{name}");
-        assert_eq!(family.has_name(name), is_family, "{name}");
+        assert_eq!(alone.has_name(name.as_bytes()), is_alone, "{name}");
+        assert_eq!(family.has_name(name.as_bytes()), is_family, "{name}");
     }
 }
 

@@ -67,7 +67,7 @@ pub(super) fn describe(
     set: &ChangeSet,
     encoded: &[u8],
     position: SegmentOffset,
-    mut add: impl FnMut(&str, Posting),
+    mut add: impl FnMut(&[u8], Posting),
 ) -> io::Result<usize> {
     let head: SetHead<'_> = (
         set.revision,

@@ -9,13 +9,12 @@ use std::io;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
-use smol_str::SmolStr;
 
 use super::posting::{self, Posting, PostingQuery};
 use crate::events::NameRange;
 use crate::history::page::{PageRecord, damaged};
 use crate::history::segments::{SegmentOffset, Segments};
-use crate::state::ChangeSet;
+use crate::state::{ChangeSet, Key};
 use crate::util::encoding;
 
 /// A run is stored when it has reached one of these sizes.
@@ -25,7 +24,7 @@ const RUN_PAGE_BYTES: usize = 16 << 20;
 const BLOCK_POSTINGS: usize = if cfg!(test) { 8 } else { 128 };
 
 /// Receives a posting and its name. Returns false if it wants no higher name.
-pub(super) type PostingVisitor<'a> = &'a mut dyn FnMut(&str, &Posting) -> bool;
+pub(super) type PostingVisitor<'a> = &'a mut dyn FnMut(&[u8], &Posting) -> bool;
 
 /// A run has a posting for every change after revision `after`, up to and including `last`.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -40,14 +39,14 @@ pub(in crate::history) struct RunCoverage {
 #[derive(Debug, Default)]
 pub(super) struct OpenRun {
     pub(super) coverage: RunCoverage,
-    names: String,
+    names: Vec<u8>,
     postings: Vec<(Range<u32>, Posting)>,
     page_bytes: usize,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct BlockSummary {
-    first_name: SmolStr,
+    first_name: Key,
     kinds: u8,
     oldest_replaced: Option<u64>,
     /// The block's position in the run.
@@ -91,7 +90,7 @@ impl OpenRun {
         for set in sets {
             let bytes = posting::describe(set, body, position, |name, posting| {
                 let start = self.names.len() as u32;
-                self.names.push_str(name);
+                self.names.extend_from_slice(name);
                 self.postings
                     .push((start..self.names.len() as u32, posting));
             })?;
@@ -114,7 +113,7 @@ impl OpenRun {
             || self.page_bytes >= RUN_PAGE_BYTES
     }
 
-    fn postings_after(&self, revision: u64) -> impl Iterator<Item = (&str, &Posting)> {
+    fn postings_after(&self, revision: u64) -> impl Iterator<Item = (&[u8], &Posting)> {
         let rest = &self.postings[self
             .postings
             .partition_point(|(_, it)| it.revision <= revision)..];
@@ -141,11 +140,14 @@ impl OpenRun {
         let mut blocks = Vec::with_capacity(sorted.len().div_ceil(BLOCK_POSTINGS));
         for block in sorted.chunks(BLOCK_POSTINGS) {
             let start = bytes.len();
-            block
-                .iter()
-                .try_for_each(|entry| encoding::append(entry, &mut bytes))?;
+            for (name, posting) in block {
+                // serde would write a slice byte by byte.
+                encoding::append(&name.len(), &mut bytes)?;
+                bytes.extend_from_slice(name);
+                encoding::append(posting, &mut bytes)?;
+            }
             blocks.push(BlockSummary {
-                first_name: block[0].0.into(),
+                first_name: Key::bound(block[0].0),
                 kinds: block.iter().fold(0, |kinds, (_, it)| kinds | it.kind),
                 oldest_replaced: block.iter().filter_map(|(_, it)| it.replaces).min(),
                 extent: start as u32..bytes.len() as u32,
@@ -228,7 +230,7 @@ impl StoredRun {
                 let mut rest = &bytes[..];
                 while !rest.is_empty() {
                     let ((name, posting), left) =
-                        postcard::take_from_bytes::<(&str, Posting)>(rest).ok()?;
+                        postcard::take_from_bytes::<(&[u8], Posting)>(rest).ok()?;
                     if !range.end.is_above(name) {
                         break;
                     }

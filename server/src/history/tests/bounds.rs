@@ -14,7 +14,7 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
     history.0.take(0, &world.entries(0));
     let current = world.keys["a"].clone();
     let look = |before, pages| {
-        history.0.walk(("a", pages), |walk| {
+        history.0.walk((b"a", pages), |walk| {
             walk.versions(Some(&current), before, 100)
         })
     };
@@ -35,7 +35,7 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
     let value = |pages| {
         history
             .0
-            .walk(("a", pages), |walk| walk.value_at(Some(&current), 5))
+            .walk((b"a", pages), |walk| walk.value_at(Some(&current), 5))
     };
     assert!(matches!(
         value(35).unwrap_err(),
@@ -59,7 +59,7 @@ fn ends_that_a_crash_left_go_when_history_starts_over() {
     let floor = world.revision + 10;
     let store = history.0.store().unwrap();
     let note = |key: &str, revision| {
-        let name = page::end_name(key, revision);
+        let name = page::end_name(key.as_bytes(), revision);
         store.index.insert(&name, &[]).unwrap();
     };
     // Simulate deletions left in the index after a crash lost their pages for good.
@@ -68,7 +68,7 @@ fn ends_that_a_crash_left_go_when_history_starts_over() {
     note("later", floor + 1);
     history.0.take(floor, &[]);
     let first = store.index.first(b"e", b"f").unwrap().unwrap();
-    assert_eq!(first.0, page::end_name("later", floor + 1));
+    assert_eq!(first.0, page::end_name(b"later", floor + 1));
     let last = store.index.last(b"e", b"f").unwrap().unwrap();
     assert_eq!(last, first);
 }

@@ -171,7 +171,9 @@ fn a_history_that_was_given_up_takes_and_answers_nothing() {
     world.puts("a", 500, 20);
     history.0.take(0, &world.entries(20));
     let current = world.keys["a"].clone();
-    let error = history.versions("a", Some(&current), None, 10).unwrap_err();
+    let error = history
+        .versions(b"a", Some(&current), None, 10)
+        .unwrap_err();
     assert!(matches!(error, HistoryError::Failed(_)), "{error}");
     history.sync().unwrap();
     // Disabling history does not mark it as damaged: the next start reuses the stored data.

@@ -124,7 +124,7 @@ fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift
         assert_values(world, history, key, &expected, random);
         expected.retain(|version| version.revision > floor);
         let all = history
-            .versions(key, current.map(|it| &**it), None, usize::MAX)
+            .versions(key.as_bytes(), current.map(|it| &**it), None, usize::MAX)
             .unwrap();
         assert!(!all.more && all.complete == (floor == 0));
         assert_eq!(all.versions, expected, "versions of {key:?}");
@@ -132,7 +132,7 @@ fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift
         let (mut paged, mut before) = (Vec::new(), None);
         loop {
             let page = history
-                .versions(key, current.map(|it| &**it), before, 3)
+                .versions(key.as_bytes(), current.map(|it| &**it), before, 3)
                 .unwrap();
             assert!(page.versions.len() <= 3);
             before = page.versions.last().map(|version| version.revision);
@@ -175,7 +175,7 @@ fn assert_values(
     for revision in near.into_iter().chain(somewhere) {
         let newest = versions.iter().find(|version| version.revision <= revision);
         let expected = newest.and_then(|version| version.record.clone());
-        match history.value_at(key, current, revision) {
+        match history.value_at(key.as_bytes(), current, revision) {
             Ok(found) => assert_eq!(found, expected, "{key:?} at {revision}"),
             Err(HistoryError::Gone { oldest }) => {
                 assert_eq!(oldest, floor + 1);
@@ -300,7 +300,9 @@ fn sets_above_a_page_and_of_many_keys_read_back() {
         assert!(read_all(history, 1) == world.sets);
         for key in ["a", "b/0", "b/77", "b/9999"] {
             let current = world.keys.get(key).map(|it| &**it);
-            let found = history.versions(key, current, None, 100).unwrap();
+            let found = history
+                .versions(key.as_bytes(), current, None, 100)
+                .unwrap();
             assert_eq!(found.versions, world.versions(key));
         }
     };
@@ -316,7 +318,7 @@ fn an_answer_of_large_values_is_cut() {
     world.puts("a", 1 << 20, 20);
     history.0.take(0, &world.entries(0));
     let current = world.keys["a"].clone();
-    let found = history.versions("a", Some(&current), None, 100).unwrap();
+    let found = history.versions(b"a", Some(&current), None, 100).unwrap();
     assert!(
         found.more && found.versions.len() == 8,
         "{}",

@@ -91,7 +91,7 @@ pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &
                 let wanted = Listing {
                     prefix,
                     delimiter,
-                    start,
+                    start: start.as_bytes(),
                     limit: 30,
                     bytes: 50_000,
                 };

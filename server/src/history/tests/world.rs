@@ -133,8 +133,10 @@ impl HistoryModel {
             set.changes.iter().find_map(|change| match change {
                 Change::Put {
                     key: it, record, ..
-                } if &**it == key => Some(version(change, Some(record.clone()))),
-                Change::Delete { key: it, .. } | Change::Expire { key: it, .. } if &**it == key => {
+                } if it.as_text() == Some(key) => Some(version(change, Some(record.clone()))),
+                Change::Delete { key: it, .. } | Change::Expire { key: it, .. }
+                    if it.as_text() == Some(key) =>
+                {
                     Some(version(change, None))
                 }
                 _ => None,

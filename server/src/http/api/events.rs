@@ -1,5 +1,6 @@
 //! `GET /api/events`: the change stream.
 
+use std::borrow::Cow;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use crate::http::waiting::WaitPolicy;
 use crate::node::watch::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::serving::Edge;
-use crate::state::{Change, ChangeSet, ClaimChange, Lock, LockChangeKind, LockName, Record};
+use crate::state::{Change, ChangeSet, ClaimChange, Key, Lock, LockChangeKind, LockName, Record};
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
@@ -123,9 +124,9 @@ pub(super) fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> 
     }
     if prefixes
         .iter()
-        .any(|prefix| prefix.len() > limits::KEY_BYTES)
+        .any(|prefix| prefix.len() > limits::LONG_KEY_BYTES)
     {
-        let most = limits::KEY_BYTES;
+        let most = limits::LONG_KEY_BYTES;
         return Err(Failure::invalid(format!(
             "a `prefix` is longer than the key limit of {most} bytes"
         )));
@@ -163,7 +164,7 @@ impl sse::EventFormat for NativeFormat {
                 return sse::event(out, name, id, &member_event(before, after, set));
             }
         };
-        let change = key_event::<&str>(key, record, previous, set);
+        let change = key_event(key, record, previous, set);
         if self.show == ListDetail::KeysOnly {
             return sse::event(out, name, id, &change);
         }
@@ -226,10 +227,11 @@ impl sse::EventFormat for NativeFormat {
 
 fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
     for (key, record) in &part.keys {
-        let data = events::SnapshotKey::<&str> {
-            key,
+        let data = events::SnapshotKey {
+            key: key.shown(),
+            key_base64: key.base64(),
             revision: record.mod_revision,
-            origin: record.origin(),
+            origin: record.origin().into(),
             snapshot: true,
             record: envelope_ref(key, record, show, part.log_time_ms),
         };
@@ -244,14 +246,15 @@ fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
     }
 }
 
-pub(super) fn key_event<'a, S: From<&'a str>>(
-    key: &'a str,
+pub(super) fn key_event<'a, S: From<&'a str> + From<Cow<'a, str>>>(
+    key: &'a Key,
     record: Option<&Record>,
     previous: Option<&Record>,
     set: &'a ChangeSet,
 ) -> events::KeyChange<S> {
     events::KeyChange {
-        key: key.into(),
+        key: key.shown().into(),
+        key_base64: key.base64(),
         revision: set.revision,
         origin: (&*set.origin).into(),
         client: set.client.as_deref().map(Into::into),

@@ -25,7 +25,9 @@ pub(super) async fn history(
     let limit = extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT);
     let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let node = edge.reader(ReadNeed::Keys(key), &options).await?;
+    let node = edge
+        .reader(ReadNeed::Keys(key.leading_text()), &options)
+        .await?;
     let turn = edge.budget().page_turn().await?;
     let answer = node.versions(&options, key, before, limit).await?;
     let Some(versions) = &answer.value else {
@@ -44,6 +46,7 @@ pub(super) async fn history(
     });
     let history = KeyHistory {
         key: key.to_string(),
+        key_base64: key.base64(),
         revision: answer.meta.revision,
         versions: shown.collect(),
         more: versions.more,
@@ -89,7 +92,7 @@ pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result
     let options = ReadOptions::level(ReadLevel::Consistent);
     let point = HistoryPoint::Revision(revision);
     let answer = edge
-        .reader(ReadNeed::Keys(key), &options)
+        .reader(ReadNeed::Keys(key.leading_text()), &options)
         .await?
         .get_historical(&options, key, point)
         .await?;

@@ -14,6 +14,7 @@ pub(super) mod requests;
 mod search;
 pub(super) mod series;
 pub(super) mod txn;
+mod txn_input;
 
 /// Prefix of the routes that have their key in the path.
 const KEYS: &str = "/api/keys/";

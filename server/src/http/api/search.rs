@@ -1,5 +1,6 @@
 //! `GET /api/keys?contains=`: keys whose name contains a text, in any case.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use conclave_shared::KeyPage;
@@ -14,7 +15,7 @@ const SCANNED_NAMES: u64 = 100_000;
 #[derive(Debug)]
 pub(super) struct NameSearch<'a> {
     pub(super) prefix: &'a str,
-    pub(super) start: &'a str,
+    pub(super) start: &'a [u8],
     pub(super) text: &'a str,
     /// Maximum number of keys, and their maximum size in bytes. One key may exceed the size.
     pub(super) limit: usize,
@@ -26,11 +27,16 @@ pub(super) struct NameSearch<'a> {
 pub(super) struct SearchPage {
     keys: Vec<(Key, Arc<Record>)>,
     scanned: u64,
-    next_start: Option<String>,
+    next_start: Option<Key>,
 }
 
 impl SearchPage {
-    pub(super) fn body(&self, revision: u64, now_ms: u64, show: ListDetail) -> KeyPage<&str> {
+    pub(super) fn body(
+        &self,
+        revision: u64,
+        now_ms: u64,
+        show: ListDetail,
+    ) -> KeyPage<Cow<'_, str>> {
         KeyPage {
             revision,
             keys: self
@@ -39,7 +45,8 @@ impl SearchPage {
                 .map(|(key, record)| envelope_ref(key, record, show, now_ms))
                 .collect(),
             scanned: Some(self.scanned),
-            next_start: self.next_start.clone(),
+            next_start: self.next_start.as_ref().map(Key::to_string),
+            next_start_base64: self.next_start.as_ref().and_then(Key::base64),
             ..KeyPage::default()
         }
     }
@@ -51,9 +58,9 @@ impl NameSearch<'_> {
         let (mut wanted, mut name) = (String::new(), String::new());
         fold_case(self.text, &mut wanted);
         let (mut page, mut bytes) = (SearchPage::default(), 0);
-        let keys = source.keys_from(self.start.max(self.prefix));
+        let keys = source.keys_from(self.start.max(self.prefix.as_bytes()));
         for (key, handle) in keys.take_while(|(key, _)| key.starts_with(self.prefix)) {
-            fold_case(&key, &mut name);
+            fold_case(&key.shown(), &mut name);
             let found = name
                 .contains(&wanted)
                 .then(|| source.record(handle))
@@ -64,7 +71,7 @@ impl NameSearch<'_> {
             let is_full =
                 page.keys.len() >= self.limit || (bytes > self.bytes && !page.keys.is_empty());
             if page.scanned == SCANNED_NAMES || (found.is_some() && is_full) {
-                page.next_start = Some(key.to_string());
+                page.next_start = Some(key.into_owned());
                 break;
             }
             page.scanned += 1;
@@ -113,7 +120,7 @@ mod tests {
             let page = page.body(7, 0, ListDetail::KeysOnly);
             (page.keys.len(), page.scanned, page.next_start)
         };
-        assert_eq!(from(""), (0, Some(SCANNED_NAMES), Some("b/ÄRGER".into())));
-        assert_eq!(from("b/ÄRGER"), (1, Some(1), None));
+        assert_eq!(from(b""), (0, Some(SCANNED_NAMES), Some("b/ÄRGER".into())));
+        assert_eq!(from("b/ÄRGER".as_bytes()), (1, Some(1), None));
     }
 }

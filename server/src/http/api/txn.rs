@@ -10,6 +10,7 @@ use conclave_shared::limits;
 use http::StatusCode;
 use http::request::Parts;
 
+use super::txn_input::{TxnEntry, TxnInput, TxnList};
 use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::render;
@@ -19,11 +20,16 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
 use crate::node::{Answer, AnswerMeta};
 use crate::serving::Edge;
-use crate::state::{KeyCondition, Op, Outcome, Put, TxnCommand, TxnCondition, TxnOp, TxnResult};
+use crate::state::{
+    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Key, KeyCondition, Op, Outcome, Put, Span, TxnCommand,
+    TxnCondition, TxnOp, TxnResult, changed_twice,
+};
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
 /// results would delay that thread's other connections.
 const SHORT: usize = 256 << 10;
+/// Estimated size of one result without its value.
+const RESULT_BYTES: usize = 128;
 
 /// `POST /api/txn`.
 pub(crate) async fn transact(
@@ -39,10 +45,10 @@ pub(crate) async fn transact(
     params.finish()?;
     edge.refuse_early(Need::AnyData)?;
     let (body, share) = body::read(&edge, &headers, body).await?;
-    let input: txn::Transaction = json::parse_object(&body)?;
-    drop(body);
-    let op = Op::Transaction(transaction(&input)?);
-    let request = frame.request(op);
+    let transaction = checked(&edge, body).await?;
+    let then = targets(&transaction.then);
+    let or_else = transaction.or_else.as_deref().map(targets);
+    let request = frame.request(Op::Transaction(transaction));
     let answer = match is_dry_run {
         true => edge.try_out(request).await?,
         false => edge.write(request, None).await?,
@@ -58,9 +64,9 @@ pub(crate) async fn transact(
     };
     let bytes: usize = results.iter().map(returned_bytes).sum();
     let render = move || {
-        let ops = match (succeeded, &input.or_else) {
+        let ops = match (succeeded, &or_else) {
             (false, Some(ops)) => ops,
-            (true, _) | (false, None) => &input.then,
+            (true, _) | (false, None) => &then,
         };
         let results = ops.iter().zip(&results);
         let shown = TransactionResult {
@@ -88,32 +94,48 @@ fn returned_bytes(result: &TxnResult) -> usize {
     | TxnResult::Deleted {
         previous: record, ..
     }) = result;
-    record.as_ref().map_or(0, |record| record.value.len())
+    RESULT_BYTES + record.as_ref().map_or(0, |record| record.value.len())
 }
 
-fn transaction(input: &txn::Transaction) -> Result<TxnCommand, Failure> {
-    let or_else = input.or_else.as_deref();
-    let ops = input.then.len() + or_else.map_or(0, <[_]>::len);
-    bounded("conditions", input.conditions.len())?;
-    bounded("operations", ops)?;
-    let conditions = input.conditions.iter().map(condition);
+/// Parses a transaction, a long one off the connection's thread, and checks that the cluster's data
+/// format allows its length.
+async fn checked(edge: &Edge, body: Bytes) -> Result<TxnCommand, Failure> {
+    let is_short = body.len() <= SHORT;
+    let parse = move || {
+        let input: TxnInput = json::parse_operations(&body, limits::TXN_OPERATIONS)?;
+        let in_older_format = input.check_counts(
+            limits::OPS_PER_REQUEST,
+            format_args!(
+                ". A transaction of up to {} {BINARY_FORMAT_ADVICE}",
+                limits::TXN_OPERATIONS
+            ),
+        );
+        Ok::<_, Failure>((in_older_format, transaction(&input)))
+    };
+    let (in_older_format, transaction) = if is_short {
+        parse()?
+    } else {
+        tokio::task::spawn_blocking(parse)
+            .await
+            .map_err(|error| Failure::internal(&error))??
+    };
+    if in_older_format.is_err() && !Box::pin(edge.status_view()?.has_format(BINARY_FORMAT)).await? {
+        in_older_format?;
+    }
+    transaction
+}
+
+fn transaction(input: &TxnInput) -> Result<TxnCommand, Failure> {
+    input.check_counts(limits::TXN_OPERATIONS, "")?;
+    let conditions = input.conditions.entries.iter().map(condition);
     Ok(TxnCommand {
         conditions: conditions.collect::<Result<_, _>>()?,
         then: operations(&input.then)?,
-        or_else: or_else.map(operations).transpose()?,
+        or_else: input.or_else.as_ref().map(operations).transpose()?,
     })
 }
 
-fn bounded(what: &str, count: usize) -> Result<(), Failure> {
-    if count <= limits::OPS_PER_REQUEST {
-        return Ok(());
-    }
-    let detail = format!("{count} {what} in one transaction are above the limit");
-    let failure = Failure::too_large(detail, limits::OPS_PER_REQUEST);
-    Err(failure.with_count(count as u64))
-}
-
-fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
+fn condition(input: &TxnEntry<txn::Condition>) -> Result<TxnCondition, Failure> {
     let txn::Condition {
         key,
         exists,
@@ -122,7 +144,7 @@ fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
         value_base64,
         lock,
         token,
-    } = input;
+    } = &input.fields;
     let of_key =
         exists.is_some() || revision.is_some() || value.is_some() || value_base64.is_some();
     match (key, lock, token) {
@@ -137,7 +159,7 @@ fn condition(input: &txn::Condition) -> Result<TxnCondition, Failure> {
                 return Err(contradiction(key));
             }
             Ok(TxnCondition::Key {
-                key: extract::to_native_key(key)?,
+                key: input.key(key)?,
                 condition: KeyCondition {
                     exists,
                     mod_revision,
@@ -185,8 +207,12 @@ fn bytes(text: Option<&str>, base64: Option<&str>) -> Result<Option<Bytes>, Fail
     Ok(Some(bytes))
 }
 
-fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
-    let ops: Vec<TxnOp> = input.iter().map(operation).collect::<Result<_, _>>()?;
+fn operations(input: &TxnList<Operation>) -> Result<Vec<TxnOp>, Failure> {
+    let ops: Vec<TxnOp> = input
+        .entries
+        .iter()
+        .map(operation)
+        .collect::<Result<_, _>>()?;
     // Refuse overlapping prefixes. Every prefix is scanned before anything is deleted, so the keys
     // in the overlap would be scanned repeatedly.
     let prefixes = ops.iter().filter_map(|op| match op {
@@ -205,29 +231,27 @@ fn operations(input: &[Operation]) -> Result<Vec<TxnOp>, Failure> {
         )));
     }
     // A key may change only once per revision, so no other operation may change the key of a put.
+    let (mut puts, mut deletes) = (Vec::new(), Vec::new());
     for (at, op) in ops.iter().enumerate() {
-        let TxnOp::Put { put, .. } = op else { continue };
-        let clash = |other: &TxnOp| match other {
-            TxnOp::Get { .. } => false,
-            TxnOp::Put { put: other, .. } => other.key == put.key,
-            TxnOp::Delete { key, .. } => *key == put.key,
-            TxnOp::DeletePrefix { prefix } => put.key.starts_with(prefix.as_str()),
-        };
-        let others = ops.iter().enumerate().filter(|(index, _)| *index != at);
-        if others.map(|(_, other)| other).any(clash) {
-            let key = &put.key;
-            return Err(Failure::invalid(format!(
-                "`{key}` is changed twice in one list of operations"
-            )));
+        match op {
+            TxnOp::Get { .. } => {}
+            TxnOp::Put { put, .. } => puts.push((&put.key, at)),
+            TxnOp::Delete { key, .. } => deletes.push((Span::Key(key.to_vec().into()), at)),
+            TxnOp::DeletePrefix { prefix } => deletes.push((Span::of_prefix(prefix), at)),
         }
+    }
+    if let Some(key) = changed_twice(puts, deletes) {
+        return Err(Failure::invalid(format!(
+            "`{key}` is changed twice in one list of operations"
+        )));
     }
     Ok(ops)
 }
 
-fn operation(input: &Operation) -> Result<TxnOp, Failure> {
-    Ok(match input {
+fn operation(input: &TxnEntry<Operation>) -> Result<TxnOp, Failure> {
+    Ok(match &input.fields {
         Operation::Get { key } => TxnOp::Get {
-            key: extract::to_native_key(key)?,
+            key: input.key(key)?,
         },
         Operation::Put {
             key,
@@ -251,7 +275,11 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
             let content_type = content_type.as_deref().unwrap_or(by_kind);
             TxnOp::Put {
                 put: Put {
-                    key: extract::to_native_key(key)?,
+                    key: if input.is_base64 {
+                        input.key(key)?
+                    } else {
+                        Key::try_from(key.as_str())?
+                    },
                     value,
                     content_type: extract::to_content_type(content_type)?,
                     lifetime: extract::ttl_or_lease(
@@ -263,7 +291,7 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
             }
         }
         Operation::Delete { key, prev } => TxnOp::Delete {
-            key: extract::to_native_key(key)?,
+            key: input.key(key)?,
             return_previous: *prev,
         },
         Operation::DeletePrefix { prefix } => TxnOp::DeletePrefix {
@@ -273,39 +301,54 @@ fn operation(input: &Operation) -> Result<TxnOp, Failure> {
     })
 }
 
-fn show(op: &Operation, result: &TxnResult, meta: &AnswerMeta) -> OperationResult {
-    let name = match op {
-        Operation::Get { key } | Operation::Put { key, .. } | Operation::Delete { key, .. } => key,
-        Operation::DeletePrefix { prefix } => prefix,
+/// The key or the prefix that an operation's result names.
+struct TxnTarget {
+    name: Key,
+    is_prefix: bool,
+}
+
+fn targets(ops: &[TxnOp]) -> Vec<TxnTarget> {
+    let target = |op: &TxnOp| TxnTarget {
+        name: match op {
+            TxnOp::Get { key }
+            | TxnOp::Put {
+                put: Put { key, .. },
+                ..
+            }
+            | TxnOp::Delete { key, .. } => key.clone(),
+            TxnOp::DeletePrefix { prefix } => Key::bound(prefix.as_bytes()),
+        },
+        is_prefix: op.key().is_none(),
     };
+    ops.iter().map(target).collect()
+}
+
+fn show(target: &TxnTarget, result: &TxnResult, meta: &AnswerMeta) -> OperationResult {
+    let name = &target.name;
     let envelope = |record: &std::sync::Arc<crate::state::Record>| {
         render::envelope(name, record, meta.log_time_ms)
     };
     match result {
         TxnResult::Got(record) => OperationResult::Get {
-            key: name.clone(),
+            key: name.to_string(),
             record: record.as_ref().map(envelope),
         },
         TxnResult::Put { stamps, previous } => OperationResult::Put {
-            key: name.clone(),
+            key: name.to_string(),
             revision: stamps.mod_revision,
             create_revision: stamps.create_revision,
             version: stamps.version,
             created: stamps.version == 1,
             previous: previous.as_ref().map(envelope),
         },
-        TxnResult::Deleted { keys, previous } => match op {
-            Operation::DeletePrefix { prefix } => OperationResult::DeletePrefix {
-                prefix: prefix.clone(),
-                count: *keys,
-            },
-            Operation::Get { .. } | Operation::Put { .. } | Operation::Delete { .. } => {
-                OperationResult::Delete {
-                    key: name.clone(),
-                    deleted: *keys > 0,
-                    previous: previous.as_ref().map(envelope),
-                }
-            }
+        TxnResult::Deleted { keys, .. } if target.is_prefix => OperationResult::DeletePrefix {
+            prefix: name.to_string(),
+            count: *keys,
+        },
+        TxnResult::Deleted { keys, previous } => OperationResult::Delete {
+            key: name.to_string(),
+            deleted: *keys > 0,
+            previous: previous.as_ref().map(envelope),
         },
     }
 }
@@ -315,7 +358,10 @@ mod tests {
     use super::*;
 
     fn parse(json: &str) -> Result<TxnCommand, Failure> {
-        transaction(&json::parse_object(json.as_bytes())?)
+        transaction(&json::parse_operations(
+            json.as_bytes(),
+            limits::TXN_OPERATIONS,
+        )?)
     }
 
     #[test]
@@ -365,6 +411,8 @@ mod tests {
             r#"{"then":[{"op":"get","key":""}]}"#,
             r#"{"then":[{"op":"incr","key":"a"}]}"#,
             r#"{"then":[{"op":"get","key":"a","prev":true}]}"#,
+            r#"{"then":[{"op":"get","key":"a","key_base64":"/w=="}]}"#,
+            r#"{"then":[{"op":"get","key_base64":"%"}]}"#,
             r#"{"ehlse":[]}"#,
         ] {
             assert!(parse(json).is_err(), "{json}");
@@ -372,16 +420,16 @@ mod tests {
     }
 
     #[test]
-    fn at_most_128_operations_and_conditions() {
+    fn at_most_20000_operations_and_conditions() {
         let ops = |count: usize| vec![r#"{"op":"get","key":"a"}"#; count].join(",");
         let both = |then, other| {
             let (then, other) = (ops(then), ops(other));
             parse(&format!(r#"{{"then":[{then}],"else":[{other}]}}"#))
         };
-        assert!(both(64, 64).is_ok());
-        let failure = both(64, 65).unwrap_err();
+        assert!(both(10_000, 10_000).is_ok());
+        let failure = both(10_000, 10_001).unwrap_err();
         assert_eq!(failure.code(), conclave_shared::ErrorCode::TooLarge);
-        let conditions = vec![r#"{"key":"a","exists":true}"#; 129].join(",");
+        let conditions = vec![r#"{"key":"a","exists":true}"#; 20_001].join(",");
         assert!(parse(&format!(r#"{{"if":[{conditions}]}}"#)).is_err());
     }
 }

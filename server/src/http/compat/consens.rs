@@ -28,7 +28,7 @@ use crate::state::{Key, Op, Outcome, Put};
 /// Returns the key that a path names.
 fn key(uri: &Uri) -> Result<Key, Failure> {
     let path = uri.path();
-    extract::to_key(&decode_path(path.strip_prefix('/').unwrap_or(path))?)
+    extract::to_key(&decode_path(path.strip_prefix('/').unwrap_or(path))?).map(Key::from)
 }
 
 /// `GET /{key}`.
@@ -36,7 +36,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let (key, headers) = (&key(request.uri())?, request.headers());
     let options = extract::read_options(&mut Params::parse(request.uri().query())?)?;
     let answer = edge
-        .reader(ReadNeed::Keys(key), &options)
+        .reader(ReadNeed::Keys(key.leading_text()), &options)
         .await?
         .get(&options, key)
         .await?;
@@ -53,7 +53,7 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
     let frame = WriteFrame::parse(&headers, &mut params)?;
-    edge.refuse_early(Need::Write(&key))?;
+    edge.refuse_early(Need::Write(key.leading_text()))?;
     let (body, _share) = body::read(&edge, &headers, body).await?;
     let form::SubmittedValue {
         value,

@@ -77,7 +77,7 @@ fn puts(object: Map<String, Value>, ttl_ms: Option<u64>) -> Result<Vec<Put>, Fai
 }
 
 fn put(key: &str, value: Value, ttl_ms: Option<u64>) -> Result<Put, Failure> {
-    let key = extract::to_key(key)?;
+    let key = Key::from(extract::to_key(key)?);
     let Value::String(text) = value else {
         return Err(Failure::invalid(format!(
             "the value of `{key}` is not a string"
@@ -100,10 +100,10 @@ fn put(key: &str, value: Value, ttl_ms: Option<u64>) -> Result<Put, Failure> {
 pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let uri = request.uri();
     let mut params = Params::parse(uri.query())?;
-    let key = extract::required_key(uri.path(), KEY, &mut params)?;
+    let key = Key::from(extract::required_key(uri.path(), KEY, &mut params)?);
     let options = extract::read_options(&mut params)?;
     let answer = edge
-        .reader(ReadNeed::Keys(&key), &options)
+        .reader(ReadNeed::Keys(key.leading_text()), &options)
         .await?
         .get(&options, &key)
         .await?;
@@ -128,7 +128,7 @@ pub(crate) async fn delete(
 ) -> Result<Response, Failure> {
     let (Parts { uri, headers, .. }, _) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
-    let key = extract::required_key(uri.path(), KEY, &mut params)?;
+    let key = Key::from(extract::required_key(uri.path(), KEY, &mut params)?);
     let frame = WriteFrame::parse(&headers, &mut params)?;
     extract::no_ttl(&headers)?;
     let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
@@ -154,7 +154,7 @@ pub(crate) async fn delete(
 }
 
 fn pair<'a>(key: &'a Key, value: &'a str) -> std::collections::BTreeMap<&'a str, &'a str> {
-    [(&**key, value)].into()
+    [(key.leading_text(), value)].into()
 }
 
 /// Returns raftdb's and keyval's body for a missing key. The 404 distinguishes it from an empty
@@ -196,7 +196,7 @@ mod tests {
         let puts = parse(r#"{"foo": "bar", "a/b": ""}"#).unwrap();
         let mut found: Vec<_> = puts.iter().map(|put| (&*put.key, &*put.value)).collect();
         found.sort_unstable();
-        assert_eq!(found, [("a/b", &b""[..]), ("foo", b"bar")]);
+        assert_eq!(found, [(&b"a/b"[..], &b""[..]), (b"foo", b"bar")]);
         assert!(puts.iter().all(|put| &*put.content_type == "text/plain"));
     }
 

@@ -23,14 +23,15 @@ use conclave_shared::api::compat::{
 use http::{HeaderMap, StatusCode};
 use serde::Serialize;
 
-use crate::events::{Filter, Rendering};
+use crate::events::{ChangeKind, Filter, Rendering};
 use crate::http::error::Failure;
+use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::http::waiting::WaitPolicy;
 use crate::http::{json_text, render, sse};
 use crate::node::watch::{WatchEvent, WatchRequest, WatchStart};
 use crate::serving::Edge;
-use crate::state::{Change, ChangeSet, Key, Record};
+use crate::state::{Change, ChangeSet, Key, Record, Span};
 
 /// `GET /api/info`.
 pub(crate) async fn info(State(edge): State<Edge>) -> Result<Response, Failure> {
@@ -81,7 +82,11 @@ pub(crate) async fn stream(
     let since = params.take_number("since")?;
     params.finish()?;
     let request = WatchRequest {
-        filter: Filter::key(key.to_string(), children),
+        filter: if children {
+            Filter::key(extract::text_for("`children=true`", key)?.to_owned(), true)
+        } else {
+            Filter::span(ChangeKind::OF_KEYS, Span::Key(key.to_vec().into()))
+        },
         since: sse::resume_point(headers, since)?,
         reset_when_gone: false,
         leader: false,

@@ -7,6 +7,8 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD_NO_PAD;
 use conclave_shared::{ReadLevel, limits};
 use http::{HeaderMap, HeaderName};
 
@@ -14,7 +16,9 @@ use super::params::{Params, decode_path, number};
 use crate::http::error::Failure;
 use crate::http::headers;
 use crate::node::{ReadOptions, Routing, WriteRequest};
-use crate::state::{self, ContentType, Guard, Key, LeaseId, Lifetime, LockName, Op, RequestId};
+use crate::state::{
+    self, ContentType, Guard, InvalidKey, Key, LeaseId, Lifetime, LockName, Op, RequestId, TextKey,
+};
 use crate::util::units;
 
 /// Returns the key of a request: the rest of its path after `prefix`, or `?key=`, but not both.
@@ -26,28 +30,44 @@ pub(crate) fn key(
     path: &str,
     prefix: &str,
     params: &mut Params<'_>,
-) -> Result<Option<Key>, Failure> {
-    native_key(path, prefix, params)?
-        .map(without_slash)
+) -> Result<Option<TextKey>, Failure> {
+    key_text(path, prefix, params)?
+        .map(|text| to_key(&text))
         .transpose()
 }
 
-/// As [`key`], but the key may start with a slash: as `%2F` in the path, or in the query.
+/// As [`key`], for any key of the replicated state. It may be long, or start with a slash: as `%2F`
+/// in the path, or in the query. `?key_base64=` names any bytes.
 pub(crate) fn native_key(
     path: &str,
     prefix: &str,
     params: &mut Params<'_>,
 ) -> Result<Option<Key>, Failure> {
+    match (key_text(path, prefix, params)?, params.take("key_base64")?) {
+        (None, None) => Ok(None),
+        (Some(text), None) => to_native_key(&text).map(Some),
+        (None, Some(encoded)) => base64_key("key_base64", &encoded).map(Some),
+        (Some(_), Some(_)) => Err(Failure::invalid(
+            "the key is given as text and as `key_base64`; give it once",
+        )),
+    }
+}
+
+fn key_text<'a, 'q: 'a>(
+    path: &'a str,
+    prefix: &str,
+    params: &mut Params<'q>,
+) -> Result<Option<Cow<'a, str>>, Failure> {
     let rest = path.strip_prefix(prefix).filter(|rest| !rest.is_empty());
     if let Some(rest) = rest.filter(|rest| rest.starts_with('/')) {
         // A doubled slash is more often the mistake of a script that joins paths.
-        without_slash(to_native_key(&decode_path(rest)?)?)?;
+        to_key(&decode_path(rest)?)?;
     }
     let in_path = rest.map(decode_path).transpose()?;
     let in_query = params.take("key")?;
     match (in_path, in_query) {
         (None, None) => Ok(None),
-        (Some(text), None) | (None, Some(text)) => to_native_key(&text).map(Some),
+        (Some(text), None) | (None, Some(text)) => Ok(Some(text)),
         (Some(_), Some(_)) => Err(Failure::invalid(
             "the key is given in the path and as `?key=`; give it once",
         )),
@@ -59,7 +79,7 @@ pub(crate) fn required_key(
     path: &str,
     prefix: &str,
     params: &mut Params<'_>,
-) -> Result<Key, Failure> {
+) -> Result<TextKey, Failure> {
     key(path, prefix, params)?.ok_or_else(no_key)
 }
 
@@ -68,18 +88,42 @@ pub(crate) fn no_key() -> Failure {
 }
 
 /// Checks a key of a compatibility API or a multi-master key, which never start with a slash.
-pub(crate) fn to_key(text: &str) -> Result<Key, Failure> {
-    without_slash(to_native_key(text)?)
+pub(crate) fn to_key(text: &str) -> Result<TextKey, Failure> {
+    let key = TextKey::try_from(text)?;
+    if key.starts_with('/') {
+        return Err(Failure::invalid(format!("key `{key}` starts with `/`")));
+    }
+    Ok(key)
 }
 
 pub(crate) fn to_native_key(text: &str) -> Result<Key, Failure> {
-    Key::try_from(text).map_err(|error| Failure::invalid(error.to_string()))
+    Ok(Key::from_bytes(text.as_bytes())?)
 }
 
-fn without_slash(key: Key) -> Result<Key, Failure> {
-    match key.has_leading_slash() {
-        true => Err(Failure::invalid(format!("key `{key}` starts with `/`"))),
-        false => Ok(key),
+/// Decodes a key in either alphabet of base64. A query turns an unescaped `+` into a space.
+pub(crate) fn base64_key(name: &str, encoded: &str) -> Result<Key, Failure> {
+    let standard = encoded
+        .replace([' ', '-'], "+")
+        .replace('_', "/")
+        .replace(['\r', '\n'], "");
+    match BASE64_STANDARD_NO_PAD.decode(standard.trim_end_matches('=')) {
+        Ok(bytes) => Ok(Key::from_bytes(&bytes)?),
+        Err(error) => Err(Failure::invalid(format!("`{name}` is not base64: {error}"))),
+    }
+}
+
+/// Returns the text of a key, for a request that takes no binary one.
+pub(crate) fn text_for<'k>(request: &str, key: &'k Key) -> Result<&'k str, Failure> {
+    key.as_text().ok_or_else(|| {
+        Failure::invalid(format!(
+            "{request} needs a key that is UTF-8, and `{key}` is not"
+        ))
+    })
+}
+
+impl From<InvalidKey> for Failure {
+    fn from(error: InvalidKey) -> Self {
+        Self::invalid(error.to_string())
     }
 }
 

@@ -14,8 +14,10 @@ use crate::util::text;
 const SHOWN_BYTES: usize = 32;
 /// Longest error of the parser that is passed on.
 const ERROR_BYTES: usize = 512;
-/// Most values of any type in an object body. The largest transaction has about 2,000.
-const VALUES: usize = 4_096;
+/// Most values of any type in an object body, per operation that it may have. An operation and a
+/// condition have 17 at most.
+const VALUES_PER_OPERATION: usize = 18;
+const MIN_VALUES: usize = 4_096;
 /// Deepest nesting, as in the parser.
 const DEPTH: usize = 128;
 /// Longest string in an object body. The largest value in base64 has 1.4 MiB.
@@ -27,12 +29,20 @@ const STRING_BYTES: usize = 2 * limits::VALUE_BYTES;
 ///
 /// 400 for an invalid body. If the JSON is malformed, the error quotes its start and gives advice.
 pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
+    parse_operations(body, limits::OPS_PER_REQUEST)
+}
+
+/// As [`parse_object`], for a body that may have `most` operations and as many conditions.
+pub(crate) fn parse_operations<T: DeserializeOwned>(
+    body: &[u8],
+    most: usize,
+) -> Result<T, Failure> {
     let text = decode(body)?;
     // serde would accept an array for a struct whose fields are all optional.
     if !text.trim_start().starts_with('{') {
         return Err(malformed(body, "expected an object"));
     }
-    check_size(&text)?;
+    check_size(&text, most)?;
     serde_json::from_str(&text).map_err(|error| match error.is_data() {
         true => Failure::invalid(format!(
             "the JSON body is invalid for this route: {}",
@@ -44,8 +54,9 @@ pub(crate) fn parse_object<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failur
 
 /// Refuses a text that would take many times its size once it is parsed. No valid request comes
 /// near these limits.
-fn check_size(text: &str) -> Result<(), Failure> {
-    if text.len() <= VALUES {
+fn check_size(text: &str, most: usize) -> Result<(), Failure> {
+    let max_values = MIN_VALUES.max(most * VALUES_PER_OPERATION);
+    if text.len() <= MIN_VALUES {
         return Ok(());
     }
     let (mut values, mut string, mut bytes) = (0, None, text.bytes());
@@ -57,10 +68,9 @@ fn check_size(text: &str) -> Result<(), Failure> {
             }
             (b']' | b'}', None) => depth = depth.saturating_sub(1),
             (b'"', None) => string = Some(0),
-            (b',' | b'[' | b'{', None) if values == VALUES => {
-                let most = limits::OPS_PER_REQUEST;
+            (b',' | b'[' | b'{', None) if values == max_values => {
                 let detail = format!(
-                    "the JSON body has more than {VALUES} values; a request may have {most} keys, operations or conditions"
+                    "the JSON body has more than {max_values} values; a request may have {most} keys, operations or conditions"
                 );
                 return Err(Failure::too_large(detail, most));
             }

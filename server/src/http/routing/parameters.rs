@@ -213,6 +213,12 @@ pub(crate) const START: &[Parameter] = &[query("start", Text, "Begin at this nam
 
 pub(crate) const KEY_LIST: &[Parameter] = &[
     query(
+        "key_base64",
+        Text,
+        "As `key`, in base64, for a key that is not UTF-8.",
+    ),
+    query("start_base64", Text, "As `start`, in base64."),
+    query(
         "delimiter",
         Text,
         "Group keys into folders at this separator, usually `/`.",

@@ -1,5 +1,6 @@
 //! What a node knows of its own and its members' health.
 
+mod etcd_addresses;
 mod lag;
 pub(super) mod quorum;
 mod replicas;
@@ -8,7 +9,6 @@ mod stalled_commits;
 mod stalled_followers;
 mod status;
 
-use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::Node;
 use super::consensus::Facts;
 use crate::clock;
-use crate::raft::{NodeId, RaftOptions};
+use crate::raft::RaftOptions;
 
 /// What a node has observed of the cluster.
 pub(super) struct HealthState {
@@ -31,7 +31,7 @@ pub(super) struct HealthState {
     /// Reads the figures of the multi-master keys; set once, before requests are served.
     multi_summary: OnceLock<status::MultiSource>,
     /// The address of the etcd API that each member last reported.
-    etcd_addresses: Mutex<BTreeMap<NodeId, Option<String>>>,
+    etcd_addresses: Mutex<etcd_addresses::KnownEtcdAddresses>,
 }
 
 impl HealthState {

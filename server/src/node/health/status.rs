@@ -7,6 +7,7 @@ use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
+use serde::de::DeserializeOwned;
 
 use super::quorum::{SILENT, quorum};
 use crate::clock;
@@ -147,26 +148,6 @@ impl Node {
         self.facts().leader.as_ref().map(|leader| leader.id)
     }
 
-    /// Returns the members with the addresses of their etcd APIs. An unreachable member has the
-    /// address that it last reported to this node.
-    pub async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {
-        let members = self.cluster().await.members;
-        let mut known = self.0.health.etcd_addresses.lock();
-        let with_etcd = |member: MemberStatus| {
-            let last = known.get(&member.address.id).cloned().flatten();
-            (
-                member.address,
-                member.status.map_or(last, |status| status.etcd),
-            )
-        };
-        let members: Vec<_> = members.into_iter().map(with_etcd).collect();
-        *known = members
-            .iter()
-            .map(|(member, etcd)| (member.id, etcd.clone()))
-            .collect();
-        members
-    }
-
     fn follower_progress(&self, facts: &Facts) -> Vec<FollowerProgress> {
         let followers = self.0.consensus.followers().into_iter();
         followers
@@ -243,6 +224,11 @@ impl Node {
     }
 
     pub(in crate::node) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, String> {
+        self.ask_peer_for(id).await
+    }
+
+    /// Returns the fields of a peer's status that `T` has.
+    pub(super) async fn ask_peer_for<T: DeserializeOwned>(&self, id: NodeId) -> Result<T, String> {
         match self
             .0
             .peers
@@ -294,7 +280,7 @@ fn mark_dead(members: &mut [MemberStatus]) {
     }
 }
 
-fn addresses(facts: &Facts) -> Vec<MemberAddress> {
+pub(super) fn addresses(facts: &Facts) -> Vec<MemberAddress> {
     let members = facts.members.iter();
     members.map(|(id, it)| address(facts, *id, it)).collect()
 }

@@ -8,6 +8,7 @@ use crate::node::{
     ForeignNode, JoinOutcome, JoinRequest, Node, PeerHandler, PeerReply, PeerRequest, ServiceError,
 };
 use crate::raft::NodeId;
+use crate::state::{HIGHEST_FORMAT, LEASE_FORMAT};
 
 impl PeerHandler for Node {
     fn handle(
@@ -73,10 +74,19 @@ impl Node {
                 .read_index_for_peer(level)
                 .await
                 .map(PeerReply::ReadIndex),
-            PeerRequest::Status => serde_json::to_vec(&self.status())
+            PeerRequest::Status => self
+                .status_for_peer()
                 .map(PeerReply::Status)
                 .map_err(|error| ServiceError::Internal(error.to_string())),
-            PeerRequest::RaiseFormat => Box::pin(self.raise_format_here())
+            PeerRequest::RaiseFormatTo(format @ ..=HIGHEST_FORMAT) => {
+                Box::pin(self.raise_format_here(format))
+                    .await
+                    .map(PeerReply::ReadIndex)
+            }
+            PeerRequest::RaiseFormatTo(_) => {
+                Err(self.no_leader("the leader's version has changed"))
+            }
+            PeerRequest::RaiseFormat => Box::pin(self.raise_format_here(LEASE_FORMAT))
                 .await
                 .map(PeerReply::ReadIndex),
             PeerRequest::Join(request) => Box::pin(self.add_here(request))

@@ -71,6 +71,8 @@ pub enum PeerRequest {
     },
     /// Switches to the data format with leases. The reply is the log index to wait for.
     RaiseFormat,
+    /// The same for a later format, which the receiver has said that it reads.
+    RaiseFormatTo(u8),
 }
 
 /// The answer to each [`PeerRequest`].

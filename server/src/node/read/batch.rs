@@ -13,6 +13,8 @@ use crate::state::{
 
 /// A batch that looks at more keys runs on a view, because applying waits for a reader of the state.
 const QUICK_VISITS: usize = 256;
+/// Keys that a [long](Batch::is_long) batch may look at. Each of its ranges could cover all keys.
+const LONG_READ_VISITS: usize = 10_000_000;
 
 impl Node {
     /// Runs a batch that does not write. Its records may take `bytes`. Even a `stale` read sees the
@@ -40,8 +42,7 @@ impl Node {
         let newest = batch.ranges().filter_map(|query| query.revision).max();
         let events = self.0.consensus.published().events();
         let try_quickly = |view: &StateView| {
-            let read = newest
-                .is_none()
+            let read = (newest.is_none() && batch.entries() <= QUICK_VISITS)
                 .then(|| run(&view.state, events, &batch, quick));
             let read = read.filter(|it| *it != Err(BatchLimit::Visited.into()));
             read.ok_or_else(|| Box::new(view.state.clone()))
@@ -60,7 +61,11 @@ impl Node {
                 }
                 turn.await?;
                 let all = Allowance {
-                    visits: usize::MAX,
+                    visits: if batch.is_long() {
+                        LONG_READ_VISITS
+                    } else {
+                        usize::MAX
+                    },
                     bytes,
                 };
                 let (revision, events) = (state.revision(), events.clone());
@@ -96,7 +101,12 @@ fn run(
         let read = events.read_past(state, &query.span, revision, |keys| {
             query.run_past(keys, left)
         });
-        Ok(read.map_err(|_missing| Rejection::Compacted)??)
+        let result = read.map_err(|_missing| Rejection::Compacted)??;
+        left.visits = left
+            .visits
+            .checked_sub(result.count as usize)
+            .ok_or(BatchLimit::Visited)?;
+        Ok(result)
     };
     state.read_batch(batch, read_past, allowance)
 }

@@ -11,6 +11,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use conclave_shared::{ReadLevel, limits};
 
 use crate::node::{Answer, AnswerMeta, StateView};
+use crate::state::Key;
 
 /// Maximum views kept; the least recently used is evicted.
 pub const PINS: usize = 64;
@@ -24,7 +25,7 @@ const PAST_CURSOR_FORMAT: u8 = 2;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cursor {
     pub revision: u64,
-    pub start: String,
+    pub start: Key,
     /// The listing reads history, so any node can continue it.
     pub is_past: bool,
 }
@@ -47,7 +48,7 @@ impl Cursor {
     /// Returns `None` when `text` was not made by [`encode`](Self::encode).
     #[must_use]
     pub fn decode(text: &str) -> Option<Self> {
-        if text.len() > 2 * limits::KEY_BYTES {
+        if text.len() > 2 * limits::LONG_KEY_BYTES {
             return None;
         }
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text).ok()?;
@@ -57,7 +58,7 @@ impl Cursor {
         if *format != CURSOR_FORMAT && !is_past {
             return None;
         }
-        let start = String::from_utf8(start.to_vec()).ok()?;
+        let start = Key::bound(start);
         Some(Self {
             revision: u64::from_be_bytes(*revision),
             start,
@@ -185,7 +186,7 @@ mod tests {
     fn a_cursor_survives_its_text_and_garbage_does_not_parse() {
         let cursor = Cursor {
             revision: u64::MAX,
-            start: "a/é \n".into(),
+            start: Key::bound(b"a/\xff \n"),
             is_past: true,
         };
         assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));

@@ -28,7 +28,7 @@ use super::{
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::runtime::{self, Elapsed};
-use crate::state::{Key, Record, StateView};
+use crate::state::{BINARY_FORMAT, Key, Record, StateView};
 use age::DatedRead;
 use rounds::Rounds;
 use staleness::Contact;
@@ -104,7 +104,8 @@ impl Node {
             ReadLevel::Default => false,
             ReadLevel::Consistent => takes_entries(),
         };
-        if is_here {
+        // A leader of an earlier version could not decode a binary key.
+        if is_here || (key.as_text().is_none() && self.format() < BINARY_FORMAT) {
             return self.read_here(options, level, look).await;
         }
         let deadline = clock::now() + self.leader_wait();

@@ -15,7 +15,7 @@ pub mod spans;
 mod state_parts;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::{Duration, Instant};
 
 use conclave_shared::NodeStatus;
@@ -142,6 +142,8 @@ pub(super) struct WatchState {
     /// The cluster status for heartbeats. The lock is held while a new one is collected.
     heartbeat: tokio::sync::Mutex<Option<Arc<ClusterSample>>>,
     facts_changed: tokio::sync::Notify,
+    leaderless_since: parking_lot::Mutex<Option<Instant>>,
+    has_started: AtomicBool,
     /// Number of watches in all streams of `spans`.
     span_watches: AtomicUsize,
 }

@@ -23,7 +23,7 @@ pub struct StatePart {
 pub(super) struct StateCursor {
     pub(super) view: StateView,
     /// The key at which the next part starts; `None` once all keys are sent.
-    keys_from: Option<String>,
+    keys_from: Option<Key>,
     locks_from: Option<String>,
 }
 
@@ -31,7 +31,7 @@ impl StateCursor {
     pub(super) fn new(view: StateView, filter: &Filter) -> Self {
         Self {
             view,
-            keys_from: filter.has(ChangeKind::Put).then(String::new),
+            keys_from: filter.has(ChangeKind::Put).then_some(Key::LEAST),
             locks_from: filter.has(ChangeKind::Lock).then(String::new),
         }
     }
@@ -52,7 +52,7 @@ impl StateCursor {
                 .flat_map(|range| state.span(&range.rest(from.as_bytes())));
             for (walked, (key, record)) in keys.enumerate() {
                 if walked == WALKED_KEYS || part.keys.len() == PART_ENTRIES || bytes > TAKE_BYTES {
-                    self.keys_from = Some(key.to_string());
+                    self.keys_from = Some(key.clone());
                     break;
                 }
                 if filter.has_name(key) {
@@ -68,7 +68,7 @@ impl StateCursor {
                 self.locks_from = Some(name.to_string());
                 break;
             }
-            if filter.has_name(name) {
+            if filter.has_name(name.as_bytes()) {
                 part.locks.push((name.clone(), lock.clone()));
             }
         }

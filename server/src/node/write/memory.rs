@@ -16,6 +16,7 @@ use crate::memory::MemoryLimit;
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
+use crate::runtime;
 use crate::state::{Command, Op};
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
@@ -110,6 +111,7 @@ impl Node {
     }
 
     /// Checks that a command may be proposed while other proposals of `pending` bytes are in flight.
+    /// A refusal does not apply to a command that [adds nothing](Self::adds_data).
     pub(super) fn check_memory_for(
         &self,
         facts: &Facts,
@@ -140,12 +142,31 @@ impl Node {
                 Op::GrantLease { .. } => excess.min(state.lease_footprint() + pending) < LOCK_BYTES,
                 _ => false,
             };
-            if is_revocation || is_retry || has_own_room || !state.grows_by(command) {
+            if is_revocation || is_retry || has_own_room {
                 Ok(())
             } else {
                 Err(full)
             }
         })
+    }
+
+    /// Tries a command on a copy of the state. Large ones run off the consensus threads, one at a time.
+    pub(super) async fn adds_data(&self, command: &Command) -> bool {
+        const INLINE_WORK: usize = 512;
+        let state = || self.0.consensus.published().read(|view| view.state.clone());
+        if !state().has_more_work(&command.op, INLINE_WORK) {
+            return state().grows_by(command);
+        }
+        let turn = self.0.writes.large_trial.clone().lock_owned();
+        let Ok(turn) = runtime::timeout(self.leader_wait(), turn).await else {
+            return true;
+        };
+        let (state, command) = (state(), command.clone());
+        let trial = move || {
+            let _turn = turn;
+            state.grows_by(&command)
+        };
+        runtime::blocking(trial).await.unwrap_or(true)
     }
 
     /// Adapts an error for the member that forwarded a write. Version 0.2.0 knows only one error

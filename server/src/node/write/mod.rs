@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
-use tokio::sync::{RwLock, Semaphore};
+use tokio::sync::{Mutex, RwLock, Semaphore};
 use tracing::{Span, field};
 
 use super::consensus::{Consensus, Leader, ProposeError};
@@ -29,7 +29,7 @@ use crate::clock;
 use crate::metrics::ProposalResult;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
-use crate::state::{BatchOutcome, Command, LEASE_FORMAT, Op, Outcome, Rejection, RequestId};
+use crate::state::{BatchOutcome, Command, Op, Outcome, Rejection, RequestId};
 use log_clock::LogClock;
 use proposals::{MemoryPermit, Proposals};
 use renewals::RenewalQueue;
@@ -49,6 +49,8 @@ pub(super) struct WriteState {
     renewals: RenewalQueue,
     /// Shared by proposals of revocations; exclusive for a delete that could include one.
     revocation_order: RwLock<()>,
+    /// Held while a large command is tried against the memory limit.
+    large_trial: Arc<Mutex<()>>,
     /// The highest log index of a forwarded write that this node has answered.
     answered: AtomicU64,
 }
@@ -68,6 +70,7 @@ impl WriteState {
             request_ids: RequestIds::new(options.secret_id.is_some()),
             renewals: RenewalQueue::default(),
             revocation_order: RwLock::new(()),
+            large_trial: Arc::default(),
             answered: AtomicU64::new(0),
         }
     }
@@ -83,7 +86,7 @@ impl Node {
     /// `NoLeader`, `Overloaded`, `DiskFull`, `MemoryFull`, `Redirect`: certainly not applied. `OutcomeUnknown`:
     /// may have been applied (invariant 9). Dropping the future does not cancel a proposal.
     pub async fn write(&self, request: WriteRequest) -> Result<Answer<Outcome>, ServiceError> {
-        if request.op.needs_lease_format() && self.format() < LEASE_FORMAT {
+        if self.lacks_format_for(&request.op) {
             Box::pin(self.prepare_format(&request.op)).await?;
         }
         let memory = self.reserve_memory(&request.op)?;
@@ -128,7 +131,7 @@ impl Node {
             routing: request.routing,
             ..ReadOptions::level(ReadLevel::Consistent)
         };
-        if request.op.needs_lease_format() {
+        if self.lacks_format_for(&request.op) {
             Box::pin(self.prepare_format(&request.op)).await?;
         }
         let Answer { value: view, meta } = self.view(&options).await?;
@@ -211,7 +214,12 @@ impl Node {
             guard: proposal.guard,
             op: proposal.op,
         };
-        self.check_memory_for(&facts, &command, self.pending_beside(room.as_ref()))?;
+        if let Err(full) =
+            self.check_memory_for(&facts, &command, self.pending_beside(room.as_ref()))
+            && Box::pin(self.adds_data(&command)).await
+        {
+            return Err(full);
+        }
         let began = clock::now();
         if mutants::is(Mutant::EventBeforeCommit) {
             self.0.consensus.published().announce(&command);

@@ -8,9 +8,9 @@ use conclave_shared::limits;
 use super::ApplyContext;
 use crate::state::batch::PathStep;
 use crate::state::{
-    Allowance, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime, Operand,
-    Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span, State,
-    StepResult,
+    Allowance, BINARY_FORMAT, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime,
+    Op, Operand, Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span,
+    State, StepResult,
 };
 
 impl From<BatchLimit> for Rejection {
@@ -31,7 +31,11 @@ impl State {
         let operations = path.iter().filter(|it| !matches!(it, PathStep::Chose(_)));
         let saved = (operations.count() > 1).then(|| self.keys.clone());
         let before = step.changes.len();
-        let mut deletes = limits::RECURSIVE_DELETE_KEYS;
+        let mut deletes = if self.format() < BINARY_FORMAT {
+            limits::RECURSIVE_DELETE_KEYS
+        } else {
+            limits::ETCD_DELETE_KEYS
+        };
         let results = path.into_iter().map(|next| match next {
             PathStep::Chose(succeeded) => Ok(StepResult::If { succeeded }),
             PathStep::Range(query) => Ok(StepResult::Range(query.run(self, &mut left)?)),
@@ -63,6 +67,19 @@ impl State {
                 step.changes.truncate(before);
                 Outcome::Rejected(rejection)
             }
+        }
+    }
+
+    /// Returns true if a transaction has more than `count` entries, or a batch may delete more keys.
+    #[must_use]
+    pub fn has_more_work(&self, op: &Op, count: usize) -> bool {
+        match op {
+            Op::Transaction(transaction) => transaction.entries() > count,
+            Op::Batch(batch) => {
+                let mut deleted = batch.deletes().flat_map(|span| self.span(span));
+                batch.entries() > count || deleted.nth(count).is_some()
+            }
+            _ => false,
         }
     }
 
@@ -155,8 +172,12 @@ impl State {
         left: &mut Allowance,
     ) -> Result<Vec<(Key, Arc<Record>)>, BatchLimit> {
         let found = self.span(span).map(|(key, record)| {
-            *deletes = deletes.checked_sub(1).ok_or(BatchLimit::Deleted)?;
-            left.visit()?;
+            if self.format() < BINARY_FORMAT {
+                *deletes = deletes.checked_sub(1).ok_or(BatchLimit::Deleted)?;
+                left.visit()?;
+            } else {
+                *deletes = deletes.checked_sub(1).ok_or(BatchLimit::DeletedInFormat5)?;
+            }
             if are_returned {
                 left.keep(key, record)?;
             }

@@ -413,13 +413,16 @@ impl State {
 
     /// Returns a key's record.
     #[must_use]
-    pub fn get(&self, key: &str) -> Option<&Arc<Record>> {
-        self.keys.get(key)
+    pub fn get(&self, key: &(impl AsRef<[u8]> + ?Sized)) -> Option<&Arc<Record>> {
+        self.keys.get(key.as_ref())
     }
 
     /// Returns the keys from `start` on, in byte order.
-    pub fn from<'a>(&'a self, start: &'a str) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
-        self.keys.from(start)
+    pub fn from<'a>(
+        &'a self,
+        start: &'a (impl AsRef<[u8]> + ?Sized),
+    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
+        self.keys.from(start.as_ref())
     }
 
     /// Returns the keys that start with `prefix`, in byte order.

@@ -265,7 +265,7 @@ fn a_key_expires_in_log_time_and_not_before_a_tick() {
     assert_eq!(state.revision(), 2, "an idle tick keeps the revision");
     let (_, ended) = changes(&mut state, 4, &at(3_000, Op::Tick));
     assert!(
-        matches!(&ended[..], [Change::Expire { key, previous }] if &**key == "b" && previous.mod_revision == 2),
+        matches!(&ended[..], [Change::Expire { key, previous }] if &**key == b"b" && previous.mod_revision == 2),
         "{ended:?}"
     );
     assert_eq!((state.revision(), state.len()), (4, 1));

@@ -1,9 +1,13 @@
 //! Evaluates a transaction's conditions and runs the chosen branch atomically.
 
+use std::collections::BTreeMap;
+
 use conclave_shared::limits;
 
 use super::{ApplyContext, holds};
-use crate::state::{Outcome, Put, Rejection, State, TxnCommand, TxnCondition, TxnOp, TxnResult};
+use crate::state::{
+    Key, Outcome, Put, Rejection, State, TxnCommand, TxnCondition, TxnOp, TxnResult,
+};
 
 impl State {
     pub(super) fn transact(
@@ -30,10 +34,10 @@ impl State {
             TxnOp::Put { put, .. } => Some(put),
             TxnOp::Get { .. } | TxnOp::Delete { .. } | TxnOp::DeletePrefix { .. } => None,
         });
-        if let Err(rejection) = self.check_leases(puts) {
+        if let Err(rejection) = self.check_leases(puts.clone()) {
             return Outcome::Rejected(rejection);
         }
-        let bytes: u64 = ops.iter().map(|op| self.returned_bytes(ops, op)).sum();
+        let bytes = self.returned_bytes(ops, puts);
         if bytes > limits::TXN_RESULT_BYTES as u64 {
             return Outcome::Rejected(Rejection::ResultsTooLong { bytes });
         }
@@ -51,19 +55,29 @@ impl State {
         }
     }
 
-    /// Returns an upper bound on the size of the value that `op` returns. `ops` is the branch that
-    /// contains `op`.
-    fn returned_bytes(&self, ops: &[TxnOp], op: &TxnOp) -> u64 {
-        let stored = |key| self.get(key).map_or(0, |record| record.value.len());
-        let bytes = match op {
+    /// Returns an upper bound on the size of the values that a branch with these puts returns.
+    fn returned_bytes<'a>(
+        &self,
+        ops: &[TxnOp],
+        puts: impl DoubleEndedIterator<Item = &'a Put>,
+    ) -> u64 {
+        // The content types of a long transaction's results could exceed a peer message.
+        let is_long = ops.len() > limits::OPS_PER_REQUEST;
+        let size = |value: &[u8], kind: &str| value.len() + if is_long { kind.len() } else { 0 };
+        let stored = |key: &Key| {
+            self.get(key)
+                .map_or(0, |it| size(&it.value, it.content_type()))
+        };
+        let mut written = BTreeMap::new();
+        if ops.iter().any(|op| matches!(op, TxnOp::Get { .. })) {
+            written.extend(
+                puts.rev()
+                    .map(|put| (&put.key, size(&put.value, &put.content_type))),
+            );
+        }
+        let each = ops.iter().map(|op| match op {
             // A get may return a value put by the same transaction.
-            TxnOp::Get { key } => {
-                let put = ops.iter().find_map(|op| match op {
-                    TxnOp::Put { put, .. } if put.key == *key => Some(put.value.len()),
-                    _ => None,
-                });
-                put.unwrap_or(0).max(stored(key))
-            }
+            TxnOp::Get { key } => written.get(key).copied().unwrap_or(0).max(stored(key)),
             TxnOp::Put {
                 put: Put { key, .. },
                 return_previous: true,
@@ -73,8 +87,8 @@ impl State {
                 return_previous: true,
             } => stored(key),
             TxnOp::Put { .. } | TxnOp::Delete { .. } | TxnOp::DeletePrefix { .. } => 0,
-        };
-        bytes as u64
+        });
+        each.map(|bytes| bytes as u64).sum()
     }
 
     fn condition_holds(&self, condition: &TxnCondition) -> bool {

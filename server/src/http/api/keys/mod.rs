@@ -15,7 +15,7 @@ use crate::state::Key;
 async fn check_leading_slash(edge: &Edge, key: &Key) -> Result<(), Failure> {
     if key.has_leading_slash() {
         Box::pin(
-            edge.local_reader(ReadNeed::Keys(key))?
+            edge.local_reader(ReadNeed::Keys(key.leading_text()))?
                 .allow_leading_slash(),
         )
         .await?;

@@ -53,13 +53,13 @@ async fn read_key(
     let options = extract::read_options(&mut params)?;
     let answer = match moment {
         None => {
-            edge.reader(ReadNeed::Keys(key), &options)
+            edge.reader(ReadNeed::Keys(key.leading_text()), &options)
                 .await?
                 .get(&options, key)
                 .await?
         }
         Some(point) => {
-            edge.reader(ReadNeed::Keys(key), &options)
+            edge.reader(ReadNeed::Keys(key.leading_text()), &options)
                 .await?
                 .get_historical(&options, key, point)
                 .await?

@@ -16,7 +16,7 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, form};
 use crate::node::{ReadOptions, RevisionList};
 use crate::serving::Edge;
-use crate::state::{Key, Op, Outcome, Put, listing};
+use crate::state::{Key, Op, Outcome, Put, TextKey, listing};
 
 /// `PUT|POST /api/keys/{key}`.
 pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
@@ -30,7 +30,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         extract::no_ttl(&headers)?;
         let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
         params.finish()?;
-        edge.authorize(Need::Write(&key))?;
+        edge.authorize(Need::Write(key.leading_text()))?;
         super::check_leading_slash(&edge, &key).await?;
         let op = Op::Put {
             put: history::to_restore(&edge, &key, &revision).await?,
@@ -39,7 +39,11 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         };
         return write_put(&edge, &frame, &key, op, revisions).await;
     }
-    edge.refuse_early(Need::Write(&key))?;
+    let text = extract::text_for("a put", &key)?;
+    if key.needs_binary_format() {
+        TextKey::try_from(text)?;
+    }
+    edge.refuse_early(Need::Write(text))?;
     let (body, _share) = body::read(&edge, &headers, body).await?;
     let submitted = form::submitted(&headers, body, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
@@ -111,6 +115,9 @@ pub(crate) async fn delete(
             "a recursive delete takes no condition and no `prev`",
         ));
     }
+    if is_recursive {
+        extract::text_for("a recursive delete", &key)?;
+    }
     match (is_recursive, is_dry_run) {
         (false, true) => Err(Failure::invalid("`dry_run` needs `recursive=true`")),
         (true, true) => count_prefix(&edge, &frame, &key).await,
@@ -142,7 +149,8 @@ async fn delete_key(
         .as_ref()
         .map(|record| render::envelope(key, record, answer.meta.log_time_ms));
     let deleted = KeyDeleted {
-        key: &**key,
+        key: key.shown(),
+        key_base64: key.base64(),
         revision: *revision,
         previous,
     };
@@ -159,7 +167,7 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
         return Err(render::unexpected(&answer.value));
     };
     let deleted = PrefixDeleted {
-        prefix: &**prefix,
+        prefix: prefix.shown(),
         revision,
         count: keys,
         dry_run: None,
@@ -178,14 +186,14 @@ async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<R
     let node = edge.reader(ReadNeed::DryRun(&deletion), &options).await?;
     let answer = node.view(&options).await?;
     node.check_revocations_kept(&deletion.op, &answer.value.state)?;
-    let (view, text) = (answer.value, prefix.clone());
+    let (view, text) = (answer.value, prefix.to_string());
     let revision = view.state.revision();
     // Counting scans the whole prefix: keep it off the connection thread.
     let counted = tokio::task::spawn_blocking(move || listing::count(&view.state, &text)).await;
     let count = counted.map_err(|error| Failure::internal(&error))?;
     let limit = Some(limits::RECURSIVE_DELETE_KEYS);
     let deleted = PrefixDeleted {
-        prefix: &**prefix,
+        prefix: prefix.shown(),
         revision,
         count,
         dry_run: Some(true),

@@ -87,12 +87,12 @@ pub(crate) async fn children(
     let limit = extract::limit(&mut params)?;
     let requested_at = clock::now();
     let answer = edge
-        .reader(ReadNeed::Keys(key), &options)
+        .reader(ReadNeed::Keys(key.leading_text()), &options)
         .await?
         .view(&options)
         .await?;
     let (view, key) = (answer.value.clone(), key.clone());
-    let below = if key.ends_with('/') {
+    let below = if extract::text_for("`children=true`", &key)?.ends_with('/') {
         key.to_string()
     } else {
         format!("{key}/")
@@ -142,7 +142,7 @@ impl ListedAt {
 struct Query {
     prefix: String,
     delimiter: Option<String>,
-    start: String,
+    start: Key,
     limit: Option<usize>,
     cursor: Option<Cursor>,
     show: ListDetail,
@@ -155,7 +155,7 @@ impl Query {
         Self {
             prefix,
             delimiter: None,
-            start: String::new(),
+            start: Key::LEAST,
             limit: None,
             cursor: None,
             show: ListDetail::Values,
@@ -176,7 +176,7 @@ impl Query {
             ListDetail::Values
         };
         query.is_counted = params.is_on("count")?;
-        let start = bounded("start", params.take("start")?)?;
+        let start = start(params)?;
         let cursor = params.take("cursor")?;
         if start.is_some() && cursor.is_some() {
             return Err(Failure::invalid(
@@ -295,12 +295,25 @@ impl Query {
     }
 }
 
+fn start(params: &mut Params<'_>) -> Result<Option<Key>, Failure> {
+    match (
+        bounded("start", params.take("start")?)?,
+        params.take("start_base64")?,
+    ) {
+        (text, None) => Ok(text.map(|text| Key::bound(text.as_bytes()))),
+        (None, Some(encoded)) => extract::base64_key("start_base64", &encoded).map(Some),
+        (Some(_), Some(_)) => Err(Failure::invalid(
+            "`start` and `start_base64` contradict each other",
+        )),
+    }
+}
+
 fn bounded(name: &str, text: Option<Cow<'_, str>>) -> Result<Option<String>, Failure> {
     if text
         .as_ref()
-        .is_some_and(|text| text.len() > limits::KEY_BYTES)
+        .is_some_and(|text| text.len() > limits::LONG_KEY_BYTES)
     {
-        let most = limits::KEY_BYTES;
+        let most = limits::LONG_KEY_BYTES;
         return Err(Failure::invalid(format!(
             "`{name}` is longer than the key limit of {most} bytes"
         )));
@@ -349,7 +362,7 @@ fn page_body<'a>(
     at: ListedAt,
     page: &'a Page,
     query: &Query,
-) -> KeyPage<&'a str> {
+) -> KeyPage<Cow<'a, str>> {
     let ListedAt {
         revision,
         now_ms,
@@ -365,7 +378,7 @@ fn page_body<'a>(
                 capped,
             } => {
                 folders.push(Folder {
-                    prefix: &**prefix,
+                    prefix: prefix.into(),
                     count: *count,
                     capped: *capped,
                 });
@@ -406,7 +419,7 @@ fn pinned(
 }
 
 fn page_response(
-    body: &KeyPage<&str>,
+    body: &KeyPage<Cow<'_, str>>,
     query: &Query,
     meta: &AnswerMeta,
 ) -> Result<Response, Failure> {
@@ -457,16 +470,16 @@ fn chunk_of_lines(
     keys: &impl KeySource,
     now_ms: u64,
     query: &Query,
-    start: &str,
-) -> (Bytes, Option<String>) {
+    start: &[u8],
+) -> (Bytes, Option<Key>) {
     let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
-    let from = start.max(&query.prefix);
+    let from = start.max(query.prefix.as_bytes());
     for (key, handle) in keys
         .keys_from(from)
         .take_while(|(key, _)| key.starts_with(&query.prefix))
     {
         if chunk.len() >= CHUNK_BYTES {
-            return (chunk.into(), Some(key.to_string()));
+            return (chunk.into(), Some(key.into_owned()));
         }
         let Some(record) = keys.record(handle) else {
             break;
@@ -590,7 +603,10 @@ mod tests {
         for text in wrong {
             assert!(query(text).is_err(), "{text}");
         }
-        assert_eq!(query("cursor=AQAAAAAAAAAHYQ").unwrap().start, "a");
+        assert_eq!(
+            query("cursor=AQAAAAAAAAAHYQ").unwrap().start.as_bytes(),
+            b"a"
+        );
         assert_eq!(query("delimiter=").unwrap().delimiter, None);
         assert!(query("limit=5").unwrap().check_streamable().is_err());
     }

@@ -1,0 +1,376 @@
+//! The queue behind locks and elections, on the keys of `etcdctl lock` and `elect`. Each caller puts
+//! `NAME/LEASE` under its lease, and the oldest key below `NAME/` is first.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tonic::{Code, Status};
+
+use super::call::EtcdCall;
+use super::messages::keys::PutRequest;
+use super::messages::locks::CampaignRequest;
+use super::{error, keys, steps};
+use crate::gateway::{GatewayError, Need, ReadNeed};
+use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch};
+use crate::node::{Routing, ServiceError, WriteRequest};
+use crate::state::{
+    Batch, BatchOutcome, Comparison, Key, Op, Operand, Outcome, RangeDetail, RangeQuery, Record,
+    Relation, RequestId, SortField, Span, Step, StepResult, StoredOutcome,
+};
+
+/// TTL of the lease that a caller without one gets, as in etcd.
+const DEFAULT_TTL_MS: u64 = 60_000;
+/// Pause before a step is repeated that found no leader or no memory.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a node tries to remove the key of a caller that has left, and how long an error waits
+/// for that.
+const REMOVAL_LIMIT: Duration = Duration::from_secs(600);
+const REMOVAL_WAIT: Duration = Duration::from_secs(1);
+
+/// A caller's key in a queue.
+#[derive(Debug, Clone)]
+pub(super) struct QueueEntry {
+    queue: Span,
+    pub(super) key: Bytes,
+    pub(super) lease: i64,
+    pub(super) create_revision: u64,
+    /// The revision of this call's put. A later call with the same lease takes the key over.
+    mod_revision: u64,
+}
+
+/// Returns the keys of a lock or an election.
+pub(super) fn span(name: &[u8]) -> Span {
+    Span::Range {
+        start: [name, b"/"].concat().into(),
+        end: Some([name, b"0"].concat().into()),
+    }
+}
+
+/// Returns a query for the oldest key of a span.
+pub(super) fn oldest(span: Span) -> RangeQuery {
+    RangeQuery {
+        limit: Some(1),
+        order: SortField::CreateRevision,
+        ..RangeQuery::of(span)
+    }
+}
+
+/// Returns the first record that the step at this position has read.
+pub(super) fn found(outcome: &BatchOutcome, step: usize) -> Option<&(Key, Arc<Record>)> {
+    match outcome.results.get(step)? {
+        StepResult::Range(range) => range.records.first(),
+        StepResult::Put { previous } => previous.as_ref(),
+        StepResult::If { .. } | StepResult::Deleted { .. } => None,
+    }
+}
+
+/// Returns steps that run `then` if a key has this revision.
+pub(super) fn only_if(key: &Bytes, operand: Operand, then: Vec<Step>) -> Vec<Step> {
+    let comparison = Comparison {
+        span: Span::Key(key.clone()),
+        relation: Relation::Equal,
+        operand,
+    };
+    let condition = Step::If {
+        comparisons: vec![comparison],
+        then: then.len(),
+        or_else: 0,
+    };
+    [condition].into_iter().chain(then).collect()
+}
+
+/// Repeats a step that is safe to repeat, through elections. The caller limits the wait.
+pub(super) async fn patiently<T, E: Into<Status>, Attempt: Future<Output = Result<T, E>>>(
+    attempt: impl Fn() -> Attempt,
+) -> Result<T, Status> {
+    loop {
+        match attempt().await.map_err(Into::<Status>::into) {
+            Err(status) if matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Watches keys of a queue that the caller has read. It counts as one stream of the node.
+pub(super) struct QueueWatch {
+    stream: SpanStream,
+    ids: Vec<i64>,
+}
+
+impl QueueWatch {
+    pub(super) fn new(call: &EtcdCall) -> Result<Self, Status> {
+        let stream = call.edge.local_reader(ReadNeed::AnyData)?.span_stream()?;
+        Ok(Self {
+            stream,
+            ids: Vec::new(),
+        })
+    }
+
+    /// Watches only these spans, after `revision`.
+    pub(super) async fn follow(&mut self, spans: &[Span], revision: u64) -> Result<(), Status> {
+        for id in self.ids.drain(..) {
+            self.stream.cancel(id);
+        }
+        while let Some(span) = spans.get(self.ids.len()).cloned() {
+            let selects = SpanWatch {
+                span,
+                has_puts: true,
+                has_deletes: true,
+                has_previous: false,
+                has_progress: false,
+            };
+            match self.stream.add(None, Some(revision + 1), selects).await {
+                Ok(Ok((id, _))) => self.ids.push(id),
+                Ok(Err(refusal)) => return Err(error::own(Code::ResourceExhausted, refusal)),
+                Err(_behind) => tokio::time::sleep(RETRY_INTERVAL).await,
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn next(&mut self) -> SpanEvent {
+        loop {
+            match self.stream.next_event() {
+                Some(event) => return event,
+                None => self.stream.changed().await,
+            }
+        }
+    }
+}
+
+/// Joins a queue and waits until the caller is first. Returns its entry, and the revision at which
+/// it was first. If this fails or the future is dropped, the key is removed.
+pub(super) async fn wait_for_turn(
+    call: &EtcdCall,
+    request: CampaignRequest,
+) -> Result<(QueueEntry, u64), Status> {
+    call.edge
+        .authorize(Need::Write(span(&request.name).common_prefix()))?;
+    let interruption = call.interruption()?;
+    let ((joined, entry), (keep, kept)) = (oneshot::channel(), oneshot::channel::<()>());
+    // A task of its own sees the put's outcome even if the caller leaves meanwhile.
+    let owner = tokio::spawn(Box::pin(own_entry(call.clone(), request, joined, kept)));
+    let entry = entry.await.map_err(error::internal)??;
+    let first_at = Box::pin(entry.until_first(call, interruption)).await;
+    match first_at {
+        Ok(revision) => keep
+            .send(())
+            .map(|()| (entry, revision))
+            .map_err(|()| error::stopped()),
+        Err(status) => {
+            drop(keep);
+            // A node that stops takes writes only until its calls have ended.
+            drop(tokio::time::timeout(REMOVAL_WAIT, owner).await);
+            Err(status)
+        }
+    }
+}
+
+/// Puts a caller's key, and removes it again unless `kept` gets its message.
+async fn own_entry(
+    call: EtcdCall,
+    request: CampaignRequest,
+    joined: oneshot::Sender<Result<QueueEntry, Status>>,
+    kept: oneshot::Receiver<()>,
+) {
+    let put = QueueEntry::put(&call, request).await;
+    drop(call.take_request_share());
+    let (mut entry, unsettled) = match put {
+        Ok(put) => put,
+        Err(status) => return drop(joined.send(Err(status))),
+    };
+    drop(joined.send(if unsettled.is_none() {
+        Ok(entry.clone())
+    } else {
+        Err(error::outcome_unknown())
+    }));
+    let key = Key::bound(&entry.key);
+    let removed = async {
+        if let Some(id) = unsettled {
+            let settle = patiently(|| call.edge.settle(id.clone(), Routing::Forward));
+            let settled = tokio::time::timeout(REMOVAL_LIMIT, settle)
+                .await
+                .ok()?
+                .ok()?;
+            let StoredOutcome::Batch { revision } = settled.value.settled else {
+                return Some(());
+            };
+            (entry.create_revision, entry.mod_revision) = (revision, revision);
+        }
+        let removal = call
+            .edge
+            .cleanup(Op::Batch(Batch::new(entry.removal()).ok()?))
+            .ok()?;
+        if kept.await.is_ok() {
+            return Some(());
+        }
+        tokio::time::timeout(REMOVAL_LIMIT, patiently(|| removal.run()))
+            .await
+            .ok()?
+            .ok()
+    };
+    if removed.await.is_none() {
+        tracing::warn!("the key {key:?} of a waiter that has left may stay until its lease ends");
+    }
+}
+
+/// Grants a lease if the caller has named none.
+pub(super) async fn lease_or_default(call: &EtcdCall, lease: i64) -> Result<i64, Status> {
+    if lease != 0 {
+        return Ok(lease);
+    }
+    let grant = Op::GrantLease {
+        id: None,
+        ttl_ms: DEFAULT_TTL_MS,
+        owner: None,
+    };
+    match call.write(grant).await?.value {
+        Outcome::LeaseGranted { id, .. } => Ok(id.0.cast_signed()),
+        _ => Err(error::internal("unexpected outcome of a lease grant")),
+    }
+}
+
+impl QueueEntry {
+    /// Puts the key. One that exists keeps its place. If the outcome is unknown, the entry has no
+    /// revisions, and comes with the id of the request.
+    async fn put(
+        call: &EtcdCall,
+        request: CampaignRequest,
+    ) -> Result<(Self, Option<RequestId>), Status> {
+        let CampaignRequest { name, lease, value } = request;
+        let lease = lease_or_default(call, lease).await?;
+        let suffix = format!(
+            "/{}{:x}",
+            if lease < 0 { "-" } else { "" },
+            lease.unsigned_abs()
+        );
+        let key = Bytes::from([&name, suffix.as_bytes()].concat());
+        let put = PutRequest {
+            key: key.clone(),
+            value,
+            lease,
+            prev_kv: true,
+            ..PutRequest::default()
+        };
+        let write = WriteRequest::own(Op::Batch(Batch::new(vec![steps::put(&put)?])?));
+        let mut entry = Self {
+            queue: span(&name),
+            key,
+            lease,
+            create_revision: 0,
+            mod_revision: 0,
+        };
+        match call
+            .edge
+            .write(write, None)
+            .await
+            .map(|answer| answer.value)
+        {
+            Ok(Outcome::Batch(outcome)) => {
+                entry.mod_revision = outcome.revision;
+                entry.create_revision =
+                    found(&outcome, 0).map_or(outcome.revision, |(_, it)| it.create_revision);
+                Ok((entry, None))
+            }
+            Err(GatewayError::Service(ServiceError::OutcomeUnknown { request_id, .. })) => {
+                Ok((entry, Some(request_id)))
+            }
+            // etcd's services pass on only the text of such an error.
+            Ok(Outcome::Rejected(rejection)) => {
+                Err(Status::unknown(Status::from(rejection).message()))
+            }
+            Ok(_) => Err(error::internal("unexpected outcome of a put")),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the steps that read the own key and the one ahead of it, at one revision.
+    fn position(&self) -> Vec<Step> {
+        let own = RangeQuery {
+            create_revisions: self.create_revision..=self.create_revision,
+            ..RangeQuery::of(Span::Key(self.key.clone()))
+        };
+        let ahead = RangeQuery {
+            is_descending: true,
+            create_revisions: 0..=self.create_revision - 1,
+            ..oldest(self.queue.clone())
+        };
+        [own, ahead]
+            .map(|query| {
+                Step::Range(RangeQuery {
+                    detail: RangeDetail::Keys,
+                    ..query
+                })
+            })
+            .into()
+    }
+
+    async fn until_first(
+        &self,
+        call: &EtcdCall,
+        interruption: impl Future<Output = Status>,
+    ) -> Result<u64, Status> {
+        // The first read is not interrupted, so a node that stops still grants a free lock.
+        let mut first_read = keys::execute(call, self.position()).await.ok();
+        let wait = async {
+            let mut watch = None;
+            loop {
+                let outcome = match first_read.take() {
+                    Some(outcome) => outcome,
+                    None => patiently(|| keys::execute(call, self.position())).await?,
+                };
+                found(&outcome, 0).ok_or_else(|| Status::unknown("mutex: session is expired"))?;
+                let Some((ahead, _)) = found(&outcome, 1) else {
+                    return Ok(outcome.revision);
+                };
+                let watch = match &mut watch {
+                    Some(watch) => watch,
+                    none => none.insert(QueueWatch::new(call)?),
+                };
+                let keys = [ahead.to_vec().into(), self.key.clone()].map(Span::Key);
+                watch.follow(&keys, outcome.revision).await?;
+                watch.next().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            first_at = wait => first_at,
+            status = interruption => Err(status),
+        }
+    }
+
+    /// Returns the steps that remove the key, unless another call with the same lease may rely on it: a
+    /// later call, or an earlier one that was told that it is first.
+    fn removal(&self) -> Vec<Step> {
+        let is_first = Comparison {
+            span: self.queue.clone(),
+            relation: Relation::Greater,
+            operand: Operand::CreateRevision(self.create_revision.cast_signed() - 1),
+        };
+        let unless_first = Step::If {
+            comparisons: vec![is_first],
+            then: 0,
+            or_else: 1,
+        };
+        let mut steps =
+            Vec::from_iter((self.create_revision < self.mod_revision).then_some(unless_first));
+        steps.push(Step::Delete {
+            span: Span::Key(self.key.clone()),
+            return_previous: false,
+        });
+        let steps = only_if(
+            &self.key,
+            Operand::ModRevision(self.mod_revision.cast_signed()),
+            steps,
+        );
+        only_if(
+            &self.key,
+            Operand::CreateRevision(self.create_revision.cast_signed()),
+            steps,
+        )
+    }
+}

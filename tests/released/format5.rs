@@ -1,0 +1,66 @@
+//! A data directory and a backup of data format 5, written by `record-format5.sh`. Both the snapshot
+//! and the log after it have binary keys, a long key and a long transaction.
+
+use std::path::{Path, PathBuf};
+
+use conclave_tests::TestNode;
+use conclave_tests::api::leases::{assert_format, lease};
+use conclave_tests::etcd::json::encode;
+use conclave_tests::tools::{run, text};
+
+use crate::format4::prepare;
+use crate::{directories, recording};
+
+fn recorded(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("released/format5")
+        .join(name)
+}
+
+async fn assert_whole(node: &TestNode) {
+    assert_format(node, 5).await;
+    let leased = lease(node, "1").await;
+    for (at, part) in ["log", "snapshot"].into_iter().enumerate() {
+        let [kept, deleted] = [0xff, 0xfe].map(|byte| encode(&[&[byte], part.as_bytes()].concat()));
+        assert_eq!(leased["keys_base64"][at], kept);
+        for key in [kept, encode(format!("{part:>4096}").as_bytes())] {
+            let read = node.get(&format!("/api/keys?key_base64={key}")).await;
+            assert_eq!(read.expect_status(200).text(), part);
+        }
+        let history = node
+            .get(&format!("/api/keys?key_base64={deleted}&history"))
+            .await;
+        assert_eq!(
+            history.expect_status(200).json()["versions"][1]["record"]["value"],
+            part
+        );
+    }
+    assert_eq!(node.status_number("keys").await, 2 * 202);
+}
+
+#[tokio::test]
+async fn a_directory_of_format_5_is_opened_whole() {
+    // A release that is being recorded may not know this format.
+    if recording::target().is_none() {
+        let mut cluster = prepare().await;
+        directories::copy(&recorded("node0"), &cluster[0].data_dir()).unwrap();
+        cluster[0].start().await;
+        assert_whole(&cluster[0]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_backup_of_format_5_is_restored_whole() {
+    if recording::target().is_none() {
+        let mut cluster = prepare().await;
+        let (from, to) = (text(&recorded("backup.snap")), text(&cluster[0].data_dir()));
+        run(
+            cluster.folder(),
+            &["restore", "--in", &from, "--out", &to, "--id", "node0"],
+            0,
+        )
+        .await;
+        cluster[0].start().await;
+        assert_whole(&cluster[0]).await;
+    }
+}
