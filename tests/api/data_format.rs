@@ -29,7 +29,7 @@ async fn founders() -> Cluster {
 async fn a_node_alone_has_the_newest_format_once_it_is_ready() {
     for flag in ["-inmem=false", "-inmem=true"] {
         let cluster = Cluster::builder().nodes(1).args(&[flag]).start().await;
-        assert_eq!(cluster[0].status_number("format").await, 4, "{flag}");
+        assert_eq!(cluster[0].status_number("format").await, 5, "{flag}");
     }
 }
 
@@ -46,7 +46,7 @@ async fn the_first_lease_is_granted_although_a_founder_died_at_the_founding() {
     cluster[dead].kill();
     let survivor = &mut cluster[(dead + 1) % 3];
     survivor.wait_ready().await;
-    assert_eq!(survivor.status_number("format").await, 4);
+    assert_eq!(survivor.status_number("format").await, 5);
     grant_eventually(survivor, HOUR_MS).await;
 }
 
@@ -76,14 +76,14 @@ async fn an_existing_cluster_keeps_its_format() {
 
 #[tokio::test]
 async fn an_unknown_initial_format_is_refused() {
-    for format in ["2", "5", "newest"] {
+    for format in ["2", "6", "newest"] {
         let exit = run_node(
             &["config", "-initial-format", format],
             &[],
             RECOVERED_WITHIN,
         )
         .await;
-        exit.assert_refused(&["initial-format", "from 3 to 4"]);
+        exit.assert_refused(&["initial-format", "from 3 to 5"]);
     }
 }
 
@@ -178,7 +178,7 @@ async fn only_a_valid_grant_or_an_explicit_request_switches_the_format() {
     }
     assert_eq!(node.get("/api/leases").await.json()["count"], 0);
     node.send(&grant_request(1)).await.expect_status(400);
-    for body in [r#"{"format":-1}"#, r#"{"format":5}"#, ""] {
+    for body in [r#"{"format":-1}"#, r#"{"format":6}"#, ""] {
         node.post(SWITCH, body).await.expect_status(400);
     }
     for (requested, format) in [(3, 3), (4, 4), (4, 4), (3, 4)] {

@@ -54,7 +54,7 @@ async fn keys_have_1_to_1024_bytes() {
         assert!(matches!(written.status, 200 | 201), "{written:?}");
         for request in [
             Request::put(&format!("{route}{too_long}"), "1"),
-            Request::get(&format!("{route}{too_long}")),
+            Request::get(&format!("{route}{}", "k".repeat(4_097))),
         ] {
             assert_problem(&node.send(&request).await, 400, "invalid_argument");
         }

@@ -158,13 +158,13 @@ async fn what_is_no_transaction_is_refused_clearly() {
     let node = &cluster[0];
     let before = node.status().await["state_hash"].clone();
     let get = json!({"op": "get", "key": "a"});
-    let too_many = json!({"then": vec![get.clone(); 129]});
+    let too_many = json!({"then": vec![get.clone(); 20_001]});
     let answer = node.post("/api/txn", &too_many.to_string()).await;
     assert_problem(&answer, 413, "too_large");
     let problem = answer.json();
     assert_eq!(
         (&problem["limit"], &problem["count"]),
-        (&json!(128), &json!(129))
+        (&json!(20_000), &json!(20_001))
     );
     let value = "x".repeat((1 << 20) + 1);
     let large = json!({"then": [{"op": "put", "key": "a", "value": value}]});

@@ -320,7 +320,7 @@ async fn doubtful_requests_are_400_before_the_node_is_asked() {
     let levels = ask("GET", "/api/keys/a?level=strong", &[], "").await;
     let text = String::from_utf8(levels.body).unwrap();
     assert!(text.contains("stale, default, consistent"), "{text}");
-    let long = format!("/api/keys/{}", "k".repeat(limits::KEY_BYTES + 1));
+    let long = format!("/api/keys/{}", "k".repeat(limits::LONG_KEY_BYTES + 1));
     assert_eq!(
         ask("GET", &long, &[], "").await.code(),
         ErrorCode::InvalidArgument

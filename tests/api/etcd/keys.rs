@@ -1,7 +1,6 @@
 //! Keys, transactions, past revisions and limits.
 
 use conclave_tests::campaign::System as _;
-use conclave_tests::etcd::json::encode;
 use conclave_tests::etcd::{EtcdOracle, RandomCalls, RankedClient, ServedCluster};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Client, Cluster, Request};
@@ -121,10 +120,9 @@ async fn input_past_a_limit_is_refused_and_changes_nothing() {
         ("kv/put", pair("", "v"), "etcdserver: key is not provided"),
         (
             "kv/put",
-            pair(&"k".repeat(1_025), ""),
-            "limit of 1024 bytes",
+            pair(&"k".repeat(4_097), ""),
+            "limit of 4096 bytes",
         ),
-        ("kv/put", json!({"key": encode(b"\xff")}), "must be UTF-8"),
         ("kv/put", json!({"key": "not base64"}), "must be base64"),
         (
             "kv/put",
@@ -142,7 +140,7 @@ async fn input_past_a_limit_is_refused_and_changes_nothing() {
             pair("k", &"x".repeat(3_000_000)),
             "etcdserver: request is too large",
         ),
-        ("kv/txn", json!({"success": puts(129)}), too_many),
+        ("kv/txn", json!({"success": puts(20_001)}), too_many),
         ("kv/txn", nested(9), too_many),
         ("kv/txn", json!({"success": [{}]}), "exactly one request"),
         (
@@ -165,7 +163,7 @@ async fn other_refusals_have_their_own_codes() {
         "auth/enable",
         "cluster/member/add",
         "maintenance/snapshot",
-        "lock/lock",
+        "maintenance/hash",
     ] {
         assert_eq!(client.send(call, &json!({})).await.status, 501);
     }
@@ -191,7 +189,8 @@ async fn other_refusals_have_their_own_codes() {
 
 #[tokio::test]
 async fn a_transaction_that_passes_a_limit_midway_is_undone() {
-    let served = ServedCluster::single().await;
+    let served =
+        ServedCluster::start(Cluster::builder().nodes(1).args(&["-initial-format", "4"])).await;
     let mut client = served.client(0);
     let lease = client.ok("lease/grant", &json!({"TTL": 600})).await["ID"].clone();
     let leased = |key: String| with(&pair(&key, ""), &json!({"lease": lease}));
@@ -246,12 +245,12 @@ async fn json_is_read_as_clients_write_it() {
     assert_eq!(post("/v3/kv/range", body).await["kvs"][0]["value"], "+/8=");
     assert_eq!(
         post("/v3/maintenance/status", "").await["version"],
-        "3.5.13"
+        "3.5.30"
     );
     let version = client.send(&Request::get("/version")).await.unwrap().json();
     assert_eq!(
         version,
-        json!({"etcdserver": "3.5.13", "etcdcluster": "3.5.0"})
+        json!({"etcdserver": "3.5.30", "etcdcluster": "3.5.0"})
     );
 }
 

@@ -588,7 +588,7 @@ mod tests {
 
     #[test]
     fn listings_are_asked_for_within_limits() {
-        let long = "x".repeat(1_025);
+        let long = "x".repeat(4_097);
         let prefix = format!("prefix={long}");
         let wrong = [
             "limit=0",
