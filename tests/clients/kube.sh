@@ -30,6 +30,20 @@ start_api() {
   ! has_ended "$server" || fail "kube-apiserver has ended"
 }
 
+start_controller_manager() {
+  cat >kubeconfig <<END
+apiVersion: v1
+kind: Config
+clusters: [{name: test, cluster: {server: "$url", certificate-authority: cert}}]
+users: [{name: test, user: {token: "$token"}}]
+contexts: [{name: test, context: {cluster: test, user: test}}]
+current-context: test
+END
+  # With leader election it would exit during an outage, and nothing here restarts it.
+  kube-controller-manager --kubeconfig kubeconfig --secure-port 0 --leader-elect=false \
+    --controllers deployment,replicaset,serviceaccount >controller.log 2>&1 &
+}
+
 # cached_lists RESOURCE FALLBACK: counts the consistent lists that asked the watch cache. FALLBACK is
 # `true` for those that then went to the store.
 cached_lists() {

@@ -62,17 +62,7 @@ start_cluster 3
 second_url=https://127.0.0.1:16444
 start_api "$endpoints" --etcd-compaction-interval=90s
 url=$second_url start_api "${nodes[0]}" --etcd-compaction-interval=0
-cat >kubeconfig <<END
-apiVersion: v1
-kind: Config
-clusters: [{name: test, cluster: {server: "$url", certificate-authority: cert}}]
-users: [{name: test, user: {token: "$token"}}]
-contexts: [{name: test, context: {cluster: test, user: test}}]
-current-context: test
-END
-# With leader election it would exit during an outage, and nothing here restarts it.
-kube-controller-manager --kubeconfig kubeconfig --secure-port 0 --leader-elect=false \
-  --controllers deployment,replicaset,serviceaccount >controller.log 2>&1 &
+start_controller_manager
 k create namespace test >/dev/null
 k create deployment web --image none >/dev/null
 scale 5
