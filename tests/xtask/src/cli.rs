@@ -31,8 +31,10 @@ usage: cargo xtask run [-- SERVER_ARGUMENTS]
            Benchmarks and long tests. `cargo xtask measure --help` describes them.
        cargo xtask clients [NAME]... [--etcd PATH]
            Install real etcd clients and run them against nodes. NAME is etcdctl,
-           kubernetes, kubernetes-faults, secured, etcd3gw, npm-etcd3 or patroni (default:
-           all). --etcd also runs them against that etcd. CONCLAVE_BIN names the server.
+           check-perf, kubeadm, kubernetes, kubernetes-faults, kubernetes-move, secured,
+           etcd3gw, npm-etcd3, patroni, coredns, vault, tooz, rust-locks or rolling-restarts
+           (default: all).
+           --etcd also runs them against that etcd. CONCLAVE_BIN names the server.
        cargo xtask advisories
            Check the dependencies for known vulnerabilities. Needs internet access.
        cargo xtask fuzz [TARGET]... [--seconds N]

@@ -25,6 +25,16 @@ const KUBERNETES: &str = "kubernetes-server=1.34.3 kubernetes-client=1.34.3";
 const ETCD3GW: &str = "etcd3gw==2.8.0";
 const ETCD3: &str = "1.1.2";
 const PATRONI: &str = "patroni==4.1.5 python-etcd==0.4.5 psycopg2-binary==2.9.13";
+/// The tests import the drivers for other stores too.
+const TOOZ: &str = "tooz==9.2.0 etcd3gw==2.8.0 pytest==9.2.0 testtools==2.9.2 fixtures==4.3.2 \
+                    pymemcache==4.0.0 redis==8.2.1 sysv_ipc==1.2.0";
+const COREDNS: &str = "coredns=1.8.4";
+const VAULT: &str = "vault=2.0.1";
+/// The etcd that [`MOVE`] starts from, unless `--etcd` names another.
+const OLD_ETCD: &str = "etcd=3.4.16";
+/// Debian's package with the source of etcd's Go client, and the folder of such sources.
+const GO_CLIENT: &str = "golang-etcd-server-dev";
+const GOPATH: &str = "/usr/share/gocode";
 /// Patroni runs as another user, who may be unable to read a Python in a home folder.
 const SYSTEM_PYTHON: &str = "/usr/bin/python3";
 /// What every scenario needs.
@@ -40,27 +50,41 @@ enum ClientProgram {
     Etcd3gw,
     NpmEtcd3,
     Patroni,
+    CoreDns,
+    Vault,
+    Tooz,
+    RustClient,
+    GoClient,
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 10] = [
+const SCENARIOS: [(&str, ClientProgram); 18] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
+    ("check-perf", ClientProgram::Etcdctl),
+    ("kubeadm", ClientProgram::Kubernetes),
     ("kubernetes", ClientProgram::Kubernetes),
     ("kubernetes-faults", ClientProgram::Kubernetes),
+    (MOVE, ClientProgram::Kubernetes),
     (MEASUREMENT, ClientProgram::Kubernetes),
     ("secured", ClientProgram::Kubernetes),
     ("etcd3gw", ClientProgram::Etcd3gw),
     ("npm-etcd3", ClientProgram::NpmEtcd3),
     ("patroni", ClientProgram::Patroni),
+    ("coredns", ClientProgram::CoreDns),
+    ("vault", ClientProgram::Vault),
+    ("tooz", ClientProgram::Tooz),
+    ("rust-locks", ClientProgram::RustClient),
+    ("rolling-restarts", ClientProgram::GoClient),
 ];
+const MOVE: &str = "kubernetes-move";
 /// Runs only when it is named, because it needs an idle machine.
 const MEASUREMENT: &str = "kubernetes-scale";
 /// These start programs as other users.
 const NEED_ROOT: [&str; 2] = ["kubernetes-faults", "patroni"];
-/// etcd has neither Conclave's secret nor its tokens.
-const CONCLAVE_ONLY: &str = "secured";
+/// etcd has neither Conclave's tokens nor its backups.
+const CONCLAVE_ONLY: [&str; 2] = ["secured", MOVE];
 
 /// Runs the etcdctl scenarios against the dev server. They mostly wait, so they run at once.
 ///
@@ -121,10 +145,17 @@ pub(crate) fn run_named(
     for program in programs {
         runner.install(program)?;
     }
+    if scenarios.iter().any(|(name, _)| *name == MOVE) {
+        let old = match etcd {
+            Some(given) => path::absolute(given)?,
+            None => tools::ensure_conda(workspace, OLD_ETCD)?.join("etcd"),
+        };
+        runner.variables.push(("OLD_ETCD", old));
+    }
     let mut report = StepReport::default();
     for (name, _) in scenarios {
         for store in &stores {
-            if name == CONCLAVE_ONLY && matches!(store, StoreProgram::Etcd(_)) {
+            if CONCLAVE_ONLY.contains(&name) && matches!(store, StoreProgram::Etcd(_)) {
                 continue;
             }
             let begin = Instant::now();
@@ -180,6 +211,35 @@ fn postgresql() -> Option<PathBuf> {
     let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
     let folders = versions.map(|version| version.path().join("bin"));
     folders.filter(|it| it.join("postgres").is_file()).max()
+}
+
+/// Builds the program that uses the crate `etcd-client`, and returns its path.
+fn build_rust_locks(workspace: &Workspace) -> Result<PathBuf> {
+    if which("protoc").is_none() || !Path::new("/usr/include/google/protobuf").exists() {
+        debian::install(workspace, "protobuf-compiler libprotobuf-dev")?;
+    }
+    let target = workspace.target().join(STEP);
+    let manifest = "--manifest-path=tests/clients/rust-locks/Cargo.toml";
+    let mut cargo = workspace.cargo(&["build", "--locked", manifest]);
+    cargo.env("CARGO_TARGET_DIR", &target);
+    run(cargo)?;
+    Ok(target.join("debug/rust-locks"))
+}
+
+/// Builds the program that uses etcd's Go client, and returns its path.
+fn build_rolling_load(workspace: &Workspace) -> Result<PathBuf> {
+    if which("go").is_none() || !Path::new(GOPATH).join("src/go.etcd.io/etcd").exists() {
+        debian::install(workspace, &format!("golang-go {GO_CLIENT}"))?;
+    }
+    print_version(workspace, "dpkg-query".as_ref(), &["--show", GO_CLIENT])?;
+    let program = workspace.target().join(STEP).join("rolling-load");
+    let mut go = workspace.command("go");
+    go.args(["build", "-o"])
+        .arg(&program)
+        .arg("tests/clients/rolling_load.go")
+        .envs([("GO111MODULE", "off"), ("GOPATH", GOPATH)]);
+    run(go).context("rolling-restarts needs the Go client 3.4, as in Debian 12")?;
+    Ok(program)
 }
 
 /// The server that a scenario starts.
@@ -259,6 +319,30 @@ impl<'a> ScenarioRunner<'a> {
                     .context("Patroni needs Debian's python3-venv")?;
                 print_version(workspace, &folder.join("patroni"), &["--version"])?;
                 self.variables.push(("PATRONI_VENV", folder.join("..")));
+            }
+            ClientProgram::CoreDns => {
+                if which("dig").is_none() {
+                    debian::install(workspace, "bind9-dnsutils")?;
+                }
+                self.path.push(tools::ensure_conda(workspace, COREDNS)?);
+                println!("    {}", COREDNS.replace('=', " "));
+            }
+            ClientProgram::Vault => {
+                self.path.push(tools::ensure_conda(workspace, VAULT)?);
+                println!("    {}", VAULT.replace('=', " "));
+            }
+            ClientProgram::Tooz => {
+                let python = tools::ensure_python(workspace, TOOZ)?.join("python");
+                println!("    {TOOZ}");
+                self.variables.push(("TOOZ_PYTHON", python));
+            }
+            ClientProgram::RustClient => {
+                let program = build_rust_locks(workspace)?;
+                self.variables.push(("RUST_LOCKS", program));
+            }
+            ClientProgram::GoClient => {
+                let program = build_rolling_load(workspace)?;
+                self.variables.push(("ROLLING_LOAD", program));
             }
         }
         Ok(())
