@@ -18,6 +18,8 @@ openssl req -x509 -newkey rsa:2048 -nodes -keyout old.key -out old.pem -subj /CN
 openssl req -x509 -key client.key -out self.pem -subj /CN=web
 authority middle middle -CA old.pem -CAkey old.key
 authority stranger etcd-ca
+# A certificate in the file that is no authority admits only itself.
+authority pinned web -config /dev/null -addext basicConstraints=critical,CA:FALSE
 client=extendedKeyUsage=clientAuth k8s=kube-apiserver-etcd-client odd='system:x y,ü'
 claims=$(printf '{"name":"web","allow":["admin"]}' | basenc --base64url | tr -d =)
 issue server old $k8s "subjectAltName=IP:$IP,DNS:conclave.internal"
@@ -29,9 +31,11 @@ issue unlisted old nobody "subjectAltName=URI:conclave:claims:$claims"
 issue claiming old web "subjectAltName=URI:conclave:claims:$claims"
 issue foreign stranger web $client
 issue foreign-plain stranger web
+issue forged pinned root $client
+issue forged-plain pinned root
 issue server-only old web extendedKeyUsage=serverAuth
 issue expired old web '' -startdate 20200101000000Z -enddate 20200102000000Z
-{ echo 'Bag Attributes'; printf %s "$(<self.pem)"; cat old.pem; } | sed 's/$/\r/' >bundle.pem
+{ echo 'Bag Attributes'; printf %s "$(<self.pem)"; cat old.pem pinned.pem; } | sed 's/$/\r/' >bundle.pem
 
 conclave secret create secret >/dev/null
 exits 64 'needs a secured node' conclave -etcd-client-ca old.pem a
@@ -58,7 +62,8 @@ token=$(conclave token create jobs write:/jobs/ read: -secret secret)
 puts 200 unlisted /jobs/a -H "Authorization: $token"
 conclave token create own write:/own/ -secret secret -certificate own.pem >/dev/null
 puts 200 own /own/a --key own.pem
-for name in foreign foreign-plain server-only expired; do
+puts 200 pinned /web/a --key pinned.key
+for name in forged forged-plain foreign foreign-plain server-only expired; do
   if curl --silent --cert $name.pem --key client.key "$etcd/version"; then fail "$name was accepted"; fi
 done
 logs a 'its authority is not in -etcd-client-ca'; logs a 'it has expired'

@@ -152,12 +152,15 @@ pub(super) async fn wait_for_turn(
         .authorize(Need::Write(span(&request.name).common_prefix()))?;
     let interruption = call.interruption()?;
     let ((joined, entry), (keep, kept)) = (oneshot::channel(), oneshot::channel::<()>());
-    // A task of its own sees the put's outcome even if the caller leaves meanwhile.
+    // A separate task sees the put's outcome even if the caller leaves meanwhile.
     let owner = tokio::spawn(Box::pin(own_entry(call.clone(), request, joined, kept)));
-    let entry = entry.await.map_err(error::internal)??;
-    let first_at = Box::pin(entry.until_first(call, interruption)).await;
-    match first_at {
-        Ok(revision) => keep
+    let turn = async {
+        let entry = entry.await.map_err(error::internal)??;
+        let revision = Box::pin(entry.until_first(call, interruption)).await?;
+        Ok::<_, Status>((entry, revision))
+    };
+    match turn.await {
+        Ok((entry, revision)) => keep
             .send(())
             .map(|()| (entry, revision))
             .map_err(|()| error::stopped()),

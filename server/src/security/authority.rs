@@ -53,6 +53,9 @@ pub(super) fn certificates_in(pem: &str) -> io::Result<Vec<CertificateDer<'stati
 #[derive(Debug)]
 pub(super) struct AuthorityVerifier {
     trusted: AuthorityFile,
+    /// The certificates that may sign clients. The others admit only themselves.
+    client_issuers: Vec<CertificateDer<'static>>,
+    names: Vec<DistinguishedName>,
     roots: Arc<RootCertStore>,
     standard: Arc<dyn ClientCertVerifier>,
     algorithms: WebPkiSupportedAlgorithms,
@@ -60,15 +63,36 @@ pub(super) struct AuthorityVerifier {
 
 impl AuthorityVerifier {
     pub(super) fn new(trusted: AuthorityFile) -> io::Result<Arc<Self>> {
+        Self::with_issuers(trusted.0.clone(), trusted)
+    }
+
+    /// As [`Self::new`], but only authorities that have not expired may sign.
+    pub(super) fn for_clients(trusted: AuthorityFile) -> io::Result<Arc<Self>> {
+        let mut issuers = trusted.0.clone();
+        issuers.retain(|issuer| {
+            CertificateFields::of(issuer).is_some_and(|it| {
+                (it.is_authority || it.is_version_1) && it.validity.1 >= UnixTime::now().as_secs()
+            })
+        });
+        Self::with_issuers(issuers, trusted)
+    }
+
+    fn with_issuers(
+        client_issuers: Vec<CertificateDer<'static>>,
+        trusted: AuthorityFile,
+    ) -> io::Result<Arc<Self>> {
+        let client_roots = Arc::new(crypto::trusting(client_issuers.clone()));
         let (roots, provider) = (
             Arc::new(crypto::trusting(trusted.0.clone())),
             crypto::provider(),
         );
         Ok(Arc::new(Self {
             algorithms: provider.signature_verification_algorithms,
-            standard: WebPkiClientVerifier::builder_with_provider(roots.clone(), provider)
+            standard: WebPkiClientVerifier::builder_with_provider(client_roots, provider)
                 .build()
                 .map_err(io::Error::other)?,
+            names: roots.subjects(),
+            client_issuers,
             roots,
             trusted,
         }))
@@ -94,7 +118,7 @@ impl AuthorityVerifier {
     /// Checks that a trusted certificate without name constraints has signed `shown` directly.
     fn check_issuer(&self, shown: &[u8], fields: &CertificateFields) -> Result<(), Error> {
         let (signed, signature) = split_signature(shown).ok_or(CertificateError::BadEncoding)?;
-        let is_signed = self.trusted.0.iter().any(|issuer| {
+        let is_signed = self.client_issuers.iter().any(|issuer| {
             let may_sign = webpki::anchor_from_trusted_cert(issuer).is_ok_and(|it| {
                 *it.subject == *fields.issuer.value() && it.name_constraints.is_none()
             });
@@ -142,7 +166,7 @@ impl ClientCertVerifier for AuthorityVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.standard.root_hint_subjects()
+        &self.names
     }
 
     fn verify_client_cert(
@@ -151,11 +175,17 @@ impl ClientCertVerifier for AuthorityVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if let Some(fields) = version_1(shown) {
+        if self.trusted.0.contains(shown) {
+            check_dates(
+                &CertificateFields::of(shown).ok_or(CertificateError::BadEncoding)?,
+                now,
+            )?;
+        } else if let Some(fields) = version_1(shown) {
             self.check_issuer(shown, &fields)?;
             check_dates(&fields, now)?;
-        } else if let Err(error) = self.standard.verify_client_cert(shown, intermediates, now) {
-            self.allow_trusted(shown, now, error)?;
+        } else {
+            self.standard
+                .verify_client_cert(shown, intermediates, now)?;
         }
         Ok(ClientCertVerified::assertion())
     }

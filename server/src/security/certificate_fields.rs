@@ -6,11 +6,14 @@ use yasna::{ASN1Result, BERReader, Tag};
 
 /// The object identifier of the attribute `CN`.
 const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
+const BASIC_CONSTRAINTS: [u64; 4] = [2, 5, 29, 19];
 
 /// The signed part of a certificate. Reading it verifies nothing.
 pub(super) struct CertificateFields {
     /// Version 1 has no extensions, so nothing in it can restrict its use.
     pub(super) is_version_1: bool,
+    /// The certificate has `CA:TRUE`.
+    pub(super) is_authority: bool,
     pub(super) algorithm: TaggedDerValue,
     pub(super) issuer: TaggedDerValue,
     /// The first and the last second of the validity, since 1970.
@@ -44,6 +47,7 @@ impl CertificateFields {
             let _serial = parts.next().read_der()?;
             let mut fields = Self {
                 is_version_1: version.is_none(),
+                is_authority: false,
                 algorithm: parts.next().read_tagged_der()?,
                 issuer: parts.next().read_tagged_der()?,
                 validity: parts
@@ -52,12 +56,37 @@ impl CertificateFields {
                 common_name: last_common_name(parts.next())?,
                 public_key: parts.next().read_der()?,
             };
-            while parts.read_optional(|it| it.read_der())?.is_some() {
+            while let Some(part) = parts.read_optional(|it| it.read_der())? {
+                let extensions =
+                    yasna::parse_der(&part, |it| it.read_tagged(Tag::context(3), has_ca_flag));
+                fields.is_authority |= extensions.unwrap_or(false);
                 fields.is_version_1 = false;
             }
             Ok(fields)
         })
     }
+}
+
+fn has_ca_flag(extensions: BERReader<'_, '_>) -> ASN1Result<bool> {
+    let mut constraints = Vec::new();
+    extensions.read_sequence_of(|extension| {
+        extension.read_sequence(|parts| {
+            let id = parts.next().read_oid()?;
+            let _is_critical = parts.read_optional(|it| it.read_bool())?;
+            let value = parts.next().read_bytes()?;
+            if *id.components() == BASIC_CONSTRAINTS {
+                constraints = value;
+            }
+            Ok(())
+        })
+    })?;
+    yasna::parse_der(&constraints, |reader| {
+        reader.read_sequence(|parts| {
+            let flag = parts.read_optional(|it| it.read_bool())?;
+            let _path_length = parts.read_optional(|it| it.read_der())?;
+            Ok(flag == Some(true))
+        })
+    })
 }
 
 fn seconds(reader: BERReader<'_, '_>) -> ASN1Result<u64> {
@@ -106,7 +135,7 @@ mod tests {
             fields.common_name,
             Some(format!("conclave {}", secret.id()))
         );
-        assert!(!fields.is_version_1 && fields.validity.0 == 0);
+        assert!(fields.is_authority && !fields.is_version_1 && fields.validity.0 == 0);
         for at in 0..secret.certificate().len() {
             let mut damaged = secret.certificate().to_vec();
             assert!(CertificateFields::of(&damaged[..at]).is_none());

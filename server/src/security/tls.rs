@@ -167,7 +167,7 @@ impl NodeSecurity {
         names: Vec<AllowedName>,
     ) -> io::Result<()> {
         authority.0.push(secret.certificate().clone());
-        self.etcd = etcd_server(AuthorityVerifier::new(authority)?, &self.choice)?;
+        self.etcd = etcd_server(AuthorityVerifier::for_clients(authority)?, &self.choice)?;
         let secret = AuthorityVerifier::new(AuthorityFile(vec![secret.certificate().clone()]))?;
         self.listed = Some(ListedClients { secret, names });
         Ok(())

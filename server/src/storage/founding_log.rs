@@ -86,17 +86,19 @@ mod tests {
     fn the_switch_has_the_same_bytes_in_every_version() {
         let bytes = codec::encode(&switch(4)).unwrap();
         assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-4\0\0\0\0\x0c\x04");
+        let bytes = codec::encode(&switch(5)).unwrap();
+        assert_eq!(bytes, b"\x03\0\0\x0f0000000000000-5\0\0\0\0\x0c\x05");
     }
 
     #[tokio::test]
     async fn an_interrupted_founding_log_is_completed() {
-        for written in 0..=2 {
+        for written in 0..=3 {
             let mut storage = Storage::in_memory();
-            let before = entries(founders(), 4).into_iter().take(written);
+            let before = entries(founders(), 5).into_iter().take(written);
             storage.log.blocking_append(before).await.unwrap();
-            assert!(storage.write_founding_log(founders(), 4).await.unwrap());
+            assert!(storage.write_founding_log(founders(), 5).await.unwrap());
             let after = storage.log.try_get_log_entries(..).await.unwrap();
-            assert_eq!(after, entries(founders(), 4));
+            assert_eq!(after, entries(founders(), 5));
         }
     }
 

@@ -143,7 +143,10 @@ impl EtcdCopy {
                 ..RangeRequest::default()
             };
             let page: RangeResponse = match members.call("KV/Range", request).await {
-                Err(status) if status.code() == Code::ResourceExhausted && limit > 1 => {
+                Err(status)
+                    if (status.code() == Code::ResourceExhausted && limit > 1)
+                        || (status.code() == Code::DeadlineExceeded && limit > FIRST_PAGE_KEYS) =>
+                {
                     limit = (limit / 4).clamp(1, FIRST_PAGE_KEYS);
                     continue;
                 }

@@ -151,22 +151,33 @@ impl Node {
     }
 
     /// Tries a command on a copy of the state. Large ones run off the consensus threads, one at a time.
-    pub(super) async fn adds_data(&self, command: &Command) -> bool {
+    pub(super) async fn adds_data(&self, command: &Command) -> Result<bool, ServiceError> {
         const INLINE_WORK: usize = 512;
         let state = || self.0.consensus.published().read(|view| view.state.clone());
         if !state().has_more_work(&command.op, INLINE_WORK) {
-            return state().grows_by(command);
+            return Ok(state().grows_by(command));
         }
         let turn = self.0.writes.large_trial.clone().lock_owned();
-        let Ok(turn) = runtime::timeout(self.leader_wait(), turn).await else {
-            return true;
-        };
+        let turn = runtime::timeout(self.leader_wait(), turn).await;
+        // A first attempt may have been applied meanwhile.
+        if self
+            .0
+            .consensus
+            .published()
+            .settled(&command.request_id)
+            .is_some()
+        {
+            return Ok(false);
+        }
+        let turn = turn.map_err(|_late| ServiceError::Overloaded)?;
         let (state, command) = (state(), command.clone());
         let trial = move || {
             let _turn = turn;
             state.grows_by(&command)
         };
-        runtime::blocking(trial).await.unwrap_or(true)
+        runtime::blocking(trial)
+            .await
+            .map_err(|error| ServiceError::Internal(error.to_string()))
     }
 
     /// Adapts an error for the member that forwarded a write. Version 0.2.0 knows only one error

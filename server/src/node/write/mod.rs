@@ -216,7 +216,7 @@ impl Node {
         };
         if let Err(full) =
             self.check_memory_for(&facts, &command, self.pending_beside(room.as_ref()))
-            && Box::pin(self.adds_data(&command)).await
+            && Box::pin(self.adds_data(&command)).await?
         {
             return Err(full);
         }
