@@ -54,6 +54,7 @@ struct Refusal {
     status: u16,
     code: String,
     detail: String,
+    request_id: Option<String>,
     #[serde(skip)]
     json: String,
 }
@@ -111,8 +112,14 @@ impl Error {
 
     /// Returns true for a refusal by the replicated state, which also has the outcome of every
     /// earlier attempt.
-    pub(crate) fn is_decided(&self) -> bool {
-        matches!(self.status(), Some(404 | 409 | 412 | 413 | 422 | 423))
+    pub(crate) fn is_decided(&self, request: &crate::Request) -> bool {
+        // A node refuses a plan without the log, and then names no request id.
+        let is_from_log = !request.is_plan()
+            || self
+                .refusal
+                .as_ref()
+                .is_some_and(|it| it.request_id.is_some());
+        is_from_log && matches!(self.status(), Some(404 | 409 | 412 | 413 | 422 | 423))
     }
 
     /// Returns the class of this error.

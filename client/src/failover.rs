@@ -90,7 +90,7 @@ impl<'a> Failover<'a> {
             .unwrap_or_else(|| Error::unavailable("no time was left for a request"));
         let is_unsure = self.is_unsure || !self.waiting.is_empty();
         Err(
-            match is_unsure && !request.is_read() && !error.is_decided() {
+            match is_unsure && !request.is_read() && !error.is_decided(request) {
                 true => Error::new(ErrorKind::OutcomeUnknown, error.message),
                 false => error,
             },
@@ -152,7 +152,13 @@ impl<'a> Failover<'a> {
             self.waiting.remove(index);
         }
         self.is_unsure |= is_unsure;
+        // Another node may have more history, or a newer version. Each is asked once.
+        let is_plan = self.request.is_plan();
+        let cannot_plan = |error: &Error| {
+            is_plan && matches!(error.code(), Some("revision_gone" | "route_not_found"))
+        };
         let is_of_request = match error.kind {
+            _ if cannot_plan(&error) => false,
             ErrorKind::Denied => error.code() == Some("forbidden"),
             kind => kind != ErrorKind::Unavailable,
         };
@@ -174,6 +180,9 @@ impl<'a> Failover<'a> {
         }
         self.next_at = Instant::now();
         if self.round.is_empty() {
+            if self.waiting.is_empty() && self.error.as_ref().is_some_and(cannot_plan) {
+                return true;
+            }
             self.next_at += self.pause;
             self.pause = (self.pause * 2).min(PAUSES.1);
         }

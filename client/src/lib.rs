@@ -10,6 +10,7 @@ mod cluster;
 mod connection;
 mod error;
 mod failover;
+mod folders;
 mod held;
 mod held_lease;
 mod lease;
@@ -29,7 +30,12 @@ mod write;
 pub use clock::uptime;
 pub use cluster::{Builder, Conclave};
 pub use conclave_shared::ReadLevel;
+pub use conclave_shared::api::folders::{
+    Difference, FolderUsage, KeyUsage, PlanSummary, PlannedKey, RevisionOrTime, RollbackResult,
+    Usage,
+};
 pub use error::{Error, ErrorCause, ErrorKind, Result};
+pub use folders::{Diff, DifferingKey, DifferingKeys, Rollback};
 pub use futures::StreamExt;
 pub use held::Held;
 pub use held_lease::HeldLease;

@@ -4,6 +4,7 @@ use conclave_shared::{Folder, KeyPage, limits};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use crate::binary_key::decode_key;
 use crate::{Conclave, Record, Request, Result};
 
 /// A part of a listing, in the order of the keys' bytes.
@@ -29,6 +30,8 @@ pub struct Listing {
     cursor: Option<String>,
     /// The last key or folder that was returned, and its page's revision.
     last: Option<(Vec<u8>, u64)>,
+    /// The key at which a search continues.
+    search_start: Option<Vec<u8>>,
     is_done: bool,
 }
 
@@ -39,6 +42,8 @@ struct PageBody<'a> {
     keys: Vec<&'a RawValue>,
     folders: Vec<Folder>,
     next: Option<String>,
+    next_start: Option<String>,
+    next_start_base64: Option<String>,
 }
 
 impl Conclave {
@@ -49,6 +54,7 @@ impl Conclave {
             request: request.query("limit", limits::PAGE_ENTRIES),
             cursor: None,
             last: None,
+            search_start: None,
             is_done: false,
         }
     }
@@ -81,6 +87,25 @@ impl Listing {
         self
     }
 
+    /// Lists the keys as they were at this revision. Any node can continue such a listing.
+    pub fn revision(mut self, revision: u64) -> Self {
+        self.request = self.request.query("revision", revision);
+        self
+    }
+
+    /// Lists the keys as they were at this time, written as in RFC 3339.
+    pub fn at(mut self, time: &str) -> Self {
+        self.request = self.request.query("at", time);
+        self
+    }
+
+    /// Lists only the keys whose value is a text that contains `text`, in any case. Pages may be
+    /// empty, and each shows a revision of its own.
+    pub fn value_contains(mut self, text: &str) -> Self {
+        self.request = self.request.query("value_contains", text);
+        self
+    }
+
     /// Returns the next page; `None` after the last one. There is at least one page.
     ///
     /// # Errors
@@ -92,6 +117,15 @@ impl Listing {
         }
         let level = self.request.cluster.shared.level;
         let response = loop {
+            if let Some(start) = &self.search_start {
+                break self
+                    .request
+                    .clone()
+                    .query_key("start", start)
+                    .at_level(level, 0)
+                    .send()
+                    .await?;
+            }
             let request = match (&self.cursor, &self.last, self.request.clone()) {
                 (Some(cursor), _, request) => request.query("cursor", cursor),
                 (None, Some((name, revision)), request) => {
@@ -105,6 +139,10 @@ impl Listing {
             }
         };
         let body: PageBody<'_> = response.json()?;
+        let search_start = match body.next_start_base64 {
+            Some(encoded) => Some(decode_key(&encoded)?.into()),
+            None => body.next_start.map(String::into_bytes),
+        };
         let records = body.keys.iter().map(|json| Record::parse(json.get()));
         let mut page = Page {
             revision: body.revision,
@@ -125,7 +163,8 @@ impl Listing {
         {
             self.last = Some((last.to_vec(), page.revision));
         }
-        (self.is_done, self.cursor) = (body.next.is_none(), body.next);
+        self.is_done = body.next.is_none() && search_start.is_none();
+        (self.cursor, self.search_start) = (body.next, search_start);
         Ok(Some(page))
     }
 }

@@ -133,6 +133,11 @@ impl Request {
         self.method == "GET"
     }
 
+    /// Returns true if the node answers with a plan from its own history.
+    pub(crate) fn is_plan(&self) -> bool {
+        self.target.starts_with("/api/rollback") || self.target.starts_with("/api/diff")
+    }
+
     /// Returns the time that one address may take, so that all others get their turn.
     pub(crate) fn time_per_address(&self) -> Duration {
         let addresses = self.cluster.shared.members.lock().count();

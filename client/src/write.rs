@@ -181,7 +181,8 @@ impl WriteRequest {
             .headers
             .iter()
             .any(|(name, _)| name == "conclave-lock");
-        if is_guarded && self.request.cluster.guards.len() > 1 {
+        // A rollback has its outer locks in its body.
+        if is_guarded && self.request.cluster.guards.len() > 1 && !self.request.is_plan() {
             return Box::pin(crate::nested_locks::send(self.request, self.id)).await;
         }
         self.request.send_once(self.id).await
@@ -222,11 +223,12 @@ impl Request {
             }
         }
         // A repetition gets the first response, if there was one.
-        match request.timeout(left()).send().await {
+        request = request.timeout(left());
+        match request.send().await {
             Err(last) if last.code() == Some("request_withdrawn") => {
                 error.kind = ErrorKind::Unavailable
             }
-            Err(last) if !last.is_decided() => error.request_id = Some(id),
+            Err(last) if !last.is_decided(&request) => error.request_id = Some(id),
             result => return result,
         }
         Err(error)

@@ -7,6 +7,7 @@
 pub mod api;
 pub mod etag;
 pub mod limits;
+pub mod plan;
 pub mod read_level;
 pub mod sse;
 pub mod verdict;

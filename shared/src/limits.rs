@@ -13,6 +13,8 @@ pub const BODY_BYTES: usize = 8 << 20;
 pub const OPS_PER_REQUEST: usize = 128;
 /// Maximum number of operations, and of conditions, in one transaction in data format 5.
 pub const TXN_OPERATIONS: usize = 20_000;
+/// Maximum number of keys that one part of a plan writes or moves in data format 5.
+pub const PLAN_KEYS: usize = 10_000;
 /// Maximum number of keys that one request of the etcd API deletes in data format 5.
 pub const ETCD_DELETE_KEYS: usize = 100_000;
 /// Maximum total size of the values that one transaction returns.

@@ -69,6 +69,15 @@ rwRW GET /api/events?prefix=a/
 RW GET /api/history
 rwRW GET /api/history?prefix=a/
 rwlRW GET /api/history?prefix=a/&types=lock
+RW GET /api/keys?value_contains=a
+rwRW GET /api/diff?prefix=a/&from=0
+RW GET /api/diff?prefix=a&from=0
+rwRW GET /api/usage?prefix=a/
+RW GET /api/usage
+wW POST /api/rollback {"prefix":"a/","to":"0s"}
+wW POST /api/rollback?dry_run=true {"prefix":"a/","to":0}
+W POST /api/rollback {"all":true,"to":"0s"}
+wWo POST /api/rollback {"revision":0}
 RW GET /api/keys?contains=a
 rwRW GET /api/keys?prefix=a/&contains=a
 rwlRW GET /api/events?prefix=a/&types=lock

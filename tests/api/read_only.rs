@@ -22,6 +22,7 @@ fn changes() -> Vec<Request> {
             "/api/txn",
             r#"{"then":[{"op":"put","key":"a","value":"2"}]}"#,
         ),
+        Request::post("/api/rollback", r#"{"prefix":"a","to":0}"#),
         Request::post("/api/locks/l", r#"{"owner":"o"}"#),
         Request::post("/api/locks/l/renew", r#"{"session":"7"}"#),
         Request::delete("/api/locks/l?session=7"),

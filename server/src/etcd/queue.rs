@@ -346,8 +346,8 @@ impl QueueEntry {
         }
     }
 
-    /// Returns the steps that remove the key, unless another call with the same lease may rely on it: a
-    /// later call, or an earlier one that was told that it is first.
+    /// Returns the steps that remove this call's key. Calls with the same lease share one key, so the
+    /// key stays if a later call has written it, or if an earlier call created it and it heads the queue.
     fn removal(&self) -> Vec<Step> {
         let is_first = Comparison {
             span: self.queue.clone(),

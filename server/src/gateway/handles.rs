@@ -3,15 +3,17 @@
 //!
 //! The methods are those of [`Node`] and [`Multi`] with the same names.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use conclave_shared::api::cluster::MemberPlan;
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 
-use crate::events::PastKeys;
+use crate::events::{PastKeys, RingEntry};
 use crate::multi::{self, Multi, PeerContact};
 use crate::node::locks::Hold;
+use crate::node::read::differences::{ComparedPage, RevisionComparison};
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
 use crate::node::watch::spans::SpanStream;
 use crate::node::{
@@ -118,6 +120,29 @@ impl DataReader {
         read: impl FnOnce(&PastKeys<'_>) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
         self.0.read_past(view, at, read).await
+    }
+
+    pub(crate) async fn compare(
+        &self,
+        view: Arc<StateView>,
+        query: RevisionComparison,
+    ) -> Result<ComparedPage, ServiceError> {
+        self.0.compare(view, query).await
+    }
+
+    pub(crate) async fn changes_at(
+        &self,
+        revision: u64,
+    ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
+        self.0.changes_at(revision).await
+    }
+
+    pub(crate) async fn not_deleted_between(
+        &self,
+        keys: BTreeSet<Key>,
+        revisions: (u64, u64),
+    ) -> Result<BTreeSet<Key>, ServiceError> {
+        self.0.not_deleted_between(keys, revisions).await
     }
 
     pub(crate) async fn versions(

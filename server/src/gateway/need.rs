@@ -43,7 +43,7 @@ pub(crate) enum ReadNeed<'a> {
     Batch(&'a Batch),
     /// The keys that a write would change.
     DryRun(&'a WriteRequest),
-    /// Leases, and streams that check each of their watches.
+    /// Leases, and requests that check each of their watches or keys later.
     AnyData,
 }
 
@@ -167,6 +167,8 @@ impl<'a> PermissionCheck<'a> {
             .conditions
             .iter()
             .try_for_each(|condition| match condition {
+                // The mark of a rollback always holds, so it reveals nothing.
+                TxnCondition::Key { condition, .. } if condition.is_empty() => Ok(()),
                 TxnCondition::Key { key, .. } => self.require(Permission::Read(key.leading_text())),
                 TxnCondition::Lock { lock, .. } => self.read_lock(lock),
             })?;

@@ -40,6 +40,8 @@ struct ErrorFields {
     token: Option<u64>,
     lock: Option<LockProblem>,
     oldest: Option<u64>,
+    oldest_wall_time_ms: Option<u64>,
+    keys: Option<Vec<String>>,
     allow: Option<HeaderValue>,
     meta: Option<AnswerMeta>,
     redirect: Option<MemberAddress>,
@@ -82,6 +84,22 @@ impl Failure {
 
     pub(crate) fn with_count(mut self, count: u64) -> Self {
         self.more().count = Some(count);
+        self
+    }
+
+    pub(crate) fn with_keys(mut self, keys: Vec<String>) -> Self {
+        self.more().keys = Some(keys);
+        self
+    }
+
+    /// Adds the time of the oldest change that is kept, if that is the `oldest` of this error or a later one.
+    pub(crate) fn with_oldest_time(mut self, oldest: u64, wall_ms: u64) -> Self {
+        if let Ok(time) = jiff::Timestamp::from_millisecond(wall_ms.cast_signed())
+            && self.more().oldest.is_some_and(|named| named <= oldest)
+        {
+            self.detail = format!("{}; this node's history begins at {time}", self.detail).into();
+            self.more().oldest_wall_time_ms = Some(wall_ms);
+        }
         self
     }
 
@@ -223,6 +241,8 @@ impl IntoResponse for Failure {
             token: more.token,
             lock: more.lock,
             oldest: more.oldest,
+            oldest_wall_time_ms: more.oldest_wall_time_ms,
+            keys: more.keys,
             ..Problem::new(
                 self.code,
                 status.canonical_reason().unwrap_or("Error"),

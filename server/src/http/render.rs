@@ -241,7 +241,7 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
     ))
 }
 
-fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) -> Failure {
+pub(crate) fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) -> Failure {
     match rejection {
         Rejection::KeyNotFound => key_not_found(subject, meta),
         Rejection::PreconditionFailed { current } => {

@@ -11,7 +11,7 @@ use conclave_shared::ErrorScope::{
     Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, keys, lease, listing, lock, metrics, multi, requests, txn,
+    cluster, compat, events, folders, keys, lease, listing, lock, metrics, multi, requests, txn,
 };
 use serde_json::Value;
 
@@ -32,6 +32,7 @@ const PAIRS: Media = json::<BTreeMap<String, String>>();
 pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
     let groups = [
         key_routes(),
+        folder_routes(),
         lease_routes(),
         lock_routes(),
         multi_master_routes(),
@@ -117,6 +118,27 @@ fn key_routes() -> Vec<RouteRow> {
             .takes(&[p::ROUTING])
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Write]),
+    ]
+}
+
+fn folder_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/diff", api::folders::diff)
+            .about(Keys, Needs::Read, "Compare a prefix at two revisions")
+            .takes(&[p::READ, p::PREFIX, p::DIFF, p::LIMIT])
+            .returns(200, json::<folders::DiffPage>())
+            .errors(&[Read, History]),
+        post("/api/rollback", api::folders::roll_back)
+            .about(Txn, Needs::Write, "Roll back a prefix, or one revision")
+            .takes(&[p::WRITE, p::DRY_RUN])
+            .body(json::<folders::RollbackRequest>())
+            .returns(200, json::<folders::RollbackResult>())
+            .errors(&[Write, Transaction, History]),
+        get("/api/usage", api::folders::usage)
+            .about(Keys, Needs::Read, "Show the space that a prefix takes")
+            .takes(&[p::READ, p::PREFIX, p::LIMIT])
+            .returns(200, json::<folders::Usage>())
+            .errors(&[Read]),
     ]
 }
 

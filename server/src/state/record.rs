@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use conclave_shared::plan::PlanRecord;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -124,6 +125,16 @@ impl Record {
             Expiry::Lease(id) => Some(id),
             Expiry::Never | Expiry::At(_) => None,
         }
+    }
+}
+
+impl PlanRecord for Record {
+    fn content(&self) -> (&[u8], &str) {
+        (&self.value, self.content_type())
+    }
+
+    fn is_temporary(&self) -> bool {
+        self.expiry != Expiry::Never
     }
 }
 

@@ -102,7 +102,7 @@ error_codes! {
     BodyTimeout = "body_timeout", 408, retry: true, [Body];
     /// A membership change was begun and may not be complete. Look at the members.
     ChangeUnfinished = "change_unfinished", 504, retry: false, [Members];
-    /// The transaction's conditions failed, and it has no `else`.
+    /// The transaction's conditions failed, and it has no `else`. For a rollback, `keys` names the keys that have changed.
     ConditionFailed = "condition_failed", 409, retry: false, [Transaction];
     /// A browser sent the request from another site.
     CrossSite = "cross_site", 403, retry: false, [Any];
@@ -264,6 +264,12 @@ pub struct Problem {
     /// available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest: Option<u64>,
+    /// For a diff or a rollback: the time of the oldest change that is kept, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_wall_time_ms: Option<u64>,
+    /// The first 1,000 keys whose newer changes prevent a rollback. `count` is the number of all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Vec<String>>,
 }
 
 impl Problem {
@@ -288,6 +294,8 @@ impl Problem {
             token: None,
             lock: None,
             oldest: None,
+            oldest_wall_time_ms: None,
+            keys: None,
         }
     }
 }

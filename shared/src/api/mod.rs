@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod compat;
 pub mod error;
 pub mod events;
+pub mod folders;
 pub mod history;
 pub mod keys;
 pub mod lease;

@@ -4,6 +4,7 @@ pub(super) mod backup;
 pub(super) mod changes;
 pub(super) mod cluster;
 pub(super) mod events;
+pub(super) mod folders;
 mod history;
 pub(super) mod keys;
 pub(super) mod leases;

@@ -1,4 +1,4 @@
-//! `GET /api/keys?contains=`: keys whose name contains a text, in any case.
+//! `GET /api/keys?contains=&value_contains=`: keys whose name or value contains a text, in any case.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -10,13 +10,17 @@ use crate::state::{Key, KeySource, Record};
 
 /// Maximum number of names that one request compares.
 const SCANNED_NAMES: u64 = 100_000;
+/// A request ends once it has compared values of this size.
+const SCANNED_VALUE_BYTES: usize = 32 << 20;
 
 /// A search among the keys with a prefix.
 #[derive(Debug)]
-pub(super) struct NameSearch<'a> {
+pub(super) struct KeySearch<'a> {
     pub(super) prefix: &'a str,
     pub(super) start: &'a [u8],
+    /// What the name must contain, and what the value must contain.
     pub(super) text: &'a str,
+    pub(super) value_text: Option<&'a str>,
     /// Maximum number of keys, and their maximum size in bytes. One key may exceed the size.
     pub(super) limit: usize,
     pub(super) bytes: usize,
@@ -52,25 +56,37 @@ impl SearchPage {
     }
 }
 
-impl NameSearch<'_> {
+impl KeySearch<'_> {
     /// Searches an immutable view, so writes go on meanwhile.
     pub(super) fn page(&self, source: &impl KeySource) -> SearchPage {
-        let (mut wanted, mut name) = (String::new(), String::new());
-        fold_case(self.text, &mut wanted);
-        let (mut page, mut bytes) = (SearchPage::default(), 0);
+        let [mut in_name, mut in_value, mut folded] = [const { String::new() }; 3];
+        fold_case(self.text, &mut in_name);
+        fold_case(self.value_text.unwrap_or_default(), &mut in_value);
+        let mut contains = |text: &str, wanted: &str| {
+            fold_case(text, &mut folded);
+            folded.contains(wanted)
+        };
+        let (mut page, mut bytes, mut scanned_bytes) = (SearchPage::default(), 0, 0);
         let keys = source.keys_from(self.start.max(self.prefix.as_bytes()));
         for (key, handle) in keys.take_while(|(key, _)| key.starts_with(self.prefix)) {
-            fold_case(&key.shown(), &mut name);
-            let found = name
-                .contains(&wanted)
+            let mut found = contains(&key.shown(), &in_name)
                 .then(|| source.record(handle))
                 .flatten();
+            if self.value_text.is_some() {
+                scanned_bytes += found.as_ref().map_or(0, |it| it.value.len());
+                found = found.filter(|it| {
+                    str::from_utf8(&it.value).is_ok_and(|text| contains(text, &in_value))
+                });
+            }
             if let Some(record) = &found {
                 bytes += key.len() + record.value.len();
             }
             let is_full =
                 page.keys.len() >= self.limit || (bytes > self.bytes && !page.keys.is_empty());
-            if page.scanned == SCANNED_NAMES || (found.is_some() && is_full) {
+            if page.scanned == SCANNED_NAMES
+                || scanned_bytes > SCANNED_VALUE_BYTES
+                || (found.is_some() && is_full)
+            {
                 page.next_start = Some(key.into_owned());
                 break;
             }
@@ -109,10 +125,11 @@ mod tests {
             state.restore_key(&Key::try_from(&*name).unwrap(), value.clone());
         }
         let from = |start| {
-            let search = NameSearch {
+            let search = KeySearch {
                 prefix: "",
                 start,
                 text: "ärg",
+                value_text: None,
                 limit: 10,
                 bytes: 100,
             };

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 
+use conclave_shared::limits;
 use percent_encoding::percent_decode_str;
 
 use crate::http::error::Failure;
@@ -168,6 +169,20 @@ impl<'q> Params<'q> {
         }
         Ok(Some(param.value))
     }
+}
+
+/// Checks the length of a prefix or another part of a key.
+pub(crate) fn bounded(name: &str, text: Option<Cow<'_, str>>) -> Result<Option<String>, Failure> {
+    if text
+        .as_ref()
+        .is_some_and(|text| text.len() > limits::LONG_KEY_BYTES)
+    {
+        let most = limits::LONG_KEY_BYTES;
+        return Err(Failure::invalid(format!(
+            "`{name}` is longer than the key limit of {most} bytes"
+        )));
+    }
+    Ok(text.map(Cow::into_owned))
 }
 
 /// Parses digits only: no sign, no space.

@@ -231,6 +231,22 @@ pub(crate) const KEY_LIST: &[Parameter] = &[
         Text,
         "Only keys whose name contains this text, in any case.",
     ),
+    query(
+        "value_contains",
+        Text,
+        "Only keys whose value is UTF-8 and contains this text, in any case.",
+    ),
+];
+
+pub(crate) const DIFF: &[Parameter] = &[
+    query(
+        "from",
+        Text,
+        "Required: a revision, a time (RFC 3339), or an age such as `10m`.",
+    ),
+    query("to", Text, "As `from`. The present by default."),
+    query("cursor", Text, "The `next` of the previous page."),
+    query("keys", Switch, "Leave the values out."),
 ];
 
 pub(crate) const HISTORY: &[Parameter] = &[

@@ -3,6 +3,7 @@
 mod age;
 pub mod backup;
 mod batch;
+pub mod differences;
 #[cfg(not(feature = "simulation"))]
 pub mod history;
 pub mod listing;

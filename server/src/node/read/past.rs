@@ -31,14 +31,7 @@ impl Node {
         let read = move |events: &Events| {
             events
                 .read_past(&view.state, &span, revision, read)
-                .map_err(|missing| ServiceError::RevisionGone {
-                    requested: revision,
-                    oldest: match missing {
-                        MissingChanges::Gone { oldest } => oldest,
-                        MissingChanges::Failed(_) => events.oldest(),
-                    },
-                    current,
-                })
+                .map_err(|missing| revision_gone(events, &missing, revision, current))
         };
         self.with_changes_upto(current, read).await?
     }
@@ -67,6 +60,23 @@ impl Node {
             read(&events)
         })
         .await
+    }
+}
+
+pub(super) fn revision_gone(
+    events: &Events,
+    missing: &MissingChanges,
+    requested: u64,
+    current: u64,
+) -> ServiceError {
+    let oldest = match missing {
+        MissingChanges::Gone { oldest } => *oldest,
+        MissingChanges::Failed(_) => events.oldest(),
+    };
+    ServiceError::RevisionGone {
+        requested,
+        oldest,
+        current,
     }
 }
 

@@ -20,13 +20,13 @@ use http::header::{ACCEPT, CONTENT_TYPE, HeaderValue, LINK};
 use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::search::NameSearch;
+use super::search::KeySearch;
 use crate::clock;
 use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
 use crate::http::request::extract;
-use crate::http::request::params::Params;
+use crate::http::request::params::{Params, bounded};
 use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
 use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
@@ -148,6 +148,7 @@ struct Query {
     show: ListDetail,
     is_counted: bool,
     contains: Option<String>,
+    value_contains: Option<String>,
 }
 
 impl Query {
@@ -161,6 +162,7 @@ impl Query {
             show: ListDetail::Values,
             is_counted: false,
             contains: None,
+            value_contains: None,
         }
     }
 
@@ -196,31 +198,38 @@ impl Query {
             query.start = start;
         }
         query.contains = bounded("contains", params.take("contains")?)?;
+        query.value_contains = bounded("value_contains", params.take("value_contains")?)?;
         let is_listing = query.delimiter.is_some() || query.cursor.is_some() || query.is_counted;
-        if query.contains.is_some() && is_listing {
-            return Err(Failure::invalid(
-                "`contains` does not support `delimiter`, `cursor` or `count`; \
-                 continue a search with `start`",
-            ));
+        if let Some(name) = query.search_parameter().filter(|_| is_listing) {
+            return Err(Failure::invalid(format!(
+                "`{name}` does not support `delimiter`, `cursor` or `count`; \
+                 continue a search with `start`"
+            )));
         }
         Ok(query)
     }
 
-    fn search(&self) -> Option<NameSearch<'_>> {
-        Some(NameSearch {
+    fn search_parameter(&self) -> Option<&'static str> {
+        let by_value = self.value_contains.as_ref().map(|_| "value_contains");
+        self.contains.as_ref().map(|_| "contains").or(by_value)
+    }
+
+    fn search(&self) -> Option<KeySearch<'_>> {
+        self.search_parameter().map(|_| KeySearch {
             prefix: &self.prefix,
             start: &self.start,
-            text: self.contains.as_ref()?,
+            text: self.contains.as_deref().unwrap_or_default(),
+            value_text: self.value_contains.as_deref(),
             limit: self.limit.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
             bytes: self.most_bytes(),
         })
     }
 
     fn check_streamable(&self) -> Result<(), Failure> {
-        if self.contains.is_some() {
-            return Err(Failure::invalid(
-                "an NDJSON listing does not support `contains`; request JSON",
-            ));
+        if let Some(name) = self.search_parameter() {
+            return Err(Failure::invalid(format!(
+                "an NDJSON listing does not support `{name}`; request JSON"
+            )));
         }
         let is_paged = self.limit.is_some() || self.cursor.is_some() || self.is_counted;
         if is_paged || self.delimiter.is_some() {
@@ -306,19 +315,6 @@ fn start(params: &mut Params<'_>) -> Result<Option<Key>, Failure> {
             "`start` and `start_base64` contradict each other",
         )),
     }
-}
-
-fn bounded(name: &str, text: Option<Cow<'_, str>>) -> Result<Option<String>, Failure> {
-    if text
-        .as_ref()
-        .is_some_and(|text| text.len() > limits::LONG_KEY_BYTES)
-    {
-        let most = limits::LONG_KEY_BYTES;
-        return Err(Failure::invalid(format!(
-            "`{name}` is longer than the key limit of {most} bytes"
-        )));
-    }
-    Ok(text.map(Cow::into_owned))
 }
 
 /// Returns a fresh view for a new listing, or the view that the cursor refers to.

@@ -1,0 +1,22 @@
+//! The routes that work on a whole prefix: its differences, its rollback and its size.
+
+mod diff;
+mod planning;
+mod points;
+mod rollback;
+mod rollback_input;
+mod usage;
+
+use crate::http::error::Failure;
+
+pub(crate) use diff::diff;
+pub(crate) use rollback::roll_back;
+pub(crate) use usage::usage;
+
+/// Runs work that would delay the other connections of this thread.
+async fn off_connection<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| Failure::internal(&error))
+}

@@ -1,0 +1,108 @@
+//! What diffs and rollbacks share: their prefix, their points in the history, and the error for
+//! missing history.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use conclave_shared::api::access::ADMIN_KEYS;
+use conclave_shared::{ErrorCode, ReadLevel, plan};
+
+use crate::clock;
+use crate::events::Filter;
+use crate::gateway::DataReader;
+use crate::http::api::history;
+use crate::http::error::Failure;
+use crate::http::request::params::{bounded, number};
+use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
+use crate::node::{Answer, ReadOptions, StateView};
+use crate::state::Span;
+use crate::util::units;
+
+pub(super) fn checked_prefix(text: Option<Cow<'_, str>>) -> Result<String, Failure> {
+    let prefix = bounded("prefix", text)?.unwrap_or_default();
+    if plan::is_reserved(prefix.as_bytes()) {
+        return Err(Failure::invalid(format!(
+            "the keys below `{ADMIN_KEYS}` are never compared or rolled back"
+        )));
+    }
+    Ok(prefix)
+}
+
+/// Parses a revision, a time or an age.
+pub(super) fn parse(name: &str, text: &str) -> Result<HistoryPoint, Failure> {
+    if let Ok(revision) = number(name, text) {
+        return Ok(HistoryPoint::Revision(revision));
+    }
+    let ago = units::duration(text).map(|age| clock::wall_ms().saturating_sub(clock::millis(age)));
+    let time = ago.or_else(|| history::wall_time(name, text).ok());
+    time.map(HistoryPoint::WallTime).ok_or_else(|| {
+        Failure::invalid(format!(
+            "`{name}` is `{text:.64}`; expected a revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m"
+        ))
+    })
+}
+
+/// Returns a view that includes the points. Unlike `min_revision`, it does not wait for a future revision.
+pub(super) async fn view_with(
+    node: &DataReader,
+    options: &ReadOptions,
+    points: &[Option<HistoryPoint>],
+) -> Result<Answer<Arc<StateView>>, Failure> {
+    let revisions = points.iter().map(|point| match point {
+        Some(HistoryPoint::Revision(revision)) => *revision,
+        Some(HistoryPoint::WallTime(_)) | None => 0,
+    });
+    let newest = revisions.max().unwrap_or(0);
+    let mut answer = node.view(options).await?;
+    if newest > answer.value.applied_index {
+        answer = node
+            .view(&ReadOptions::level(ReadLevel::Consistent))
+            .await?;
+    }
+    if newest > answer.value.applied_index {
+        let detail = format!(
+            "revision {newest} is ahead of the cluster's latest revision, {}",
+            answer.meta.revision
+        );
+        return Err(Failure::new(ErrorCode::RevisionGone, detail).with_meta(answer.meta));
+    }
+    Ok(answer)
+}
+
+/// Returns the revision of a point that `view` includes.
+pub(super) async fn resolve(
+    node: &DataReader,
+    view: &StateView,
+    point: HistoryPoint,
+) -> Result<u64, Failure> {
+    let (_, revision) = node
+        .view_after(&ReadOptions::level(ReadLevel::Stale), point)
+        .await?;
+    Ok(revision.min(view.state.revision()))
+}
+
+/// Adds the time at which the history begins to an error about missing history.
+pub(super) async fn dated<T>(node: &DataReader, result: Result<T, Failure>) -> Result<T, Failure> {
+    let failure = match result {
+        Err(failure) if failure.code() == ErrorCode::RevisionGone => failure,
+        result => return result,
+    };
+    let nothing = ChangeQuery {
+        before: ChangeCursor::before(0),
+        times: 0..=u64::MAX,
+        filter: Filter::span([], Span::EMPTY),
+        client: None,
+        limit: 0,
+    };
+    let scan = node
+        .changes(&ReadOptions::level(ReadLevel::Stale), nothing, |_, _| ())
+        .await;
+    if let Ok(Answer {
+        value: (_, end), ..
+    }) = scan
+        && let Some(wall_ms) = end.oldest_wall_ms
+    {
+        return Err(failure.with_oldest_time(end.oldest, wall_ms));
+    }
+    Err(failure)
+}

@@ -1,0 +1,99 @@
+//! Writes a plan as bodies for `POST /api/txn`.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+use super::{PartRoom, Plan, PlanAction, PlanEntry};
+use crate::limits;
+
+/// Room for the brackets of a transaction.
+const FRAME_BYTES: usize = 32;
+
+/// One transaction of a plan.
+#[derive(Debug, Clone, Default)]
+pub struct PlanPart<'a> {
+    /// The entries, in the order of the transaction's conditions.
+    pub entries: Vec<&'a PlanEntry>,
+}
+
+impl PlanPart<'_> {
+    /// Returns the body for `POST /api/txn`.
+    #[must_use]
+    pub fn json(&self) -> String {
+        let conditions: Vec<_> = self.entries.iter().map(|it| it.condition()).collect();
+        let operations: Vec<_> = self
+            .entries
+            .iter()
+            .filter_map(|it| it.operation())
+            .collect();
+        format!(
+            r#"{{"if":[{}],"then":[{}]}}"#,
+            conditions.join(","),
+            operations.join(",")
+        )
+    }
+}
+
+impl Plan {
+    /// Divides the plan into transactions. An empty plan has one empty part, which records a request id.
+    #[must_use]
+    pub fn parts(&self, mut empty_room: PartRoom) -> Vec<PlanPart<'_>> {
+        empty_room.bytes = empty_room.bytes.saturating_sub(FRAME_BYTES);
+        let (mut parts, mut part, mut room) = (Vec::new(), PlanPart::default(), empty_room);
+        for group in self.entries.chunk_by(|_, next| next.ends_move) {
+            if matches!(group[0].action, PlanAction::Skip(_)) {
+                continue;
+            }
+            let bytes = group.iter().map(PlanEntry::json_bytes).sum();
+            if !room.take(group.len(), bytes) && !part.entries.is_empty() {
+                parts.push(std::mem::take(&mut part));
+                room = empty_room;
+                room.take(group.len(), bytes);
+            }
+            part.entries.extend(group);
+        }
+        parts.push(part);
+        parts
+    }
+}
+
+impl PlanEntry {
+    fn json_bytes(&self) -> usize {
+        self.condition().len() + self.operation().map_or(0, |json| json.len()) + ",,".len()
+    }
+
+    fn key_field(&self) -> String {
+        bytes_field("key", &self.key, limits::KEY_BYTES)
+    }
+
+    fn condition(&self) -> String {
+        let revision = self.before.as_ref().map_or(0, |value| value.revision);
+        format!(r#"{{{},"revision":{revision}}}"#, self.key_field())
+    }
+
+    fn operation(&self) -> Option<String> {
+        let key = self.key_field();
+        matches!(self.action, PlanAction::Write(_)).then(|| match &self.after {
+            None => format!(r#"{{"op":"delete",{key}}}"#),
+            Some(value) => format!(
+                r#"{{"op":"put",{key},{},"content_type":{}}}"#,
+                bytes_field("value", &value.bytes, usize::MAX),
+                quoted(&value.content_type)
+            ),
+        })
+    }
+}
+
+/// Returns the field `name` for a text of up to `text_bytes`, and else `name_base64`.
+fn bytes_field(name: &str, bytes: &[u8], text_bytes: usize) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if text.len() <= text_bytes && !text.contains('\0') => {
+            format!(r#""{name}":{}"#, quoted(text))
+        }
+        Ok(_) | Err(_) => format!(r#""{name}_base64":"{}""#, BASE64_STANDARD.encode(bytes)),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    serde_json::to_string(text).unwrap_or_default()
+}

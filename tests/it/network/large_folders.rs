@@ -1,0 +1,169 @@
+//! Diffs in a large store, and rollbacks of large folders. CI runs smaller sizes than the long tier.
+
+use std::time::{Duration, Instant};
+
+use conclave_client::Conclave;
+use conclave_tests::report::measured;
+use conclave_tests::settings::by_tier;
+use conclave_tests::{Cluster, TestNode, wait_closely_for};
+use futures::{StreamExt as _, stream};
+
+const PART_KEYS: usize = 10_000;
+
+fn client(addresses: &[String]) -> Conclave {
+    Conclave::builder(&addresses.join(","))
+        .timeout(Duration::from_secs(60))
+        .build()
+        .unwrap()
+}
+
+async fn fill(client: &Conclave, prefix: &str, keys: usize, value: &str) -> u64 {
+    let mut revision = 0;
+    for first in (0..keys).step_by(PART_KEYS) {
+        let puts = (first..keys.min(first + PART_KEYS))
+            .map(|n| format!(r#"{{"op":"put","key":"{prefix}{n}","value":"{value}"}}"#));
+        let body = format!(r#"{{"then":[{}]}}"#, Vec::from_iter(puts).join(","));
+        revision = client.transaction(body).send().await.unwrap().revision;
+    }
+    revision
+}
+
+/// Changes the 100 keys of `m/` one by one, evenly spread among other changes. Returns the diff's target.
+async fn changed_folder(node: &TestNode, other_keys: usize, other_changes: usize) -> String {
+    let client = client(&[node.http_address()]);
+    fill(&client, "a/", other_keys / 2, "1").await;
+    fill(&client, "z/", other_keys / 2, "1").await;
+    let from = fill(&client, "m/", 100, "1").await;
+    for key in 0..100 {
+        let others = (0..other_changes / 100).map(|n| {
+            client
+                .put(&format!("{}/{}", ["a", "z"][n % 2], n * 100 + key), "2")
+                .send()
+        });
+        stream::iter(others)
+            .buffer_unordered(64)
+            .for_each(async |it| drop(it.unwrap()))
+            .await;
+        client.put(&format!("m/{key}"), "2").send().await.unwrap();
+    }
+    format!("/api/diff?prefix=m/&from={from}")
+}
+
+#[tokio::test]
+async fn other_keys_and_changes_do_not_slow_a_diff() {
+    let (keys, changes) = by_tier((60_000, 10_000), (1_000_000, 100_000));
+    let mut cluster = Cluster::builder().nodes(2).alone().prepare().await;
+    let mut targets = Vec::new();
+    for (share, node) in cluster.nodes_mut().iter_mut().enumerate() {
+        node.set_args(node.usual_args());
+        node.start().await;
+        targets.push(changed_folder(node, share * keys, share * changes).await);
+    }
+    let clients = [0, 1].map(|node| client(&cluster.addresses_of(&[node])));
+    assert_eq!(clients[0].usage("").await.unwrap().keys, 100);
+    assert_eq!(clients[1].usage("").await.unwrap().keys, keys as u64 + 100);
+    let mut times = [Vec::new(), Vec::new()];
+    for node in [0, 1].repeat(200) {
+        let began = Instant::now();
+        let response = clients[node]
+            .request("GET", &targets[node])
+            .send()
+            .await
+            .unwrap();
+        times[node].push(began.elapsed());
+        assert_eq!(
+            response.json::<serde_json::Value>().unwrap()["keys"][99]["before"]["value"],
+            "1"
+        );
+    }
+    let [empty, full] = times.map(|mut times| *times.select_nth_unstable(100).1);
+    measured(&format!(
+        "a diff of 100 keys took {empty:.2?} alone, and {full:.2?} among {keys} keys and {changes} changes"
+    ));
+    assert!(full <= 3 * empty, "{full:?} against {empty:?}");
+}
+
+#[tokio::test]
+async fn a_full_rollback_costs_no_election_and_parts_survive_the_leader() {
+    let mut cluster = Cluster::start().await;
+    let client = client(&cluster.addresses_of(&cluster.followers().await));
+    let (keys, term) = (
+        by_tier(25_000, 100_000),
+        cluster[0].status_number("term").await,
+    );
+    let to = fill(&client, "a/", keys, "good").await;
+    fill(&client, "a/", PART_KEYS, "bad").await;
+    let began = Instant::now();
+    let done = client.rollback("a/", to).send().await.unwrap();
+    measured(&format!(
+        "a rollback of 10,000 keys took {:.2?}",
+        began.elapsed()
+    ));
+    let undone = client
+        .rollback_revision(done.revision)
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(
+        (done.summary.changed, undone.summary.changed),
+        (10_000, 10_000)
+    );
+    for node in cluster.nodes() {
+        assert_eq!(node.status_number("term").await, term);
+    }
+    let rollback = client
+        .rollback("a/", to)
+        .seen(fill(&client, "a/", keys, "bad").await);
+    let whole = format!(r#"{{"prefix":"a/","to":{to}}}"#);
+    assert_eq!(
+        cluster[0]
+            .post("/api/rollback", &whole)
+            .await
+            .expect_status(413)
+            .json()["count"],
+        keys
+    );
+    let (leader, began) = (cluster.leader().await, Instant::now());
+    let mut changed = rollback
+        .clone()
+        .part(None)
+        .send()
+        .await
+        .unwrap()
+        .summary
+        .changed;
+    // The second part has no cursor, as after an interruption. The leader dies once that part is in its log.
+    let logged = cluster[leader].status_number("last_log_index").await;
+    let kill = async {
+        wait_closely_for("the second part", Duration::from_secs(60), async || {
+            (cluster[leader].status_number("last_log_index").await > logged)
+                .then_some(())
+                .ok_or("not logged".to_owned())
+        })
+        .await;
+        cluster[leader].kill();
+    };
+    let mut part = tokio::join!(rollback.clone().part(None).send(), kill)
+        .0
+        .unwrap();
+    while part.more {
+        changed += part.summary.changed;
+        part = rollback.clone().part(part.next).send().await.unwrap();
+    }
+    measured(&format!(
+        "a rollback of {keys} keys in parts took {:.2?}, with a leader kill",
+        began.elapsed()
+    ));
+    assert_eq!(
+        (changed, client.count("a/").await.unwrap()),
+        (keys as u64, keys as u64)
+    );
+    let bad = client
+        .list("a/")
+        .value_contains("bad")
+        .next_page()
+        .await
+        .unwrap()
+        .unwrap();
+    assert_eq!(bad.records, []);
+}
