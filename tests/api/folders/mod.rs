@@ -10,7 +10,7 @@ use conclave_tests::api::watch::revision;
 use serde_json::{Value, json};
 
 fn client(node: &TestNode) -> Conclave {
-    Conclave::new(&node.http_address()).unwrap()
+    Conclave::new(&node.http_address()).expect("a client")
 }
 
 /// Writes one revision. `a=1` is a put, `a=1~` a put with a TTL, and `a` a delete.
@@ -26,7 +26,7 @@ async fn write(node: &TestNode, changes: &str) -> u64 {
 /// Returns all keys in the form that [`write`] takes.
 async fn stored(node: &TestNode) -> String {
     let page = node.get("/api/keys?limit=1000").await.json();
-    let keys = page["keys"].as_array().unwrap().iter();
+    let keys = page["keys"].as_array().expect("a list").iter();
     Vec::from_iter(keys.map(|it| format!("{}={}", it["key"], it["value"])))
         .join(" ")
         .replace('"', "")

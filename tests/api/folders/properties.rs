@@ -30,7 +30,12 @@ fn entry(record: Record) -> (Vec<u8>, ListedValue) {
 }
 
 async fn listed(client: &Conclave) -> (u64, ListedKeys) {
-    let page = client.list("").next_page().await.unwrap().unwrap();
+    let page = client
+        .list("")
+        .next_page()
+        .await
+        .expect("a listing")
+        .expect("a page");
     (page.revision, page.records.into_iter().map(entry).collect())
 }
 

@@ -63,6 +63,12 @@ async fn the_pages_of_a_diff_keep_their_revisions_on_any_node() {
         ]),
         json!(["removed", null, 1])
     );
+}
+
+#[tokio::test]
+async fn a_diff_refuses_wrong_parameters() {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
     for query in [
         "prefix=a/",
         "from=noon",

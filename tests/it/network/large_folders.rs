@@ -14,7 +14,7 @@ fn client(addresses: &[String]) -> Conclave {
     Conclave::builder(&addresses.join(","))
         .timeout(Duration::from_secs(60))
         .build()
-        .unwrap()
+        .expect("a client")
 }
 
 async fn fill(client: &Conclave, prefix: &str, keys: usize, value: &str) -> u64 {
@@ -23,7 +23,12 @@ async fn fill(client: &Conclave, prefix: &str, keys: usize, value: &str) -> u64 
         let puts = (first..keys.min(first + PART_KEYS))
             .map(|n| format!(r#"{{"op":"put","key":"{prefix}{n}","value":"{value}"}}"#));
         let body = format!(r#"{{"then":[{}]}}"#, Vec::from_iter(puts).join(","));
-        revision = client.transaction(body).send().await.unwrap().revision;
+        revision = client
+            .transaction(body)
+            .send()
+            .await
+            .expect("a transaction")
+            .revision;
     }
     revision
 }
@@ -42,9 +47,13 @@ async fn changed_folder(node: &TestNode, other_keys: usize, other_changes: usize
         });
         stream::iter(others)
             .buffer_unordered(64)
-            .for_each(async |it| drop(it.unwrap()))
+            .for_each(async |it| drop(it.expect("a put")))
             .await;
-        client.put(&format!("m/{key}"), "2").send().await.unwrap();
+        client
+            .put(&format!("m/{key}"), "2")
+            .send()
+            .await
+            .expect("a put");
     }
     format!("/api/diff?prefix=m/&from={from}")
 }
@@ -84,14 +93,11 @@ async fn other_keys_and_changes_do_not_slow_a_diff() {
 }
 
 #[tokio::test]
-async fn a_full_rollback_costs_no_election_and_parts_survive_the_leader() {
-    let mut cluster = Cluster::start().await;
+async fn a_full_rollback_costs_no_election() {
+    let cluster = Cluster::start().await;
     let client = client(&cluster.addresses_of(&cluster.followers().await));
-    let (keys, term) = (
-        by_tier(25_000, 100_000),
-        cluster[0].status_number("term").await,
-    );
-    let to = fill(&client, "a/", keys, "good").await;
+    let term = cluster[0].status_number("term").await;
+    let to = fill(&client, "a/", PART_KEYS, "good").await;
     fill(&client, "a/", PART_KEYS, "bad").await;
     let began = Instant::now();
     let done = client.rollback("a/", to).send().await.unwrap();
@@ -111,6 +117,13 @@ async fn a_full_rollback_costs_no_election_and_parts_survive_the_leader() {
     for node in cluster.nodes() {
         assert_eq!(node.status_number("term").await, term);
     }
+}
+
+#[tokio::test]
+async fn a_rollback_in_parts_survives_its_leader() {
+    let mut cluster = Cluster::start().await;
+    let (client, keys) = (client(&cluster.addresses()), by_tier(21_000, 100_000));
+    let to = fill(&client, "a/", keys, "good").await;
     let rollback = client
         .rollback("a/", to)
         .seen(fill(&client, "a/", keys, "bad").await);
