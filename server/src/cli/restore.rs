@@ -56,11 +56,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     let inputs = [&**path, second_file.as_deref().unwrap_or(path)];
     let new = NewDirectory::at(&options.out, &inputs)?;
     let multi_copy = new.work.path().join("multi.state");
-    let mut start = Vec::new();
-    let read = (&mut input)
-        .take(BOTH_PARTS.len() as u64)
-        .read_to_end(&mut start);
-    read.map_err(|error| ToolError::reading(path, &error))?;
+    let mut start = read_start(&mut input, path)?;
     let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();
@@ -99,6 +95,27 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         options.out.display(),
         how_to_start(&member, &options.out)
     )))
+}
+
+/// Reads and verifies a whole backup, and returns it without its multi-master keys.
+pub(super) fn read_replicated_state(
+    mut input: impl Read,
+    path: &Path,
+) -> Result<FullState, ToolError> {
+    let mut start = read_start(&mut input, path)?;
+    if start == BOTH_PARTS {
+        start.clear();
+        state_file::verify(&mut input, path).map_err(|error| unreadable(path, &error))?;
+    }
+    FullState::of_snapshot(start.chain(input)).map_err(|error| unreadable(path, &error))
+}
+
+/// Reads as many bytes as [`BOTH_PARTS`] has.
+fn read_start(input: impl Read, path: &Path) -> Result<Vec<u8>, ToolError> {
+    let mut start = Vec::new();
+    let read = input.take(BOTH_PARTS.len() as u64).read_to_end(&mut start);
+    read.map_err(|error| ToolError::reading(path, &error))?;
+    Ok(start)
 }
 
 fn open(path: &Path, say: fn(&str)) -> io::Result<Box<dyn Read + Send>> {

@@ -37,4 +37,5 @@ mod tests;
 
 pub use connection::serve;
 pub(crate) use dashboard::UI_BUILD;
+pub(crate) use render::envelope;
 pub use service::{RequestService, service};

@@ -222,6 +222,12 @@ impl FullState {
         Ok((whole, LogEnd { snapshot, ..end }))
     }
 
+    /// Returns the keys, locks and leases.
+    #[must_use]
+    pub const fn state(&self) -> &State {
+        &self.state
+    }
+
     /// Returns a summary of the state.
     #[must_use]
     pub fn figures(&self) -> StateSummary {

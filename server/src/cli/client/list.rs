@@ -1,7 +1,7 @@
 //! `conclave ls`.
 
 use clap::Args;
-use conclave_client::{Conclave, Record};
+use conclave_client::{Conclave, Listing, Record};
 use conclave_shared::api::multi::MultiKey;
 
 use super::connection::ClusterFlags;
@@ -31,13 +31,41 @@ pub(in crate::cli) struct ListFlags {
     #[arg(long, hide = true, conflicts_with = "count")]
     text_only: bool,
     /// List multi-master keys.
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["revision", "at"])]
     multi: bool,
     /// Print the API's JSON with values, one key per line.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
+    point: ListingPointFlags,
+    #[command(flatten)]
     connection: ClusterFlags,
+}
+
+/// The point in the history that is listed.
+#[derive(Debug, Args)]
+pub(super) struct ListingPointFlags {
+    /// Read the keys as they were at this revision.
+    #[arg(long, value_name = "N", conflicts_with = "at")]
+    revision: Option<u64>,
+    /// Read the keys as they were at this time, such as 2026-01-31T12:00:00Z.
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+}
+
+impl ListingPointFlags {
+    pub(super) const fn is_now(&self) -> bool {
+        self.revision.is_none() && self.at.is_none()
+    }
+
+    pub(super) fn list(&self, cluster: &Conclave, prefix: &str) -> Listing {
+        let listing = cluster.list(prefix);
+        match (self.revision, &self.at) {
+            (Some(revision), _) => listing.revision(revision),
+            (None, Some(time)) => listing.at(time),
+            (None, None) => listing,
+        }
+    }
 }
 
 /// A key or a folder.
@@ -135,11 +163,11 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
     };
     if flags.multi {
         list_multi(&cluster, &mut printer).await?;
-    } else if flags.count && flags.recursive {
+    } else if flags.count && flags.recursive && flags.point.is_now() {
         print_line(&cluster.count(&flags.prefix).await?.to_string())?;
         return Ok(0);
     } else {
-        let mut listing = cluster.list(&flags.prefix);
+        let mut listing = flags.point.list(&cluster, &flags.prefix);
         if !flags.recursive {
             listing = listing.folders();
         }

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use crate::cli::client::key_name;
 
 /// The fields of all three formats. Those that [`ExportEntry`] lacks say nothing about the value.
-const FIELDS: [&str; 13] = [
+pub(in crate::cli::client) const FIELDS: [&str; 13] = [
     "key",
     "key_base64",
     "value",
@@ -28,8 +28,10 @@ const FIELDS: [&str; 13] = [
     "version",
 ];
 
+pub(super) const LOST_LEASE: &str = "lose their lease, and do not expire";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum ExportFormat {
+pub(in crate::cli::client) enum ExportFormat {
     /// conclave export
     Conclave,
     /// etcdctl get "" --prefix -w json
@@ -40,11 +42,12 @@ pub(super) enum ExportFormat {
 
 /// A key of the input.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct ImportedKey {
-    pub(super) key: Vec<u8>,
-    pub(super) value: Vec<u8>,
-    pub(super) content_type: Option<String>,
-    pub(super) ttl_ms: Option<u64>,
+pub(in crate::cli::client) struct ImportedKey {
+    pub(in crate::cli::client) key: Vec<u8>,
+    pub(in crate::cli::client) value: Vec<u8>,
+    pub(in crate::cli::client) content_type: Option<String>,
+    pub(in crate::cli::client) ttl_ms: Option<u64>,
+    pub(in crate::cli::client) has_lease: bool,
     /// Each one continues the words "3 of the keys".
     pub(super) warnings: Vec<&'static str>,
 }
@@ -159,6 +162,7 @@ impl ExportEntry {
             value,
             content_type: self.content_type,
             ttl_ms: self.ttl_ms,
+            has_lease: self.warnings.contains(&LOST_LEASE),
             warnings: self.warnings,
         })
     }
@@ -190,10 +194,7 @@ impl<'de> Visitor<'de> for ExportEntry {
                 Some("value_base64") => self.value_base64 = fields.next_value()?,
                 Some("content_type") => self.content_type = fields.next_value()?,
                 Some("ttl_ms") => self.ttl_ms = fields.next_value()?,
-                Some("lease") => self.warn_if(
-                    is_set(fields.next_value()?),
-                    "lose their lease, and do not expire",
-                ),
+                Some("lease") => self.warn_if(is_set(fields.next_value()?), LOST_LEASE),
                 Some("flags") => {
                     self.warn_if(is_set(fields.next_value()?), "lose their Consul flags")
                 }

@@ -9,10 +9,13 @@ use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::error::Category;
 use serde_json::value::RawValue;
 
-use super::entry::{ExportEntry, ExportFormat, ImportedKey};
+use super::entry::{ExportEntry, ExportFormat, ImportedKey, LOST_LEASE};
 
+/// The fields of etcd's listing.
+pub(in crate::cli::client) const ETCD_FIELDS: [&str; 4] = ["header", "kvs", "count", "more"];
 /// Bytes at the start of the input from which its encoding and format are recognised.
 const START_BYTES: u64 = 4_096;
 /// Most input for one entry. JSON needs up to six bytes for one byte of a value.
@@ -30,6 +33,31 @@ pub(super) fn read(
     format: Option<ExportFormat>,
     sink: KeySink<'_>,
 ) -> Result<Vec<String>, String> {
+    read_entries(input, format, sink).map(|totals| totals.warnings())
+}
+
+/// As [`read`], for a plan: missing keys or values are an error, and a lease gets no warning.
+pub(in crate::cli::client) fn read_complete(
+    input: impl Read,
+    format: Option<ExportFormat>,
+    sink: KeySink<'_>,
+) -> Result<Vec<String>, String> {
+    let mut totals = read_entries(input, format, sink)?;
+    if let Some(reason) = totals.missing_keys() {
+        return Err(reason);
+    }
+    if totals.lacks_values() {
+        return Err("no entry has a value; export without --keys-only".to_owned());
+    }
+    totals.key_warnings.remove(LOST_LEASE);
+    Ok(totals.warnings())
+}
+
+fn read_entries(
+    input: impl Read,
+    format: Option<ExportFormat>,
+    sink: KeySink<'_>,
+) -> Result<InputTotals, String> {
     let unreadable = |error: io::Error| error.to_string();
     let (start, input) = peek(input).map_err(unreadable)?;
     let encoding = match start[..] {
@@ -45,7 +73,7 @@ pub(super) fn read(
     let (mut start, input) = peek(decoder.build(input)).map_err(unreadable)?;
     start.retain(|byte| !byte.is_ascii_whitespace());
     let is_list = matches!(&start[..], [b'[', ..] | b"null");
-    let is_etcd = ["header", "kvs", "count", "more"]
+    let is_etcd = ETCD_FIELDS
         .iter()
         .any(|field| start.starts_with(format!("{{\"{field}\"").as_bytes()));
     // Nothing at all is an empty export only in our own format. The other programs have failed then.
@@ -73,11 +101,12 @@ pub(super) fn read(
         json.into_iter().try_for_each(|entry| reader.take(entry?))
     };
     let Err(error) = read else {
-        return Ok(reader.totals.warnings());
+        return Ok(reader.totals);
     };
-    let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.is_syntax() {
-        true => format!("the input is not JSON: {error}"),
-        false => error.to_string(),
+    let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.classify() {
+        Category::Syntax => format!("the input is not JSON: {error}"),
+        Category::Eof => format!("{error}; the export is cut off"),
+        Category::Io | Category::Data => error.to_string(),
     }));
     Err(match reader.is_at_entry {
         true => format!("entry {}: {reason}", reader.totals.entries + 1),
@@ -85,7 +114,7 @@ pub(super) fn read(
     })
 }
 
-pub(super) fn shorten(text: &str) -> String {
+pub(in crate::cli::client) fn shorten(text: &str) -> String {
     let mut offsets = text.char_indices().map(|(offset, _)| offset);
     match (
         offsets.nth(MESSAGE_END_CHARS),
@@ -126,19 +155,27 @@ struct InputTotals {
 }
 
 impl InputTotals {
-    fn warnings(&self) -> Vec<String> {
+    fn missing_keys(&self) -> Option<String> {
         let entries = self.entries;
+        (self.has_more || self.stated_entries > entries).then(|| format!("the listing is incomplete: etcd has more keys than these {entries}; export without --limit"))
+    }
+
+    const fn lacks_values(&self) -> bool {
+        self.entries > 0 && !self.has_values
+    }
+
+    fn warnings(&self) -> Vec<String> {
         let mut all: Vec<_> = self
             .key_warnings
             .iter()
             .map(|(text, count)| format!("{count} of the keys {text}"))
             .collect();
-        if self.has_more || self.stated_entries > entries {
-            all.push(format!("the listing is incomplete: etcd has more keys than these {entries}; export without --limit"));
-        } else if entries == 0 {
+        if let Some(warning) = self.missing_keys() {
+            all.push(warning);
+        } else if self.entries == 0 {
             all.push("the input has no keys; the export may have failed".to_owned());
         }
-        if entries > 0 && !self.has_values {
+        if self.lacks_values() {
             all.push(
                 "no entry has a value, as with etcdctl's --keys-only: all these keys become empty"
                     .to_owned(),

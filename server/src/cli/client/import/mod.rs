@@ -17,13 +17,16 @@ use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::limits;
 use xxhash_rust::xxh3::xxh3_64;
 
-use self::entry::{ExportFormat, ImportedKey};
+use self::entry::ImportedKey;
 use super::connection::{ClusterFlags, GuardFlags};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
 use super::{CommandResult, data_format, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
+
+pub(super) use self::entry::{ExportFormat, FIELDS};
+pub(super) use self::formats::{ETCD_FIELDS, read_complete, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
@@ -126,10 +129,6 @@ impl ImportPlan<'_> {
 
     fn add(&mut self, entry: ImportedKey) -> Result<(), String> {
         let key = self.name(&entry.key)?;
-        let is_type = |text: &String| {
-            (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
-                && text.bytes().all(|it| (32..127).contains(&it))
-        };
         if entry.value.len() > limits::VALUE_BYTES {
             return Err(format!(
                 "the value of `{}` has {} bytes; the limit is 1 MiB, and only the etcd API stores larger values",
@@ -137,7 +136,8 @@ impl ImportPlan<'_> {
                 entry.value.len()
             ));
         }
-        if !entry.content_type.iter().all(is_type) || entry.ttl_ms > Some(*limits::KEY_TTL_MS.end())
+        if !entry.content_type.as_deref().is_none_or(is_content_type)
+            || entry.ttl_ms > Some(*limits::KEY_TTL_MS.end())
         {
             return Err(format!(
                 "the content type or the TTL of `{}` is not valid",
@@ -185,6 +185,11 @@ impl ImportPlan<'_> {
     }
 }
 
+pub(super) fn is_content_type(text: &str) -> bool {
+    (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
+        && text.bytes().all(|it| (32..127).contains(&it))
+}
+
 fn no_space(error: &io::Error) -> ToolError {
     ToolError::new(
         Status::Disk,
@@ -217,7 +222,7 @@ async fn check_binary_or_long(cluster: &Conclave, key: &str) -> Result<(), ToolE
         "nothing was imported: the key `{}` is not UTF-8 or is longer than 1,024 bytes, which needs \
          data format 5, and the cluster has format {format}; switch with `conclave format 5`, which \
          cannot be undone",
-        formats::shorten(key)
+        shorten(key)
     );
     Err(ToolError::new(Status::Data, text))
 }

@@ -1,0 +1,122 @@
+//! Gives a source's keys their names in the target folder, and checks the limits.
+
+use std::collections::BTreeMap;
+
+use conclave_shared::limits;
+
+use super::{SourceKeys, SourceValue};
+use crate::cli::client::{import, key_name};
+
+/// Largest source file, and most bytes of all names and values. A plan is made in memory.
+pub(super) const SOURCE_BYTES: usize = 512 << 20;
+/// Most keys of a source, and most entries of a directory.
+pub(super) const SOURCE_KEYS: usize = 1_000_000;
+/// Further warnings are only counted.
+const SHOWN_WARNINGS: usize = 10;
+
+pub(super) fn too_large() -> String {
+    "a source may have 512 MiB and 1,000,000 keys; split it by folder".to_owned()
+}
+
+#[derive(Default)]
+pub(super) struct KeyCollector<'a> {
+    folder: &'a str,
+    source_folder: Option<String>,
+    keys: BTreeMap<Vec<u8>, SourceValue>,
+    bytes: usize,
+    /// Number of relative names that start with the target folder's name.
+    doubled_names: usize,
+    warnings: Vec<String>,
+    further_warnings: usize,
+}
+
+impl<'a> KeyCollector<'a> {
+    pub(super) fn new(folder: &'a str, source_folder: Option<String>) -> Self {
+        Self {
+            folder,
+            source_folder,
+            ..Self::default()
+        }
+    }
+
+    /// Adds a key whose name is relative to the source's top.
+    pub(super) fn add(&mut self, name: &[u8], value: SourceValue) -> Result<(), String> {
+        let Some(source_folder) = &self.source_folder else {
+            self.doubled_names += usize::from(name.starts_with(self.folder.as_bytes()));
+            return self.insert(name, value);
+        };
+        name.strip_prefix(source_folder.as_bytes())
+            .map_or(Ok(()), |rest| self.insert(rest, value))
+    }
+
+    /// Adds a key that has its whole name. An export does not record which folder was exported, so
+    /// only the user can say what a key outside the target means.
+    pub(super) fn add_exported(&mut self, key: &[u8], value: SourceValue) -> Result<(), String> {
+        if self.source_folder.is_some() {
+            return self.add(key, value);
+        }
+        let folder = self.folder;
+        let rest = key.strip_prefix(folder.as_bytes()).ok_or_else(|| {
+            format!(
+                "the key `{}` is outside `{folder}`; name the export's folder that belongs in `{folder}` with --source-folder",
+                key_name::shown(key)
+            )
+        })?;
+        self.insert(rest, value)
+    }
+
+    fn insert(&mut self, name: &[u8], value: SourceValue) -> Result<(), String> {
+        let key = [self.folder.as_bytes(), name].concat();
+        self.bytes += key.len() + value.bytes.len();
+        let problem = if key.is_empty() {
+            "has an empty name"
+        } else if key.len() > limits::LONG_KEY_BYTES {
+            "is longer than 4,096 bytes"
+        } else if value.bytes.len() > limits::VALUE_BYTES && !value.is_temporary {
+            "has a value above the limit of 1 MiB"
+        } else if !value
+            .content_type
+            .as_deref()
+            .is_none_or(import::is_content_type)
+        {
+            "has a content type that is not valid"
+        } else if self.keys.contains_key(&key) {
+            "is given twice; remove one"
+        } else if self.bytes > SOURCE_BYTES || self.keys.len() == SOURCE_KEYS {
+            return Err(too_large());
+        } else {
+            self.keys.insert(key, value);
+            return Ok(());
+        };
+        Err(format!("the key `{}` {problem}", key_name::shown(&key)))
+    }
+
+    pub(super) fn warn(&mut self, warning: impl FnOnce() -> String) {
+        if self.warnings.len() < SHOWN_WARNINGS {
+            self.warnings.push(warning());
+        } else {
+            self.further_warnings += 1;
+        }
+    }
+
+    /// Returns the keys and the warnings.
+    pub(super) fn finish(mut self) -> Result<(SourceKeys, Vec<String>), String> {
+        let folder = self.folder;
+        if self.further_warnings > 0 {
+            self.warnings
+                .push(format!("further warnings: {}", self.further_warnings));
+        }
+        if self.keys.is_empty() {
+            if let Some(source_folder) = self.source_folder {
+                return Err(format!(
+                    "there are no keys below `{source_folder}`; check --source-folder"
+                ));
+            }
+        } else if self.doubled_names == self.keys.len() && !folder.is_empty() {
+            self.warnings.push(format!(
+                "all keys go below `{folder}{folder}`; to avoid that, add --source-folder {folder}"
+            ));
+        }
+        Ok((SourceKeys(self.keys), self.warnings))
+    }
+}

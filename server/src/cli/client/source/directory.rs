@@ -1,0 +1,108 @@
+//! A directory as a source: one key per file, byte for byte.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+use conclave_shared::limits;
+use walkdir::{DirEntry, WalkDir};
+
+use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
+use super::{SourceValue, invalid};
+use crate::cli::tool::{Status, ToolError};
+
+const GIT: &str = ".git";
+/// In a Kubernetes volume, the visible names lead through this link into a directory `..DATE`.
+const VOLUME_LINK: &str = "..data";
+
+pub(super) fn read(path: &Path, keys: &mut KeyCollector<'_>) -> Result<(), ToolError> {
+    let link_targets = || [path, &path.join(VOLUME_LINK)].map(|it| it.canonicalize().ok());
+    let targets_before = link_targets();
+    let root = path
+        .canonicalize()
+        .map_err(|error| ToolError::reading(path, &error))?;
+    let walk = WalkDir::new(path)
+        .follow_links(true)
+        .min_depth(1)
+        .sort_by_file_name();
+    for (count, entry) in walk
+        .into_iter()
+        .filter_entry(|it| !is_left_out(it))
+        .enumerate()
+    {
+        if count == SOURCE_KEYS {
+            return Err(invalid(path, &too_large()));
+        }
+        let entry = entry.map_err(|error| walk_error(path, &error))?;
+        let file = entry.path();
+        if entry.path_is_symlink() {
+            check_link(file, &root)?;
+        }
+        if entry.file_type().is_file() {
+            let bytes = read_value(file).map_err(|error| ToolError::reading(file, &error))?;
+            let name = file.strip_prefix(path).unwrap_or(file).as_os_str();
+            keys.add(name.as_bytes(), SourceValue::plain(bytes))
+                .map_err(|reason| invalid(file, &reason))?;
+        } else if !entry.file_type().is_dir() {
+            return Err(invalid(
+                file,
+                "a pipe, socket or device cannot be a key; move it out of the directory",
+            ));
+        }
+    }
+    // Kubernetes and `mirror` swap a link. The keys could then be a mix of two versions.
+    if link_targets() != targets_before {
+        let text = format!(
+            "`{}` was replaced while it was read; try again",
+            path.display()
+        );
+        return Err(ToolError::new(Status::Busy, text));
+    }
+    Ok(())
+}
+
+fn is_left_out(entry: &DirEntry) -> bool {
+    let name = entry.file_name();
+    name == GIT
+        || (name.as_bytes().starts_with(b"..")
+            && entry.path().with_file_name(VOLUME_LINK).is_symlink())
+}
+
+fn check_link(link: &Path, root: &Path) -> Result<(), ToolError> {
+    let target = link
+        .canonicalize()
+        .map_err(|error| ToolError::reading(link, &error))?;
+    let problem = match target.strip_prefix(root) {
+        Err(_) => "leaves the directory",
+        Ok(inside) if inside.iter().any(|part| part == GIT) => "leads into .git",
+        Ok(_) => return Ok(()),
+    };
+    Err(invalid(
+        link,
+        &format!(
+            "the link to `{}` {problem}; remove it, or replace it with a copy",
+            target.display()
+        ),
+    ))
+}
+
+/// Reads enough of a file to see whether it is too large.
+fn read_value(file: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(file)?
+        .take(limits::VALUE_BYTES as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn walk_error(source: &Path, error: &walkdir::Error) -> ToolError {
+    let path = error.path().unwrap_or(source);
+    match error.io_error() {
+        None => invalid(path, "the link makes a loop; remove it"),
+        Some(cause) if path.is_symlink() => {
+            invalid(path, &format!("the link cannot be followed: {cause}"))
+        }
+        Some(cause) => ToolError::reading(path, cause),
+    }
+}

@@ -1,0 +1,54 @@
+//! A `.env` file as a source. Names stay as they are written, and nothing is substituted.
+
+use adotenv::{DiagnosticCode, Severity};
+
+use super::SourceValue;
+use super::collector::KeyCollector;
+
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    let (document, diagnostics) = adotenv::parse(text);
+    for diagnostic in diagnostics {
+        let line = diagnostic.line();
+        let reason = match diagnostic.code() {
+            DiagnosticCode::InvalidKey | DiagnosticCode::BareKey => {
+                "expected NAME=value, with a name of ASCII letters, digits, `_`, `.` and `-`"
+            }
+            DiagnosticCode::UnterminatedQuote => "the closing quote is missing",
+            DiagnosticCode::UnknownEscape => {
+                keys.warn(|| format!("line {line}: in double quotes, \\n, \\r and \\t are escapes; single quotes keep every backslash"));
+                continue;
+            }
+            code if code.severity() == Severity::Error => code.message(),
+            _ => continue,
+        };
+        return Err(format!("line {line}: not a valid .env file: {reason}"));
+    }
+    for entry in document.entries() {
+        let (line, name) = (entry.line(), entry.key());
+        if let Some(syntax) = foreign_syntax(entry.raw_value().unwrap_or_default()) {
+            keys.warn(|| format!("line {line}: the value of `{name}` is stored with its {syntax}; put it in single quotes if that is meant"));
+        }
+        let value = SourceValue::plain(entry.value().unwrap_or_default());
+        keys.add(name.as_bytes(), value)
+            .map_err(|reason| format!("line {line}: {reason}"))?;
+    }
+    Ok(())
+}
+
+/// Names the part of a written value that its author probably did not mean as text.
+fn foreign_syntax(written: &str) -> Option<&'static str> {
+    if written.starts_with('\'') {
+        None
+    } else if written.starts_with(['`', '“', '„', '‘']) {
+        Some("quotation marks")
+    } else if !written.starts_with('"') && written.contains('\u{a0}') {
+        Some("no-break space (U+00A0)")
+    } else {
+        let unescaped = written.replace("\\$", "");
+        let has_reference = unescaped
+            .split('$')
+            .skip(1)
+            .any(|rest| rest.starts_with(|next| matches!(next, '{' | '(' | 'A'..='Z')));
+        has_reference.then_some("`$`, and nothing is substituted")
+    }
+}

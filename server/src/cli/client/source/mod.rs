@@ -1,0 +1,212 @@
+//! The sources of `apply` and `diff --source`: a directory, an export, JSON, TOML or a `.env` file.
+//!
+//! A source is read and checked as a whole before the cluster is changed.
+
+mod collector;
+mod directory;
+mod dotenv;
+mod format;
+mod nested_json;
+mod nested_toml;
+
+use std::collections::BTreeMap;
+use std::io::Read as _;
+use std::path::Path;
+
+use clap::Args;
+use conclave_shared::plan::{KeySet, PlanValue, is_reserved};
+
+use self::collector::{KeyCollector, SOURCE_BYTES};
+use self::format::SourceFormat;
+use super::folders::folder_name;
+use super::import::{self, ExportFormat};
+use super::keys::open_input;
+use super::say;
+use crate::cli::tool::{Status, ToolError};
+use crate::util::text;
+
+#[derive(Debug, Args)]
+pub(super) struct SourceFlags {
+    /// The format of a source file [default: recognised from its name and content].
+    #[arg(long, value_name = "FORMAT", requires = "source")]
+    format: Option<SourceFormat>,
+    /// Use only this folder of the source, such as staging/ of an export that is meant for prod/.
+    #[arg(long, value_name = "FOLDER", requires = "source")]
+    source_folder: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct SourceValue {
+    bytes: Vec<u8>,
+    /// Only an export of Conclave has types.
+    content_type: Option<String>,
+    is_list: bool,
+    is_temporary: bool,
+}
+
+impl SourceValue {
+    fn plain(bytes: impl Into<Vec<u8>>) -> Self {
+        Self {
+            bytes: bytes.into(),
+            ..Self::default()
+        }
+    }
+
+    fn list(json: String) -> Self {
+        Self {
+            is_list: true,
+            ..Self::plain(json)
+        }
+    }
+
+    fn default_type(&self) -> &'static str {
+        if self.is_list {
+            "application/json"
+        } else if str::from_utf8(&self.bytes).is_ok() {
+            "text/plain"
+        } else {
+            "application/octet-stream"
+        }
+    }
+}
+
+/// A source's values, by their whole names in the target folder.
+#[derive(Debug)]
+pub(super) struct SourceKeys(BTreeMap<Vec<u8>, SourceValue>);
+
+impl SourceKeys {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.keys().all(|key| is_reserved(key))
+    }
+
+    /// Gives each value without a type that of the `current` key, or else a default.
+    pub(super) fn into_wanted(self, current: &KeySet) -> KeySet {
+        let typed = self.0.into_iter().map(|(key, value)| {
+            let stored = current.get(&key).map(|it| it.content_type.as_str());
+            let content_type = value.content_type.as_deref().or(stored);
+            let value = PlanValue {
+                content_type: content_type
+                    .unwrap_or_else(|| value.default_type())
+                    .to_owned(),
+                bytes: value.bytes,
+                revision: 0,
+                is_temporary: value.is_temporary,
+            };
+            (key, value)
+        });
+        typed.collect()
+    }
+}
+
+/// Reads the keys that a source has for `folder`. The path `-` is standard input. Blocks.
+pub(super) fn read(
+    path: &Path,
+    flags: &SourceFlags,
+    folder: &str,
+) -> Result<SourceKeys, ToolError> {
+    let mut keys = KeyCollector::new(folder, flags.source_folder.as_deref().map(folder_name));
+    if path == Path::new("-") || !path.is_dir() {
+        let mut bytes = Vec::new();
+        let read = open_input(path)?
+            .take(SOURCE_BYTES as u64 + 1)
+            .read_to_end(&mut bytes);
+        read.map_err(|error| ToolError::reading(path, &error))?;
+        read_file(path, &bytes, flags.format, &mut keys)
+            .map_err(|reason| invalid(path, &reason))?;
+    } else if flags.format.is_some() {
+        return Err(ToolError::new(
+            Status::Usage,
+            about(path, "this is a directory, and --format is for files"),
+        ));
+    } else {
+        directory::read(path, &mut keys)?;
+    }
+    let (keys, warnings) = keys.finish().map_err(|reason| invalid(path, &reason))?;
+    for warning in warnings {
+        say(&format!("warning: {}", about(path, &warning)));
+    }
+    Ok(keys)
+}
+
+fn read_file(
+    path: &Path,
+    bytes: &[u8],
+    format: Option<SourceFormat>,
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), String> {
+    if bytes.len() > SOURCE_BYTES {
+        return Err(collector::too_large());
+    }
+    let text = &decode(bytes)?;
+    if text.trim().is_empty() {
+        return Ok(());
+    }
+    match format.map_or_else(|| SourceFormat::recognise(path, text), Ok)? {
+        SourceFormat::Json => nested_json::read(text, keys),
+        SourceFormat::Toml => nested_toml::read(text, keys),
+        SourceFormat::Env => dotenv::read(text, keys),
+        SourceFormat::Export => read_export(text, None, keys),
+        SourceFormat::Conclave => read_export(text, Some(ExportFormat::Conclave), keys),
+        SourceFormat::Etcd => read_export(text, Some(ExportFormat::Etcd), keys),
+        SourceFormat::Consul => read_export(text, Some(ExportFormat::Consul), keys),
+    }
+}
+
+/// Returns a file's text with LF line ends, so that values of several lines do not depend on the editor.
+fn decode(bytes: &[u8]) -> Result<String, String> {
+    const REASON: &str = "this is not text in UTF-8 or UTF-16; save the file as UTF-8, or read a backup with `conclave export --backup`";
+    let Some(text) = text::decode(bytes) else {
+        let valid = bytes.utf8_chunks().next().map_or("", |it| it.valid());
+        return Err(at_offset(valid, valid.len(), REASON));
+    };
+    match text.find('\0') {
+        Some(offset) => Err(at_offset(&text, offset, REASON)),
+        None if text.contains('\n') => Ok(text.replace("\r\n", "\n")),
+        None => Ok(text.replace('\r', "\n")),
+    }
+}
+
+fn read_export(
+    text: &str,
+    format: Option<ExportFormat>,
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), String> {
+    let read = import::read_complete(text.as_bytes(), format, &mut |entry| {
+        let value = SourceValue {
+            content_type: entry.content_type,
+            is_temporary: entry.has_lease || entry.ttl_ms.is_some(),
+            ..SourceValue::plain(entry.value)
+        };
+        keys.add_exported(&entry.key, value)
+    });
+    // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.
+    let with_own_flag = |message: String| message.replace(" --from", " --format");
+    for warning in read.map_err(with_own_flag)? {
+        keys.warn(|| with_own_flag(warning));
+    }
+    Ok(())
+}
+
+/// Puts the line of a byte offset before a message.
+fn at_offset(text: &str, offset: usize, message: &str) -> String {
+    let line = 1 + text
+        .bytes()
+        .take(offset)
+        .filter(|byte| *byte == b'\n')
+        .count();
+    format!("line {line}: {message}")
+}
+
+/// Puts the file's name before a message.
+fn about(path: &Path, message: &str) -> String {
+    let message = import::shorten(message);
+    if path == Path::new("-") {
+        format!("standard input: {message}")
+    } else {
+        format!("`{}`: {message}", path.display())
+    }
+}
+
+fn invalid(path: &Path, reason: &str) -> ToolError {
+    ToolError::new(Status::Data, about(path, reason))
+}

@@ -1,0 +1,199 @@
+//! JSON, TOML and `.env` files give the same keys however they were saved, or an error with a line.
+
+use conclave_tests::Cluster;
+
+use super::{assert_folder, conclave, save};
+
+const JSON: &str = r#"{
+  "db": {"city": "Zürich", "version": 1.10, "none": null, "empty": {}},
+  "big": 123456789012345678901234567890, "rate": 1e3, "on": true, "day": "2026-01-31",
+  "text": "one\ntwo",
+  "list": [
+    1.10, 255, "a \u00fc",
+    {"z": 1000, "a": []}
+  ]
+}
+"#;
+const TOML: &str = r#"# A comment
+big = 123456789012345678901234567890
+rate = 1e3 # Another one
+"on" = true
+day = 2026-01-31
+text = """
+one
+two"""
+list = [
+  +1.10, 0xff, 'a ü',
+  { z = 1_000, a = [] },
+]
+[db]
+city = "Zürich"
+version = 1.10
+[db.empty]
+"#;
+const NESTED_KEYS: [(&str, &str); 8] = [
+    ("big", "123456789012345678901234567890"),
+    ("day", "2026-01-31"),
+    ("db/city", "Zürich"),
+    ("db/version", "1.10"),
+    ("list", r#"[1.10,255,"a ü",{"z":1000,"a":[]}]"#),
+    ("on", "true"),
+    ("rate", "1e3"),
+    ("text", "one\ntwo"),
+];
+const ENV: &str = r#"# A comment
+export CITY=Zürich am See # Another one
+
+PASSWORD=pa$word
+REFERENCE="${PATH}"
+  spaced.name = 'a # b\n'
+COLOR=#fff
+FOLDER=C:\new
+EMPTY=
+TEXT="one
+\"two\"\n"
+"#;
+
+async fn assert_every_form(name: &str, clean: &str, expected: &[(&str, &str)], warning: &str) {
+    let cluster = Cluster::single().await;
+    save(&cluster, name, clean);
+    let applied = conclave(&cluster, &format!("apply {name} app"), 0).await;
+    assert!(applied.stderr.contains(warning), "{applied:?}");
+    assert_folder(&cluster, "app/", "value", expected).await;
+    for text in [
+        clean.trim_end().to_owned(),
+        format!("\u{feff}{}", clean.replace('\n', "\r\n")),
+    ] {
+        let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        for bytes in [little, big, text.into_bytes()] {
+            // The second name says nothing about the format, like that of a pipe.
+            for name in [name, "63"] {
+                save(&cluster, name, &bytes);
+                conclave(&cluster, &format!("diff app --source {name}"), 0).await;
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn json_is_read_however_it_was_saved() {
+    assert_every_form("app.json", JSON, &NESTED_KEYS, "line 2: `db/none` is null").await;
+}
+
+#[tokio::test]
+async fn toml_is_read_however_it_was_saved() {
+    assert_every_form("APP.TOML", TOML, &NESTED_KEYS, "").await;
+}
+
+#[tokio::test]
+async fn an_env_file_is_read_however_it_was_saved_and_nothing_is_substituted() {
+    let expected = [
+        ("CITY", "Zürich am See"),
+        ("PASSWORD", "pa$word"),
+        ("REFERENCE", "${PATH}"),
+        ("spaced.name", r"a # b\n"),
+        ("COLOR", "#fff"),
+        ("FOLDER", r"C:\new"),
+        ("EMPTY", ""),
+        ("TEXT", "one\n\"two\"\n"),
+    ];
+    assert_every_form(
+        ".env.prod",
+        ENV,
+        &expected,
+        "line 5: the value of `REFERENCE`",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
+    let cluster = Cluster::single().await;
+    conclave(&cluster, "put app/old 1", 0).await;
+    let large = format!("A=1\nB={}", "x".repeat((1 << 20) + 1));
+    let long = format!("a = 1\n{} = 2", "x".repeat(4_093));
+    let deep = format!("{{\n\"a\":{}{}}}", "[".repeat(20_000), "]".repeat(20_000));
+    for (name, content, cause) in [
+        (
+            "a.json",
+            &b"{\"a\":{\"b\":1},\n\"a\":{\"c\":1}}"[..],
+            "twice",
+        ),
+        ("a.json", b"{\"a\":{\"b\":1},\n\"a/b\":2}", "twice"),
+        ("a.json", b"{\"a\":1,\n\"\":2}", "empty"),
+        ("a.json", b"{\"a\":1,\n\"b\":", "cut off"),
+        ("a.json", b"{\"a\":1,\n// note\n\"b\":2}", "comments"),
+        ("a.json", b"{\"a\":1}\n{\"b\":2}", "not valid JSON"),
+        ("a.json", b"\nnull", "expected a JSON object"),
+        ("a.json", deep.as_bytes(), "deeper"),
+        ("a.toml", b"a = 1\na = 2", "duplicate"),
+        ("a.toml", b"a = 1\nb = [nan]", "JSON"),
+        ("a.toml", long.as_bytes(), "4,096"),
+        (".env", b"A=1\nA=2", "twice"),
+        (".env", b"A=1\nB", "NAME=value"),
+        (".env", b"A=1\nB=\"open\nC=3", "closing quote"),
+        (".env", b"A=1\nB=Z\xfcrich", "UTF-8"),
+        (".env", large.as_bytes(), "1 MiB"),
+        ("piped", b"a = 1\nb = two words", "TOML"),
+        ("piped", b"# note\ndb:\n  host: a", "YAML"),
+        ("nginx.conf", b"\nevents {}", "directory"),
+    ] {
+        save(&cluster, name, content);
+        let exit = conclave(&cluster, &format!("apply {name} app --prune"), 65).await;
+        exit.assert_refused(&[name, "line 2", cause]);
+    }
+    save(&cluster, "a.yml", "a: 1");
+    conclave(&cluster, "apply a.yml app", 65)
+        .await
+        .assert_refused(&["YAML"]);
+    conclave(&cluster, "apply absent app", 66).await;
+    assert_folder(&cluster, "app/", "value", &[("old", "1")]).await;
+}
+
+#[tokio::test]
+async fn an_existing_key_keeps_its_type() {
+    let cluster = Cluster::single().await;
+    conclave(&cluster, "put app/old 1 --type text/csv", 0).await;
+    save(&cluster, "a.json", r#"{"old":[2],"list":[],"text":"a"}"#);
+    conclave(&cluster, "apply a.json app", 0).await;
+    let types = [
+        ("old", "text/csv"),
+        ("list", "application/json"),
+        ("text", "text/plain"),
+    ];
+    assert_folder(&cluster, "app/", "content_type", &types).await;
+}
+
+#[tokio::test]
+async fn a_doubtful_file_is_not_guessed_at() {
+    let cluster = Cluster::single().await;
+    save(&cluster, "a.json", r#"{"key":"app/a","value":"1"}"#);
+    conclave(&cluster, "apply a.json app", 65)
+        .await
+        .assert_refused(&["--format"]);
+    conclave(&cluster, "apply a.json app --format export", 0).await;
+    conclave(&cluster, "apply a.json app --format json", 0).await;
+    save(
+        &cluster,
+        ".env",
+        "A=1\u{a0}# note\nB=“2”\nC=\"C:\\temp\\dir\"",
+    );
+    let warnings = conclave(&cluster, "apply .env app --dry-run", 0)
+        .await
+        .stderr;
+    for cause in ["no-break space", "quotation marks", "backslash"] {
+        assert!(warnings.contains(cause), "{warnings}");
+    }
+    save(&cluster, "b.json", r#"{"app":{"b":2}}"#);
+    let doubled = conclave(&cluster, "apply b.json app --dry-run", 0).await;
+    assert!(doubled.stderr.contains("below `app/app/`"), "{doubled:?}");
+    conclave(&cluster, "apply b.json app --source-folder app", 0).await;
+    assert_folder(
+        &cluster,
+        "app/",
+        "value",
+        &[("a", "1"), ("b", "2"), ("key", "app/a"), ("value", "1")],
+    )
+    .await;
+}
