@@ -10,6 +10,7 @@ exits 64 '' conclave token -c node.toml
 exits 78 absent conclave status --config absent
 exits 64 'conclave status' on_terminal 'conclave stauts' </dev/null
 exits 69 'conclave demo' on_terminal 'conclave get a --timeout 900ms' </dev/null
+for word in diff apply rollback cp mv mirror env; do exits 64 "Usage: conclave $word" on_terminal "conclave $word" </dev/null; done
 for word in status get token stauts; do [ ! -e $word ] || fail "a node has started in ./$word"; done
 
 conclave -c node.toml >n.log 2>&1 &

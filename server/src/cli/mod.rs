@@ -93,6 +93,11 @@ fn write_stderr(line: String) {
     let (Ok(()) | Err(_)) = is_done.recv_timeout(STDERR_TIMEOUT);
 }
 
+/// Returns true if a person has probably typed the command line.
+fn is_on_terminal() -> bool {
+    io::stdin().is_terminal() || io::stderr().is_terminal()
+}
+
 /// Raises the limit of open files, which is often 1,024, as far as this process may.
 fn allow_files() {
     let mut limit = getrlimit(Resource::Nofile);
@@ -118,8 +123,7 @@ pub fn main() -> ExitCode {
     if let Some(code) = client::run_helper(&arguments) {
         return code;
     }
-    let is_terminal = io::stdin().is_terminal() || io::stderr().is_terminal();
-    if let Some(hint) = is_terminal
+    if let Some(hint) = is_on_terminal()
         .then(|| slips::mistyped_command(&arguments))
         .flatten()
     {

@@ -2,7 +2,8 @@
 //!
 //! Before these commands existed, `conclave status` started a node in the directory `./status`. Such
 //! a line still starts a node if that directory is a node's, or if the line has a flag that only a
-//! node takes.
+//! node takes. The commands that came after version 0.3.0 also start a node when they stand alone,
+//! except on a terminal.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 
 use super::client::ClientCommand;
 use super::secret::matches_of;
-use super::{print_stderr, slips};
+use super::{is_on_terminal, print_stderr, slips};
 use crate::config::ConfigError;
 use crate::config::cli::Flags;
 use crate::config::layers::{EarlyExit, without_empty_variable};
@@ -24,6 +25,9 @@ use crate::storage::IDENTITY_FILE;
 const LEADING: [&str; 7] = ["a", "addr", "timeout", "level", "client", "token", "cacert"];
 /// Flags that both a node and a client command take.
 const COMMON: [&str; 3] = ["secret", "c", "config"];
+/// Commands whose names version 0.3.0 took for a data directory. Each needs an argument that a node
+/// refuses.
+const NEWER: [&str; 7] = ["diff", "apply", "rollback", "cp", "mv", "mirror", "env"];
 
 /// What a command line is, as far as client commands are concerned.
 #[derive(Debug)]
@@ -77,7 +81,9 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
     let has_node_flag = arguments
         .iter()
         .any(|it| it == "-id" || it.as_encoded_bytes().starts_with(b"-id=") || is_node_flag(it));
-    let is_node = (has_node_flag || Path::new(&name).join(IDENTITY_FILE).exists())
+    let is_node = (has_node_flag
+        || stays_node(&name, arguments)
+        || Path::new(&name).join(IDENTITY_FILE).exists())
         && Flags::command()
             .mut_args(without_empty_variable)
             .try_get_matches_from(for_node)
@@ -86,6 +92,14 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
         true => ClientLine::node(&name),
         false => ClientLine::Command(parsed),
     }
+}
+
+/// Returns true if a line with a newer command's name keeps its meaning, provided that a node accepts it.
+fn stays_node(name: &str, arguments: &[OsString]) -> bool {
+    let flags = || arguments.iter().skip(1).filter_map(flag_name);
+    let is_alone = flags().all(|flag| flag == "secret");
+    NEWER.contains(&name)
+        && (flags().any(|flag| !COMMON.contains(&flag)) || is_alone && !is_on_terminal())
 }
 
 fn is_common(argument: &OsString) -> bool {

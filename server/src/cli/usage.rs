@@ -19,6 +19,13 @@ Client commands:
   del KEY                   delete a key, or all keys of a --prefix
   ls [PREFIX]               list keys
   history KEY, undo KEY     list a key's versions; take back its last change
+  history --prefix FOLDER   list a folder's revisions
+  diff FOLDER --from N      show what has changed; or compare --with a folder, or a --source
+  apply SOURCE FOLDER       store a directory or a file's keys, as one revision
+  rollback FOLDER --to N    make a folder what it was; or take back one --revision
+  cp, mv SOURCE TARGET      copy or rename a key, or with -r a folder
+  mirror FOLDER DIR         keep a folder as files
+  env FOLDER [-- CMD]       run a command with a folder's keys as variables
   txn [FILE]                run a transaction
   watch PREFIX [-- CMD]     print changes, or run a command after them
   lock NAME [-- CMD]        run a command while a lock is held

@@ -1,6 +1,6 @@
 //! `conclave history` and `undo`.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::ffi::OsString;
 
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel, Request, WriteRequest};
@@ -11,15 +11,22 @@ use serde_json::value::RawValue;
 
 use super::connection::{ClusterFlags, WriteFlags};
 use super::key_name::{self, KeyArgument};
-use super::terminal::{Table, print_line};
-use super::{CommandResult, say};
+use super::terminal::{Table, print_line, wall_time};
+use super::{CommandResult, folders, say};
 use crate::cli::tool::{Status, ToolError};
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HistoryFlags {
-    #[command(flatten)]
-    key: KeyArgument,
-    /// Print the API's JSON with values, one version per line.
+    /// The key.
+    #[arg(required_unless_present = "prefix")]
+    key: Option<OsString>,
+    /// KEY is in base64, as --json prints a binary key.
+    #[arg(long)]
+    key_base64: bool,
+    /// List the revisions that have changed this folder.
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["key", "key_base64"])]
+    prefix: Option<String>,
+    /// Print the API's JSON: per line a version with its value, or with --prefix one key's change.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -37,9 +44,12 @@ fn versions(cluster: &Conclave, key: &[u8], level: ReadLevel) -> Request {
 }
 
 pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
+    if let Some(prefix) = &flags.prefix {
+        return folders::revisions::run(&flags.connection, prefix, flags.json).await;
+    }
     let first = versions(
         &flags.connection.open()?,
-        &flags.key.bytes()?,
+        &key_name::decode(&flags.key.unwrap_or_default(), flags.key_base64)?,
         flags.connection.level,
     );
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT"]);
@@ -67,10 +77,9 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
 }
 
 fn row(version: &KeyVersion) -> [String; 4] {
-    let time = UNIX_EPOCH + Duration::from_millis(version.wall_time_ms);
     [
         version.revision.to_string(),
-        humantime::format_rfc3339_millis(time).to_string(),
+        wall_time(version.wall_time_ms),
         version.change.clone(),
         version.client.clone().unwrap_or("-".to_owned()),
     ]
@@ -112,7 +121,7 @@ pub(super) async fn undo(flags: UndoFlags) -> CommandResult {
 
 /// Returns the revision of the write with this id, if it was applied. A repetition must take back
 /// the same change as that write did, or it would be a different request.
-async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, ToolError> {
+pub(super) async fn first_revision(cluster: &Conclave, id: &str) -> Result<Option<u64>, ToolError> {
     let path = format!(
         "/api/requests/{}",
         utf8_percent_encode(id, NON_ALPHANUMERIC)

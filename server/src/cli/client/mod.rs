@@ -8,7 +8,9 @@ mod connection;
 mod data_format;
 mod delete;
 mod demo;
+mod env;
 mod export;
+mod folders;
 mod history;
 mod hold;
 mod import;
@@ -20,8 +22,10 @@ mod list;
 mod lock;
 mod locks;
 mod members;
+mod mirror;
 mod multi;
 mod notices;
+mod source;
 mod supervise;
 mod terminal;
 mod watch;
@@ -67,12 +71,33 @@ pub(super) enum ClientCommand {
     /// Lists keys and folders.
     #[command(after_help = EXIT_CODES)]
     Ls(list::ListFlags),
-    /// Lists a key's versions, the newest first.
+    /// Lists a key's versions or a folder's revisions, the newest first.
     #[command(after_help = EXIT_CODES)]
     History(history::HistoryFlags),
     /// Takes back a key's last change.
     #[command(after_help = EXIT_CODES)]
     Undo(history::UndoFlags),
+    /// Compares a folder with an earlier revision, another folder, or files.
+    #[command(after_help = folders::diff::HELP)]
+    Diff(folders::diff::DiffFlags),
+    /// Stores a directory or a file's keys in a folder, as one revision.
+    #[command(after_help = folders::apply::HELP)]
+    Apply(folders::apply::ApplyFlags),
+    /// Makes a folder what it was earlier, or takes back one revision.
+    #[command(after_help = folders::rollback::HELP)]
+    Rollback(folders::rollback::RollbackFlags),
+    /// Copies a key or a folder.
+    #[command(after_help = folders::copy::HELP)]
+    Cp(folders::copy::CopyFlags),
+    /// Renames a key or a folder.
+    #[command(after_help = folders::copy::HELP)]
+    Mv(folders::copy::CopyFlags),
+    /// Keeps a folder as files, and runs a command after each change.
+    #[command(after_help = mirror::HELP)]
+    Mirror(mirror::MirrorFlags),
+    /// Runs a command with a folder's keys as variables, or prints them for a shell.
+    #[command(after_help = env::HELP)]
+    Env(env::EnvFlags),
     /// Runs a transaction, given as the JSON of /api/txn.
     #[command(after_help = EXIT_CODES)]
     Txn(keys::TxnFlags),
@@ -127,6 +152,13 @@ impl ClientCommand {
             Self::Ls(flags) => list::run(flags).await,
             Self::History(flags) => history::history(flags).await,
             Self::Undo(flags) => history::undo(flags).await,
+            Self::Diff(flags) => folders::diff::run(flags).await,
+            Self::Apply(flags) => folders::apply::run(flags).await,
+            Self::Rollback(flags) => folders::rollback::run(flags).await,
+            Self::Cp(flags) => folders::copy::run(flags, false).await,
+            Self::Mv(flags) => folders::copy::run(flags, true).await,
+            Self::Mirror(flags) => mirror::run(flags).await,
+            Self::Env(flags) => env::run(flags).await,
             Self::Txn(flags) => keys::txn(flags).await,
             Self::Watch(flags) => watch::run(flags).await,
             Self::Lock(flags) => lock::run(flags).await,

@@ -1,7 +1,7 @@
 //! Standard output: values, lines and tables, for terminals and for pipes.
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -34,8 +34,12 @@ pub(super) fn print_value(value: &[u8]) -> Result<(), ToolError> {
         .utf8_chunks()
         .map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii()));
     let text: String = text.collect();
-    let line = |line: &str| Vec::from_iter(line.split('\t').map(escape_controls)).join("\t");
-    print((Vec::from_iter(text.lines().map(line)).join("\n") + "\n").as_bytes())
+    print((Vec::from_iter(text.lines().map(escape_line)).join("\n") + "\n").as_bytes())
+}
+
+/// Escapes all control characters but tabs.
+pub(super) fn escape_line(line: &str) -> String {
+    Vec::from_iter(line.split('\t').map(escape_controls)).join("\t")
 }
 
 /// Prints rows in parts. A terminal gets headings and aligned columns, a pipe gets tabs.
@@ -91,6 +95,11 @@ pub(super) fn seconds(time: Option<Duration>) -> String {
     time.map_or("-".to_owned(), |time| {
         format!("{}s", time.as_millis().div_ceil(1_000))
     })
+}
+
+/// Writes milliseconds since 1970 as in RFC 3339.
+pub(super) fn wall_time(milliseconds: u64) -> String {
+    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(milliseconds)).to_string()
 }
 
 /// Returns a progress bar on standard error. It is drawn only on a terminal.

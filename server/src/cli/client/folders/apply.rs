@@ -1,0 +1,75 @@
+//! `conclave apply`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use conclave_client::Conclave;
+use conclave_shared::plan::Plan;
+
+use super::plan_flags::PlanFlags;
+use super::report::PlanReport;
+use super::{folder_to_write, read_folder, refuse_reserved, writing};
+use crate::cli::client::source::{self, SourceFlags, SourceKeys};
+use crate::cli::client::{CommandResult, say};
+use crate::cli::tool::{Status, ToolError};
+
+pub(in crate::cli::client) const HELP: &str = "\
+All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
+skipped. One transaction holds 10,000 keys or 8 MiB; before data format 5, it holds 128 keys.
+
+Examples:
+  conclave apply ./nginx config/nginx --prune --dry-run
+  conclave apply settings.toml config/app
+
+Exit codes: 0 done, 1 a key has just changed or a lock is lost, 64 invalid command line, 65 invalid
+source or --parts is needed, 66 no such file, 69 no node or no leader (nothing was changed),
+74 no space, 75 interrupted or the outcome is unknown, 77 refused.";
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ApplyFlags {
+    /// A directory, an export, a JSON, TOML or .env file, or - for standard input.
+    source: PathBuf,
+    /// The folder that gets the keys.
+    folder: String,
+    /// Delete the folder's keys that the source lacks. An empty source is refused.
+    #[arg(long)]
+    prune: bool,
+    /// Allow an empty FOLDER, which means all keys.
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    reading: SourceFlags,
+    #[command(flatten)]
+    plan: PlanFlags,
+}
+
+pub(in crate::cli::client) async fn run(mut flags: ApplyFlags) -> CommandResult {
+    let folder = folder_to_write(&flags.folder, flags.all)?;
+    let keys = source::read(&flags.source, &flags.reading, &folder)?;
+    if keys.is_empty() {
+        let problem = format!("the source `{}` has no keys", flags.source.display());
+        if flags.prune {
+            let text = format!(
+                "nothing was changed: {problem}, so --prune would delete the whole folder; use `conclave del --prefix` for that"
+            );
+            return Err(ToolError::new(Status::Data, text));
+        }
+        say(&format!("warning: {problem}"));
+    }
+    let cluster = flags.plan.open()?;
+    let work = Box::pin(apply(&flags, &cluster, &folder, keys));
+    flags.plan.run_once(&cluster, work).await
+}
+
+async fn apply(
+    flags: &ApplyFlags,
+    cluster: &Conclave,
+    folder: &str,
+    keys: SourceKeys,
+) -> Result<PlanReport, ToolError> {
+    let (_, current) = read_folder(cluster, folder).await?;
+    let wanted = keys.into_wanted(&current);
+    wanted.keys().try_for_each(|key| refuse_reserved(key))?;
+    let plan = Plan::between(current, wanted, flags.prune);
+    writing::carry_out(&flags.plan, cluster, &plan, &[folder]).await
+}

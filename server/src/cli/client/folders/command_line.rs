@@ -1,0 +1,85 @@
+//! Writes `conclave rollback` commands that a user can paste into a shell.
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use crate::util::text::escape_controls;
+
+/// The credentials among these flags are names of files.
+const REPEATED: [&str; 6] = ["addr", "secret", "token", "cacert", "timeout", "client"];
+
+/// The flags that a printed command repeats, quoted. Values from variables are among them, so that
+/// the command reaches the same cluster from another shell.
+#[derive(Debug, Clone)]
+pub(super) struct RepeatedFlags(String);
+
+impl RepeatedFlags {
+    pub(super) fn add(&mut self, name: &str, value: &[u8]) {
+        let separator = if value.starts_with(b"-") { '=' } else { ' ' };
+        self.0 += &format!(" --{name}{separator}{}", quoted(value));
+    }
+
+    pub(super) fn rollback_revision(&self, revision: u64, in_parts: bool) -> String {
+        let parts = if in_parts { " --parts" } else { "" };
+        format!("conclave rollback --revision {revision}{parts}{}", self.0)
+    }
+
+    pub(super) fn rollback_folder(&self, folder: &str, to: u64) -> String {
+        let (name, flags) = (
+            quoted(folder.as_bytes()),
+            format!("--to {to} --parts{}", self.0),
+        );
+        match folder.chars().next() {
+            None => format!("conclave rollback {name} --all {flags}"),
+            Some('-') => format!("conclave rollback {flags} -- {name}"),
+            Some(_) => format!("conclave rollback {name} {flags}"),
+        }
+    }
+}
+
+impl FromArgMatches for RepeatedFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut flags = Self(String::new());
+        for name in REPEATED {
+            if matches.value_source(name) != Some(ValueSource::DefaultValue)
+                && let Some(value) = matches.get_raw(name).and_then(|mut values| values.next())
+            {
+                flags.add(name, value.as_encoded_bytes());
+            }
+        }
+        Ok(flags)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|flags| *self = flags)
+    }
+}
+
+impl Args for RepeatedFlags {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+/// Quotes a word for a shell. The result has no control characters, so a terminal can show it.
+fn quoted(word: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
+    match str::from_utf8(word) {
+        Ok(text) if !word.is_empty() && word.iter().all(is_plain) => text.to_owned(),
+        Ok(text) if escape_controls(text) == text => format!("'{}'", text.replace('\'', r"'\''")),
+        _ => {
+            let escaped = word.iter().map(|byte| {
+                if is_plain(byte) {
+                    char::from(*byte).to_string()
+                } else {
+                    format!("\\{byte:03o}")
+                }
+            });
+            format!("$'{}'", escaped.collect::<String>())
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! `conclave diff`: finds the keys that differ.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+use conclave_client::Conclave;
+use conclave_shared::plan::{KeySet, PlanAction, is_reserved, join_by_key};
+
+use super::reading::{key_and_value, read_folder_at};
+use super::unified::{DiffPrinter, NamedValue};
+use super::{folder_name, read_folder, refuse_reserved};
+use crate::cli::client::connection::ClusterFlags;
+use crate::cli::client::source::{self, SourceFlags};
+use crate::cli::client::{CommandResult, NO, say};
+use crate::cli::tool::{Status, ToolError};
+
+pub(in crate::cli::client) const HELP: &str = "\
+Keys are compared by their bytes and content types. Lines with - are those of FOLDER, at --from if
+that is given. A terminal gets colours, unless NO_COLOR is set.
+
+Examples:
+  conclave diff config/app --from 10m
+  conclave diff prod --with staging
+  conclave diff config/nginx --source ./nginx
+
+Exit codes: 0 no differences, 1 differences, 64 invalid command line, 65 invalid source or missing
+history, 66 no such file, 69 no node or no leader, 77 refused.";
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("other").required(true).args(["from", "with", "source"]))]
+pub(in crate::cli) struct DiffFlags {
+    /// The folder.
+    folder: String,
+    /// Show the changes since a revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m.
+    #[arg(long, value_name = "WHEN")]
+    from: Option<String>,
+    /// With --from: show the changes up to this point [default: now].
+    #[arg(long, value_name = "WHEN", conflicts_with_all = ["with", "source"])]
+    to: Option<String>,
+    /// Compare with another folder.
+    #[arg(long, value_name = "OTHER")]
+    with: Option<String>,
+    /// Compare with a directory or a file: show what conclave apply --prune would change.
+    #[arg(long)]
+    source: Option<PathBuf>,
+    /// Print one JSON object per key, with the values before and after.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    reading: SourceFlags,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+pub(in crate::cli::client) async fn run(flags: DiffFlags) -> CommandResult {
+    let mut printer = DiffPrinter::new(flags.json);
+    match Box::pin(compare(&flags, &mut printer)).await {
+        // A script must be able to tell an error from a difference.
+        Err(error) if error.status == Status::No => {
+            Err(ToolError::new(Status::Data, error.to_string()))
+        }
+        Err(error) if error.status != Status::ReaderGone => Err(error),
+        _ => Ok(if printer.has_differences { NO } else { 0 }),
+    }
+}
+
+async fn compare(flags: &DiffFlags, printer: &mut DiffPrinter) -> Result<(), ToolError> {
+    let folder = folder_name(&flags.folder);
+    let other = flags
+        .with
+        .as_deref()
+        .map_or_else(|| folder.clone(), folder_name);
+    refuse_reserved(folder.as_bytes())?;
+    refuse_reserved(other.as_bytes())?;
+    let source = flags
+        .source
+        .as_ref()
+        .map(|path| source::read(path, &flags.reading, &folder))
+        .transpose()?;
+    let cluster = flags.connection.open()?;
+    if let Some(from) = &flags.from {
+        return compare_revisions(&cluster, &folder, from, flags.to.as_deref(), printer).await;
+    }
+    let (revision, before) = read_folder(&cluster, &folder).await?;
+    let (after, label) = match source {
+        Some(keys) => (keys.into_wanted(&before), "source".to_owned()),
+        None => (
+            read_folder_at(&cluster, &other, revision).await?,
+            format!("revision {revision}"),
+        ),
+    };
+    if before.is_empty() && after.is_empty() {
+        say(&format!(
+            "warning: neither the folder `{folder}` nor the other side has any keys"
+        ));
+    }
+    printer.labels = [format!("revision {revision}"), label];
+    for (_, (old, new)) in join_by_key(below(before, &folder), below(after, &other)) {
+        let [old_value, new_value] = [&old, &new].map(|side| side.as_ref().map(|(_, value)| value));
+        if let PlanAction::Write(change) | PlanAction::Skip(change) =
+            PlanAction::of(b"", old_value, new_value)
+        {
+            printer.print(change, [old.as_ref(), new.as_ref()])?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the keys by their names inside the folder.
+fn below(keys: KeySet, folder: &str) -> impl Iterator<Item = (Vec<u8>, NamedValue)> {
+    let keys = keys.into_iter().filter(|(key, _)| !is_reserved(key));
+    keys.map(|(key, value)| (key[folder.len()..].to_vec(), (key, value)))
+}
+
+async fn compare_revisions(
+    cluster: &Conclave,
+    folder: &str,
+    from: &str,
+    to: Option<&str>,
+    printer: &mut DiffPrinter,
+) -> Result<(), ToolError> {
+    let mut diff = cluster.diff(folder, from);
+    if let Some(to) = to {
+        diff = diff.to(to);
+    }
+    while let Some(page) = diff.next_page().await? {
+        printer.labels = [page.from, page.to].map(|revision| format!("revision {revision}"));
+        for key in page.keys {
+            let [old, new] = [key.before, key.after].map(|record| record.map(key_and_value));
+            printer.print(key.change, [old.as_ref(), new.as_ref()])?;
+        }
+    }
+    if !printer.has_differences && cluster.count(folder).await? == 0 {
+        say(&format!("warning: the folder `{folder}` has no keys"));
+    }
+    Ok(())
+}

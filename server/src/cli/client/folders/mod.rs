@@ -1,0 +1,52 @@
+//! The commands for whole folders: `history --prefix`, `diff`, `apply`, `rollback`, `cp` and `mv`.
+
+pub(super) mod apply;
+mod command_line;
+pub(super) mod copy;
+pub(super) mod diff;
+mod plan_flags;
+mod reading;
+mod report;
+pub(super) mod revisions;
+pub(super) mod rollback;
+mod unified;
+mod writing;
+
+use conclave_shared::api::access::ADMIN_KEYS;
+use conclave_shared::plan::is_reserved;
+
+use super::key_name;
+use crate::cli::tool::{Status, ToolError};
+
+pub(super) use reading::read_folder;
+
+/// Adds the final `/`, so that `app` never means `apple/`. The empty name means all keys.
+pub(super) fn folder_name(name: &str) -> String {
+    if name.is_empty() || name.ends_with('/') {
+        name.to_owned()
+    } else {
+        format!("{name}/")
+    }
+}
+
+/// Returns the folder that a command may change. An empty name often comes from an unset variable.
+fn folder_to_write(name: &str, allows_all: bool) -> Result<String, ToolError> {
+    if name.is_empty() && !allows_all {
+        let text = "the folder's name is empty, which means all keys; add --all if you mean that";
+        return Err(ToolError::new(Status::Usage, text));
+    }
+    let folder = folder_name(name);
+    refuse_reserved(folder.as_bytes())?;
+    Ok(folder)
+}
+
+/// Fails for a key or folder that a plan would silently leave out.
+fn refuse_reserved(name: &[u8]) -> Result<(), ToolError> {
+    if is_reserved(name) {
+        let name = key_name::shown(name);
+        let text =
+            format!("cannot use `{name}`: the keys below `{ADMIN_KEYS}` belong to Conclave itself");
+        return Err(ToolError::new(Status::Usage, text));
+    }
+    Ok(())
+}

@@ -1,0 +1,131 @@
+//! `conclave history --prefix`: the revisions of a folder.
+
+use std::collections::BTreeSet;
+
+use conclave_shared::api::events::KeyChange;
+use conclave_shared::plan::{Difference, PlanAction, PlanSummary};
+use conclave_shared::{KeyPage, limits};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::{folder_name, report};
+use crate::cli::client::connection::ClusterFlags;
+use crate::cli::client::terminal::{Table, print_line, wall_time};
+use crate::cli::client::{CommandResult, say};
+
+/// The number of keys that one line names.
+const NAMED_KEYS: usize = 5;
+
+/// A page of `GET /api/history` that has only changes of keys.
+#[derive(Deserialize)]
+struct KeyEventPage<E> {
+    events: Vec<E>,
+    next: Option<String>,
+    oldest: u64,
+}
+
+/// The changes of one revision, which may come in several pages.
+struct FolderRevision {
+    first: KeyChange,
+    summary: PlanSummary,
+    names: BTreeSet<String>,
+}
+
+impl FolderRevision {
+    fn add(&mut self, change: &KeyChange, folder: &str) {
+        let difference = match (change.bytes, change.previous_revision) {
+            (None, _) => Difference::Removed,
+            (Some(_), None) => Difference::Added,
+            (Some(_), Some(_)) => Difference::Changed,
+        };
+        self.summary
+            .count(PlanAction::Write(difference), String::new);
+        let name = change
+            .key
+            .strip_prefix(folder)
+            .filter(|name| !name.is_empty());
+        self.names.insert(name.unwrap_or(&change.key).to_owned());
+        if self.names.len() > NAMED_KEYS {
+            self.names.pop_last();
+        }
+    }
+
+    fn into_row(self) -> [String; 5] {
+        let more = self.summary.writes() - self.names.len() as u64;
+        let mut names = Vec::from_iter(self.names).join(", ");
+        if more > 0 {
+            names += &format!(" and {more} more");
+        }
+        [
+            self.first.revision.to_string(),
+            wall_time(self.first.wall_time_ms),
+            report::counts(&self.summary),
+            self.first.client.unwrap_or("-".to_owned()),
+            names,
+        ]
+    }
+}
+
+pub(in crate::cli::client) async fn run(
+    connection: &ClusterFlags,
+    prefix: &str,
+    is_json: bool,
+) -> CommandResult {
+    let (cluster, folder) = (connection.open()?, folder_name(prefix));
+    // The history has no read level, so a listing gives the revision that the node must have.
+    let listing = cluster.request("GET", "/api/keys?keys=true&limit=1");
+    let listing = listing
+        .query("prefix", &folder)
+        .query("level", connection.level);
+    let now: KeyPage = listing.send().await?.json()?;
+    let first = cluster
+        .request("GET", "/api/history?types=put,delete,expire")
+        .query("prefix", &folder)
+        .query("limit", limits::PAGE_ENTRIES)
+        .query("min_revision", now.revision);
+    let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
+    let (mut request, mut open) = (first.clone(), None);
+    loop {
+        let response = request.send().await?;
+        let page: KeyEventPage<KeyChange> = response.json()?;
+        if is_json {
+            let raw: KeyEventPage<&RawValue> = response.json()?;
+            raw.events
+                .iter()
+                .try_for_each(|json| print_line(json.get()))?;
+        } else {
+            let complete = group(&page, &folder, &mut open);
+            table.print(complete.into_iter().map(FolderRevision::into_row))?;
+        }
+        let Some(next) = page.next else {
+            if page.oldest > 1 {
+                say(&format!(
+                    "changes before revision {} are no longer kept",
+                    page.oldest
+                ));
+            }
+            return Ok(0);
+        };
+        request = first.clone().query("before", next);
+    }
+}
+
+/// Returns the revisions that this page completes. `open` is the one that may go on in the next page.
+fn group(
+    page: &KeyEventPage<KeyChange>,
+    folder: &str,
+    open: &mut Option<FolderRevision>,
+) -> Vec<FolderRevision> {
+    let mut complete = Vec::new();
+    for change in &page.events {
+        complete.extend(open.take_if(|it| it.first.revision != change.revision));
+        let new = || FolderRevision {
+            first: change.clone(),
+            summary: PlanSummary::default(),
+            names: BTreeSet::new(),
+        };
+        open.get_or_insert_with(new).add(change, folder);
+    }
+    complete.extend(open.take_if(|_| page.next.is_none()));
+    complete
+}

@@ -1,0 +1,164 @@
+//! `conclave rollback`. The node makes the plan, because it has the history.
+
+use clap::Args;
+use conclave_client::{Conclave, RevisionOrTime, Rollback};
+
+use super::folder_to_write;
+use super::plan_flags::PlanFlags;
+use super::report::{PlanReport, announce_parts};
+use crate::cli::client::CommandResult;
+use crate::cli::client::terminal::progress;
+use crate::cli::tool::{Status, ToolError};
+
+pub(in crate::cli::client) const HELP: &str = "\
+A rollback is one new revision, so it can be taken back too. Keys with a TTL or a lease are skipped.
+conclave history --prefix FOLDER lists the revisions.
+
+Examples:
+  conclave rollback config/app --to 10m --dry-run
+  conclave rollback config/app --to 41
+  conclave rollback --revision 42
+
+Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock is lost, 64 invalid
+command line, 65 --parts is needed, 69 no node or no leader (nothing was changed), 74 no space,
+75 interrupted or the outcome is unknown, 77 refused.";
+
+#[derive(Debug, Args)]
+#[command(
+    override_usage = "conclave rollback [OPTIONS] <FOLDER> --to <WHEN>\n       conclave rollback [OPTIONS] --revision <N>"
+)]
+pub(in crate::cli) struct RollbackFlags {
+    /// The folder. Its keys that were created after --to are deleted.
+    #[arg(required_unless_present = "revision")]
+    folder: Option<String>,
+    /// A revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m.
+    #[arg(long, value_name = "WHEN", required_unless_present = "revision")]
+    to: Option<String>,
+    /// Take back this whole revision, unless one of its keys has changed since.
+    #[arg(long, value_name = "N", conflicts_with_all = ["folder", "to", "all"])]
+    revision: Option<u64>,
+    /// Allow an empty FOLDER, which means all keys.
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    plan: PlanFlags,
+}
+
+impl RollbackFlags {
+    fn request(&self, cluster: &Conclave, to: impl Into<RevisionOrTime>) -> Rollback {
+        match (self.revision, self.folder.as_deref().unwrap_or_default()) {
+            (Some(revision), _) => cluster.rollback_revision(revision),
+            (None, "") => cluster.rollback("", to).all(),
+            (None, folder) => cluster.rollback(folder, to),
+        }
+    }
+
+    /// Returns the command that continues this one. An age would mean a later revision by then.
+    fn continuation(&self, to: u64) -> String {
+        let mut flags = self.plan.repeated.clone();
+        if let Some(id) = &self.plan.write.id {
+            flags.add("id", id.as_bytes());
+        }
+        match self.revision {
+            Some(revision) => flags.rollback_revision(revision, true),
+            None => flags.rollback_folder(self.folder.as_deref().unwrap_or_default(), to),
+        }
+    }
+}
+
+pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResult {
+    if let Some(folder) = &mut flags.folder {
+        *folder = folder_to_write(folder, flags.all)?;
+    }
+    let cluster = flags.plan.open()?;
+    let work = Box::pin(roll_back(&flags, &cluster));
+    flags.plan.run_once(&cluster, work).await
+}
+
+async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanReport, ToolError> {
+    let (plan, when) = (&flags.plan, flags.to.as_deref().unwrap_or_default());
+    let preview = flags.request(cluster, when).preview().await?;
+    let (Some(to), Some(seen)) = (preview.to, preview.seen) else {
+        let text = "nothing was changed: the node's preview lacks its revisions";
+        return Err(ToolError::new(Status::Unavailable, text));
+    };
+    // `seen` keeps the preview true, and the result of a repeated request has no counts.
+    let mut report = PlanReport {
+        revision: preview.revision,
+        summary: preview.summary,
+        keys: preview.keys,
+        bytes: preview.bytes,
+        parts: preview.parts,
+        to: Some(to),
+        ..PlanReport::default()
+    };
+    plan.check_size(&report)?;
+    if plan.dry_run {
+        return Ok(report);
+    }
+    let mut request = flags.request(cluster, to).seen(seen);
+    if report.parts <= 1 {
+        if let Some(id) = &plan.write.id {
+            request = request.id(id);
+        }
+        let result = request.send().await?;
+        report.revision = result.revision;
+        report.undo = result
+            .written
+            .then(|| plan.repeated.rollback_revision(result.revision, false));
+        return Ok(report);
+    }
+    let undo = flags
+        .folder
+        .as_ref()
+        .map(|folder| plan.repeated.rollback_folder(folder, seen));
+    announce_parts(
+        &report,
+        &format!("continue with: {}", flags.continuation(to)),
+        undo.as_deref(),
+    );
+    let revisions = send_parts(&request, &mut report).await?;
+    // The keys of one revision need not share a folder.
+    let of_parts = revisions
+        .iter()
+        .map(|it| plan.repeated.rollback_revision(*it, true));
+    report.undo =
+        undo.or_else(|| of_parts.reduce(|earlier, later| format!("{later} && {earlier}")));
+    plan.finish_parts(cluster, &mut report).await?;
+    Ok(report)
+}
+
+/// Returns the revisions that the parts have made.
+async fn send_parts(request: &Rollback, report: &mut PlanReport) -> Result<Vec<u64>, ToolError> {
+    let (all, mut cursor, mut revisions) = (report.summary.writes(), None, Vec::new());
+    let bar = progress(all);
+    loop {
+        let result = request
+            .clone()
+            .part(cursor.clone())
+            .send()
+            .await
+            .map_err(|error| {
+                let done = revisions.len() as u64;
+                let ended = format!("the rollback ended after {done} of {} parts", report.parts);
+                ToolError::after_parts(error, done, &ended)
+            })?;
+        if result.written {
+            bar.inc(if result.replayed {
+                all / report.parts
+            } else {
+                result.summary.writes()
+            });
+            // The preview has listed the keys of the first part.
+            if !revisions.is_empty() {
+                report.keys.extend(result.keys);
+            }
+            report.revision = result.revision;
+            revisions.push(result.revision);
+        }
+        if !result.more {
+            return Ok(revisions);
+        }
+        cursor = result.next.or(cursor);
+    }
+}

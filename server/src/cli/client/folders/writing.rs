@@ -1,0 +1,147 @@
+//! Carries out the plans of `apply`, `cp` and `mv`.
+
+use conclave_client::{Conclave, Error};
+use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanPart};
+use conclave_shared::{NodeStatus, limits};
+
+use super::plan_flags::PlanFlags;
+use super::report::{PlanReport, announce_parts, planned_key};
+use crate::cli::client::key_name;
+use crate::cli::client::terminal::progress;
+use crate::cli::tool::{Status, ToolError};
+
+/// Enough for the condition on one lock, even if JSON escapes every byte of its name.
+const LOCK_CONDITION_BYTES: usize = 8 * limits::LOCK_NAME_BYTES;
+
+/// Writes a plan. If it takes several revisions, rolling back `folders` in their order undoes it.
+pub(super) async fn carry_out(
+    flags: &PlanFlags,
+    cluster: &Conclave,
+    plan: &Plan,
+    folders: &[&str],
+) -> Result<PlanReport, ToolError> {
+    let mut report = describe(plan)?;
+    let parts = plan.parts(room(flags, cluster).await?);
+    report.parts = parts.len() as u64;
+    flags.check_size(&report)?;
+    if flags.dry_run {
+        report.revision = try_parts(cluster, &parts).await?;
+    } else if let [part] = &parts[..] {
+        let write = flags.write.named(cluster.transaction(part.json()));
+        report.revision = write
+            .send()
+            .await
+            .map_err(|error| refusal(error, part))?
+            .revision;
+        let in_parts = report.keys.len() > limits::PLAN_KEYS;
+        report.undo = (!report.keys.is_empty())
+            .then(|| flags.repeated.rollback_revision(report.revision, in_parts));
+    } else {
+        // A missing permission or an invalid key must not leave half of the plan written.
+        try_parts(cluster, &parts).await?;
+        let before = try_parts(cluster, &[PlanPart::default()]).await?;
+        let commands = folders
+            .iter()
+            .map(|folder| flags.repeated.rollback_folder(folder, before));
+        report.undo = Some(Vec::from_iter(commands).join(" && "));
+        announce_parts(
+            &report,
+            "run the same command again",
+            report.undo.as_deref(),
+        );
+        write_parts(cluster, &parts, &mut report).await?;
+        flags.finish_parts(cluster, &mut report).await?;
+    }
+    Ok(report)
+}
+
+fn describe(plan: &Plan) -> Result<PlanReport, ToolError> {
+    let mut report = PlanReport {
+        summary: plan.summary(key_name::shown),
+        ..PlanReport::default()
+    };
+    for entry in &plan.entries {
+        let PlanAction::Write(change) = entry.action else {
+            continue;
+        };
+        let bytes = entry.after.as_ref().map_or(0, |value| value.bytes.len());
+        if bytes > limits::VALUE_BYTES {
+            let (key, limit) = (key_name::shown(&entry.key), limits::VALUE_BYTES);
+            let text = format!(
+                "nothing was changed: the value for `{key}` has {bytes} bytes, and the limit is {limit}"
+            );
+            return Err(ToolError::new(Status::Data, text));
+        }
+        report.bytes += (entry.key.len() + bytes) as u64;
+        report.keys.push(planned_key(&entry.key, change));
+    }
+    Ok(report)
+}
+
+/// Returns the room of one transaction, less the conditions that the client adds for outer locks.
+async fn room(flags: &PlanFlags, cluster: &Conclave) -> Result<PartRoom, ToolError> {
+    let status: NodeStatus = cluster.request("GET", "/api/status").send().await?.json()?;
+    let mut room = PartRoom::of_format(status.format.unwrap_or_default());
+    let outer_locks = flags.write.guard.all().len().saturating_sub(1);
+    room.operations = room.operations.saturating_sub(outer_locks);
+    room.bytes = room
+        .bytes
+        .saturating_sub(outer_locks * LOCK_CONDITION_BYTES);
+    Ok(room)
+}
+
+/// Sends the parts as dry runs, and returns the revision of the last result.
+async fn try_parts(cluster: &Conclave, parts: &[PlanPart<'_>]) -> Result<u64, ToolError> {
+    let (bar, mut revision) = (progress(parts.iter().map(writes).sum()), 0);
+    for part in parts {
+        let tried = cluster.transaction(part.json()).dry_run().send().await;
+        revision = tried.map_err(|error| refusal(error, part))?.revision;
+        bar.inc(writes(part));
+    }
+    Ok(revision)
+}
+
+async fn write_parts(
+    cluster: &Conclave,
+    parts: &[PlanPart<'_>],
+    report: &mut PlanReport,
+) -> Result<(), ToolError> {
+    let all = report.summary.writes();
+    let bar = progress(all);
+    for part in parts {
+        let written = cluster
+            .transaction(part.json())
+            .send()
+            .await
+            .map_err(|error| {
+                let ended = format!("the command ended after {} of {all} keys", bar.position());
+                conflict(&error, part, &ended)
+                    .unwrap_or_else(|| ToolError::after_parts(error, bar.position(), &ended))
+            })?;
+        report.revision = written.revision;
+        bar.inc(writes(part));
+    }
+    Ok(())
+}
+
+fn writes(part: &PlanPart<'_>) -> u64 {
+    part.entries
+        .iter()
+        .filter(|it| it.action != PlanAction::Keep)
+        .count() as u64
+}
+
+fn refusal(error: Error, part: &PlanPart<'_>) -> ToolError {
+    conflict(&error, part, "nothing was changed").unwrap_or_else(|| error.into())
+}
+
+/// Names the key of a failed condition. The node gives the condition's number only in its text.
+fn conflict(error: &Error, part: &PlanPart<'_>, outcome: &str) -> Option<ToolError> {
+    let detail = (error.code() == Some("condition_failed")).then(|| error.to_string())?;
+    let number: usize = detail.split(' ').find_map(|word| word.parse().ok())?;
+    let key = key_name::shown(&part.entries.get(number.checked_sub(1)?)?.key);
+    let text = format!(
+        "{outcome}: another client has just changed `{key}`; look at that key, and run the command again"
+    );
+    Some(ToolError::new(Status::No, text))
+}

@@ -1,0 +1,99 @@
+//! Plans of several transactions. In data format 4, that is above 128 keys.
+
+use super::FolderShell;
+
+async fn in_format_4(keys: usize) -> FolderShell {
+    let shell = FolderShell::start(&["-initial-format", "4"]).await;
+    shell.many(keys);
+    shell
+}
+
+#[tokio::test]
+async fn parts_need_their_flag_and_a_finished_run_is_not_repeated() {
+    let shell = in_format_4(300).await;
+    shell.refuses("apply many.json a", 65, "300 keys").await;
+    let line = format!("apply many.json a --parts --id {}", "i".repeat(64));
+    assert_eq!(shell.json(&format!("{line} --dry-run")).await["parts"], 3);
+    let applied = shell.run(&line, 0).await;
+    shell.run("diff a --source many.json", 0).await;
+    let last = shell.revision().await;
+    let newer = shell.put("a/k0000", "newer").await;
+    assert_eq!(shell.json(&line).await["revision"], last);
+    assert_eq!(shell.revision().await, newer);
+    shell.take_back(&applied).await;
+    assert_eq!(shell.keys().await, "");
+    assert_eq!(shell.cluster[0].status_number("format").await, 4);
+}
+
+#[tokio::test]
+async fn a_half_done_copy_or_move_continues_without_force() {
+    let shell = in_format_4(300).await;
+    shell.run("apply many.json a --parts", 0).await;
+    shell.run("cp a/k0000 b/", 0).await;
+    assert_eq!(shell.json("cp -r a b --parts").await["added"], 299);
+    shell.run("mv a/k0000 c/", 0).await;
+    let before = shell.keys().await;
+    let moved = shell.run("mv -r a c --parts", 0).await;
+    shell.run("diff b --with c", 0).await;
+    assert!(shell.keys().await.starts_with("b/"));
+    shell.take_back(&moved).await;
+    assert_eq!(shell.keys().await, before);
+}
+
+#[tokio::test]
+async fn a_rollback_in_parts_says_how_to_continue_and_how_to_take_it_back() {
+    let shell = in_format_4(300).await;
+    let full = &shell.json("apply many.json a --parts").await["revision"];
+    let before = shell.keys().await;
+    let deletion = &shell.json("del --prefix a/").await["revision"];
+    for line in [
+        format!("rollback --revision {deletion}"),
+        format!("rollback a --to {full}"),
+    ] {
+        shell.refuses(&line, 65, "--parts").await;
+        let done = shell.run(&format!("{line} --parts"), 0).await;
+        assert_eq!(done.stdout.matches("added\ta/").count(), 300);
+        assert_eq!(shell.keys().await, before);
+        shell.take_back(&done).await;
+        assert_eq!(shell.keys().await, "");
+    }
+    let named = shell
+        .run(&format!("rollback a --to {full} --parts --id back"), 0)
+        .await;
+    let newer = shell.put("a/k0000", "newer").await;
+    shell.paste(&named, "continue with: ").await;
+    assert_eq!(shell.revision().await, newer);
+}
+
+#[tokio::test]
+async fn outer_locks_take_room_in_a_transaction() {
+    let shell = in_format_4(128).await;
+    let mut line = "apply many.json a --parts".to_owned();
+    assert_eq!(shell.json(&format!("{line} --dry-run")).await["parts"], 1);
+    for flag in ["outer-guards", "guard"] {
+        let granted = shell.cluster[0]
+            .post(
+                &format!("/api/locks/{flag}"),
+                r#"{"owner": "test", "ttl_ms": 600000}"#,
+            )
+            .await;
+        line += &format!(" --{flag} {flag};token={}", granted.json()["token"]);
+    }
+    assert_eq!(shell.json(&line).await["parts"], 2);
+}
+
+#[tokio::test]
+async fn printed_commands_quote_the_folder() {
+    let shell = in_format_4(129).await;
+    for (folder, quoted) in [
+        ("it's$(x)", r"rollback 'it'\''s$(x)/' --to"),
+        ("a\x1b1'", r"rollback $'a\0331\047/' --to"),
+        ("-a", " -- -a/\n"),
+        ("", "rollback '' --all --to"),
+    ] {
+        let exit = shell
+            .run(&format!("apply --parts --all -- many.json {folder}"), 0)
+            .await;
+        assert!(exit.stderr.contains(quoted), "{}", exit.stderr);
+    }
+}
