@@ -35,7 +35,16 @@ issue forged pinned root $client
 issue forged-plain pinned root
 issue server-only old web extendedKeyUsage=serverAuth
 issue expired old web '' -startdate 20200101000000Z -enddate 20200102000000Z
-{ echo 'Bag Attributes'; printf %s "$(<self.pem)"; cat old.pem pinned.pem; } | sed 's/$/\r/' >bundle.pem
+issue pinned-server stranger web extendedKeyUsage=serverAuth
+issue pinned-both stranger web extendedKeyUsage=serverAuth,clientAuth
+# Of version 1, only a root can sign.
+issue pinned-plain stranger web; cp client.key pinned-plain.key
+issue by-plain pinned-plain root $client
+issue by-plain-plain pinned-plain root
+cp stranger.key plain-root.key
+openssl req -new -key plain-root.key -subj /CN=plain-root | openssl x509 -req -key plain-root.key -out plain-root.pem 2>/dev/null
+issue by-root plain-root web $client
+{ echo 'Bag Attributes'; printf %s "$(<self.pem)"; cat old.pem pinned*.pem plain-root.pem; } | sed 's/$/\r/' >bundle.pem
 
 conclave secret create secret >/dev/null
 exits 64 'needs a secured node' conclave -etcd-client-ca old.pem a
@@ -63,10 +72,13 @@ puts 200 unlisted /jobs/a -H "Authorization: $token"
 conclave token create own write:/own/ -secret secret -certificate own.pem >/dev/null
 puts 200 own /own/a --key own.pem
 puts 200 pinned /web/a --key pinned.key
-for name in forged forged-plain foreign foreign-plain server-only expired; do
+puts 200 pinned-both /web/a; puts 200 pinned-plain /web/a
+# OpenSSL 3.2 and later write no version 1.
+if [[ $(openssl x509 -in plain-root.pem -noout -text) == *'Version: 1'* ]]; then puts 200 by-root /web/a; fi
+for name in pinned-server by-plain by-plain-plain forged forged-plain foreign foreign-plain server-only expired; do
   if curl --silent --cert $name.pem --key client.key "$etcd/version"; then fail "$name was accepted"; fi
 done
-logs a 'its authority is not in -etcd-client-ca'; logs a 'it has expired'
+logs a 'its authority is not in -etcd-client-ca'; logs a 'it has expired'; logs a 'lacks clientAuth'
 
 # Neither the HTTP port nor the Raft port accepts the authority, even with the name of a node.
 answers 401 unauthenticated --cert root.pem --key client.key "https://$IP:11000/api/keys"

@@ -66,12 +66,14 @@ impl AuthorityVerifier {
         Self::with_issuers(trusted.0.clone(), trusted)
     }
 
-    /// As [`Self::new`], but only authorities that have not expired may sign.
+    /// As [`Self::new`], but only authorities that have not expired may sign. Version 1 has no
+    /// `CA:TRUE`, so only a root of that version counts as an authority.
     pub(super) fn for_clients(trusted: AuthorityFile) -> io::Result<Arc<Self>> {
         let mut issuers = trusted.0.clone();
         issuers.retain(|issuer| {
             CertificateFields::of(issuer).is_some_and(|it| {
-                (it.is_authority || it.is_version_1) && it.validity.1 >= UnixTime::now().as_secs()
+                (it.is_authority || (it.is_version_1 && it.is_self_issued))
+                    && it.validity.1 >= UnixTime::now().as_secs()
             })
         });
         Self::with_issuers(issuers, trusted)
@@ -176,10 +178,11 @@ impl ClientCertVerifier for AuthorityVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         if self.trusted.0.contains(shown) {
-            check_dates(
-                &CertificateFields::of(shown).ok_or(CertificateError::BadEncoding)?,
-                now,
-            )?;
+            let fields = CertificateFields::of(shown).ok_or(CertificateError::BadEncoding)?;
+            check_dates(&fields, now)?;
+            if !fields.is_for_clients {
+                return Err(CertificateError::InvalidPurpose.into());
+            }
         } else if let Some(fields) = version_1(shown) {
             self.check_issuer(shown, &fields)?;
             check_dates(&fields, now)?;

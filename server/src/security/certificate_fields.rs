@@ -7,6 +7,9 @@ use yasna::{ASN1Result, BERReader, Tag};
 /// The object identifier of the attribute `CN`.
 const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
 const BASIC_CONSTRAINTS: [u64; 4] = [2, 5, 29, 19];
+const EXTENDED_KEY_USAGE: [u64; 4] = [2, 5, 29, 37];
+/// `clientAuth` and `anyExtendedKeyUsage`.
+const CLIENT_USAGES: [&[u64]; 2] = [&[1, 3, 6, 1, 5, 5, 7, 3, 2], &[2, 5, 29, 37, 0]];
 
 /// The signed part of a certificate. Reading it verifies nothing.
 pub(super) struct CertificateFields {
@@ -14,6 +17,10 @@ pub(super) struct CertificateFields {
     pub(super) is_version_1: bool,
     /// The certificate has `CA:TRUE`.
     pub(super) is_authority: bool,
+    /// The issuer's name equals the subject's.
+    pub(super) is_self_issued: bool,
+    /// No extended key usage excludes clients.
+    pub(super) is_for_clients: bool,
     pub(super) algorithm: TaggedDerValue,
     pub(super) issuer: TaggedDerValue,
     /// The first and the last second of the validity, since 1970.
@@ -45,47 +52,62 @@ impl CertificateFields {
             let version =
                 parts.read_optional(|it| it.read_tagged(Tag::context(0), |it| it.read_u8()))?;
             let _serial = parts.next().read_der()?;
+            let algorithm = parts.next().read_tagged_der()?;
+            let issuer = parts.next().read_tagged_der()?;
+            let validity = parts
+                .next()
+                .read_sequence(|it| Ok((seconds(it.next())?, seconds(it.next())?)))?;
+            let subject = parts.next().read_der()?;
             let mut fields = Self {
                 is_version_1: version.is_none(),
                 is_authority: false,
-                algorithm: parts.next().read_tagged_der()?,
-                issuer: parts.next().read_tagged_der()?,
-                validity: parts
-                    .next()
-                    .read_sequence(|it| Ok((seconds(it.next())?, seconds(it.next())?)))?,
-                common_name: last_common_name(parts.next())?,
+                is_self_issued: yasna::parse_der(&subject, |it| it.read_tagged_der())? == issuer,
+                is_for_clients: true,
+                algorithm,
+                issuer,
+                validity,
+                common_name: yasna::parse_der(&subject, last_common_name)?,
                 public_key: parts.next().read_der()?,
             };
-            while let Some(part) = parts.read_optional(|it| it.read_der())? {
-                let extensions =
-                    yasna::parse_der(&part, |it| it.read_tagged(Tag::context(3), has_ca_flag));
-                fields.is_authority |= extensions.unwrap_or(false);
+            while let Some(part) = parts.read_optional(|it| it.read_tagged_der())? {
                 fields.is_version_1 = false;
+                if part.tag() == Tag::context(3) {
+                    let read = yasna::parse_der(part.value(), |all| {
+                        all.read_sequence_of(|it| fields.read_extension(it))
+                    });
+                    // Unreadable extensions allow nothing.
+                    fields.is_authority &= read.is_ok();
+                    fields.is_for_clients &= read.is_ok();
+                }
             }
             Ok(fields)
         })
     }
-}
 
-fn has_ca_flag(extensions: BERReader<'_, '_>) -> ASN1Result<bool> {
-    let mut constraints = Vec::new();
-    extensions.read_sequence_of(|extension| {
+    fn read_extension(&mut self, extension: BERReader<'_, '_>) -> ASN1Result<()> {
         extension.read_sequence(|parts| {
             let id = parts.next().read_oid()?;
             let _is_critical = parts.read_optional(|it| it.read_bool())?;
             let value = parts.next().read_bytes()?;
             if *id.components() == BASIC_CONSTRAINTS {
-                constraints = value;
+                self.is_authority = yasna::parse_der(&value, has_ca_flag)?;
+            } else if *id.components() == EXTENDED_KEY_USAGE {
+                let usages =
+                    yasna::parse_der(&value, |all| all.collect_sequence_of(|it| it.read_oid()))?;
+                self.is_for_clients &= usages
+                    .iter()
+                    .any(|it| CLIENT_USAGES.contains(&&it.components()[..]));
             }
             Ok(())
         })
-    })?;
-    yasna::parse_der(&constraints, |reader| {
-        reader.read_sequence(|parts| {
-            let flag = parts.read_optional(|it| it.read_bool())?;
-            let _path_length = parts.read_optional(|it| it.read_der())?;
-            Ok(flag == Some(true))
-        })
+    }
+}
+
+fn has_ca_flag(constraints: BERReader<'_, '_>) -> ASN1Result<bool> {
+    constraints.read_sequence(|parts| {
+        let flag = parts.read_optional(|it| it.read_bool())?;
+        let _path_length = parts.read_optional(|it| it.read_der())?;
+        Ok(flag == Some(true))
     })
 }
 

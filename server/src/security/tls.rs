@@ -277,6 +277,9 @@ impl NodeSecurity {
                 CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
                     "it is not valid yet".to_owned()
                 }
+                CertificateError::InvalidPurpose => {
+                    "its extended key usage lacks clientAuth".to_owned()
+                }
                 other => other.to_string(),
             };
             self.refused_clients.warn(format!(
