@@ -54,7 +54,7 @@ async fn a_put_a_delete_and_an_expiry_show_the_records_before_and_after() {
     assert_eq!(body["previous"]["value"], "one", "{body}");
     assert_eq!(body["record"]["value_base64"], "/wA=", "{body}");
     assert_eq!(body["record"]["version"], 2, "{body}");
-    assert!(body.get("client").is_none_or(Value::is_null), "{body}");
+    assert_eq!(body["client"], "client at 127.0.0.1", "{body}");
 
     let expire = stream.expect("expire", SOON).await;
     let body = expire.json();

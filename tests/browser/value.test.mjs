@@ -271,7 +271,7 @@ test('KV-9 a change underneath is told in the editor before any save, and by its
   await one.page.getByTestId('compare-back').click();
   assert.equal(await one.editor.inputValue(), 'one\nmine\n');
   await put('shared', 'three\n', { via: 'node0' });
-  await says(two.page, 'value-refreshed', /^node0 wrote revision/);
+  await says(two.page, 'value-refreshed', /^\w+ at \S+ wrote revision/);
   await eventually('the untouched pane follows', async () => (await two.editor.inputValue()) === 'three\n');
   await one.page.getByTestId('key-discard').click();
   assert.deepEqual([one.complaints, two.complaints], [[], []]);
@@ -286,7 +286,7 @@ test('KV-10 a conflict shows three texts, merges by stretch, and loses none', as
   const { revision } = await put('merge', 'a\nb\nC\nd\ntheirs\n', { via: 'node1' });
   await page.getByTestId('key-save').click();
   await page.getByTestId('value-compare').waitFor();
-  await says(page, 'compare-head', new RegExp(`node1 wrote revision ${grouped(revision)} while you were editing`));
+  await says(page, 'compare-head', new RegExp(`\\w+ at \\S+ wrote revision ${grouped(revision)} while you were editing`));
   const stretches = page.getByTestId('compare-stretch');
   assert.equal(await stretches.count(), 3);
   assert.deepEqual(await stretches.evaluateAll((all) => all.map((one) => one.dataset.kind)), ['plain', 'plain', 'conflict']);
@@ -321,7 +321,7 @@ test('KV-10 what was deleted underneath is created again only when the writer sa
   const { page, editor, complaints, close } = await openKey('gone', { allow: [REFUSALS] });
   await editor.fill('mine\n');
   await cluster.api('DELETE', target('gone'));
-  await says(page, 'value-changed', /^node0 deleted the key at revision [\d,]+ .* ago\./);
+  await says(page, 'value-changed', /^\w+ at \S+ deleted the key at revision [\d,]+ .* ago\./);
   await page.getByTestId('key-save').click();
   await says(page, 'compare-head', /^The key was deleted at revision [\d,]+\. Recreate it\?$/);
   await page.getByTestId('save-mine').click();

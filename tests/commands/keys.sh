@@ -15,12 +15,12 @@ exits 0 'Healthy: 3 of 3 voters up, 1 may fail.' conclave status
 first=$(conclave put a one --create --client deploy)
 exits 1 '' conclave put a two --create
 exits 1 '' conclave put a two --if-revision $((first + 1))
-second=$(conclave -a :11001 put a two -if-revision "$first" --id change-2)
+second=$(USER=ada conclave -a :11001 put a two -if-revision "$first" --id change-2)
 prints "$second" conclave put a two --if-revision "$first" --id change-2
 prints one conclave get a --revision "$first"
 prints two conclave get a --level stale --min-revision "$second" -a :11002
 prints none conclave get b --or none
-prints "$second\tput\t-\n$first\tput\tdeploy" eval 'conclave history a | cut -f 1,3,4'
+prints "$second\tput\t$(printf %.64s "ada@$(uname -n)")\n$first\tput\tdeploy" eval 'conclave history a | cut -f 1,3,4'
 conclave undo a >/dev/null; prints one conclave get a
 conclave del a >/dev/null; conclave undo a >/dev/null; prints one conclave get a
 conclave undo a >/dev/null; exits 1 'no key' conclave get a

@@ -33,7 +33,7 @@ use super::{error, grpc, json};
 use crate::clock;
 use crate::metrics::{self, Level, Method, RequestLabels, Route, SlowClient};
 use crate::security::{MaybeTls, starts_with_tls};
-use crate::serving::{AuditEntry, ClientStream, Edge, Threads, accept_clients};
+use crate::serving::{AuditEntry, ClientStream, DefaultLabel, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -53,6 +53,7 @@ pub(super) struct EtcdConnection {
     /// `None` on an open node.
     pub(super) client: Option<EtcdClient>,
     address: SocketAddr,
+    label: DefaultLabel,
     is_http2: bool,
     /// Streams have slots of their own, so a call never waits for a stream to end.
     pub(super) stream_slots: Arc<Semaphore>,
@@ -162,6 +163,7 @@ async fn handshake(
         edge: edge.clone(),
         client,
         address,
+        label: DefaultLabel::new(from),
         is_http2,
         stream_slots: Arc::new(Semaphore::new(options.max_streams + SPARE_STREAMS)),
         backlog_bytes: Arc::new(Semaphore::new(BACKLOG_BYTES)),
@@ -209,6 +211,8 @@ async fn answer_and_record(
         } else {
             Ok(())
         };
+    } else if row.is_some_and(|row| row.class != Method::Read) {
+        edge.set_default_label(connection.label.of(headers));
     }
     let has_flag = |name| headers.get(name).is_some_and(|value| value == "true");
     let call = EtcdCall {

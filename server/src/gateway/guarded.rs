@@ -19,6 +19,7 @@ impl Gateway {
         Self {
             shared: self.shared.clone(),
             caller: Some(Arc::new(caller)),
+            default_label: None,
         }
     }
 
@@ -30,9 +31,20 @@ impl Gateway {
         self.caller()?.token.as_deref()
     }
 
-    /// Returns the client label for history and events. With a token, the label is `TOKEN_NAME` or
-    /// `TOKEN_NAME/own`. Without a token, it is `own`, the label that the client sent.
+    /// Sets the label for this clone's writes that have neither a token nor a label of their own.
+    pub(crate) fn set_default_label(&mut self, label: Arc<str>) {
+        self.default_label = Some(label);
+    }
+
+    /// Returns the client label for history and events.
     pub(crate) fn client_label(&self, own: Option<Arc<str>>) -> Option<Arc<str>> {
+        self.given_label(own).or_else(|| self.default_label.clone())
+    }
+
+    /// Returns the label that stays the same when a request is repeated from another address, as a
+    /// lock's default owner must. With a token, the label is `TOKEN_NAME` or
+    /// `TOKEN_NAME/own`. Without a token, it is `own`, the label that the client sent.
+    pub(crate) fn given_label(&self, own: Option<Arc<str>>) -> Option<Arc<str>> {
         let Some(token) = self.token() else {
             return own;
         };

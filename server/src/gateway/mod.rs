@@ -30,6 +30,7 @@ use crate::state::LEASE_FORMAT;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
+pub(crate) use handles::DataReader;
 pub(crate) use need::{Need, ReadNeed};
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -57,6 +58,8 @@ pub struct Gateway {
     shared: Arc<GatewayInner>,
     /// The sender of the current request. `None` on an open node, and outside a request.
     caller: Option<Arc<Caller>>,
+    /// The program and address of the current request, if it is a write to an open node.
+    default_label: Option<Arc<str>>,
 }
 
 struct GatewayInner {
@@ -112,6 +115,7 @@ impl Gateway {
         Self {
             shared,
             caller: None,
+            default_label: None,
         }
     }
 

@@ -55,6 +55,11 @@ impl HttpService {
         self.edge.metrics()
     }
 
+    /// See [`Edge::set_default_label`].
+    pub(super) fn set_default_label(&mut self, label: Arc<str>) {
+        self.edge.set_default_label(label);
+    }
+
     fn respond(&self, request: Request<Body>) -> ResponseFuture {
         match &self.client {
             None => answer(&self.edge, request, None, false),

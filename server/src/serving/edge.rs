@@ -73,6 +73,11 @@ impl Edge {
         }
     }
 
+    /// See [`Gateway::set_default_label`].
+    pub(crate) fn set_default_label(&mut self, label: Arc<str>) {
+        self.gateway.set_default_label(label);
+    }
+
     /// Returns the URL scheme of the current request.
     pub(crate) fn scheme(&self) -> &'static str {
         match self.caller().is_some_and(|caller| caller.is_tls) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use conclave_client::{Builder, Conclave, ReadLevel, WriteRequest, Written};
+use conclave_shared::limits::CLIENT_LABEL_BYTES;
 
 use super::notices::Notices;
 use crate::cli::secret::CredentialFlags;
@@ -36,7 +37,7 @@ pub(super) struct ClusterFlags {
     /// Read level: stale, default or consistent.
     #[arg(long, env = "CONCLAVE_LEVEL", default_value = "default")]
     pub(super) level: ReadLevel,
-    /// The name that events and history show for this client.
+    /// The name that events and history show for this client [default: USER@HOST].
     #[arg(long, value_name = "TEXT")]
     pub(super) client: Option<String>,
     #[command(flatten)]
@@ -51,14 +52,37 @@ pub(super) fn positive(text: &str) -> Result<Duration, &'static str> {
         .ok_or("must be more than 0")
 }
 
+#[expect(clippy::disallowed_methods, reason = "these variables are no flags")]
+fn user_at_host() -> String {
+    let variable = |name| std::env::var(name).ok().filter(|it| !it.trim().is_empty());
+    let user = variable("USER")
+        .or_else(|| variable("LOGNAME"))
+        .unwrap_or_else(account_name);
+    let user = &user[..user.floor_char_boundary(CLIENT_LABEL_BYTES / 2)];
+    let label = format!(
+        "{user}@{}",
+        rustix::system::uname().nodename().to_string_lossy()
+    );
+    label[..label.floor_char_boundary(CLIENT_LABEL_BYTES)].replace(char::is_control, "")
+}
+
+/// Returns the user's name in `/etc/passwd`, or else the id. Containers often set no `USER`.
+fn account_name() -> String {
+    let id = rustix::process::getuid().as_raw().to_string();
+    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let account = accounts
+        .lines()
+        .find(|line| line.split(':').nth(2) == Some(&id));
+    account
+        .and_then(|line| line.split(':').next())
+        .map_or(id, str::to_owned)
+}
+
 impl ClusterFlags {
     pub(super) fn builder(&self) -> Result<Builder, ToolError> {
         let builder = self.credentials.builder(&self.addr)?;
         let builder = builder.timeout(self.timeout).level(self.level);
-        Ok(match &self.client {
-            Some(label) => builder.label(label),
-            None => builder,
-        })
+        Ok(builder.label(&self.client.clone().unwrap_or_else(user_at_host)))
     }
 
     /// Lets the `conclave` commands of a child process reach the cluster as this one does. Returns

@@ -179,7 +179,7 @@ pub(crate) async fn acquire(
     edge.refuse_early(Need::Lock(&lock))?;
     let input: AcquireLock = body::read_optional_json(&edge, &headers, body).await?;
     let mut request = frame.request(Op::Tick);
-    request.client = edge.client_label(request.client);
+    request.client = edge.given_label(request.client);
     let claim = claim(lock.clone(), &input, request.client.as_deref())?;
     drop(input);
     // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
@@ -329,7 +329,7 @@ async fn hold(
     let owner = params.take("owner")?;
     params.finish()?;
     let label = extract::header(&request.headers, &headers::CLIENT)?;
-    let label = edge.client_label(label.map(Arc::from));
+    let label = edge.given_label(label.map(Arc::from));
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
     if let Some(socket_options) = request.extensions.get::<ConnectionFlags>() {
         socket_options.detect_dead_client();

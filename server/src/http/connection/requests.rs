@@ -25,7 +25,7 @@ use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
 use crate::metrics::Route;
 use crate::security::{MaybeTls, starts_with_tls};
-use crate::serving::{ClientStream, ConnectionFlags, Edge, is_due};
+use crate::serving::{ClientStream, ConnectionFlags, DefaultLabel, Edge, is_due};
 
 /// Time that a running request gets to finish after its token has expired or was revoked.
 const TOKEN_GRACE: Duration = Duration::from_secs(1);
@@ -46,6 +46,8 @@ struct ReadyConnection {
     timer: HeadTimer,
     /// `None` on an open node.
     client: Option<Arc<SecuredClient>>,
+    /// `None` on a secured node, where every write has a token.
+    label: Option<DefaultLabel>,
 }
 
 impl HttpConnection {
@@ -77,6 +79,7 @@ impl HttpConnection {
                 socket_options,
                 timer: HeadTimer::default(),
                 client: None,
+                label: address.map(|it| DefaultLabel::new(it.ip())),
             });
         };
         let timer = HeadTimer::with_first_deadline(clock::now() + options.header_timeout);
@@ -92,6 +95,7 @@ impl HttpConnection {
             socket_options,
             timer,
             client,
+            label: None,
         })
     }
 
@@ -101,6 +105,7 @@ impl HttpConnection {
             socket_options,
             timer,
             client,
+            label,
         } = ready;
         let options = self.edge.options();
         let service = service_for(self.edge.clone(), client.clone());
@@ -112,7 +117,13 @@ impl HttpConnection {
                 request.extensions_mut().insert(socket_options.clone());
             }
             let request = request.map(|body| WatchedBody::wrap(body, &socket_options));
-            answer(service.clone(), request, begun)
+            let mut service = service.clone();
+            if let Some(label) = label.as_ref().filter(|_| !request.method().is_safe()) {
+                service
+                    .get_mut()
+                    .set_default_label(label.of(request.headers()));
+            }
+            answer(service, request, begun)
         });
         let connection = http1::Builder::new()
             .timer(timer)
