@@ -175,6 +175,11 @@ pub(super) fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
     Ok(written)
 }
 
+pub(super) fn sync_file_system(file: &File) -> io::Result<bool> {
+    rustix::fs::syncfs(file)?;
+    Ok(true)
+}
+
 pub(super) fn memory_file() -> io::Result<File> {
     Ok(memfd_create("conclave-snapshot", MemfdFlags::CLOEXEC)?.into())
 }

@@ -114,6 +114,16 @@ pub fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
     by_platform!(written_ranges(file))
 }
 
+/// Writes all changes of `file`'s file system to the disk. The fallback does nothing and returns
+/// false: the caller must then sync each file.
+///
+/// # Errors
+///
+/// A write has failed since `file` was opened.
+pub fn sync_file_system(file: &File) -> io::Result<bool> {
+    by_platform!(sync_file_system(file))
+}
+
 /// Creates a file without a name in memory. The fallback uses the temporary folder.
 ///
 /// # Errors

@@ -53,6 +53,10 @@ pub(super) fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
     Ok(vec![whole])
 }
 
+pub(super) const fn sync_file_system(_: &File) -> io::Result<bool> {
+    Ok(false)
+}
+
 pub(super) fn memory_file() -> io::Result<File> {
     tempfile::tempfile()
 }

@@ -1,6 +1,6 @@
 //! Runs the scripts in `tests/commands/`, which use the client commands as a shell's user does.
 
-use super::script::run;
+use super::script::{run, run_with};
 
 #[tokio::test]
 async fn keys_and_members_are_managed_from_a_shell() {
@@ -30,6 +30,16 @@ async fn commands_wait_for_the_cluster_and_notice_a_new_one() {
 #[tokio::test]
 async fn leases_and_leading_slashes_work_from_a_shell() {
     run("commands/leases.sh").await;
+}
+
+#[tokio::test]
+async fn a_folder_configures_nginx_and_is_rolled_back_and_restored() {
+    run("commands/nginx-folder.sh").await;
+}
+
+#[tokio::test]
+async fn a_mirror_survives_a_full_disk_a_gap_and_a_new_cluster() {
+    run_with("-rmn", "commands/mirror.sh").await;
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ Exit codes: 0 done, 64 invalid command line, 65 invalid state file, 77 refused; 
 or --first that of COMMAND.";
 
 /// A burst ends after this time without a change, or at the latest after the second time.
-const BURST: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+pub(super) const BURST: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// Size of the waiting changes from which no more are read. The node keeps them meanwhile.
 const BATCH_BYTES: usize = 64 << 20;
 

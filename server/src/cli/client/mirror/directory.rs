@@ -1,0 +1,184 @@
+//! The directory of a mirror: the link `current`, and the file trees in `.conclave-mirror`.
+//!
+//! A tree is on the disk before the link names it, and does not change afterwards.
+
+use std::fs::{self, File, TryLockError};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{OpenOptionsExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use super::MirrorFiles;
+use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
+use crate::cli::client::say;
+use crate::cli::tool::{Status, ToolError, cannot_make};
+use crate::clock;
+
+const TREES: &str = ".conclave-mirror";
+/// A link to the tree for which the command has succeeded.
+const HANDLED: &str = "handled";
+/// A replaced tree stays this long for its readers, while it is among the newest [`KEPT_TREES`].
+const KEPT_FOR: Duration = Duration::from_secs(60);
+const KEPT_TREES: usize = 100;
+
+pub(super) struct MirrorDirectory {
+    root: PathBuf,
+    trees: PathBuf,
+    mode: u32,
+    /// The tree that `current` names, if its files are known.
+    published: Option<(FileTree, MirrorFiles)>,
+    /// The running sweep, if any.
+    removal: JoinSet<()>,
+    /// Number of trees that were written since that sweep began.
+    new_trees: usize,
+    _lock: File,
+}
+
+impl MirrorDirectory {
+    pub(super) fn open(root: &Path, mode: u32) -> Result<Self, ToolError> {
+        let cannot = |error: io::Error| cannot_make(&root.join("current"), &error.to_string());
+        current_tree(root).map_err(cannot)?;
+        fs::create_dir_all(root).map_err(cannot)?;
+        let trees = root.join(TREES);
+        if let Err(error) = create_directory(&trees, 0o755)
+            && !trees.symlink_metadata().is_ok_and(|it| it.is_dir())
+        {
+            return Err(cannot_make(&trees, &error.to_string()));
+        }
+        let lock = File::options()
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .open(trees.join("lock"));
+        let lock = lock.map_err(cannot)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                let text = format!(
+                    "another mirror uses `{}`: stop it, or choose another directory",
+                    root.display()
+                );
+                ToolError::new(Status::Busy, text)
+            }
+            TryLockError::Error(error) => cannot(error),
+        })?;
+        let current = current_tree(root).map_err(cannot)?;
+        let published = current.and_then(|tree| tree.read(mode).map(|files| (tree, files)));
+        Ok(Self {
+            root: root.to_owned(),
+            trees,
+            mode,
+            published,
+            removal: JoinSet::new(),
+            new_trees: 0,
+            _lock: lock,
+        })
+    }
+
+    /// Makes `current` show these files. Returns false if it does so already.
+    pub(super) fn publish(&mut self, revision: u64, files: MirrorFiles) -> io::Result<bool> {
+        if let Some((_, shown)) = self.published.as_mut().filter(|it| it.1 == files) {
+            // These values share their memory with the feed's.
+            *shown = files;
+            return Ok(false);
+        }
+        let target = Path::new(TREES).join(format!("{revision}-{}", clock::wall_ms()));
+        let tree = FileTree(self.root.join(&target));
+        let swapped = tree
+            .write(&files, self.mode, self.published.as_ref())
+            .and_then(|()| {
+                current_tree(&self.root)?.map_or(Ok(()), |old| old.set_replaced())?;
+                self.set_link(&self.root.join("current"), &target)
+            });
+        swapped.inspect_err(|_| drop(tree.remove()))?;
+        self.new_trees += 1;
+        self.published = None;
+        File::open(&self.root)?.sync_all()?;
+        self.published = Some((tree, files));
+        Ok(true)
+    }
+
+    fn set_link(&self, link: &Path, target: &Path) -> io::Result<()> {
+        let next = self.trees.join("next");
+        drop(fs::remove_file(&next));
+        symlink(target, &next)?;
+        File::open(&self.trees)?.sync_all()?;
+        fs::rename(next, link)
+    }
+
+    fn published_name(&self) -> Option<&Path> {
+        self.published.as_ref()?.0.0.file_name().map(Path::new)
+    }
+
+    /// Returns whether the command has succeeded for the present files.
+    pub(super) fn is_handled(&self) -> bool {
+        fs::read_link(self.trees.join(HANDLED))
+            .is_ok_and(|name| Some(&*name) == self.published_name())
+    }
+
+    pub(super) fn set_handled(&self) {
+        if let Some(name) = self.published_name() {
+            // After a failure, the next start runs the command once more.
+            drop(self.set_link(&self.trees.join(HANDLED), name));
+        }
+    }
+
+    /// Begins to remove the trees whose readers have had their time. That can take long, so it runs
+    /// beside further changes.
+    pub(super) fn sweep(&mut self) {
+        if !self.removal.is_empty() && self.removal.try_join_next().is_none() {
+            return;
+        }
+        let (Ok(current), Ok(entries)) = (current_tree(&self.root), fs::read_dir(&self.trees))
+        else {
+            return;
+        };
+        let mut replaced: Vec<_> = entries
+            .filter_map(|entry| Some(entry.ok()?.path()))
+            .filter(|path| path.extension().is_some_and(|it| it == LIST_EXTENSION))
+            .map(|list| FileTree(list.with_extension("")))
+            .filter(|tree| Some(tree) != current.as_ref())
+            .filter_map(|tree| Some((tree.age()?, tree)))
+            .collect();
+        replaced.sort_by_key(|(age, _)| *age);
+        let kept = replaced
+            .partition_point(|(age, _)| *age < KEPT_FOR)
+            .min(KEPT_TREES);
+        self.new_trees = 0;
+        self.removal.spawn_blocking(move || {
+            for (_, tree) in &replaced[kept..] {
+                if let Err(error) = tree.remove() {
+                    say(&format!(
+                        "`{}` is no longer used, but was not removed: {error}",
+                        tree.0.display()
+                    ));
+                }
+            }
+        });
+    }
+
+    /// Returns true if new trees must wait for [`Self::swept`], so that they do not pile up.
+    pub(super) const fn is_sweep_behind(&self) -> bool {
+        self.new_trees >= KEPT_TREES
+    }
+
+    pub(super) async fn swept(&mut self) {
+        self.removal.join_next().await;
+    }
+}
+
+/// Returns the tree that `current` names. Fails with `AlreadyExists` if no mirror has made `current`.
+fn current_tree(root: &Path) -> io::Result<Option<FileTree>> {
+    match fs::read_link(root.join("current")) {
+        Ok(target) if target.parent() == Some(Path::new(TREES)) => {
+            Ok(Some(FileTree(root.join(target))))
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind() != ErrorKind::InvalidInput => Err(error),
+        _ => Err(io::Error::new(
+            ErrorKind::AlreadyExists,
+            "it exists, and no mirror has made it. Move it away, or choose another directory",
+        )),
+    }
+}

@@ -1,0 +1,128 @@
+//! Keeps a folder's keys in memory, always as they were at one revision.
+
+use std::io;
+use std::time::Duration;
+
+use conclave_client::{Conclave, Update, Watch};
+use futures::StreamExt as _;
+use tokio::sync::watch::{Receiver, Ref, Sender, channel};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::MirrorFiles;
+use crate::cli::client::folders::read_folder;
+use crate::cli::client::notices::Notices;
+use crate::cli::client::say;
+use crate::cli::client::watch::BURST;
+use crate::cli::tool::{Status, ToolError};
+
+/// Pause before a failed read of the folder is repeated.
+const READ_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct MirroredFolder {
+    pub(super) revision: u64,
+    pub(super) keys: MirrorFiles,
+}
+
+impl MirroredFolder {
+    pub(super) async fn read(cluster: &Conclave, folder: &str) -> Result<Self, ToolError> {
+        let (revision, keys) = read_folder(cluster, folder).await?;
+        let keys = keys
+            .into_iter()
+            .filter_map(|(key, value)| Some((name_in(folder, &key)?, value.bytes.into())));
+        Ok(Self {
+            revision,
+            keys: keys.collect(),
+        })
+    }
+
+    async fn read_when_available(cluster: &Conclave, folder: &str) -> Result<Self, ToolError> {
+        let mut is_reported = false;
+        loop {
+            match Self::read(cluster, folder).await {
+                Err(error) if error.status == Status::Unavailable => {
+                    if !std::mem::replace(&mut is_reported, true) {
+                        say(&format!("cannot read the folder; still trying: {error}"));
+                    }
+                    sleep(READ_PAUSE).await;
+                }
+                result => return result,
+            }
+        }
+    }
+}
+
+fn name_in(folder: &str, key: &[u8]) -> Option<Vec<u8>> {
+    key.strip_prefix(folder.as_bytes()).map(Vec::from)
+}
+
+/// A task that follows the folder. Changes do not queue up: only the newest state is kept.
+pub(super) struct FolderFeed {
+    state: Receiver<MirroredFolder>,
+    task: JoinHandle<Result<(), ToolError>>,
+}
+
+impl FolderFeed {
+    pub(super) fn start(cluster: &Conclave, folder: String, notices: &Notices) -> Self {
+        let watch = cluster.watch(&folder).with_state().with_progress();
+        let watch = watch.wait_for_cluster().on_outage(notices.on_outage());
+        let (sender, state) = channel(MirroredFolder::default());
+        let task = tokio::spawn(follow(cluster.clone(), folder, watch, sender));
+        Self { state, task }
+    }
+
+    /// Waits at most `limit` for a change, and then for the end of its burst. Returns whether one came.
+    pub(super) async fn next_burst(&mut self, limit: Duration) -> Result<bool, ToolError> {
+        let Ok(changed) = timeout(limit, self.state.changed()).await else {
+            return Ok(false);
+        };
+        if changed.is_err() {
+            (&mut self.task)
+                .await
+                .map_err(|error| ToolError::system(io::Error::other(error)))??;
+            return Err(ToolError::new(Status::Unavailable, "the watch has ended"));
+        }
+        let burst =
+            async { while let Ok(Ok(())) = timeout(BURST.0, self.state.changed()).await {} };
+        drop(timeout(BURST.1, burst).await);
+        Ok(true)
+    }
+
+    pub(super) fn state(&mut self) -> Ref<'_, MirroredFolder> {
+        self.state.borrow_and_update()
+    }
+}
+
+async fn follow(
+    cluster: Conclave,
+    folder: String,
+    mut watch: Watch,
+    state: Sender<MirroredFolder>,
+) -> Result<(), ToolError> {
+    let mut pending = Vec::new();
+    while let Some(update) = watch.next().await {
+        match update? {
+            // The keys of a reset may be from a node that is behind, or from pages of several revisions.
+            Update::Reset(unused) => {
+                drop(unused);
+                state.send_replace(MirroredFolder::read_when_available(&cluster, &folder).await?);
+            }
+            Update::Change(change) if change.revision > state.borrow().revision => {
+                pending.push(change)
+            }
+            Update::Progress(_) if !pending.is_empty() => state.send_modify(|state| {
+                for change in pending.drain(..) {
+                    state.revision = change.revision;
+                    match (name_in(&folder, change.key_bytes()), change.record) {
+                        (Some(name), Some(record)) => drop(state.keys.insert(name, record.value)),
+                        (Some(name), None) => drop(state.keys.remove(&name)),
+                        (None, _) => {}
+                    }
+                }
+            }),
+            _ => {}
+        }
+    }
+    Ok(())
+}

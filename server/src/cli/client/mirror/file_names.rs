@@ -1,0 +1,65 @@
+//! Decides which keys can be files. No accepted name leads out of its directory.
+
+use std::collections::BTreeSet;
+
+use super::MirrorFiles;
+use crate::cli::client::{key_name, say};
+use crate::util::text::escape_controls;
+
+const PART_BYTES: usize = 255;
+const PATH_BYTES: usize = 1_024;
+
+/// Leaves out the keys that cannot be files, with one warning for each.
+#[derive(Default)]
+pub(super) struct FileNameFilter {
+    skipped: BTreeSet<Vec<u8>>,
+}
+
+impl FileNameFilter {
+    pub(super) fn usable(&mut self, keys: &MirrorFiles) -> MirrorFiles {
+        let valid = keys.keys().filter(|name| obstacle(name).is_none());
+        let directories: BTreeSet<_> = valid.flat_map(|name| parents(name)).collect();
+        let reported = std::mem::take(&mut self.skipped);
+        let mut files = keys.clone();
+        for name in keys.keys() {
+            let clash = directories
+                .contains(&name[..])
+                .then_some("other keys need a directory of this name");
+            if let Some(reason) = obstacle(name).or(clash) {
+                if !reported.contains(name) {
+                    say_skipped(name, reason);
+                }
+                files.remove(name);
+                self.skipped.insert(name.clone());
+            }
+        }
+        files
+    }
+}
+
+fn obstacle(name: &[u8]) -> Option<&'static str> {
+    if name.len() > PATH_BYTES {
+        return Some("its name is longer than 1,024 bytes");
+    }
+    name.split(|byte| *byte == b'/')
+        .find_map(|part| match part {
+            b"" => Some("a part of its name is empty"),
+            b"." | b".." => Some("a part of its name is `.` or `..`"),
+            _ if part.len() > PART_BYTES => Some("a part of its name is longer than 255 bytes"),
+            _ => part.contains(&0).then_some("its name has a zero byte"),
+        })
+}
+
+/// Returns the directories above a file, the outermost first.
+pub(super) fn parents(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    (0..name.len())
+        .filter(|at| name[*at] == b'/')
+        .map(|at| &name[..at])
+}
+
+pub(super) fn say_skipped(name: &[u8], reason: &str) {
+    say(&format!(
+        "skipped `{:.200}`: {reason}",
+        escape_controls(&key_name::shown(name))
+    ));
+}

@@ -1,0 +1,190 @@
+//! The files of one revision: a directory, and beside it the list of the files that belong to it.
+//!
+//! The list is written first and removed last. So what a crash has left can be removed, and files
+//! that others have added never are. The list's modification time says when the tree was replaced.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::{
+    DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
+};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustix::io::Errno;
+
+use super::MirrorFiles;
+use super::file_names::{parents, say_skipped};
+use crate::{clock, platform};
+
+pub(super) const LIST_EXTENSION: &str = "files";
+/// Above this number of new files and directories, the whole file system is synced at once.
+const SINGLE_SYNCS: usize = 64;
+const SET_GROUP_ID: u32 = 0o2000;
+
+#[derive(PartialEq, Eq)]
+pub(super) struct FileTree(pub(super) PathBuf);
+
+impl FileTree {
+    fn list(&self) -> PathBuf {
+        self.0.with_extension(LIST_EXTENSION)
+    }
+
+    fn path_of(&self, name: &[u8]) -> PathBuf {
+        self.0.join(OsStr::from_bytes(name))
+    }
+
+    /// Returns the files, unless one is missing or has another mode.
+    pub(super) fn read(&self, mode: u32) -> Option<MirrorFiles> {
+        let list = fs::read(self.list()).ok().filter(|_| self.0.is_dir())?;
+        let read = |name: &[u8]| {
+            let path = self.path_of(name);
+            path.symlink_metadata()
+                .ok()
+                .filter(|it| it.is_file() && it.mode() & 0o777 == mode)?;
+            Some((name.to_vec(), fs::read(path).ok()?.into()))
+        };
+        names(&list).map(read).collect()
+    }
+
+    /// Writes the tree durably. Files that are equal in `previous` become hard links.
+    pub(super) fn write(
+        &self,
+        files: &MirrorFiles,
+        mode: u32,
+        previous: Option<&(Self, MirrorFiles)>,
+    ) -> io::Result<()> {
+        let list: Vec<_> = files.keys().map(Vec::as_slice).collect();
+        let list = create_file(&self.list(), &list.join(&0), 0o600)?;
+        list.sync_all()?;
+        // Whoever may read the files may enter the directories.
+        let directory_mode = 0o700 | (mode & 0o044) | ((mode & 0o044) >> 2);
+        create_directory(&self.0, directory_mode)?;
+        let (mut directories, mut unsynced) = (BTreeSet::new(), vec![self.0.clone()]);
+        for (name, value) in files {
+            let mut add = || {
+                for parent in parents(name) {
+                    if !directories.contains(parent) {
+                        create_directory(&self.path_of(parent), directory_mode)?;
+                        directories.insert(parent);
+                        unsynced.push(self.path_of(parent));
+                    }
+                }
+                let (path, equal) = (
+                    self.path_of(name),
+                    previous.filter(|it| it.1.get(name) == Some(value)),
+                );
+                if equal.is_none_or(|(tree, _)| fs::hard_link(tree.path_of(name), &path).is_err()) {
+                    create_file(&path, value, mode)?;
+                    unsynced.push(path);
+                }
+                Ok(())
+            };
+            match add() {
+                Err(error) if is_name_refused(&error) => say_skipped(name, &error.to_string()),
+                added => added?,
+            }
+        }
+        if unsynced.len() > SINGLE_SYNCS && platform::sync_file_system(&list)? {
+            return Ok(());
+        }
+        unsynced
+            .iter()
+            .try_for_each(|path| File::open(path)?.sync_all())
+    }
+
+    pub(super) fn set_replaced(&self) -> io::Result<()> {
+        match File::open(self.list()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            list => list?.set_modified(UNIX_EPOCH + Duration::from_millis(clock::wall_ms())),
+        }
+    }
+
+    /// Returns the time since the tree was replaced, or since its writing was interrupted.
+    pub(super) fn age(&self) -> Option<Duration> {
+        let replaced = self
+            .list()
+            .metadata()
+            .ok()?
+            .modified()
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .ok()?;
+        Some(replaced.abs_diff(Duration::from_millis(clock::wall_ms())))
+    }
+
+    /// Removes what is in the list, and the list. Fails if anything else keeps the directory.
+    pub(super) fn remove(&self) -> io::Result<()> {
+        let list = fs::read(self.list())?;
+        let own = names(&list)
+            .flat_map(|name| parents(name).chain([name]))
+            .collect();
+        let removed = if self.0.symlink_metadata().is_ok_and(|it| it.is_dir()) {
+            self.remove_directory(b"", &own)
+        } else {
+            Ok(())
+        };
+        fs::remove_file(self.list()).and(removed)
+    }
+
+    /// Follows no link, and continues after an error.
+    fn remove_directory(&self, prefix: &[u8], own: &BTreeSet<&[u8]>) -> io::Result<()> {
+        let (mut removed, mut directories) = (Ok(()), Vec::new());
+        for entry in fs::read_dir(self.path_of(prefix))? {
+            let entry = entry?;
+            let name = [prefix, entry.file_name().as_bytes()].concat();
+            if !own.contains(&name[..]) {
+                continue;
+            }
+            if entry.file_type()?.is_dir() {
+                directories.push([&name[..], b"/"].concat());
+            } else {
+                removed = removed.and(fs::remove_file(entry.path()));
+            }
+        }
+        for directory in directories {
+            removed = removed.and(self.remove_directory(&directory, own));
+        }
+        removed.and(fs::remove_dir(self.path_of(prefix)))
+    }
+}
+
+fn names(list: &[u8]) -> impl Iterator<Item = &[u8]> {
+    list.split(|byte| *byte == 0)
+        .filter(|name| !name.is_empty())
+}
+
+/// Some file systems ignore case, take only UTF-8, or have shorter names.
+fn is_name_refused(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::EXIST | Errno::ILSEQ | Errno::NAMETOOLONG)
+    )
+}
+
+fn create_file(path: &Path, content: &[u8], mode: u32) -> io::Result<File> {
+    let mut file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)?;
+    file.set_permissions(Permissions::from_mode(mode))?;
+    file.write_all(content)?;
+    Ok(file)
+}
+
+/// Creates a directory with this mode, whatever the umask. It passes on an inherited group.
+pub(super) fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
+    DirBuilder::new().mode(mode).create(path)?;
+    let created = path.metadata()?.mode();
+    if created & 0o777 == mode {
+        return Ok(());
+    }
+    fs::set_permissions(
+        path,
+        Permissions::from_mode(mode | (created & SET_GROUP_ID)),
+    )
+}

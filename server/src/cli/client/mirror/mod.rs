@@ -1,0 +1,278 @@
+//! `conclave mirror`: keeps a folder's keys as files, and runs a command after each change.
+
+mod directory;
+mod feed;
+mod file_names;
+mod file_tree;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::Args;
+use conclave_client::{Conclave, ReadLevel};
+use rustix::fs::Mode;
+use rustix::process::umask;
+
+use super::child::{self, ChildProcess, Signals, code_of};
+use super::connection::{ClusterFlags, positive};
+use super::folders::folder_name;
+use super::{CommandResult, say};
+use crate::cli::tool::{ToolError, cannot_make};
+use crate::clock;
+use directory::MirrorDirectory;
+use feed::{FolderFeed, MirroredFolder};
+use file_names::FileNameFilter;
+
+pub(super) const HELP: &str = "\
+DIR/current is a link to the files of one whole revision. While the cluster is away, the files stay.
+Replaced files stay for a minute, or for 100 further changes. Reads are always consistent.
+
+COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
+come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless it
+has succeeded for the present files.
+
+Examples:
+  conclave mirror nginx/ /etc/nginx/live -- nginx -s reload
+  conclave mirror app/ config --once
+
+Exit codes: 0 done, 64 invalid command line, 69 no node or no leader (with --once), 73 DIR cannot be
+used, 74 disk error, 75 another mirror uses DIR, 77 refused; with --once or --stop that of COMMAND.";
+
+/// Interval at which replaced files are removed, and a full disk is tried again.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Values by their key's name below the folder.
+type MirrorFiles = BTreeMap<Vec<u8>, Bytes>;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct MirrorFlags {
+    /// The folder whose keys become files.
+    #[arg(value_name = "PREFIX")]
+    prefix: String,
+    /// The directory that gets the link `current`. It is created if it is missing.
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+    /// Write the present state, and end.
+    #[arg(long)]
+    once: bool,
+    /// The files' permissions, such as 640 [default: 600 from a secured cluster, else 644 less the umask].
+    #[arg(long, value_name = "OCTAL", value_parser = file_mode)]
+    mode: Option<u32>,
+    /// End when COMMAND fails, with its exit code.
+    #[arg(long, requires = "command")]
+    stop: bool,
+    /// When COMMAND fails, run it again after this time, or at the next change.
+    #[arg(long, value_name = "TIME", value_parser = positive, requires = "command", conflicts_with_all = ["stop", "once"])]
+    retry: Option<Duration>,
+    /// The command to run after changes, without a shell.
+    #[arg(last = true)]
+    command: Vec<OsString>,
+    #[command(flatten)]
+    connection: ClusterFlags,
+}
+
+fn file_mode(text: &str) -> Result<u32, &'static str> {
+    let mode = u32::from_str_radix(text, 8).ok();
+    mode.filter(|mode| (0o400..=0o777).contains(mode))
+        .ok_or("expected an octal mode from 400 to 777, such as 640")
+}
+
+fn default_mode(connection: &ClusterFlags) -> u32 {
+    if connection.credentials.logs_in() {
+        return 0o600;
+    }
+    // The mask can be read only by setting it.
+    let mask = umask(Mode::RWXG | Mode::RWXO);
+    umask(mask);
+    let unless = |masked, bits| if mask.contains(masked) { 0 } else { bits };
+    0o600 | unless(Mode::RGRP, 0o040) | unless(Mode::ROTH, 0o004)
+}
+
+pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
+    let _copies = flags.connection.credentials.copy_pipes()?;
+    // A node that is behind would take the files back to an earlier revision.
+    flags.connection.level = ReadLevel::Consistent;
+    let (cluster, folder) = (flags.connection.open()?, folder_name(&flags.prefix));
+    let mode = flags
+        .mode
+        .unwrap_or_else(|| default_mode(&flags.connection));
+    let mut mirror = FolderMirror {
+        directory: MirrorDirectory::open(&flags.directory, mode)?,
+        filter: FileNameFilter::default(),
+        signals: Signals::listen()?,
+        revision: None,
+        next_run: None,
+        cluster,
+        flags,
+    };
+    if mirror.flags.once {
+        mirror.write_once(&folder).await
+    } else {
+        mirror.follow(folder).await
+    }
+}
+
+struct FolderMirror {
+    flags: MirrorFlags,
+    cluster: Conclave,
+    directory: MirrorDirectory,
+    filter: FileNameFilter,
+    signals: Signals,
+    /// The revision that the files show, once the folder has been read.
+    revision: Option<u64>,
+    /// The command is due this long after this instant.
+    next_run: Option<(Instant, Duration)>,
+}
+
+impl FolderMirror {
+    async fn write_once(&mut self, folder: &str) -> CommandResult {
+        let state = tokio::select! {
+            state = MirroredFolder::read(&self.cluster, folder) => state?,
+            signal = self.signals.next() => return Ok(code_of(signal)),
+        };
+        self.directory.sweep();
+        let written = self.write(&state);
+        let code = self.run_if_due().await?;
+        // Also after a failure: a full disk needs the space.
+        let interrupted = self.finish_sweep().await;
+        written.map_err(|error| self.write_error(&error))?;
+        Ok(code.or(interrupted).unwrap_or(0))
+    }
+
+    /// Returns an exit code if a signal ends the wait.
+    async fn finish_sweep(&mut self) -> Option<u8> {
+        tokio::select! {
+            () = self.directory.swept() => None,
+            signal = self.signals.next() => Some(code_of(signal)),
+        }
+    }
+
+    async fn follow(&mut self, folder: String) -> CommandResult {
+        let mut feed = FolderFeed::start(&self.cluster, folder, &self.flags.connection.notices);
+        let mut is_disk_full = false;
+        loop {
+            let pause = self
+                .time_to_run()
+                .map_or(SWEEP_INTERVAL, |it| it.min(SWEEP_INTERVAL));
+            let has_changed = tokio::select! {
+                changed = feed.next_burst(pause) => changed?,
+                signal = self.signals.next() => return Ok(code_of(signal)),
+            };
+            if has_changed || is_disk_full {
+                match self.write(&feed.state()) {
+                    Ok(()) => is_disk_full = false,
+                    Err(error)
+                        if matches!(
+                            error.kind(),
+                            ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+                        ) =>
+                    {
+                        if !std::mem::replace(&mut is_disk_full, true) {
+                            say(&format!(
+                                "{}; the last files stay until there is space",
+                                self.write_error(&error)
+                            ));
+                        }
+                    }
+                    Err(error) => return Err(self.write_error(&error)),
+                }
+            }
+            if let Some(code) = self.run_if_due().await? {
+                return Ok(code);
+            }
+            if self.directory.is_sweep_behind()
+                && let Some(code) = self.finish_sweep().await
+            {
+                return Ok(code);
+            }
+            self.directory.sweep();
+        }
+    }
+
+    fn write(&mut self, state: &MirroredFolder) -> io::Result<()> {
+        let files = self.filter.usable(&state.keys);
+        let (count, revision) = (files.len(), state.revision);
+        let has_changed = self.directory.publish(revision, files)?;
+        let is_first = self.revision.replace(revision).is_none();
+        if has_changed || is_first {
+            let (link, plural) = (
+                self.flags.directory.join("current"),
+                if count == 1 { "" } else { "s" },
+            );
+            let verb = if has_changed {
+                "is now"
+            } else {
+                "is up to date"
+            };
+            say(&format!(
+                "`{}` {verb} at revision {revision}: {count} file{plural}",
+                link.display()
+            ));
+            if !self.flags.command.is_empty() && !self.directory.is_handled() {
+                self.next_run = Some((clock::now(), Duration::ZERO));
+            }
+        }
+        Ok(())
+    }
+
+    fn write_error(&self, error: &io::Error) -> ToolError {
+        if error.kind() == ErrorKind::AlreadyExists {
+            cannot_make(&self.flags.directory.join("current"), &error.to_string())
+        } else {
+            ToolError::writing(&self.flags.directory, error)
+        }
+    }
+
+    fn time_to_run(&self) -> Option<Duration> {
+        self.next_run
+            .map(|(from, pause)| pause.saturating_sub(clock::since(from)))
+    }
+
+    /// Returns an exit code if the mirror must end.
+    async fn run_if_due(&mut self) -> Result<Option<u8>, ToolError> {
+        let (Some(Duration::ZERO), Some(revision)) = (self.time_to_run(), self.revision) else {
+            return Ok(None);
+        };
+        let flags = &self.flags;
+        let mut command = child::command(&flags.command)?;
+        flags.connection.pass_to(&mut command, &self.cluster).await;
+        command
+            .stdin(Stdio::null())
+            .env("CONCLAVE_REVISION", revision.to_string());
+        let (mut child, mut stopped_by) = (ChildProcess::start(&mut command)?, None);
+        let code = loop {
+            tokio::select! {
+                biased;
+                signal = self.signals.next() => child.pass_on(*stopped_by.insert(signal)),
+                code = child.exit() => break code,
+            }
+        };
+        if let Some(signal) = stopped_by {
+            return Ok(Some(code_of(signal)));
+        }
+        self.next_run = flags
+            .retry
+            .filter(|_| code != 0)
+            .map(|pause| (clock::now(), pause));
+        if code == 0 {
+            self.directory.set_handled();
+            return Ok(None);
+        }
+        let must_end = flags.stop || flags.once;
+        let when = match flags.retry {
+            Some(pause) => format!("in {}", humantime::format_duration(pause)),
+            None if must_end => "at the next start".to_owned(),
+            None => "at the next change".to_owned(),
+        };
+        let program = flags.command[0].display();
+        say(&format!(
+            "`{program}` failed with exit code {code}; the new files stay, and it runs again {when}"
+        ));
+        Ok(must_end.then_some(code))
+    }
+}

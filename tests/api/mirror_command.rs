@@ -1,0 +1,286 @@
+//! `conclave mirror`. `tests/commands/mirror.sh` has the faults that need a namespace.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::UNIX_EPOCH;
+
+use conclave_tests::api::key_history::put;
+use conclave_tests::cluster::{RECOVERED_WITHIN as SOON, conclave};
+use conclave_tests::etcd::json::encode;
+use conclave_tests::secured::secret_at;
+use conclave_tests::tools::{contents, run, text};
+use conclave_tests::{Cluster, Request, wait_closely_for, wait_for};
+use serde_json::json;
+use tokio::process::{Child, Command};
+
+/// Mirrors `app/` into `out` once, and returns the messages.
+async fn once(cluster: &Cluster, more: &[&str], code: i32) -> String {
+    let line = [
+        "mirror",
+        "app",
+        "out",
+        "--once",
+        "-a",
+        &cluster[0].http_address(),
+    ];
+    run(cluster.folder(), &[&line, more].concat(), code)
+        .await
+        .stderr
+}
+
+fn start(cluster: &Cluster, more: &[&str]) -> Child {
+    let mut command = Command::new(conclave());
+    command
+        .args(["mirror", "app", "out", "-a", &cluster.addresses().join(",")])
+        .args(more);
+    command
+        .current_dir(cluster.folder())
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("a mirror")
+}
+
+fn current(cluster: &Cluster) -> PathBuf {
+    cluster
+        .folder()
+        .join("out/current")
+        .canonicalize()
+        .expect("a link to a directory")
+}
+
+fn read(path: &Path) -> String {
+    fs::read_to_string(path).unwrap_or_default()
+}
+
+async fn until_file_has(cluster: &Cluster, name: &str, expected: &str) {
+    wait_for(name, SOON, async || {
+        let found = read(&cluster.folder().join(name));
+        (found == expected).then_some(()).ok_or(found)
+    })
+    .await;
+}
+
+fn put_all(names: impl IntoIterator<Item = impl AsRef<[u8]>>, value: &str) -> Request {
+    let keys = names
+        .into_iter()
+        .map(|name| encode(&[b"app/", name.as_ref()].concat()));
+    let puts: Vec<_> = keys
+        .map(|key| json!({"op": "put", "key_base64": key, "value": value}))
+        .collect();
+    Request::post("/api/txn", json!({"then": puts}).to_string())
+}
+
+#[tokio::test]
+async fn only_changes_are_written_and_only_own_files_are_removed() {
+    let cluster = Cluster::single().await;
+    for key in ["app/a", "app/sub/b", "app/gone", "apple/c"] {
+        put(&cluster[0], key, "1").await;
+    }
+    once(&cluster, &[], 0).await;
+    let first = current(&cluster);
+    let make_old = |tree: &Path| {
+        File::open(tree.with_extension("files"))
+            .unwrap()
+            .set_modified(UNIX_EPOCH)
+            .unwrap()
+    };
+    make_old(&first);
+    put(&cluster[0], "app/a", "1").await;
+    assert!(once(&cluster, &[], 0).await.contains("up to date"));
+    assert_eq!(current(&cluster), first);
+
+    put(&cluster[0], "app/a", "2").await;
+    cluster[0].delete("/api/keys/app/gone").await;
+    once(&cluster, &[], 0).await;
+    let second = current(&cluster);
+    assert_eq!(
+        Vec::from_iter(contents(&second).into_values()),
+        [b"2", b"1"]
+    );
+    let inode = |tree: &Path| tree.join("sub/b").metadata().unwrap().ino();
+    assert_eq!(inode(&first), inode(&second));
+
+    fs::write(second.join("a"), "edited").unwrap();
+    once(&cluster, &[], 0).await;
+    assert_eq!(read(&current(&cluster).join("a")), "2");
+    assert_eq!(contents(&first).len(), 3, "a reader can finish");
+
+    fs::write(first.join("sub/mine"), "kept").unwrap();
+    make_old(&first);
+    make_old(&second);
+    assert!(once(&cluster, &[], 0).await.contains("was not removed"));
+    assert_eq!(Vec::from_iter(contents(&first).into_values()), [b"kept"]);
+    assert!(!second.exists());
+}
+
+#[tokio::test]
+async fn keys_that_cannot_be_files_are_skipped() {
+    let cluster = Cluster::single().await;
+    let (absolute, long, deep) = (
+        text(&cluster.folder().join("escaped")),
+        "x".repeat(256),
+        "d/".repeat(600) + "x",
+    );
+    let bad = [
+        "../../../escaped",
+        &absolute,
+        "",
+        ".",
+        "b/",
+        "b//c",
+        "b/../c",
+        "a",
+        "\0\x1b",
+        &long,
+        &deep,
+    ];
+    let good = ["a/b", "b", "..c", "line\nbreak", &long[1..]];
+    cluster[0]
+        .send(&put_all(bad.iter().chain(&good), "1"))
+        .await
+        .expect_status(200);
+    let messages = once(&cluster, &[], 0).await;
+    assert_eq!(messages.matches("skipped").count(), bad.len(), "{messages}");
+    assert!(!messages.contains('\x1b') && !Path::new(&absolute).exists());
+    let tree = current(&cluster);
+    assert_eq!(
+        BTreeSet::from_iter(contents(&tree).into_keys()),
+        good.map(|it| tree.join(it)).into()
+    );
+}
+
+#[tokio::test]
+async fn a_foreign_link_and_a_second_mirror_are_refused() {
+    let cluster = Cluster::single().await;
+    let link = cluster.folder().join("out/current");
+    fs::create_dir_all(&link).unwrap();
+    assert!(
+        once(&cluster, &[], 73)
+            .await
+            .contains("no mirror has made it")
+    );
+    fs::remove_dir(&link).unwrap();
+    symlink("releases/7", &link).unwrap();
+    once(&cluster, &[], 73).await;
+    fs::remove_file(&link).unwrap();
+
+    put(&cluster[0], "app/a", "1").await;
+    let mut mirror = start(&cluster, &[]);
+    until_file_has(&cluster, "out/current/a", "1").await;
+    assert!(once(&cluster, &[], 75).await.contains("another mirror"));
+    fs::remove_file(&link).unwrap();
+    fs::write(&link, "mine").unwrap();
+    put(&cluster[0], "app/a", "2").await;
+    assert_eq!(
+        tokio::time::timeout(SOON, mirror.wait())
+            .await
+            .unwrap()
+            .unwrap()
+            .code(),
+        Some(73)
+    );
+    assert_eq!(read(&link), "mine");
+}
+
+#[tokio::test]
+async fn files_from_a_secured_cluster_are_private() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let secret = text(&secret_at(&cluster[0].http_address()).unwrap().file);
+    put(&cluster[0], "app/sub/a", "1").await;
+    let modes = || {
+        ["", "sub", "sub/a"].map(|it| current(&cluster).join(it).metadata().unwrap().mode() & 0o777)
+    };
+    once(&cluster, &[], 77).await;
+    once(&cluster, &["--secret", &secret], 0).await;
+    assert_eq!(modes(), [0o700, 0o700, 0o600]);
+    once(&cluster, &["--secret", &secret, "--mode", "0660"], 0).await;
+    assert_eq!(modes(), [0o750, 0o750, 0o660]);
+    once(&cluster, &["--mode", "4755"], 64).await;
+}
+
+#[tokio::test]
+async fn the_command_runs_until_it_has_succeeded_for_the_files() {
+    let cluster = Cluster::single().await;
+    let failing = ["--", "sh", "-c", "exit 3"];
+    put(&cluster[0], "app/a", "1").await;
+    for _ in 0..2 {
+        assert!(once(&cluster, &failing, 3).await.contains("exit code 3"));
+    }
+    once(&cluster, &["--", "true"], 0).await;
+    once(&cluster, &failing, 0).await;
+
+    put(&cluster[0], "app/a", "2").await;
+    let stopped =
+        tokio::time::timeout(SOON, start(&cluster, &["--stop", "--", "false"]).wait()).await;
+    assert_eq!(stopped.unwrap().unwrap().code(), Some(1));
+    let script = "cat out/current/a >>runs; grep -q 222 runs";
+    let _mirror = start(&cluster, &["--retry", "20ms", "--", "sh", "-c", script]);
+    until_file_has(&cluster, "runs", "222").await;
+    put(&cluster[0], "app/a", "3").await;
+    until_file_has(&cluster, "runs", "2223").await;
+}
+
+#[tokio::test]
+async fn changes_during_a_failing_run_cause_one_further_run() {
+    let cluster = Cluster::single().await;
+    put(&cluster[0], "app/a", "1").await;
+    let script = "printf $CONCLAVE_REVISION >revision; cat out/current/a >>runs
+        until [ -e go ]; do sleep 0.02; done; cat out/current/a >>runs; false";
+    let _mirror = start(&cluster, &["--", "sh", "-c", script]);
+    until_file_has(&cluster, "runs", "1").await;
+    put(&cluster[0], "app/a", "2").await;
+    let revision = put(&cluster[0], "app/a", "3").await;
+    fs::write(cluster.folder().join("go"), "").unwrap();
+    until_file_has(&cluster, "runs", "1133").await;
+    assert_eq!(
+        read(&cluster.folder().join("revision")),
+        revision.to_string()
+    );
+}
+
+#[tokio::test]
+async fn no_reader_sees_half_a_transaction_or_an_earlier_one() {
+    const KEYS: usize = 100;
+    let cluster = Cluster::single().await;
+    let write = async |writer: &str, round: u64| {
+        let names = (0..KEYS).map(|index| format!("{writer}/{index}"));
+        cluster[0]
+            .send(&put_all(names, &format!("{round:0200}")))
+            .await
+            .expect_status(200);
+    };
+    tokio::join!(write("a", 0), write("b", 0));
+    once(&cluster, &[], 0).await;
+    let keep_writing = async |writer| {
+        for round in 1..u64::MAX {
+            write(writer, round).await;
+        }
+    };
+    let (mut mirror, mut trees) = (start(&cluster, &[]), BTreeSet::new());
+    let mut newest = [("a", Vec::new()), ("b", Vec::new())];
+    let reading = wait_closely_for("three trees", SOON, async || {
+        let tree = current(&cluster);
+        for (writer, newest) in &mut newest {
+            let values = Vec::from_iter(contents(&tree.join(writer)).into_values());
+            assert!(
+                values.len() == KEYS && values.iter().all(|it| *it == values[0]),
+                "{tree:?} is not whole"
+            );
+            assert!(values[0] >= *newest, "{tree:?} goes back");
+            newest.clone_from(&values[0]);
+        }
+        if trees.insert(tree) && trees.len() == 2 {
+            mirror.kill().await.unwrap();
+            mirror = start(&cluster, &[]);
+        }
+        (trees.len() == 3).then_some(()).ok_or(format!("{trees:?}"))
+    });
+    tokio::select! {
+        () = reading => {}
+        _ = async { tokio::join!(keep_writing("a"), keep_writing("b")) } => {}
+    }
+}
