@@ -1,11 +1,12 @@
 //! Lists the keys of a prefix, page by page.
 
+use conclave_shared::plan::is_reserved;
 use conclave_shared::{Folder, KeyPage, limits};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::binary_key::decode_key;
-use crate::{Conclave, Record, Request, Result};
+use crate::{Conclave, Diff, Error, Record, Request, Response, Result};
 
 /// A part of a listing, in the order of the keys' bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +33,11 @@ pub struct Listing {
     last: Option<(Vec<u8>, u64)>,
     /// The key at which a search continues.
     search_start: Option<Vec<u8>>,
+    /// The past revision to list, and until that is known, the request that finds it.
+    revision: Option<u64>,
+    revision_lookup: Option<Diff>,
+    prefix: String,
+    is_search: bool,
     is_done: bool,
 }
 
@@ -42,6 +48,7 @@ struct PageBody<'a> {
     keys: Vec<&'a RawValue>,
     folders: Vec<Folder>,
     next: Option<String>,
+    scanned: Option<u64>,
     next_start: Option<String>,
     next_start_base64: Option<String>,
 }
@@ -55,6 +62,10 @@ impl Conclave {
             cursor: None,
             last: None,
             search_start: None,
+            revision: None,
+            revision_lookup: None,
+            prefix: prefix.to_owned(),
+            is_search: false,
             is_done: false,
         }
     }
@@ -89,13 +100,19 @@ impl Listing {
 
     /// Lists the keys as they were at this revision. Any node can continue such a listing.
     pub fn revision(mut self, revision: u64) -> Self {
-        self.request = self.request.query("revision", revision);
+        (self.revision, self.revision_lookup) = (Some(revision), None);
         self
     }
 
-    /// Lists the keys as they were at this time, written as in RFC 3339.
+    /// Lists the keys as they were at this time, written as in RFC 3339, or at an age such as `10m`.
     pub fn at(mut self, time: &str) -> Self {
-        self.request = self.request.query("at", time);
+        // Version 0.3.0 would ignore `at=` unnoticed. The diff of an unused prefix gives the revision.
+        let readable = if is_reserved(self.prefix.as_bytes()) {
+            ""
+        } else {
+            &self.prefix
+        };
+        self.revision_lookup = Some(self.request.cluster.diff(&format!("{readable}\0"), time));
         self
     }
 
@@ -103,7 +120,38 @@ impl Listing {
     /// empty, and each shows a revision of its own.
     pub fn value_contains(mut self, text: &str) -> Self {
         self.request = self.request.query("value_contains", text);
+        self.is_search = true;
         self
+    }
+
+    async fn fetch(&mut self) -> Result<Response> {
+        if let Some(lookup) = &mut self.revision_lookup {
+            let page = lookup.next_page().await.map_err(|mut error| {
+                error.message = error.message.replacen("`from`", "`at`", 1);
+                error
+            });
+            self.revision = page?.map(|page| page.from);
+            self.revision_lookup = None;
+        }
+        let level = self.request.cluster.shared.level;
+        loop {
+            let mut request = self.request.clone();
+            if let Some(revision) = self.revision {
+                request = request.query("revision", revision);
+            }
+            let request = match (&self.search_start, &self.cursor, &self.last) {
+                (Some(start), ..) => request.query_key("start", start).at_level(level, 0),
+                (None, Some(cursor), _) => request.query("cursor", cursor),
+                (None, None, Some((name, revision))) => {
+                    request.query_key("start", name).at_level(level, *revision)
+                }
+                (None, None, None) => request.at_level(level, 0),
+            };
+            match request.send().await {
+                Err(error) if error.code() == Some("cursor_expired") => self.cursor = None,
+                result => return result,
+            }
+        }
     }
 
     /// Returns the next page; `None` after the last one. There is at least one page.
@@ -115,30 +163,17 @@ impl Listing {
         if self.is_done {
             return Ok(None);
         }
-        let level = self.request.cluster.shared.level;
-        let response = loop {
-            if let Some(start) = &self.search_start {
-                break self
-                    .request
-                    .clone()
-                    .query_key("start", start)
-                    .at_level(level, 0)
-                    .send()
-                    .await?;
-            }
-            let request = match (&self.cursor, &self.last, self.request.clone()) {
-                (Some(cursor), _, request) => request.query("cursor", cursor),
-                (None, Some((name, revision)), request) => {
-                    request.query_key("start", name).at_level(level, *revision)
-                }
-                (None, None, request) => request.at_level(level, 0),
-            };
-            match request.send().await {
-                Err(error) if error.code() == Some("cursor_expired") => self.cursor = None,
-                result => break result?,
-            }
-        };
+        let response = self.fetch().await?;
         let body: PageBody<'_> = response.json()?;
+        if self.revision.is_some_and(|it| it != body.revision)
+            || (self.is_search && body.scanned.is_none())
+        {
+            let text = format!(
+                "{} is too old for this listing, which needs version 0.4.0",
+                response.from
+            );
+            return Err(Error::unavailable(text));
+        }
         let search_start = match body.next_start_base64 {
             Some(encoded) => Some(decode_key(&encoded)?.into()),
             None => body.next_start.map(String::into_bytes),

@@ -2,13 +2,18 @@
 //! them, so they need neither root nor other programs. A test that takes more than 5 s belongs in
 //! `tests/it`. To run one topic: `cargo test --test api -- locks::`.
 
+mod authors;
 mod changes;
 mod cluster;
 mod compatibility;
 mod configuration;
 mod dashboard;
 mod data_format;
+mod env_command;
 mod etcd;
+mod folder_commands;
+mod folder_sources;
+mod folders;
 mod http_input;
 mod key_history;
 mod leases;
@@ -17,6 +22,7 @@ mod lock_connections;
 mod locks;
 mod meaning;
 mod metrics;
+mod mirror_command;
 mod ordinary_requests;
 mod past_listings;
 mod permissions;

@@ -18,8 +18,7 @@ Client commands:
   put KEY [VALUE]           store a value
   del KEY                   delete a key, or all keys of a --prefix
   ls [PREFIX]               list keys
-  history KEY, undo KEY     list a key's versions; take back its last change
-  history --prefix FOLDER   list a folder's revisions
+  history KEY, undo KEY     list the changes of a key or a --prefix; take back a key's last one
   diff FOLDER --from N      show what has changed; or compare --with a folder, or a --source
   apply SOURCE FOLDER       store a directory or a file's keys, as one revision
   rollback FOLDER --to N    make a folder what it was; or take back one --revision

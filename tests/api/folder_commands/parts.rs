@@ -20,8 +20,12 @@ async fn parts_need_their_flag_and_a_finished_run_is_not_repeated() {
     let newer = shell.put("a/k0000", "newer").await;
     assert_eq!(shell.json(&line).await["revision"], last);
     assert_eq!(shell.revision().await, newer);
-    shell.take_back(&applied).await;
+    shell.paste(&applied, "before the first part: ").await;
     assert_eq!(shell.keys().await, "");
+    let applied = shell.run("apply many.json a --parts", 0).await;
+    shell.put("a/other", "newer").await;
+    shell.take_back(&applied).await;
+    assert_eq!(shell.keys().await, "a/other=newer");
     assert_eq!(shell.cluster[0].status_number("format").await, 4);
 }
 
@@ -63,6 +67,26 @@ async fn a_rollback_in_parts_says_how_to_continue_and_how_to_take_it_back() {
     let newer = shell.put("a/k0000", "newer").await;
     shell.paste(&named, "continue with: ").await;
     assert_eq!(shell.revision().await, newer);
+}
+
+#[tokio::test]
+async fn an_interrupted_rollback_of_a_revision_continues() {
+    let shell = in_format_4(300).await;
+    shell.run("apply many.json a --parts", 0).await;
+    for finished_parts in 1..=2 {
+        let deletion = &shell.json("del --prefix a/").await["revision"];
+        for _ in 0..finished_parts {
+            let part = format!(r#"{{"revision":{deletion},"parts":true}}"#);
+            shell.cluster[0]
+                .post("/api/rollback", &part)
+                .await
+                .expect_status(200);
+        }
+        shell
+            .run(&format!("rollback --revision {deletion} --parts"), 0)
+            .await;
+        shell.run("diff a --source many.json", 0).await;
+    }
 }
 
 #[tokio::test]

@@ -123,6 +123,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         ],
     ),
     ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
+    // An export of a backup has the JSON of the API.
+    ("cli/client/export", &["http"]),
     ("cli/client/key_name", &["state"]),
     ("fuzzing", &["etcd", "http", "network", "storage"]),
     ("app", EVERYTHING),
@@ -194,7 +196,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("sled", &["history"]),
     ("jiff", &["http"]),
     ("clap", &["config", "cli"]),
-    ("toml", &["config"]),
+    ("toml", &["config", "cli/client/source"]),
     ("tracing_subscriber", &["telemetry"]),
     ("tracing_appender", &["telemetry"]),
     ("anyhow", &["app", "cli/mod"]),

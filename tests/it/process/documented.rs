@@ -187,6 +187,7 @@ async fn commands_of_the_http_api() {
 async fn commands_for_keys_and_locks() {
     for page in [
         "cli",
+        "folders",
         "reads",
         "transactions",
         "locks",

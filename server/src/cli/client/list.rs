@@ -48,7 +48,7 @@ pub(super) struct ListingPointFlags {
     /// Read the keys as they were at this revision.
     #[arg(long, value_name = "N", conflicts_with = "at")]
     revision: Option<u64>,
-    /// Read the keys as they were at this time, such as 2026-01-31T12:00:00Z.
+    /// Read the keys as they were at this time, such as 2026-01-31T12:00:00Z, or at an age such as 10m.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
 }

@@ -247,7 +247,7 @@ pub(crate) fn no_ttl(headers: &HeaderMap) -> Result<(), Failure> {
 }
 
 /// Parses `Conclave-Lock: <name>;token=<n>`, where the name is percent-encoded.
-fn guard(text: &str) -> Result<Guard, Failure> {
+pub(crate) fn guard(text: &str) -> Result<Guard, Failure> {
     let parts = text.rsplit_once(";token=");
     let Some((name, token)) = parts else {
         return Err(Failure::invalid(format!(

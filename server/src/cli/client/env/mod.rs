@@ -13,7 +13,7 @@ use clap::Args;
 use conclave_shared::plan::KeySet;
 
 use super::connection::ClusterFlags;
-use super::folders::{folder_name, read_folder};
+use super::folders::{folder_name, read_folder, read_folder_at};
 use super::terminal::print_value;
 use super::{CommandResult, key_name, say};
 use crate::cli::tool::{Status, ToolError};
@@ -60,9 +60,15 @@ type VariableValues = BTreeMap<String, Vec<u8>>;
 
 pub(super) async fn run(flags: EnvFlags) -> CommandResult {
     let (cluster, mut variables) = (flags.connection.open()?, VariableValues::new());
+    let mut first_revision = None;
     for folder in &flags.folders {
         let folder = folder_name(folder);
-        let (_, keys) = read_folder(&cluster, &folder).await?;
+        let (revision, mut keys) = read_folder(&cluster, &folder).await?;
+        // One transaction may change several of the folders.
+        let first = *first_revision.get_or_insert(revision);
+        if first != revision {
+            keys = read_folder_at(&cluster, &folder, first).await?;
+        }
         let of_folder = variables_of(&folder, keys, &flags.allow)?;
         if of_folder.is_empty() && !flags.allow_empty {
             let text = format!(

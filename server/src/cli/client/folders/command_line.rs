@@ -24,6 +24,20 @@ impl RepeatedFlags {
         format!("conclave rollback --revision {revision}{parts}{}", self.0)
     }
 
+    /// Returns the command that takes back a run in parts. `of_folders` also undoes later changes of
+    /// other clients, so it serves only when there are too many parts for one line.
+    pub(super) fn rollback_parts(
+        &self,
+        revisions: &[u64],
+        of_folders: Option<String>,
+    ) -> Option<String> {
+        const LISTED_PARTS: usize = 20;
+        let commands = revisions.iter().map(|it| self.rollback_revision(*it, true));
+        of_folders
+            .filter(|_| revisions.len() > LISTED_PARTS)
+            .or_else(|| commands.reduce(|earlier, later| format!("{later} && {earlier}")))
+    }
+
     pub(super) fn rollback_folder(&self, folder: &str, to: u64) -> String {
         let (name, flags) = (
             quoted(folder.as_bytes()),

@@ -25,7 +25,7 @@ pub(in crate::cli::client) async fn read_folder(
     Ok((first.unwrap_or_default(), keys))
 }
 
-pub(super) async fn read_folder_at(
+pub(in crate::cli::client) async fn read_folder_at(
     cluster: &Conclave,
     prefix: &str,
     revision: u64,

@@ -46,10 +46,16 @@ pub(in crate::cli) struct RollbackFlags {
 
 impl RollbackFlags {
     fn request(&self, cluster: &Conclave, to: impl Into<RevisionOrTime>) -> Rollback {
-        match (self.revision, self.folder.as_deref().unwrap_or_default()) {
+        let request = match (self.revision, self.folder.as_deref().unwrap_or_default()) {
             (Some(revision), _) => cluster.rollback_revision(revision),
             (None, "") => cluster.rollback("", to).all(),
             (None, folder) => cluster.rollback(folder, to),
+        };
+        // Only then does the node accept the keys that an interrupted run has written.
+        if self.plan.parts {
+            request.part(None)
+        } else {
+            request
         }
     }
 
@@ -118,12 +124,7 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
         undo.as_deref(),
     );
     let revisions = send_parts(&request, &mut report).await?;
-    // The keys of one revision need not share a folder.
-    let of_parts = revisions
-        .iter()
-        .map(|it| plan.repeated.rollback_revision(*it, true));
-    report.undo =
-        undo.or_else(|| of_parts.reduce(|earlier, later| format!("{later} && {earlier}")));
+    report.undo = plan.repeated.rollback_parts(&revisions, undo);
     plan.finish_parts(cluster, &mut report).await?;
     Ok(report)
 }

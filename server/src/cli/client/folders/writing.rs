@@ -49,7 +49,10 @@ pub(super) async fn carry_out(
             "run the same command again",
             report.undo.as_deref(),
         );
-        write_parts(cluster, &parts, &mut report).await?;
+        let revisions = write_parts(cluster, &parts, &mut report).await?;
+        report.undo = flags
+            .repeated
+            .rollback_parts(&revisions, report.undo.take());
         flags.finish_parts(cluster, &mut report).await?;
     }
     Ok(report)
@@ -101,12 +104,13 @@ async fn try_parts(cluster: &Conclave, parts: &[PlanPart<'_>]) -> Result<u64, To
     Ok(revision)
 }
 
+/// Returns the revisions that the parts have made.
 async fn write_parts(
     cluster: &Conclave,
     parts: &[PlanPart<'_>],
     report: &mut PlanReport,
-) -> Result<(), ToolError> {
-    let all = report.summary.writes();
+) -> Result<Vec<u64>, ToolError> {
+    let (all, mut revisions) = (report.summary.writes(), Vec::new());
     let bar = progress(all);
     for part in parts {
         let written = cluster
@@ -119,9 +123,10 @@ async fn write_parts(
                     .unwrap_or_else(|| ToolError::after_parts(error, bar.position(), &ended))
             })?;
         report.revision = written.revision;
+        revisions.push(written.revision);
         bar.inc(writes(part));
     }
-    Ok(())
+    Ok(revisions)
 }
 
 fn writes(part: &PlanPart<'_>) -> u64 {
