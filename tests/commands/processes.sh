@@ -72,6 +72,11 @@ prints 'reset\nput\nput\nput' eval 'conclave watch w/ --now --first -- jq -r .ty
 prints 'reset\nput\nput\nput' eval 'conclave watch w/ --since 999999 --first | cut -d " " -f 1'
 echo text >state; exits 65 'not a state file' conclave watch --state state
 
+exits 0 hotfix conclave history --prefix prod
+exits 0 '"lease"' conclave get services/web/web-1 --json
+exits 0 worker-2 curl --silent 'localhost:11000/api/locks/nightly?show=true'
+[ "$(conclave get stats/orders)" -gt 1 ] || fail "the demo has stopped writing"
+
 nodes=$(pgrep -P $demo)
 kill $demo; ends 0 $demo
 for id in $nodes; do is_gone "$id"; done

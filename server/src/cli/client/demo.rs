@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use conclave_client::{Conclave, Held};
+use conclave_client::Conclave;
 use conclave_shared::NodeStatus;
 use conclave_shared::verdict::is_cut_off;
 use rustix::process::Signal;
 
 use super::CommandResult;
 use super::child::{self, Signals};
+use super::demo_clients::DemoClients;
 use super::terminal::print_line;
 use crate::cli::tool::{Status, ToolError};
 use crate::{clock, platform};
@@ -22,17 +23,6 @@ use crate::{clock, platform};
 const FOUNDER: u16 = 2;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
-const SAMPLES: [(&str, &str, &str); 4] = [
-    ("greeting", "text/plain", "hello"),
-    (
-        "config/payments/database",
-        "application/json",
-        r#"{"host": "db1.internal", "pool": 20}"#,
-    ),
-    ("config/payments/log-level", "text/plain", "info"),
-    ("features/new-checkout", "text/plain", "off"),
-];
 
 /// A node of the demo. Dropping it kills its process.
 struct DemoNode {
@@ -163,8 +153,8 @@ pub(super) async fn run() -> CommandResult {
         folder: folder.path().join(format!("node{n}")),
         process: None,
     });
-    let _lock = tokio::select! {
-        lock = set_up(&mut nodes, folder.path()) => lock?,
+    let _clients = tokio::select! {
+        clients = set_up(&mut nodes, folder.path()) => clients?,
         _ = signals.next() => return Ok(0),
     };
     let mut leader = None;
@@ -183,39 +173,24 @@ pub(super) async fn run() -> CommandResult {
     }
 }
 
-async fn set_up(nodes: &mut [DemoNode; 3], folder: &Path) -> Result<Held, ToolError> {
+async fn set_up(nodes: &mut [DemoNode; 3], folder: &Path) -> Result<DemoClients, ToolError> {
     for node in nodes.iter_mut().rev() {
         node.start_as_voter().await?;
     }
     let addresses = nodes
         .each_ref()
         .map(|node| format!("localhost:{}", node.port));
-    let cluster = Conclave::builder(&addresses.join(","))
-        .label("demo")
-        .build()?;
-    for (key, content_type, value) in SAMPLES {
-        cluster
-            .put(key, value)
-            .content_type(content_type)
-            .send()
-            .await?;
-    }
-    let lock = cluster
-        .lock("nightly")
-        .owner("demo")
-        .ttl(Duration::from_secs(60))
-        .acquire()
-        .await?;
+    let clients = DemoClients::start(&addresses.join(",")).await?;
     print_line(&format!(
         "Three nodes are running in {}. Ctrl-C stops them, and removes their data.\n\n\
          Dashboard: http://{}/ui/\n\n\
          In another terminal:\n  export CONCLAVE_ADDR={}\n  conclave status\n  conclave get greeting\n  \
-         conclave put greeting hi\n  conclave locks",
+         conclave put greeting hi\n  conclave locks\n  conclave history --prefix prod\n  conclave diff prod --with staging",
         folder.display(),
         addresses[0],
         addresses.join(","),
     ))?;
-    Ok(lock)
+    Ok(clients)
 }
 
 /// Prints which node has stopped, and the commands for a new leader.

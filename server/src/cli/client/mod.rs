@@ -8,6 +8,7 @@ mod connection;
 mod data_format;
 mod delete;
 mod demo;
+mod demo_clients;
 mod env;
 mod export;
 mod folders;

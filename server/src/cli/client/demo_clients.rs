@@ -1,0 +1,147 @@
+//! The sample data of `conclave demo`, and the clients that keep working on it.
+
+use std::time::Duration;
+
+use conclave_client::{Conclave, Held, Result};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+/// Pause between the writes of the shop, and before a client tries again after an outage.
+const PAUSE: Duration = Duration::from_secs(5);
+const TTL: Duration = Duration::from_secs(60);
+
+/// Names below a folder, with their values.
+type SampleKeys = &'static [(&'static str, &'static str)];
+
+const FIRST_RELEASE: SampleKeys = &[
+    ("db/pool", "20"),
+    ("db/timeout", "30s"),
+    ("features/new-checkout", "off"),
+    ("limits", "{\n  \"requests\": 500,\n  \"burst\": 50\n}\n"),
+    ("log-level", "info"),
+];
+
+/// One revision each: the client, the folder and the keys. The last one is the bad change.
+const REVISIONS: [(&str, &str, SampleKeys); 7] = [
+    (
+        "demo",
+        "",
+        &[
+            ("greeting", "hello"),
+            (
+                "config/payments/database",
+                r#"{"host": "db1.internal", "pool": 20}"#,
+            ),
+            ("config/payments/log-level", "info"),
+            ("features/new-checkout", "off"),
+        ],
+    ),
+    (
+        "setup",
+        "",
+        &[
+            ("staging/db/host", "db-test.internal"),
+            ("prod/db/host", "db1.internal"),
+        ],
+    ),
+    ("deploy", "staging/", FIRST_RELEASE),
+    ("deploy", "prod/", FIRST_RELEASE),
+    (
+        "deploy",
+        "staging/",
+        &[("features/new-checkout", "on"), ("log-level", "debug")],
+    ),
+    ("autoscaler", "prod/", &[("db/pool", "40")]),
+    (
+        "hotfix",
+        "prod/",
+        &[
+            ("db/host", "db-test.internal"),
+            ("db/pool", "1"),
+            ("db/timeout", "30ms"),
+        ],
+    ),
+];
+
+/// The clients work until this is dropped.
+pub(super) struct DemoClients {
+    _lock: Held,
+    _tasks: JoinSet<()>,
+}
+
+impl DemoClients {
+    pub(super) async fn start(addresses: &str) -> Result<Self> {
+        let client = |label: &str| Conclave::builder(addresses).label(label).build();
+        for (label, folder, keys) in REVISIONS {
+            client(label)?
+                .transaction(transaction(folder, keys))
+                .send()
+                .await?;
+        }
+        let lock = client("demo")?
+            .lock("nightly")
+            .owner("demo")
+            .ttl(TTL)
+            .acquire()
+            .await?;
+        let mut tasks = JoinSet::new();
+        for worker in ["worker-1", "worker-2"] {
+            tasks.spawn(take_turns(client(worker)?, worker));
+        }
+        tasks.spawn(stay_registered(client("web-1")?));
+        tasks.spawn(count_orders(client("shop")?));
+        Ok(Self {
+            _lock: lock,
+            _tasks: tasks,
+        })
+    }
+}
+
+fn transaction(folder: &str, keys: SampleKeys) -> String {
+    let puts = keys.iter().map(|(name, value)| {
+        let content_type = if value.starts_with('{') { "application/json" } else { "text/plain" };
+        json!({"op": "put", "key": format!("{folder}{name}"), "value": value, "content_type": content_type})
+    });
+    json!({"then": Value::from_iter(puts)}).to_string()
+}
+
+/// Waits for the lock, which comes free when the user breaks it, and holds it for a short time.
+async fn take_turns(cluster: Conclave, owner: &str) {
+    loop {
+        let acquired = cluster
+            .lock("nightly")
+            .owner(owner)
+            .ttl(TTL)
+            .acquire()
+            .await;
+        sleep(PAUSE).await;
+        if let Ok(held) = acquired {
+            drop(held.release().await);
+        }
+    }
+}
+
+async fn stay_registered(cluster: Conclave) {
+    loop {
+        if let Ok(lease) = cluster.hold_lease(TTL).await
+            && lease
+                .put("services/web/web-1", "10.0.0.5:8080")
+                .send()
+                .await
+                .is_ok()
+        {
+            lease.lost().await;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn count_orders(cluster: Conclave) {
+    let mut orders = 1_u64;
+    loop {
+        let written = cluster.put("stats/orders", orders.to_string()).send().await;
+        orders += u64::from(written.is_ok());
+        sleep(PAUSE).await;
+    }
+}
