@@ -147,7 +147,14 @@ impl<'a> Failover<'a> {
 
     /// Takes note of a failed attempt. Returns true if that ends the request.
     fn note(&mut self, address: &Address, took: Duration, failed: FailedAttempt) -> bool {
-        let FailedAttempt { error, is_unsure } = failed;
+        let FailedAttempt {
+            mut error,
+            is_unsure,
+        } = failed;
+        if self.request.is_plan() && error.code() == Some("route_not_found") {
+            error.message =
+                format!("{address} is too old for this request, which needs version 0.4.0");
+        }
         if let Some(index) = self.waiting.iter().position(|it| it == address) {
             self.waiting.remove(index);
         }

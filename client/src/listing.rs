@@ -99,14 +99,14 @@ impl Listing {
     }
 
     /// Lists the keys as they were at this revision. Any node can continue such a listing.
-    pub fn revision(mut self, revision: u64) -> Self {
-        (self.revision, self.revision_lookup) = (Some(revision), None);
-        self
+    pub fn revision(self, revision: u64) -> Self {
+        self.at(&revision.to_string())
     }
 
     /// Lists the keys as they were at this time, written as in RFC 3339, or at an age such as `10m`.
     pub fn at(mut self, time: &str) -> Self {
-        // Version 0.3.0 would ignore `at=` unnoticed. The diff of an unused prefix gives the revision.
+        // Version 0.3.0 would ignore `at=` unnoticed. The diff of an unused prefix gives the revision,
+        // and leads to a node that has it.
         let readable = if is_reserved(self.prefix.as_bytes()) {
             ""
         } else {

@@ -118,3 +118,27 @@ async fn the_history_has_one_line_per_revision_also_across_pages() {
         1_102
     );
 }
+
+#[tokio::test]
+async fn slips_are_pointed_out_and_skipped_keys_are_no_drift() {
+    let shell = FolderShell::start(&[]).await;
+    shell.file("source/key", "1");
+    shell.run("apply source a", 0).await;
+    shell.put("a/worker?ttl=1h", "up").await;
+    assert!(
+        shell
+            .run("diff a --source source", 0)
+            .await
+            .stdout
+            .contains("a/worker")
+    );
+    shell.run("diff a --from 0 --to now", 1).await;
+    for line in [
+        "rollback a/key --to 0",
+        "history --prefix typo",
+        "mirror typo live --once",
+    ] {
+        shell.refuses(line, 0, "has no keys").await;
+    }
+    shell.refuses("apply - a", 65, "pipe").await;
+}

@@ -73,6 +73,7 @@ async fn a_diff_refuses_wrong_parameters() {
         "prefix=a/",
         "from=noon",
         "from=-1",
+        "from=2999-01-01T00:00:00Z",
         "from=1&cursor=x",
         "from=1&prefx=a",
         "from=1&prefix=conclave/",

@@ -97,7 +97,14 @@ pub fn completion_script(shell: Shell) -> String {
             let end = script
                 .rfind("if [ \"$funcstack[1]\"")
                 .unwrap_or(script.len());
-            script[..end].replacen("\n_conclave() {", "\n_conclave_flags() {", 1) + ZSH
+            // A node's optional directory would take the command's name, and `*::` would take the
+            // flags after a command's first arguments.
+            script[..end]
+                .replacen("\n_conclave() {", "\n_conclave_flags() {", 1)
+                .replacen("'::directory -- Data directory:_files' \\\n", "", 1)
+                .replacen("$line[2]", "$line[1]", 3)
+                .replace("\n'*::", "\n'*:")
+                + ZSH
         }
         _ => script,
     }
@@ -110,4 +117,17 @@ pub(super) fn run(flags: &CompletionFlags) -> CommandResult {
         ShellName::Fish => Shell::Fish,
     };
     print(completion_script(shell).as_bytes()).map(|()| 0)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn zsh_takes_the_first_argument_for_the_command() {
+        let script = super::completion_script(super::Shell::Zsh);
+        let (node, _) = script.split_once("(get)").unwrap();
+        assert!(
+            node.contains("case $line[1] in") && !node.contains("\n'::"),
+            "{node}"
+        );
+    }
 }

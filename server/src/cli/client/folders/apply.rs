@@ -54,6 +54,12 @@ pub(in crate::cli::client) async fn run(mut flags: ApplyFlags) -> CommandResult 
             );
             return Err(ToolError::new(Status::Data, text));
         }
+        if !flags.source.is_file() && !flags.source.is_dir() {
+            let text = format!(
+                "nothing was changed: {problem}; check the program that writes to the pipe"
+            );
+            return Err(ToolError::new(Status::Data, text));
+        }
         say(&format!("warning: {problem}"));
     }
     let cluster = flags.plan.open()?;

@@ -8,7 +8,7 @@ use conclave_shared::plan::{KeySet, PlanAction, is_reserved, join_by_key};
 
 use super::reading::{key_and_value, read_folder_at};
 use super::unified::{DiffPrinter, NamedValue};
-use super::{folder_name, read_folder, refuse_reserved};
+use super::{folder_name, read_folder, refuse_reserved, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::source::{self, SourceFlags};
 use crate::cli::client::{CommandResult, NO, say};
@@ -97,10 +97,16 @@ async fn compare(flags: &DiffFlags, printer: &mut DiffPrinter) -> Result<(), Too
     printer.labels = [format!("revision {revision}"), label];
     for (_, (old, new)) in join_by_key(below(before, &folder), below(after, &other)) {
         let [old_value, new_value] = [&old, &new].map(|side| side.as_ref().map(|(_, value)| value));
-        if let PlanAction::Write(change) | PlanAction::Skip(change) =
-            PlanAction::of(b"", old_value, new_value)
-        {
+        let (action, differed) = (
+            PlanAction::of(b"", old_value, new_value),
+            printer.has_differences,
+        );
+        if let PlanAction::Write(change) | PlanAction::Skip(change) = action {
             printer.print(change, [old.as_ref(), new.as_ref()])?;
+        }
+        // A check for drift must pass after `apply --prune`, which leaves these keys alone.
+        if flags.source.is_some() && matches!(action, PlanAction::Skip(_)) {
+            printer.has_differences = differed;
         }
     }
     Ok(())
@@ -131,7 +137,7 @@ async fn compare_revisions(
         }
     }
     if !printer.has_differences && cluster.count(folder).await? == 0 {
-        say(&format!("warning: the folder `{folder}` has no keys"));
+        warn_of_empty(folder);
     }
     Ok(())
 }

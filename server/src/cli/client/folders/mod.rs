@@ -29,6 +29,12 @@ pub(super) fn folder_name(name: &str) -> String {
     }
 }
 
+pub(super) fn warn_of_empty(folder: &str) {
+    super::say(&format!(
+        "warning: the folder `{folder}` has no keys; check that this is a folder's name"
+    ));
+}
+
 /// Returns the folder that a command may change. An empty name often comes from an unset variable.
 fn folder_to_write(name: &str, allows_all: bool) -> Result<String, ToolError> {
     if name.is_empty() && !allows_all {

@@ -8,7 +8,7 @@ use conclave_shared::{KeyPage, limits};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::{folder_name, report};
+use super::{folder_name, report, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::terminal::{Table, print_line, wall_time};
 use crate::cli::client::{CommandResult, say};
@@ -78,6 +78,9 @@ pub(in crate::cli::client) async fn run(
         .query("prefix", &folder)
         .query("level", connection.level);
     let now: KeyPage = listing.send().await?.json()?;
+    if now.keys.is_empty() {
+        warn_of_empty(&folder);
+    }
     let first = cluster
         .request("GET", "/api/history?types=put,delete,expire")
         .query("prefix", &folder)

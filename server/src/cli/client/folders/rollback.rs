@@ -3,9 +3,9 @@
 use clap::Args;
 use conclave_client::{Conclave, RevisionOrTime, Rollback};
 
-use super::folder_to_write;
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts};
+use super::{folder_to_write, warn_of_empty};
 use crate::cli::client::CommandResult;
 use crate::cli::client::terminal::progress;
 use crate::cli::tool::{Status, ToolError};
@@ -98,6 +98,11 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
         to: Some(to),
         ..PlanReport::default()
     };
+    if let Some(folder) = flags.folder.as_ref().filter(|_| report.parts == 0)
+        && cluster.count(folder).await? == 0
+    {
+        warn_of_empty(folder);
+    }
     plan.check_size(&report)?;
     if plan.dry_run {
         return Ok(report);

@@ -20,7 +20,7 @@ use rustix::process::umask;
 
 use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
-use super::folders::folder_name;
+use super::folders::{folder_name, warn_of_empty};
 use super::{CommandResult, say};
 use crate::cli::tool::{ToolError, cannot_make};
 use crate::clock;
@@ -33,8 +33,8 @@ DIR/current is a link to the files of one whole revision. While the cluster is a
 Replaced files stay for a minute, or for 100 further changes. Reads are always consistent.
 
 COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
-come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless it
-has succeeded for the present files.
+come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless
+it has succeeded for the present files.
 
 Examples:
   conclave mirror nginx/ /etc/nginx/live -- nginx -s reload
@@ -200,6 +200,9 @@ impl FolderMirror {
         let has_changed = self.directory.publish(revision, files)?;
         let is_first = self.revision.replace(revision).is_none();
         if has_changed || is_first {
+            if state.keys.is_empty() {
+                warn_of_empty(&folder_name(&self.flags.prefix));
+            }
             let (link, plural) = (
                 self.flags.directory.join("current"),
                 if count == 1 { "" } else { "s" },

@@ -18,6 +18,9 @@ use crate::node::{Answer, ReadOptions, StateView};
 use crate::state::Span;
 use crate::util::units;
 
+/// How far a client's or a leader's clock may be ahead of this node's.
+const CLOCK_DIFFERENCE_MS: u64 = 5 * 60 * 1_000;
+
 pub(super) fn checked_prefix(text: Option<Cow<'_, str>>) -> Result<String, Failure> {
     let prefix = bounded("prefix", text)?.unwrap_or_default();
     if plan::is_reserved(prefix.as_bytes()) {
@@ -30,11 +33,22 @@ pub(super) fn checked_prefix(text: Option<Cow<'_, str>>) -> Result<String, Failu
 
 /// Parses a revision, a time or an age.
 pub(super) fn parse(name: &str, text: &str) -> Result<HistoryPoint, Failure> {
+    if text == "now" {
+        return Ok(HistoryPoint::WallTime(
+            clock::wall_ms() + CLOCK_DIFFERENCE_MS,
+        ));
+    }
     if let Ok(revision) = number(name, text) {
         return Ok(HistoryPoint::Revision(revision));
     }
-    let ago = units::duration(text).map(|age| clock::wall_ms().saturating_sub(clock::millis(age)));
+    let now_ms = clock::wall_ms();
+    let ago = units::duration(text).map(|age| now_ms.saturating_sub(clock::millis(age)));
     let time = ago.or_else(|| history::wall_time(name, text).ok());
+    if time.is_some_and(|ms| ms > now_ms + CLOCK_DIFFERENCE_MS) {
+        return Err(Failure::invalid(format!(
+            "`{name}` is `{text:.64}`, which is in the future; check its time zone"
+        )));
+    }
     time.map(HistoryPoint::WallTime).ok_or_else(|| {
         Failure::invalid(format!(
             "`{name}` is `{text:.64}`; expected a revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m"
