@@ -196,24 +196,11 @@ pub(crate) mod tests {
     pub(crate) fn refused(code: ErrorCode) -> ApiError {
         ApiError::Refused {
             status: code.status(),
-            problem: Some(Box::new(Problem {
-                kind: format!("urn:conclave:error:{code}"),
-                title: "title".to_owned(),
-                status: code.status(),
-                detail: "what the node said".to_owned(),
+            problem: Some(Box::new(Problem::new(
                 code,
-                applied: code.applied(),
-                request_id: None,
-                leader: None,
-                revision: None,
-                limit: None,
-                count: None,
-                retry_after_ms: None,
-                current: None,
-                token: None,
-                lock: None,
-                oldest: None,
-            })),
+                "title",
+                "what the node said".to_owned(),
+            ))),
             body: String::new(),
         }
     }
