@@ -4,6 +4,7 @@
 //! caller also reaches the other members directly.
 
 mod divergence;
+mod settings;
 mod stalled_disks;
 
 use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Role};
@@ -314,6 +315,7 @@ impl<'a> MemberViews<'a> {
                 "Delete keys, or raise -memory-limit.",
             );
         }
+        self.warn_of_settings(&mut verdict);
         if self.status.joint {
             verdict.headline += " A membership change is in progress.";
         }

@@ -121,13 +121,14 @@ test('a key with a leading slash is created, browsed, found and deleted apart fr
   await page.getByRole('button', { name: 'Delete all keys in /', exact: true }).click();
   await by('dialog').locator('input').fill('/');
   await by('dialog').locator('[type=submit]').click();
-  await shows('erase-said', 'Deleted 1 key.');
+  await shows('toast', '1 deleted.');
   assert.equal(await (await fetch(node.url + at(key.slice(1)))).text(), 'twin');
 
   await visit('events');
   await page.locator('.ev-row', { hasText: key }).last().getByRole('button').click();
   await shows('diff', 'slash');
   await by('event-restore').click();
+  await by('confirm').click();
   await eventually('the key is back', async () => (await fetch(node.url + at(key))).ok);
   assert.deepEqual(complaints, []);
 });
@@ -168,6 +169,7 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
   await shows('value-hex', '2: "Pod"');
   await by('value-history').click();
   await shows('diff', /nginx:1\.27.*nginx:1\.28/);
+  await by('value-tab').click();
   await by('view-strings').click();
   await shows('value-hex', /[0-9a-f]{8} +web-0/);
   await find('large', '/large');

@@ -6,7 +6,7 @@ import { startCluster } from './cluster.mjs';
 import { call, eventually } from './node.mjs';
 import { test } from './test.mjs';
 
-const CHARTS = ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'watchers', 'term', 'keys', 'bytes', 'memory'];
+const CHARTS = ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'entries', 'watchers', 'term', 'keys', 'bytes', 'memory'];
 /**
  * What a tick may cost, milliseconds of its thread's time. The aim is 4, which a quick machine keeps with 3;
  * of two machines that are called the same one has needed 9.5.
@@ -191,6 +191,26 @@ test('ME-5 the range is in the address, each chart is a table too, and Prometheu
   assert.equal(await page.evaluate(() => navigator.clipboard.readText()), `${node.url}/metrics`);
   assert.ok((await fetch(`${node.url}/metrics`)).ok);
   assert.deepEqual(complaints, []);
+  await close();
+});
+
+test('behind a load balancer the charts stay on one node until it is gone, and TTL ticks are no writes', async () => {
+  await call(node, 'PUT', '/api/keys/k0?ttl=600', 'ticks');
+  const { page, close } = await show();
+  let [pool, turn] = [cluster.nodes, 0];
+  await page.route('**/api/metrics/series?*', async (route) => {
+    turn += 1;
+    const json = await call(pool[turn % pool.length], 'GET', route.request().url().slice(node.url.length));
+    await route.fulfill({ json });
+  });
+  for (const tick of [2, 3, 4, 5]) {
+    await ticks(page, tick);
+    assert.match(await page.getByText('Measured on').textContent(), new RegExp(node.id));
+  }
+  assert.deepEqual((await chart(page, 'writes').locator('[data-series] .number').allTextContents()).map(Number.parseFloat), [0]);
+  pool = pool.filter((other) => other !== node);
+  await page.getByText(`Measured on ${node.id}`).waitFor({ state: 'detached' });
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
   await close();
 });
 

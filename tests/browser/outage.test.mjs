@@ -1,11 +1,13 @@
 // Job 4: in each outage, one screen says what is wrong, what works and what to do. The tests run in
 // order on one cluster, and leave pictures of both themes at 360 and 1,440 px.
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { after, before } from 'node:test';
 import { FAULTS, inspect, launch, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { fill, shows, siteOf } from './jobs.mjs';
 import { startNode } from './node.mjs';
+import { freePort } from './ports.mjs';
 import { test } from './test.mjs';
 
 const OPTIONS = { allow: [...FAULTS, /CORS policy|ERR_FAILED/], bypassCSP: true };
@@ -37,6 +39,11 @@ async function overview(t, id) {
   return page;
 }
 
+/** Waits until the picture shows these roles. */
+async function drawn(page, seats) {
+  for (const [id, role] of Object.entries(seats)) await page.locator(`[data-testid=seat][data-node=${id}][data-role=${role}]`).waitFor({ state: 'attached' });
+}
+
 /** Checks that top line, panel, headline and tab title give one verdict. */
 async function says(page, name, { label, problem, works, advice }) {
   await shows(page, 'bar-text', problem);
@@ -65,9 +72,10 @@ test('one node down, then the majority, then the node that serves the page', asy
     works: 'only stale reads and multi-master keys work',
     advice: `Start ${one} or ${other}. One is enough. If the other nodes are running, ${leader} is cut off`,
   });
-  await page.getByText('The other disks are lost for good').click();
+  await page.getByText('If the other disks are lost for good').click();
   await shows(page, 'bar-recover', 'conclave recover --dry-run');
   await Promise.all([cluster.start(one), cluster.start(other)]);
+  await shows(page, 'caught-up', 'The outage is over.');
   await cluster.kill(leader);
   const next = await cluster.waitForLeader({ not: leader });
   await says(page, 'serving-dead', {
@@ -77,6 +85,7 @@ test('one node down, then the majority, then the node that serves the page', asy
     advice: `Start ${leader}`,
   });
   await shows(page, 'go-on', `Continue on ${next}`);
+  await drawn(page, { [next]: 'leader', [leader]: 'unreachable' });
   await cluster.start(leader);
 });
 
@@ -92,8 +101,8 @@ test('a leader that is cut off, and then removed', async (t) => {
     advice: 'Use another node',
   });
   assert.equal(await page.getByTestId('leader').textContent(), next);
-  await shows(page, 'seat', 'Former leader');
-  assert.equal(await page.getByText('Up to date').count(), 0);
+  await shows(page, 'seat', new RegExp(`${leader}Cut off`));
+  await drawn(page, { ...Object.fromEntries(cluster.ids.map((id) => [id, 'follower'])), [next]: 'leader', [leader]: 'unreachable' });
   cluster.heal();
   await cluster.caughtUp(leader);
   await cluster.api('DELETE', `/api/cluster/members/${leader}`, undefined, next);
@@ -105,6 +114,21 @@ test('a leader that is cut off, and then removed', async (t) => {
   });
   await shows(page, 'go-on', `Continue on ${next}`);
   assert.equal(await page.getByText(/no response/i).count(), 0);
+});
+
+test('"Add a node" passes the settings on, and the verdict names a node that lacks them', async (t) => {
+  const first = await startNode('node0', ['-env', 'prod', '-round-trip', '60ms', '-etcd-addr', `localhost:${await freePort()}`]);
+  t.after(first.stop);
+  const page = await siteAt(t, first.url).visit('nodes?add=true');
+  await shows(page, 'join-command', /-etcd-addr localhost:\d+ -env prod -round-trip 60ms node1/);
+  const second = await startNode('node1', ['-join', `localhost:${first.port}`]);
+  t.after(second.stop);
+  const problem = /-env is prod on node0, but dev on node1.*-round-trip is 60ms on node0, but 50ms on node1.*etcd API is off on node1/;
+  await shows(page, 'bar-text', problem);
+  await shows(page, 'join-progress', 'is a voter');
+  await shows(page, 'verdict', 'Settings differ');
+  // This throws unless the exit code is 0.
+  execFileSync(process.env.CONCLAVE_BIN, ['status', '--addr', `localhost:${first.port}`]);
 });
 
 test('a full disk', async (t) => {

@@ -419,7 +419,7 @@ test('OV-6 an election is told with its term and its time, and its end moves the
   await close();
 });
 
-test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => {
+test('OV-1 OV-6 a node that is cut off says so, and the picture agrees', async () => {
   const [leader, shown, other] = await roles();
   const { page, allow, close } = await overview(shown);
   await eventually('a tick', async () => (await beats(page, other)) > 0);
@@ -428,10 +428,11 @@ test('OV-1 OV-6 a node that is cut off says so, and nothing moves', async () => 
   try {
     await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
     await hasAttribute(page, 'headline', 'data-tone', 'warn');
-    await says(page, 'reign', /^Cut off/);
-    assert.equal(await page.getByTestId('chord').count(), 0, 'no chord without a leader');
-    await hasRole(page, leader, 'unreachable');
-    assert.equal(await page.getByTestId('seal').getAttribute('data-shown'), 'false');
+    await says(page, 'reign', new RegExp(`^${shown} is cut off`));
+    await hasRole(page, shown, 'unreachable');
+    await hasRole(page, leader, 'leader');
+    await hasRole(page, other, 'follower');
+    await hasAttribute(page, 'seal', 'data-shown', 'true');
   } finally {
     cluster.heal();
   }

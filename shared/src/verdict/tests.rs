@@ -224,3 +224,31 @@ fn a_difference_is_shown_while_both_nodes_are_members() {
     );
     assert!(with(3, 7, &[7]).starts_with("healthy"), "a replaced node2");
 }
+
+#[test]
+fn different_settings_are_named_and_are_no_danger() {
+    let mut nodes = first(3, 3);
+    nodes[0].round_trip_ms = 50;
+    nodes[0].etcd = Some("localhost:2379".to_owned());
+    let found = verdict(&nodes, &[]);
+    assert_eq!(found.tone, Tone::Calm);
+    assert!(
+        found
+            .headline
+            .ends_with("The etcd API is off on node1 and node2.")
+    );
+
+    (nodes[0].etcd, nodes[2].round_trip_ms) = (None, 200);
+    let found = verdict(&nodes, &[]);
+    assert_eq!((found.kind, found.tone), ("degraded", Tone::Warn));
+    assert_eq!(
+        found.headline,
+        "3 of 3 voters up, 1 may fail. The setting -round-trip is 200ms on node2, but 50ms on \
+         node0 and node1."
+    );
+
+    nodes[1].env = "prod".to_owned();
+    let found = verdict(&nodes[..2], &[]);
+    assert_eq!(found.label, "node2 is down");
+    assert!(found.headline.contains("-env is prod on node1"));
+}

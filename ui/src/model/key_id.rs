@@ -13,7 +13,7 @@ use conclave_shared::{
     limits,
 };
 
-use super::address::escape;
+use super::{address::escape, invisible::visible};
 
 /// A noncharacter, which Unicode reserves for a program's internal use.
 const SEPARATOR: char = '\u{fdd0}';
@@ -79,7 +79,9 @@ pub fn is_binary(id: &str) -> bool {
     split(id).is_some_and(|(_, hex)| !hex.is_empty())
 }
 
-fn bytes(id: &str) -> Cow<'_, [u8]> {
+/// Returns the key itself.
+#[must_use]
+pub fn bytes(id: &str) -> Cow<'_, [u8]> {
     let Some((text, hex)) = split(id) else {
         return id.as_bytes().into();
     };
@@ -136,7 +138,7 @@ pub fn shown(id: &str) -> String {
 /// Returns the name for display, with a note that tells a binary key from a text of the same look.
 #[must_use]
 pub fn label(id: &str) -> String {
-    shown(id) + if is_binary(id) { " (binary key)" } else { "" }
+    visible(&shown(id)) + if is_binary(id) { " (binary key)" } else { "" }
 }
 
 /// Returns the query parameter `name=…`, or `name_base64=…` for a binary key.

@@ -1,4 +1,139 @@
-//! Matching of commands in the palette.
+//! What a search finds: keys by the words of their names and values, and the palette's commands.
+
+use super::{
+    address::{Address, escape},
+    invisible::visible,
+    key_id,
+};
+
+/// Characters of a value that are shown before the matching word, and in all.
+const EXCERPT_BEFORE: usize = 16;
+const EXCERPT: usize = 64;
+
+/// A key that a search has found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyMatch {
+    /// The key's id, or the name of a multi-master key.
+    pub id: String,
+    pub is_multi: bool,
+    /// The matching part of the value; empty if the name has all words.
+    pub excerpt: String,
+}
+
+impl KeyMatch {
+    /// Returns the name for display.
+    #[must_use]
+    pub fn label(&self) -> String {
+        key_id::label(&self.id) + if self.is_multi { " (multi-master)" } else { "" }
+    }
+
+    /// Opens the key in a view of the Keys screen.
+    #[must_use]
+    pub fn address(&self, mut keys: Address) -> Address {
+        if self.is_multi {
+            keys = keys.with("space", Some("multi")).with("prefix", None);
+        }
+        keys.with("key", Some(&self.id))
+    }
+}
+
+/// The result of a search.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SearchOutcome {
+    pub keys: Vec<KeyMatch>,
+    /// Why keys may be missing; empty if none are.
+    pub note: String,
+}
+
+/// Returns the text in lower case, with the same number of characters.
+fn folded(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
+    let lower = |letter: char| match letter {
+        'ς' => 'σ',
+        _ => letter.to_lowercase().next().unwrap_or(letter),
+    };
+    text.chars().map(lower).collect()
+}
+
+/// Returns the [`KeyMatch::excerpt`] of a key that has each word of `query` in its name or value.
+#[must_use]
+pub fn excerpt(query: &str, name: &str, value: &str) -> Option<String> {
+    let (query, in_name, in_value) = (folded(query), folded(name), folded(value));
+    let mut first = None;
+    for word in query.split_whitespace().filter(|it| !in_name.contains(it)) {
+        first = first.or(Some(in_value.find(word)?));
+    }
+    let Some(at) = first else {
+        return Some(String::new());
+    };
+    if is_secret(name, value.as_bytes()) {
+        return Some("Secret: the value is hidden".to_owned());
+    }
+    let before = &in_value[..at];
+    let in_line = before
+        .rsplit('\n')
+        .next()
+        .unwrap_or_default()
+        .trim_start()
+        .chars()
+        .count();
+    let skipped = before.chars().count() - in_line.min(EXCERPT_BEFORE);
+    let mut line = value
+        .chars()
+        .skip(skipped)
+        .take_while(|it| !matches!(it, '\r' | '\n'));
+    let shown = visible(&line.by_ref().take(EXCERPT).collect::<String>());
+    let dots = |is_cut| if is_cut { "…" } else { "" };
+    Some(
+        [
+            dots(in_line > EXCERPT_BEFORE),
+            &shown,
+            dots(line.next().is_some()),
+        ]
+        .concat(),
+    )
+}
+
+/// Returns true for what may be a Kubernetes Secret: by its name in etcd, or by its kind in
+/// protobuf, JSON or YAML.
+#[must_use]
+pub fn is_secret(key: &str, value: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(value);
+    let is_filler = |it: char| it.is_ascii_whitespace() || matches!(it, '"' | '\'' | '\\' | ':');
+    let mut kinds = text.split("kind").skip(1);
+    (key.starts_with('/') && key.contains("/secrets/"))
+        || (text.starts_with("k8s\0") && text.contains("\x12\x06Secret"))
+        || kinds.any(|it| it.trim_start_matches(is_filler).starts_with("Secret"))
+}
+
+/// Returns the scans that find all keys with the words of `query` in their names, or else with
+/// some of them in their values.
+///
+/// A node filters by one word of the name and one of the value. Each filter of a scan passes all
+/// keys that the scan looks for. Pages take turns with them, so the rarest word sets the pace.
+#[must_use]
+pub fn scans(query: &str, in_values: bool) -> Vec<Vec<String>> {
+    let words: Vec<String> = query.split_whitespace().map(escape).collect();
+    let filter = if in_values {
+        "limit=100&value_contains"
+    } else {
+        "limit=500&keys=true&contains"
+    };
+    let (mut scans, mut all) = (Vec::new(), Vec::new());
+    for (at, word) in words.iter().enumerate() {
+        all.push(format!("{filter}={word}"));
+        // If name and value share the words, some word of the value precedes one of the name,
+        // counted in a circle.
+        let next = &words[(at + 1) % words.len()];
+        if in_values && next != word {
+            scans.push(vec![format!("{filter}={word}&contains={next}")]);
+        }
+    }
+    scans.insert(0, all);
+    scans
+}
 
 /// Returns true when each word of `query` begins a word of `text`, in any case.
 #[must_use]
@@ -19,5 +154,29 @@ mod tests {
         assert!(begins_words("DARK th", "Use the dark theme"));
         assert!(!begins_words("users", "Turn single-key shortcuts off"));
         assert!(!begins_words("eys", "Go to Keys"));
+    }
+
+    #[test]
+    fn each_word_is_in_the_name_or_in_the_value() {
+        let of = |query| excerpt(query, "prod/database", "İẞ:\n  host: Ärger-1\r\npool: 2");
+        assert_eq!(of("DATABASE  prod").as_deref(), Some(""));
+        assert_eq!(of("prod ärger pool").as_deref(), Some("host: Ärger-1"));
+        assert_eq!(of("ärger staging"), None);
+        let long = format!("{0}x{0}", "é".repeat(99));
+        let shown = format!("…{}x{}…", "é".repeat(16), "é".repeat(47));
+        assert_eq!(excerpt("x", "a", &long), Some(shown));
+    }
+
+    #[test]
+    fn a_secret_has_no_excerpt() {
+        for (name, value) in [
+            ("/registry/secrets/default/db", "hunter2"),
+            ("copy", "k8s\0\n\x0c\n\x02v1\x12\x06Secret hunter2"),
+            ("json", r#"{"data":{"a":"hunter2"}, "kind" : "Secret"}"#),
+            ("yaml", "kind: Secret\nstringData:\n  a: hunter2"),
+        ] {
+            assert!(!excerpt("hunt", name, value).unwrap().contains("hunt"));
+        }
+        assert!(!is_secret("/registry/pods/a", b"kind: Pod\nname: Secret"));
     }
 }

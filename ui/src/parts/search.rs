@@ -1,60 +1,132 @@
-//! The search for keys by any part of their name, which Keys and the palette share.
+//! The search for keys by words of their names and values, which Keys and the palette share.
 
 use leptos::prelude::*;
 
-use crate::{api::keys::search, browser::pause, model::failure::ApiError};
+use super::{Line, Span, ViewState, href};
+use crate::{
+    api::{Live, search::SearchRequest},
+    browser::pause,
+    model::{
+        search::{KeyMatch, SearchOutcome},
+        text::count,
+    },
+};
 
-/// Pause in typing after which the search begins, milliseconds.
-const TYPED_MS: u32 = 60;
+/// Pauses in typing after which names and values are searched, milliseconds.
+const NAMES_MS: u32 = 60;
+const VALUES_MS: u32 = 250;
+/// Maximum number of keys that Keys lists for their names, and for their values.
+const MATCHES: usize = 100;
 
-/// A text, and the keys that contain it.
-type Found = (String, Result<Vec<String>, ApiError>);
+/// The latest outcome, with the text that was searched.
+type SearchResource = LocalResource<(String, SearchOutcome)>;
 
-/// A search that follows a text. Cheap to copy.
+/// A search that follows a text. Names do not wait for the slower values. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(crate) struct KeySearch {
     text: Memo<String>,
-    found: LocalResource<Found>,
+    names: SearchResource,
+    values: SearchResource,
 }
 
 impl KeySearch {
-    /// Finds the first `most` keys. An empty text finds none.
-    pub(crate) fn start(text: Memo<String>, most: usize) -> Self {
-        let found = LocalResource::new(move || {
-            let typed = text.get();
-            async move {
-                pause(TYPED_MS).await;
-                let is_wanted =
-                    !typed.is_empty() && text.try_get_untracked().as_ref() == Some(&typed);
-                let mut keys = if is_wanted {
-                    search(&typed, most).await
-                } else {
-                    Ok(Vec::new())
-                };
-                // The key of exactly this name comes first.
-                if let Ok(keys) = &mut keys
-                    && let Some(at) = keys.iter().position(|key| *key == typed)
-                {
-                    keys[..=at].rotate_right(1);
+    /// Finds the first `most` keys by name, and as many by value. An empty text finds none.
+    pub(crate) fn start(text: Memo<String>, most: usize, skips_prefix: bool) -> Self {
+        let live = Live::from_context();
+        let request = SearchRequest {
+            live,
+            text,
+            most,
+            skips_prefix,
+        };
+        let follow = |in_values, pause_ms| {
+            LocalResource::new(move || {
+                let typed = text.get();
+                async move {
+                    pause(pause_ms).await;
+                    let found = request.run(&typed, in_values).await;
+                    (typed, found)
                 }
-                (typed, keys)
-            }
-        });
-        Self { text, found }
+            })
+        };
+        Self {
+            text,
+            names: follow(false, NAMES_MS),
+            values: follow(true, VALUES_MS),
+        }
     }
 
-    /// The outcome for the present text; `None` while the search runs.
-    pub(crate) fn outcome(self) -> Option<Result<Vec<String>, ApiError>> {
-        let (text, keys) = self.found.get()?;
-        (text == *self.text.read()).then_some(keys)
+    fn outcome(self, resource: SearchResource) -> Option<SearchOutcome> {
+        if self.text.read().is_empty() {
+            return Some(SearchOutcome::default());
+        }
+        let (text, found) = resource.get()?;
+        (text == *self.text.read()).then_some(found)
+    }
+
+    pub(crate) fn are_names_done(self) -> bool {
+        self.outcome(self.names).is_some()
     }
 
     pub(crate) fn is_done(self) -> bool {
-        self.text.read().is_empty() || self.outcome().is_some()
+        self.are_names_done() && self.outcome(self.values).is_some()
     }
 
-    /// The keys found; none while the search runs, or if it has failed.
-    pub(crate) fn keys(self) -> Vec<String> {
-        self.outcome().and_then(Result::ok).unwrap_or_default()
+    /// The keys found so far, and why some may be missing.
+    pub(crate) fn found(self) -> SearchOutcome {
+        let mut found = self.outcome(self.names).unwrap_or_default();
+        let rest = self.outcome(self.values).unwrap_or_default();
+        for key in rest.keys {
+            if !found.keys.contains(&key) {
+                found.keys.push(key);
+            }
+        }
+        if found.note.is_empty() {
+            found.note = rest.note;
+        }
+        found
+    }
+}
+
+/// A found key's name, above the matching part of its value.
+#[component]
+pub(crate) fn MatchText(label: String, excerpt: String) -> impl IntoView {
+    view! {
+        <span class="match-text">
+            <Span text=label />
+            <Span class="cut mono" testid="match-excerpt" text=excerpt />
+        </span>
+    }
+    .into_any()
+}
+
+/// Links to the keys that match a text, but do not start with it.
+#[component]
+pub(crate) fn KeyMatches(text: Memo<String>) -> impl IntoView {
+    let (search, route) = (
+        KeySearch::start(text, MATCHES, true),
+        ViewState::from_context(),
+    );
+    let keys = Memo::new(move |_| search.found().keys);
+    let heading = move || {
+        let SearchOutcome { keys, note } = search.found();
+        match keys.len() as u64 {
+            0 => note,
+            found => format!(
+                "{} by name or value. {note}",
+                count(found, "key matches", "keys match")
+            ),
+        }
+    };
+    let line = move |key: KeyMatch| {
+        let (label, excerpt) = (key.label(), key.excerpt.clone());
+        let link = move || href(&key.address(route.address.get()));
+        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link><MatchText label excerpt /></a></li> }
+    };
+    view! {
+        <Line class="keys-scope" testid="matches-count" role="status" text=heading />
+        <ul class="keys-matches" hidden=move || keys.read().is_empty()>
+            {move || keys.get().into_iter().map(line).collect_view()}
+        </ul>
     }
 }

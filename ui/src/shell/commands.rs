@@ -14,7 +14,7 @@ use crate::{
     model::{
         address::{Address, Screen},
         key_id,
-        search::begins_words,
+        search::{KeyMatch, begins_words},
     },
     parts::{ViewState, toast},
 };
@@ -29,6 +29,10 @@ pub(super) struct PaletteItem {
     pub(super) icon: &'static str,
     /// The shortcut that does the same.
     pub(super) keys: String,
+    /// The matching part of a key's value.
+    pub(super) excerpt: String,
+    /// The line opens a key that the search has not found.
+    pub(super) is_last_resort: bool,
     action: PaletteAction,
 }
 
@@ -50,16 +54,18 @@ impl PaletteItem {
             word,
             icon,
             keys,
+            excerpt: String::new(),
+            is_last_resort: false,
             action,
         }
     }
 
-    fn key(word: String, key: &str) -> Self {
-        Self::new(
-            word,
-            "keys",
-            PaletteAction::Go(Address::of(Screen::Keys).with("key", Some(key))),
-        )
+    fn key(key: &KeyMatch) -> Self {
+        let go = PaletteAction::Go(key.address(Address::of(Screen::Keys)));
+        Self {
+            excerpt: key.excerpt.clone(),
+            ..Self::new(key.label(), "keys", go)
+        }
     }
 
     /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
@@ -85,23 +91,29 @@ impl PaletteItem {
     }
 }
 
-/// Returns the lines for a query: the `keys` that a search found, the commands that match, and a
-/// line that opens a key of exactly this name.
-pub(super) fn find(query: &str, keys: &[String], layers: Overlays) -> Vec<PaletteItem> {
-    let mut found: Vec<_> = keys
-        .iter()
-        .map(|key| PaletteItem::key(key_id::label(key), key))
-        .collect();
-    found.extend(
-        commands(layers)
-            .into_iter()
-            .filter(|it| begins_words(query, &it.word)),
-    );
-    if !query.is_empty() && !keys.iter().any(|key| key == query) {
-        found.push(PaletteItem::key(
-            format!("Open the key {query}"),
-            &key_id::of(query.as_bytes()),
-        ));
+/// Returns the lines for a query: the `keys` found by name, the commands that match, the other
+/// `keys`, and a line that opens a key of exactly this name.
+pub(super) fn find(query: &str, keys: &[KeyMatch], layers: Overlays) -> Vec<PaletteItem> {
+    let mut found = commands(layers);
+    found.retain(|it| begins_words(query, &it.word));
+    let mut named = 0;
+    for key in keys {
+        // Keys that the search finds late must not move the line that the user is choosing.
+        if key.excerpt.is_empty() && (!key.is_multi || key.id == query) {
+            found.insert(named, PaletteItem::key(key));
+            named += 1;
+        } else {
+            found.push(PaletteItem::key(key));
+        }
+    }
+    let id = key_id::of(query.as_bytes());
+    if !query.is_empty() && !keys.iter().any(|key| key.id == id) {
+        let go = PaletteAction::Go(Address::of(Screen::Keys).with("key", Some(&id)));
+        let open = PaletteItem::new(format!("Open the key {}", key_id::label(&id)), "keys", go);
+        found.push(PaletteItem {
+            is_last_resort: true,
+            ..open
+        });
     }
     found
 }

@@ -10,20 +10,20 @@ use super::{
 };
 use crate::{
     browser::{TaskScope, pause},
-    parts::{Button, Dialog, Icon, KeySearch, Span, aria},
+    parts::{Button, Dialog, Icon, KeySearch, Line, MatchText, aria},
 };
 
-/// Maximum number of keys listed.
+/// Maximum number of keys listed for their names, and for their values.
 const KEYS: usize = 8;
-const PROMPT: &str = "Find a key, a node or a command";
+const PROMPT: &str = "Find a key, value, node or command";
 
 /// The open palette. Commands run in `scope`, because they outlive the palette.
 #[component]
 pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
     let (typed, chosen) = (RwSignal::new(String::new()), RwSignal::new(0_usize));
     let query = Memo::new(move |_| typed.read().trim().to_owned());
-    let search = KeySearch::start(query, KEYS);
-    let items = Memo::new(move |_| find(&query.read(), &search.keys(), layers));
+    let search = KeySearch::start(query, KEYS, false);
+    let items = Memo::new(move |_| find(&query.read(), &search.found().keys, layers));
     let run = move |index: usize| {
         let Some(item) = items.get_untracked().into_iter().nth(index) else {
             return;
@@ -35,10 +35,12 @@ pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
             item.run(layers);
         });
     };
-    // Enter on the first line waits for the search, whose keys come first.
+    // Enter on the first line waits for the search, unless no later result can come first.
+    let has_match = move || items.read().first().is_some_and(|it| !it.is_last_resort);
+    let is_settled = move || search.is_done() || (search.are_names_done() && has_match());
     let is_entered = RwSignal::new(false);
     Effect::new(move || {
-        if is_entered.get() && (chosen.get() > 0 || search.is_done()) {
+        if is_entered.get() && (chosen.get() > 0 || is_settled()) {
             run(chosen.get());
         }
     });
@@ -84,7 +86,7 @@ pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
                     />
                     <Button class="quiet-button" label="Close" on_click=move || layers.open(None) />
                 </div>
-                <PaletteLines items chosen run />
+                <PaletteLines items chosen run search />
             </div>
         </Dialog>
     }
@@ -94,6 +96,7 @@ pub(super) fn Palette(layers: Overlays, scope: TaskScope) -> impl IntoView {
 fn PaletteLines(
     items: Memo<Vec<PaletteItem>>,
     chosen: RwSignal<usize>,
+    search: KeySearch,
     #[prop(into)] run: Callback<usize>,
 ) -> impl IntoView {
     let line = move |(index, item): (usize, PaletteItem)| {
@@ -107,7 +110,7 @@ fn PaletteLines(
                 on:click=move |_| run.run(index)
             >
                 <Icon name=item.icon />
-                <Span class="cut" text=item.word />
+                <MatchText label=item.word excerpt=item.excerpt />
                 <KeyCaps keys=item.keys />
             </li>
         }
@@ -116,6 +119,7 @@ fn PaletteLines(
         <ul class="palette-list" id="palette-list" role="listbox" aria-label="Keys and commands">
             {move || items.get().into_iter().enumerate().map(line).collect_view()}
         </ul>
+        <Line class="hint palette-note" testid="palette-note" role="status" text=move || search.found().note />
     }
 }
 

@@ -68,7 +68,7 @@ fn Panel(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
                     <OtherMembers />
                 </Show>
                 <details hidden=move || kind() != "no-quorum" data-testid="bar-recover">
-                    <summary>"The other disks are lost for good"</summary>
+                    <summary>"If the other disks are lost for good"</summary>
                     <p>
                         "Recovery makes one node the whole cluster, and can lose the newest writes. "
                         "Stop that node, and first see what would happen. DIR is its data directory."

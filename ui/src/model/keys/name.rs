@@ -2,7 +2,7 @@
 
 use conclave_shared::limits::KEY_BYTES;
 
-use crate::model::text::grouped;
+use crate::model::{invisible::visible, text::grouped};
 
 /// Labels up to this many characters are not split.
 const SHORT: usize = 28;
@@ -13,26 +13,17 @@ const TAIL: usize = 24;
 /// splits at `/`.
 #[must_use]
 pub fn split(label: &str, delimiter: &str) -> (String, String) {
+    let label = visible(label);
     if label.chars().count() <= SHORT {
-        return (visible(label), String::new());
+        return (label, String::new());
     }
     let delimiter = if delimiter.is_empty() { "/" } else { delimiter };
-    let body = label.strip_suffix(delimiter).unwrap_or(label);
+    let body = label.strip_suffix(delimiter).unwrap_or(&label);
     let segment = body.rfind(delimiter).unwrap_or_default();
     let long = label.char_indices().rev().nth(TAIL - 1);
     let long = long.map_or(0, |(at, _)| at);
     let (head, tail) = label.split_at(segment.max(long));
-    (visible(head), visible(tail))
-}
-
-/// Replaces control characters, which keys may contain, with visible symbols.
-fn visible(text: &str) -> String {
-    let picture = |character: char| match character {
-        '\u{7f}' => '\u{2421}',
-        '\0'..='\x1f' => char::from_u32(0x2400 + character as u32).unwrap_or(character),
-        other => other,
-    };
-    text.chars().map(picture).collect()
+    (head.to_owned(), tail.to_owned())
 }
 
 /// Returns the offset at which labels start: after the prefix's last delimiter.
@@ -116,7 +107,10 @@ mod tests {
 
     #[test]
     fn a_short_name_is_one_piece_and_hides_nothing() {
-        assert_eq!(split("a\nb\0", "/"), ("a␊b␀".to_owned(), String::new()));
+        assert_eq!(
+            split("a\nb\0", "/"),
+            ("a‹LF›b‹U+0000›".to_owned(), String::new())
+        );
         assert_eq!(split("", "/"), (String::new(), String::new()));
     }
 

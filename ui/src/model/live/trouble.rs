@@ -112,13 +112,14 @@ impl<'a> PageView<'a> {
     }
 }
 
-/// Describes a recovery: how many entries the node caught up, and how fast.
+/// Describes a recovery: how many entries the node caught up, and how fast. It names no node as
+/// having returned, because the others may have been away.
 #[must_use]
 pub fn caught_up(node: &str, recovered: CatchUp) -> String {
     match recovered.entries {
-        0 => format!("{node} is back and up to date."),
+        0 => format!("The outage is over. {node} is up to date."),
         entries => format!(
-            "{node} is back and caught up {} in {}.",
+            "The outage is over. {node} caught up {} in {}.",
             count(entries, "entry", "entries"),
             age(recovered.took_ms as u64)
         ),

@@ -42,15 +42,12 @@ const MOST_FOLLOWERS: usize = 8;
 const NO_SAMPLE: &str = "No data in this range.";
 
 /// All charts, in their order.
-pub const CHARTS: [Chart; 12] = [
+pub const CHARTS: [Chart; 13] = [
     chart(
         "writes",
         "Writes",
         Unit::PerSecond,
-        &[
-            (SeriesName::AppliedPerS, "applied, whole cluster"),
-            (SeriesName::WritesPerS, "received by this node"),
-        ],
+        &[(SeriesName::WritesPerS, "received by this node")],
         NO_SAMPLE,
     ),
     chart(
@@ -114,6 +111,13 @@ pub const CHARTS: [Chart; 12] = [
             NO_SAMPLE,
         )
     },
+    chart(
+        "entries",
+        "Log entries",
+        Unit::PerSecond,
+        &[(SeriesName::AppliedPerS, "all nodes' writes, and TTL ticks")],
+        NO_SAMPLE,
+    ),
     chart(
         "watchers",
         "Watchers and locks",

@@ -1,13 +1,16 @@
 //! The command that starts one more node.
 
-use conclave_shared::{MemberAddress, NodeStatus, api::access::SecurityMode};
+use conclave_shared::{ClusterStatus, NodeStatus, api::access::SecurityMode};
 
 use crate::model::access::is_loopback;
 
-/// Returns a command for a node that joins through the node with this status. A cluster on
-/// loopback addresses gets the next ports; any other gets `HOST` for the new machine's name.
+const DEFAULT_ENV: &str = "dev";
+const DEFAULT_ROUND_TRIP_MS: u64 = 50;
+
+/// Returns a command for a node that joins through the node with this status, and has its settings.
+/// A cluster on loopback addresses gets the next ports; any other gets `HOST` for the new machine.
 #[must_use]
-pub fn command(status: &NodeStatus) -> String {
+pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
     let members = &status.members;
     let is_free = |name: &String| members.iter().all(|member| member.node != *name);
     let mut names = (members.len()..).map(|number| format!("node{number}"));
@@ -15,36 +18,59 @@ pub fn command(status: &NodeStatus) -> String {
     let Some(own) = members.iter().find(|member| member.node == status.node) else {
         return String::new();
     };
-    let port = |address: &str| address.rsplit_once(':')?.1.parse::<u32>().ok();
-    let address = |of: fn(&MemberAddress) -> &str| {
-        if !is_loopback(of(own)) {
-            return format!("HOST:{}", port(of(own)).unwrap_or_default());
+    let (mut etcd, mut used) = (status.etcd.as_deref(), Vec::new());
+    for member in members {
+        used.extend([port(&member.http), port(&member.raft)]);
+    }
+    for member in cluster.map_or(&[][..], |it| &it.members) {
+        let theirs = member.status.as_ref().and_then(|it| it.etcd.as_deref());
+        used.push(theirs.map_or(0, port));
+        etcd = etcd.or(theirs);
+    }
+    used.push(etcd.map_or(0, port));
+    let mut address = |like: &str| {
+        let mut port = port(like);
+        while is_loopback(&own.raft) && used.contains(&port) {
+            port += 1;
         }
-        let is_used = |it| {
-            members
-                .iter()
-                .any(|m| [port(&m.http), port(&m.raft)].contains(&Some(it)))
+        used.push(port);
+        let host = if is_loopback(like) {
+            "localhost"
+        } else {
+            "HOST"
         };
-        let next = (port(of(own)).unwrap_or_default()..).find(|it| !is_used(*it));
-        format!("localhost:{}", next.unwrap_or_default())
+        format!("{host}:{port}")
     };
-    let secret = match status.security {
-        Some(SecurityMode::Secured) => " -secret FILE",
-        _ => "",
-    };
-    let (http, raft) = (address(|it| &it.http), address(|it| &it.raft));
-    let join = quoted(&own.http);
-    format!("conclave -id {name} -haddr {http} -raddr {raft} -join {join}{secret} {name}")
+    let (http, raft, join) = (address(&own.http), address(&own.raft), quoted(&own.http));
+    let mut command = format!("conclave -id {name} -haddr {http} -raddr {raft} -join {join}");
+    if let Some(etcd) = etcd {
+        command += &format!(" -etcd-addr {}", address(etcd));
+    }
+    if status.env != DEFAULT_ENV {
+        command += &format!(" -env {}", quoted(&status.env));
+    }
+    if status.round_trip_ms > DEFAULT_ROUND_TRIP_MS {
+        command += &format!(" -round-trip {}ms", status.round_trip_ms);
+    }
+    if status.security == Some(SecurityMode::Secured) {
+        command += " -secret FILE";
+    }
+    format!("{command} {name}")
+}
+
+fn port(address: &str) -> u32 {
+    let port = address.rsplit_once(':').and_then(|it| it.1.parse().ok());
+    port.unwrap_or_default()
 }
 
 /// Quotes a text for a POSIX shell, unless it is a plain word.
 #[must_use]
 pub fn quoted(text: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:/%".contains(&byte);
-    match text.bytes().all(is_plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if !text.is_empty() && text.bytes().all(is_plain) {
+        return text.to_owned();
     }
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]
@@ -52,13 +78,27 @@ mod tests {
     use conclave_shared::Role;
 
     use super::*;
-    use crate::model::seats::tests::status;
+    use crate::model::{overview::topology::tests::cluster, seats::tests::status};
+
+    #[test]
+    fn the_command_has_the_settings_of_the_cluster() {
+        let mut status = status(Role::Leader, 2);
+        (status.env, status.round_trip_ms) = ("eu prod".to_owned(), 200);
+        status.etcd = Some("localhost:2380".to_owned());
+        let others = cluster(&status);
+        status.etcd = Some("localhost:2379".to_owned());
+        let end = "-etcd-addr localhost:2381 -env 'eu prod' -round-trip 200ms node2";
+        assert!(command(&status, Some(&others)).ends_with(end));
+        status.etcd = None;
+        assert!(command(&status, Some(&others)).ends_with(end));
+    }
 
     #[test]
     fn the_command_has_a_free_name_and_addresses_that_fit_the_cluster() {
         let mut status = status(Role::Leader, 2);
+        status.env = "dev".to_owned();
         assert_eq!(
-            command(&status),
+            command(&status, None),
             "conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 \
              -join localhost:11000 node2"
         );
@@ -66,7 +106,7 @@ mod tests {
         status.members[0].node = "node2".to_owned();
         (status.members[1].http, status.members[1].raft) = ("[fd::1]:80".into(), "a:81".into());
         assert_eq!(
-            command(&status),
+            command(&status, None),
             "conclave -id node3 -haddr HOST:80 -raddr HOST:81 -join '[fd::1]:80' -secret FILE node3"
         );
     }

@@ -5,7 +5,7 @@
 //! serving node's clock, milliseconds since 1970; other members' clocks measure only their own
 //! durations.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,
@@ -14,6 +14,7 @@ use conclave_shared::{
     verdict::{UNREACHABLE_AFTER_MS, is_cut_off},
 };
 
+use crate::model::nodes::Probe;
 use crate::model::order::sort;
 use crate::model::seats::{NodeRole, own_seat};
 
@@ -135,6 +136,37 @@ impl Topology {
         self.nodes = nodes.collect();
         self.measure(polled_at);
         self.commit = self.commit.max(status.commit_index);
+    }
+
+    /// Records what the other members told this browser, while the `serving` node is cut off or
+    /// unreachable. `cluster` is that node's last view.
+    pub fn observe_probes(
+        &mut self,
+        serving: &str,
+        leader: &str,
+        mut cluster: ClusterStatus,
+        probes: &BTreeMap<String, Probe>,
+    ) {
+        let status_of = |node: &str| {
+            let probe = probes.get(node).filter(|_| node != serving)?;
+            let mut status = NodeStatus::clone(probe.status()?);
+            status.now_ms = probe.at_ms;
+            Some(status)
+        };
+        let Some(leader) = status_of(leader) else {
+            return;
+        };
+        for member in &mut cluster.members {
+            (member.status, member.last_heard_ms) = (status_of(&member.address.node), None);
+        }
+        self.observe(&leader, &cluster, leader.now_ms);
+        serving.clone_into(&mut self.serving);
+        for view in &mut self.nodes {
+            view.serving = view.node == serving;
+        }
+        if let Some(tenure) = &mut self.tenure {
+            tenure.at_least = true;
+        }
     }
 
     /// Takes the start of the leader's tenure from the metrics, unless it is already known.

@@ -8,6 +8,7 @@ use crate::{
     api::Login,
     browser::node_url,
     model::{
+        invisible::visible,
         locks::words,
         text::{age, grouped},
     },
@@ -37,7 +38,7 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
     view! {
         <section class="lk-queue" data-testid="lock-queue" data-lock=name.clone() aria-label=format!("The lock {name}")>
             <div class="lk-queue-head">
-                <h2 class="mono">{name.clone()}</h2>
+                <h2 class="mono">{visible(&name)}</h2>
                 <a class="button icon-button" aria-label="Close lock details" data-noscroll href=move || route.link("lock", None)>
                     <Icon name="close" />
                 </a>

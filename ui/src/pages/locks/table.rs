@@ -8,6 +8,7 @@ use super::LocksScreen;
 use crate::{
     model::{
         failure::ApiError,
+        invisible::visible,
         text::{age, grouped},
     },
     parts::{Icon, Line, Rows, Span, TimeLeft, ViewState},
@@ -110,7 +111,7 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
             on:click=open
         >
             <th scope="row" class="mono lk-name">
-                <a data-noscroll href=move || route.link("lock", Some(&name()))>{name}</a>
+                <a data-noscroll href=move || route.link("lock", Some(&name()))>{move || visible(&name())}</a>
             </th>
             <td class="lk-holder"><Rows each=holders key=|holder| holder[0].clone() children=holder /></td>
             <td class="number lk-token" data-label="Token"><Token token=move || lock.read().token /></td>

@@ -4,7 +4,7 @@ use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
 use leptos::prelude::*;
 
 use crate::{
-    api::http::FetchRequest,
+    api::{Live, metrics::series},
     browser::{monotonic_ms, pause},
     model::{
         failure::ApiError,
@@ -41,6 +41,7 @@ pub(super) struct MetricsScreen {
     pub(super) tables: Memo<Option<String>>,
     pub(super) failure: RwSignal<Option<ApiError>>,
     range: Memo<Option<String>>,
+    live: Live,
     pub(super) route: ViewState,
 }
 
@@ -58,6 +59,7 @@ impl MetricsScreen {
             tables: route.param("table"),
             failure: RwSignal::new(None),
             range: route.param("range"),
+            live: Live::from_context(),
             route,
         }
     }
@@ -107,15 +109,13 @@ impl MetricsScreen {
 
     async fn ask(self, range_s: u64) {
         let newest = self.missing_s().filter(|newest| *newest < range_s);
-        let target = |seconds| format!("/api/metrics/series?range={seconds}s&step=1s");
-        let first = FetchRequest::get(target(newest.unwrap_or(range_s)));
-        let answer = match first.json::<MetricsSeries>().await {
+        let answer = match series(self.live, newest.unwrap_or(range_s), 1).await {
             // Refetch the whole range if the new samples do not line up, as after a node restart.
             Ok(newer) if newest.is_some() => {
                 if self.append(newer, range_s) {
                     return;
                 }
-                FetchRequest::get(target(range_s)).json().await
+                series(self.live, range_s, 1).await
             }
             other => other,
         };

@@ -21,7 +21,7 @@ pub(super) fn AddDialog() -> impl IntoView {
     let text = Memo::new(move |_| {
         live.status
             .get()
-            .map(|status| command(&status))
+            .map(|status| command(&status, live.cluster.get().as_deref()))
             .unwrap_or_default()
     });
     let about = move || {

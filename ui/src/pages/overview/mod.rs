@@ -6,7 +6,7 @@ mod ribbon;
 mod side;
 mod table;
 
-use conclave_shared::NodeStatus;
+use conclave_shared::{NodeStatus, Role};
 use leptos::prelude::*;
 
 use crate::{
@@ -47,7 +47,7 @@ pub(super) fn OverviewPage() -> impl IntoView {
         is_table: Memo::new(move |_| route.address.read().get("view") == Some("table")),
         now: RwSignal::new(live.now.get_untracked()),
     };
-    follow_heartbeats(live, shared);
+    follow_heartbeats(live, health, shared);
     let last_contact = move || Some(shared.topology.read().last_contact).filter(|at| *at > 0);
     let freshness = move || words::freshness(Some(last_contact()?), shared.now.get());
     let as_of = move || match (freshness(), health.age_ms.get()) {
@@ -148,14 +148,37 @@ fn Totals() -> impl IntoView {
 }
 
 /// Records each heartbeat and keeps the screen's clock running.
-fn follow_heartbeats(live: Live, shared: OverviewState) {
+fn follow_heartbeats(live: Live, health: Health, shared: OverviewState) {
     // The node's clock minus the browser's monotonic clock, at the last heartbeat.
     let offset = StoredValue::new(0.0);
+    // While the verdict names a leader that the serving node cannot report, the picture does too.
+    let other_leader = move || {
+        let leader = health
+            .other_leader
+            .get()
+            .filter(|_| health.is_stale.get())?;
+        (live.status.get()?.role != Role::Removed).then_some(leader)
+    };
     Effect::new(move || {
         if let (Some(status), Some(cluster)) = (live.status.get(), live.cluster.get()) {
             let now = live.now.get_untracked();
             offset.set_value(now as f64 - monotonic_ms());
-            shared.topology.write().observe(&status, &cluster, now);
+            if untrack(other_leader).is_none() {
+                shared.topology.write().observe(&status, &cluster, now);
+            }
+        }
+    });
+    Effect::new(move || {
+        if let (Some(leader), Some(status), Some(cluster)) =
+            (other_leader(), live.status.get(), live.cluster.get())
+        {
+            let probes = health.probes.all.read();
+            shared.topology.write().observe_probes(
+                &status.node,
+                &leader,
+                (*cluster).clone(),
+                &probes,
+            );
         }
     });
     Effect::new(move || shared.now.set(live.now.get()));

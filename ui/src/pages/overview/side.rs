@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use conclave_shared::api::metrics::{MetricsSeries, SeriesName};
+use conclave_shared::api::metrics::{MetricsSeries, RANGE_S, SeriesName};
 use leptos::prelude::*;
 
 use super::OverviewState;
 use crate::{
-    api::{Live, http::FetchRequest},
+    api::{Live, metrics},
     browser::{is_hidden, pause, spawn},
     model::{
         address::{Address, Screen},
@@ -18,9 +18,6 @@ use crate::{
     parts::{Line, Rows, Span, href},
 };
 
-const SERIES: &str = "/api/metrics/series?range=5m&step=5s";
-/// A range long enough to find the start of the leader's tenure.
-const LONG_SERIES: &str = "/api/metrics/series?range=15m&step=60s";
 /// Polling interval for the metrics, milliseconds.
 const PACE_MS: u32 = 5_000;
 
@@ -89,12 +86,13 @@ pub(super) fn SideColumn(shared: OverviewState) -> impl IntoView {
 /// Metrics of the serving node as sparklines. Only the leader measures commit time and lag.
 #[component]
 fn Figures(shared: OverviewState) -> impl IntoView {
+    let live = Live::from_context();
     let series = RwSignal::new(None::<MetricsSeries>);
     spawn(async move {
-        learn_tenure(shared).await;
+        learn_tenure(live, shared).await;
         loop {
             if !is_hidden()
-                && let Ok(content) = FetchRequest::get(SERIES).json().await
+                && let Ok(content) = metrics::series(live, 300, 5).await
             {
                 series.set(Some(content));
             }
@@ -102,11 +100,12 @@ fn Figures(shared: OverviewState) -> impl IntoView {
         }
     });
     let leads = move || {
-        shared
-            .topology
-            .read()
-            .leader()
-            .is_some_and(|leader| leader.serving)
+        shared.topology.read().leader().is_some_and(|leader| {
+            series
+                .read()
+                .as_ref()
+                .map_or(leader.serving, |it| it.node == leader.node)
+        })
     };
     let figure = move |word: &'static str,
                        name: SeriesName,
@@ -155,12 +154,12 @@ fn Figures(shared: OverviewState) -> impl IntoView {
 }
 
 /// Reads the start of the leader's tenure from the metrics.
-async fn learn_tenure(shared: OverviewState) {
+async fn learn_tenure(live: Live, shared: OverviewState) {
     // Wait for the first heartbeat, which names the leader.
     while shared.topology.read_untracked().last_contact == 0 {
         pause(100).await;
     }
-    let Ok(content) = FetchRequest::get(LONG_SERIES).json::<MetricsSeries>().await else {
+    let Ok(content) = metrics::series(live, RANGE_S, 60).await else {
         return;
     };
     let terms = content.get(SeriesName::Term).unwrap_or_default().iter();

@@ -200,8 +200,11 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> 
 /// A member's role. While the page's data is stale, the panel has the one age and the one leader.
 pub(super) fn role_label(member: Memo<NodeView>, now: RwSignal<u64>) -> Signal<String> {
     let health = Health::from_context();
+    let is_cut_off = move || {
+        member.read().serving && health.verdict.get().is_some_and(|it| it.kind == "cut-off")
+    };
     Signal::derive(move || match member.read().seat {
-        NodeRole::Unconfirmed if health.other_leader.read().is_some() => "Former leader".to_owned(),
+        _ if is_cut_off() => "Cut off".to_owned(),
         seat if health.is_stale.get() => seat.word().to_owned(),
         _ => words::role(&member.read(), now.get()),
     })
@@ -258,6 +261,7 @@ fn Centre(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
         }
     };
     let word = Signal::derive(move || match health.verdict.get().map(|it| it.kind) {
+        _ if health.other_leader.read().is_some() => "Voters up".to_owned(),
         Some("lost" | "refused" | "no-network") => "Last seen up".to_owned(),
         _ if health.is_stale.get() => "Voters reached".to_owned(),
         _ => "Voters up".to_owned(),
@@ -274,6 +278,9 @@ fn Centre(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
     let tenure = Signal::derive(move || {
         let summary = words::tenure(&topology.read(), shared.now.get());
         match (health.verdict.get(), summary.split_once(" leader ")) {
+            (Some(verdict), _) if verdict.kind == "cut-off" => {
+                format!("{} is cut off", words::clipped(&topology.read().serving))
+            }
             (Some(verdict), _) if health.is_stale.get() && verdict.kind != "electing" => {
                 verdict.label
             }

@@ -1,0 +1,51 @@
+//! The verdict on members that were started with different settings.
+
+use super::{HealthVerdict, MemberViews, listed};
+use crate::api::cluster::NodeStatus;
+
+impl MemberViews<'_> {
+    /// Adds differing settings to the verdict on a cluster that takes writes.
+    pub(super) fn warn_of_settings(self, verdict: &mut HealthVerdict) {
+        self.compare(verdict, "-env", |it| it.env.clone());
+        // Older versions report 0, and use 50 ms.
+        self.compare(verdict, "-round-trip", |it| {
+            format!("{}ms", it.round_trip_ms.max(50))
+        });
+        // Serving etcd's API on only some nodes can be intended, so this is no warning.
+        let without = self.reporting(&|it| it.etcd.is_none());
+        if !without.is_empty() && !self.reporting(&|it| it.etcd.is_some()).is_empty() {
+            verdict.headline += &format!(" The etcd API is off on {without}.");
+        }
+    }
+
+    /// Lists the members whose status meets a condition.
+    fn reporting(self, condition: &dyn Fn(&NodeStatus) -> bool) -> String {
+        let names = self.names(&|member| self.status_of(member).is_some_and(condition));
+        listed(&names, "and")
+    }
+
+    fn compare(self, verdict: &mut HealthVerdict, flag: &str, setting: fn(&NodeStatus) -> String) {
+        let mut groups = Vec::new();
+        for status in self
+            .cluster
+            .members
+            .iter()
+            .filter_map(|it| self.status_of(it))
+        {
+            let value = setting(status);
+            let group = format!("{value} on {}", self.reporting(&|it| setting(it) == value));
+            if !groups.contains(&group) {
+                groups.push(group);
+            }
+        }
+        if groups.len() < 2 {
+            return;
+        }
+        if let Some(rest) = verdict.headline.strip_prefix("Healthy: ") {
+            verdict.headline = rest.to_owned();
+        }
+        let problem = format!("The setting {flag} is {}.", groups.join(", but "));
+        let advice = format!("Give all nodes the same {flag}, one restart at a time.");
+        verdict.warn("Settings differ", &problem, &advice);
+    }
+}
