@@ -188,6 +188,8 @@ test('job 8: with a narrow token, no enabled control leads to 403', async (t) =>
   const reader = token('reader', 'status', 'read:users/', 'read:config/');
   const { page, complaints } = await visit(t, 'about:blank', storing(origin, reader));
   const screens = {
+    'keys?key=users/1': 'value-editor',
+    'keys?key=users/cart': 'value-multi',
     'keys?key=users/1&past=open': 'history-restore',
     'keys?space=multi&key=users/cart': 'multi-value',
     'locks?lock=users/lock': 'lock-queue',

@@ -136,6 +136,7 @@ test('KV-6 bytes are shown, taken and replaced as such, never edited as text', a
 
 test('KV-6 without a leader the node shows its own copy, says so, and reads again when there is one', async () => {
   await put('alone', 'mine to see');
+  await put('alone too', 'at once');
   const leader = await cluster.leader();
   const via = cluster.ids.find((id) => id !== leader);
   await cluster.caughtUp(via);
@@ -151,6 +152,12 @@ test('KV-6 without a leader the node shows its own copy, says so, and reads agai
     await editor.fill('a draft');
     await eventually('writes are off', () => page.getByTestId('key-save').isDisabled());
     await page.getByTestId('key-discard').click();
+    await page.getByTestId('bar').waitFor();
+    const asked = [];
+    page.on('request', (request) => asked.push(request.url()));
+    await page.getByTestId('key-row').filter({ hasText: 'too' }).click();
+    await eventually('the next key is open', async () => (await editor.inputValue()) === 'at once');
+    assert.deepEqual(asked.filter((url) => /(key|name)=alone%20too/.test(url) && !url.includes('level=stale')), [], 'no leader is asked');
   } finally {
     for (const id of others) cluster.thaw(id);
   }
@@ -540,6 +547,8 @@ test('G-7 MO the pane breaks no rule of accessibility and fits a telephone, in b
     });
   };
   await page.getByTestId('history-difference').waitFor();
+  await check('history');
+  await page.getByTestId('value-tab').click();
   await check('view');
   await editor.fill('{"a": 3}\n');
   await put('fit', '{\n  "a": 9,\n  "b": 2\n}\n', { type: 'application/json' });

@@ -24,6 +24,20 @@ pub(crate) async fn page(
     Ok((answer.json()?, answer.header("link").is_some()))
 }
 
+/// Returns whether the key is known to exist. Unlike a read, a listing logs no error if it does not.
+pub(crate) async fn exists(key: &str) -> bool {
+    let request = FetchRequest::get(format!("/api/multi/keys?prefix={}&limit=1", escape(key)));
+    let is_first = |keys: Vec<MultiKey>| keys.first().is_some_and(|first| first.key == key);
+    Login::of_tab()
+        .check_listing(ListedNames::Keys, key)
+        .is_ok()
+        && request
+            .send()
+            .await
+            .and_then(|answer| answer.json())
+            .is_ok_and(is_first)
+}
+
 fn target(key: &str) -> String {
     format!("/api/multi/keys?key={}", escape(key))
 }

@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{ErrorCode, KeyHistory, LockInfo, ReadLevel, limits};
+use conclave_shared::{ErrorCode, KeyHistory, LockInfo, ReadLevel, limits, verdict::is_cut_off};
+use leptos::prelude::*;
 
-use super::http::{FetchRequest, HttpReply};
+use super::{
+    Live,
+    http::{FetchRequest, HttpReply},
+};
 use crate::{
     browser::monotonic_ms,
     model::{
@@ -64,8 +68,17 @@ pub(crate) async fn value_at(
 ///
 /// If the node no longer keeps that revision.
 pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, ApiError> {
-    let target = format!("{}&revision={revision}&level=stale", key_id::target(key));
+    let target = format!(
+        "{}&revision={revision}&min_revision={revision}&level=stale",
+        key_id::target(key)
+    );
     record(FetchRequest::get(target).send().await?)
+}
+
+/// Returns whether the node is known to have no leader, so that asking for one only costs time.
+pub(crate) fn is_leader_gone() -> bool {
+    let status = use_context::<Live>().and_then(|live| live.status.get_untracked());
+    status.is_some_and(|status| is_cut_off(&status))
 }
 
 fn is_leaderless(why: &ApiError) -> bool {
@@ -127,16 +140,20 @@ pub(crate) async fn history(
 ) -> Result<KeyHistory, ApiError> {
     let before = before.map_or_else(String::new, |before| format!("&before={before}"));
     let target = format!("{}&history=true&limit={limit}{before}", key_id::target(key));
-    match FetchRequest::get(target.clone()).json().await {
-        Err(why) if is_leaderless(&why) => FetchRequest::get(target + "&level=stale").json().await,
-        other => other,
+    if !is_leader_gone() {
+        match FetchRequest::get(target.clone()).json().await {
+            Err(why) if is_leaderless(&why) => {}
+            other => return other,
+        }
     }
+    FetchRequest::get(target + "&level=stale").json().await
 }
 
 /// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if
 /// nothing was compacted or the request fails.
 pub(crate) async fn oldest(key: &str) -> Option<u64> {
-    let target = format!("{}&revision=1", key_id::target(key));
+    let level = if is_leader_gone() { "&level=stale" } else { "" };
+    let target = format!("{}&revision=1{level}", key_id::target(key));
     match FetchRequest::get(target).send().await {
         Err(ApiError::Refused {
             problem: Some(problem),
@@ -148,6 +165,9 @@ pub(crate) async fn oldest(key: &str) -> Option<u64> {
 
 /// Returns the lock's holder and fencing token; `None` if the lock is free or the request fails.
 pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
+    if is_leader_gone() {
+        return None;
+    }
     // The node refuses names that a key can have, but no lock.
     if name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') || key_id::is_binary(name) {
         return None;

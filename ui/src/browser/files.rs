@@ -2,9 +2,10 @@
 
 use js_sys::futures::JsFuture;
 use leptos::prelude::{document, window};
-use wasm_bindgen::JsCast;
+use wasm_bindgen::{JsCast, closure::Closure};
 use web_sys::{
-    Blob, Event, HtmlAnchorElement, HtmlElement, HtmlInputElement, HtmlTextAreaElement, Url,
+    Blob, DataTransfer, Event, HtmlAnchorElement, HtmlElement, HtmlInputElement,
+    HtmlTextAreaElement, Url,
 };
 
 /// Copies text to the clipboard, even over plain HTTP, where the Clipboard API is unavailable.
@@ -26,6 +27,18 @@ pub(crate) fn copy(text: &str) -> bool {
         .and_then(|element| element.closest("dialog").ok()?);
     drop(dialog.unwrap_or_else(|| body.into()).append_child(&area));
     area.select();
+    // The field has turned every CR into LF, so the event gets the exact text.
+    let exact = text.to_owned();
+    let on_copy = Closure::<dyn FnMut(Event)>::new(move |event: Event| {
+        let set = js_sys::Reflect::get(&event, &"clipboardData".into()).and_then(|data| {
+            data.unchecked_into::<DataTransfer>()
+                .set_data("text/plain", &exact)
+        });
+        if set.is_ok() {
+            event.prevent_default();
+        }
+    });
+    area.set_oncopy(Some(on_copy.as_ref().unchecked_ref()));
     let document: web_sys::HtmlDocument = document().unchecked_into();
     let is_copied = document.exec_command("copy").unwrap_or(false);
     area.remove();

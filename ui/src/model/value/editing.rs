@@ -7,8 +7,9 @@
 use std::sync::Arc;
 
 use super::{
+    json,
     merge::{Chunk, Side, chunks, merged},
-    record::KeyRecord,
+    record::{KeyRecord, RecordStamps},
 };
 use crate::model::news::KeyEvent;
 
@@ -30,9 +31,30 @@ pub enum Draft {
     Text(Arc<str>),
     File {
         name: String,
-        bytes: Arc<[u8]>,
-        content_type: String,
+        content: Arc<KeyRecord>,
     },
+}
+
+impl Draft {
+    #[must_use]
+    pub fn file(name: String, bytes: Vec<u8>, content_type: String) -> Self {
+        let content = KeyRecord::new(bytes, content_type, RecordStamps::default()).into();
+        Self::File { name, content }
+    }
+
+    /// Returns the bytes and the content type that a save over `opened` writes.
+    #[must_use]
+    pub fn content(&self, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
+        let (bytes, content_type) = match (self, opened) {
+            (Self::File { content, .. }, _) => (content.bytes.clone(), &*content.content_type),
+            (Self::Text(text), Some(opened)) => (opened.edited(text), &*opened.content_type),
+            (Self::Text(text), None) if json::is_document(text) => {
+                (text.as_bytes().to_vec(), "application/json")
+            }
+            (Self::Text(text), None) => (text.as_bytes().to_vec(), "text/plain"),
+        };
+        (bytes, content_type.to_owned())
+    }
 }
 
 /// A change to the key that is newer than the opened record.
@@ -89,7 +111,7 @@ pub struct Deletion {
 pub struct EditState {
     pub found: KeyState,
     pub draft: Option<Draft>,
-    /// A draft that "take theirs" or "discard" dropped.
+    /// A draft that "take theirs", "discard" or a file dropped.
     pub dropped: Option<Draft>,
     pub change: Option<RemoteEdit>,
     pub saving: SaveState,
@@ -126,7 +148,7 @@ impl EditState {
     pub fn text(&self) -> Option<&str> {
         match (&self.draft, &self.found) {
             (Some(Draft::Text(text)), _) => Some(text),
-            (Some(Draft::File { .. }), _) => None,
+            (Some(Draft::File { content, .. }), _) => content.text(),
             (None, KeyState::Present(record)) => record.text(),
             (None, KeyState::Absent(_)) => Some(""),
             (None, _) => None,
@@ -274,13 +296,23 @@ impl EditState {
             KeyState::Loading | KeyState::Failed(_) => None,
         };
         let is_opened = opened == Some(text);
-        self.draft = (!is_opened).then(|| Draft::Text(text.into()));
+        self.draft = match self.draft.take() {
+            // An edited file keeps its own line endings and type.
+            Some(Draft::File { name, content }) => Some(Draft::file(
+                name,
+                content.edited(text),
+                content.content_type.clone(),
+            )),
+            _ => (!is_opened).then(|| Draft::Text(text.into())),
+        };
         self.settle();
     }
 
-    /// Takes a file as the draft.
+    /// Takes a file as the draft. Typed text can be fetched back.
     pub fn chose(&mut self, draft: Draft) {
-        self.draft = Some(draft);
+        if let Some(typed @ Draft::Text(_)) = self.draft.replace(draft) {
+            self.dropped = Some(typed);
+        }
         self.settle();
     }
 
@@ -293,8 +325,10 @@ impl EditState {
 
     /// Discards the draft; [`EditState::fetch_back`] restores it.
     pub fn discard(&mut self) {
-        if let Some(draft) = self.draft.take() {
-            self.dropped = Some(draft);
+        match (self.draft.take(), &self.dropped) {
+            // A file can be chosen again, so it does not push out typed text.
+            (None, _) | (Some(Draft::File { .. }), Some(Draft::Text(_))) => {}
+            (draft, _) => self.dropped = draft,
         }
         self.compared = None;
         self.settle();
@@ -307,13 +341,13 @@ impl EditState {
         }
     }
 
-    /// Records that `draft` was saved as `record`.
+    /// Records that `draft` was saved as `record`; without a draft, only the TTL was written.
     pub fn saved(&mut self, record: Arc<KeyRecord>, draft: Option<&Draft>) {
         let revision = record.revision;
         self.found = KeyState::Present(record);
         self.saving = SaveState::Idle;
         self.compared = None;
-        self.dropped = None;
+        self.dropped.take_if(|_| draft.is_some());
         self.deleted = None;
         self.change = self
             .change
@@ -417,7 +451,7 @@ impl EditState {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::record::RecordStamps, *};
+    use super::*;
 
     fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
         let stamps = RecordStamps {
@@ -533,6 +567,25 @@ mod tests {
             editing.change.as_ref().map(|c| (c.event, c.revision)),
             Some((KeyEvent::Delete, 9))
         );
+    }
+
+    #[test]
+    fn a_file_is_edited_and_checked_as_text_and_costs_no_typed_text() {
+        let file = |bytes: &[u8]| Draft::file("f".to_owned(), bytes.to_vec(), "a/b".to_owned());
+        let loss = |editing: &EditState| editing.opened().unwrap().json_loss(editing.text());
+        let mut editing = opened("{}", 5);
+        editing.typed("mine");
+        editing.chose(file(b"[1,\r\n"));
+        assert_eq!(editing.text(), Some("[1,\n"));
+        assert!(loss(&editing).is_some());
+        editing.typed("[1,\n2]");
+        assert_eq!(editing.draft, Some(file(b"[1,\r\n2]")));
+        assert_eq!(loss(&editing), None);
+        editing.chose(file(b"\xff"));
+        assert!(loss(&editing).is_some());
+        editing.discard();
+        editing.fetch_back();
+        assert_eq!(editing.text(), Some("mine"));
     }
 
     #[test]

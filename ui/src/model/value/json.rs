@@ -14,6 +14,14 @@ pub struct JsonError {
     pub what: &'static str,
 }
 
+impl JsonError {
+    /// Describes the error and its position.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        format!("Line {}, column {}: {}.", self.line, self.column, self.what)
+    }
+}
+
 /// Validates JSON syntax.
 ///
 /// # Errors

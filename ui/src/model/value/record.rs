@@ -1,6 +1,6 @@
 //! A fetched value and its detected format.
 
-use super::{binary, json};
+use super::{binary, json, line_ends};
 
 /// A value's format, guessed from its bytes and content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,12 +25,11 @@ impl ValueKind {
     }
 }
 
-/// A text's line endings, restored on save because a browser's text field uses only `\n`.
+/// A text's line endings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LineEndings {
     Lf,
     CrLf,
-    /// Mixed line endings, normalised to `\n` when the text is edited.
     Mixed,
 }
 
@@ -97,7 +96,7 @@ impl KeyRecord {
             }
         };
         let ends = raw.map_or(LineEndings::Lf, ends);
-        let text = raw.map(shown);
+        let text = raw.map(line_ends::shown);
         Self {
             content_type,
             revision: stamps.revision,
@@ -130,6 +129,23 @@ impl KeyRecord {
         self.ends
     }
 
+    /// Returns the bytes for an edit of [`Self::text`], with this value's line endings.
+    #[must_use]
+    pub fn edited(&self, text: &str) -> Vec<u8> {
+        let original = text_of(&self.bytes, &self.content_type);
+        line_ends::written(text, original.unwrap_or_default()).into_bytes()
+    }
+
+    /// Says what is wrong if a text, or binary data, would replace this JSON with something else.
+    #[must_use]
+    pub fn json_loss(&self, new: Option<&str>) -> Option<String> {
+        match new {
+            _ if self.guess != ValueKind::Json => None,
+            Some(text) => Some(json::check(text).err()?.sentence()),
+            None => Some("The file is not text.".to_owned()),
+        }
+    }
+
     /// Returns the remaining TTL; 0 once it has elapsed.
     #[must_use]
     pub fn ttl_left_ms(&self, now_ms: u64) -> Option<u64> {
@@ -151,8 +167,7 @@ pub fn text_of<'a>(bytes: &'a [u8], content_type: &str) -> Option<&'a str> {
 }
 
 /// Detects the line endings of a text.
-#[must_use]
-pub fn ends(text: &str) -> LineEndings {
+fn ends(text: &str) -> LineEndings {
     let all = text.matches('\n').count();
     let with_return = text.matches("\r\n").count();
     let returns = text.matches('\r').count();
@@ -160,24 +175,6 @@ pub fn ends(text: &str) -> LineEndings {
         (0, _) => LineEndings::Lf,
         (returns, pairs) if returns == pairs && pairs == all => LineEndings::CrLf,
         _ => LineEndings::Mixed,
-    }
-}
-
-/// Normalises line endings to `\n` for a text field.
-fn shown(text: &str) -> String {
-    if text.contains('\r') {
-        text.replace("\r\n", "\n").replace('\r', "\n")
-    } else {
-        text.to_owned()
-    }
-}
-
-/// Restores the value's line endings in edited text.
-#[must_use]
-pub fn written(text: &str, ends: LineEndings) -> String {
-    match ends {
-        LineEndings::CrLf => text.replace('\n', "\r\n"),
-        LineEndings::Lf | LineEndings::Mixed => text.to_owned(),
     }
 }
 
@@ -247,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn line_ends_come_back_as_they_were() {
+    fn line_endings_are_named_and_normalised() {
         for (bytes, expected) in [
             ("a\nb", LineEndings::Lf),
             ("a\r\nb\r\n", LineEndings::CrLf),
@@ -257,9 +254,6 @@ mod tests {
             let record = record(bytes.as_bytes(), "text/plain");
             assert_eq!(record.ends(), expected, "{bytes:?}");
             assert!(!record.text().unwrap().contains('\r'));
-            if expected != LineEndings::Mixed {
-                assert_eq!(written(record.text().unwrap(), record.ends()), bytes);
-            }
         }
     }
 

@@ -3,7 +3,7 @@
 use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 
-use super::state::Keys;
+use super::{state::Keys, value::forms::FormDrafts};
 use crate::{
     api::{
         self, Login,
@@ -11,6 +11,7 @@ use crate::{
     },
     browser::{focus, pause, spawn},
     model::{
+        invisible::visible,
         key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
@@ -43,11 +44,19 @@ struct CreateForm {
 
 #[component]
 pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
+    let [typed_name, value, ttl] = expect_context::<FormDrafts>().new_key;
+    let note = if value.read_untracked().is_empty() {
+        typed_name.set(name);
+        ttl.set(String::new());
+        ""
+    } else {
+        "This is your unsaved draft. Cancel discards it."
+    };
     let form = CreateForm {
         keys,
-        name: RwSignal::new(name),
-        value: RwSignal::default(),
-        ttl: RwSignal::default(),
+        name: typed_name,
+        value,
+        ttl,
         offered: RwSignal::default(),
         exists: RwSignal::default(),
         message: RwSignal::default(),
@@ -58,7 +67,6 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
         form.exists.set(0);
         spawn(form.look_up(form.name.get()));
     });
-    let close = move || keys.creating.set(None);
     let is_off =
         move || form.is_busy.get() || form.exists.get() > 0 || form.name_problem().is_some();
     let submit = move |event: web_sys::SubmitEvent| {
@@ -66,9 +74,10 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
         form.create();
     };
     view! {
-        <Dialog label="New key" on_close=close>
+        <Dialog label="New key" on_close=move || form.close()>
             <form novalidate on:submit=submit>
                 <h2>"New key"</h2>
+                <Line class="hint" text=note />
                 <NameField form />
                 <label class="field">
                     <span class="label">"Value"</span>
@@ -77,6 +86,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                         data-testid="key-value"
                         rows="5"
                         spellcheck="false"
+                        prop:value=move || value.get()
                         on:input=move |event| form.value.set(event_target_value(&event))
                     ></textarea>
                 </label>
@@ -90,7 +100,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 />
                 <Line class="danger" id="create-said" testid="create-said" role="status" text=form.message />
                 <div class="dialog-actions">
-                    <Button label="Cancel" on_click=close />
+                    <Button label="Cancel" on_click=move || form.cancel() />
                     <Button class="primary" testid="key-create" label="Create key" writes=true off=move || is_off().then(String::new) />
                 </div>
             </form>
@@ -111,7 +121,7 @@ fn NameField(form: CreateForm) -> impl IntoView {
             form.name.set(name.get_untracked());
             focus("[data-testid=key-name]");
         };
-        view! { <Button class="mono keys-offer" testid="key-offer" label=name on_click=take /> }
+        view! { <Button class="mono keys-offer" testid="key-offer" label=move || visible(&name.read()) on_click=take /> }
     };
     view! {
         <div class="field">
@@ -155,12 +165,24 @@ impl CreateForm {
         self.offered.set(names);
     }
 
-    /// Closes the dialog and opens a key.
+    /// Closes the dialog and opens a key's value.
     fn open(self, name: &str) {
-        self.keys
-            .route
-            .open("key", Some(&key_id::of(name.as_bytes())));
+        let (route, key) = (self.keys.route, key_id::of(name.as_bytes()));
+        let address = route.address.get_untracked().with("past", None);
+        route.go(&address.with("key", Some(&key)), false);
+        self.close();
+    }
+
+    fn close(self) {
+        if !self.value.read_untracked().is_empty() && !self.is_busy.get_untracked() {
+            toast("Draft kept. \"New key\" opens it again.");
+        }
         self.keys.creating.set(None);
+    }
+
+    fn cancel(self) {
+        self.value.set(String::new());
+        self.close();
     }
 
     fn create(self) {
@@ -187,7 +209,7 @@ impl CreateForm {
         self.is_busy.set(true);
         self.message.set(String::new());
         // The write goes on if the dialog is closed, and then reports by a toast.
-        self.keys.scope.spawn(async move {
+        expect_context::<FormDrafts>().scope.spawn(async move {
             let phase = move |phase: WritePhase| {
                 if phase != WritePhase::Sent {
                     self.message
@@ -200,6 +222,9 @@ impl CreateForm {
                 Ok(answer) => {
                     let revision = answer.number("conclave-revision").unwrap_or_default();
                     toast(format!("Created {name} at revision {}", grouped(revision)));
+                    if self.value.get_untracked() == value {
+                        self.value.set(String::new());
+                    }
                     if is_open {
                         self.open(&name);
                     }

@@ -10,7 +10,7 @@ use leptos::prelude::*;
 use super::{Pane, Spaces};
 use crate::{
     api::{Live, Login, multi},
-    model::{access::ListedNames, text::count},
+    model::{access::ListedNames, invisible::visible, text::count},
     parts::{Button, Check, Field, Line, ProblemBox, Rows, Span, Title, ViewState},
 };
 
@@ -86,7 +86,7 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
                     aria-current=move || (selected.get() == Some(key())).then_some("true")
                     href=move || route.link("key", Some(&key()))
                 >
-                    <Span class="mono cut" text=key />
+                    <Span class="mono cut" text=move || visible(&key()) />
                     <span class="badge" data-tone="warn" hidden=move || values().is_none()>{values}</span>
                 </a>
             </li>

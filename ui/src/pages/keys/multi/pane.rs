@@ -10,8 +10,21 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login, multi},
-    browser::{TaskScope, from_base64, spawn},
-    model::{connection::StreamStatus, text::size, value::record},
+    browser::{after, focus, from_base64, spawn},
+    model::{
+        connection::StreamStatus,
+        invisible,
+        text::size,
+        value::{
+            line_ends,
+            record::{KeyRecord, RecordStamps},
+        },
+    },
+    pages::keys::value::{
+        focus::keep_focus,
+        forms::{FormDrafts, MultiDraft},
+        questions::{json_warning, warning},
+    },
     parts::{Age, Button, Dialog, Line, ProblemBox, toast},
 };
 
@@ -19,47 +32,29 @@ use crate::{
 #[derive(Clone, Copy)]
 struct MultiEditor {
     key: StoredValue<String>,
-    /// The scope of writes, which outlive their button.
-    scope: TaskScope,
+    drafts: FormDrafts,
     shown: RwSignal<Option<MultiKey>>,
-    /// The text being edited, and its content type.
-    draft: RwSignal<Option<(String, String)>>,
+    /// A confirmation is open: of invalid JSON if there is a draft, else of the deletion.
     is_asking: RwSignal<bool>,
     is_busy: RwSignal<bool>,
     problem: RwSignal<String>,
     /// The reason why writes are disabled. They need no majority.
+    refusal: Signal<Option<String>>,
+    /// The same, or an empty reason during a write.
     off: Signal<Option<String>>,
 }
 
 #[component]
 pub(super) fn MultiPane(key: String, hash: Memo<Option<String>>) -> impl IntoView {
-    let (live, name, is_busy) = (
-        Live::from_context(),
-        StoredValue::new(key.clone()),
-        RwSignal::new(false),
-    );
-    let refusal = move || {
-        let is_read_only = live.status.get().is_some_and(|status| status.read_only);
-        let is_off = is_read_only || live.connection.get() != StreamStatus::Live;
-        let denied = Login::of_tab().lacks(Permission::Write(&name.read_value()));
-        denied.or_else(|| live.writes_off.get().filter(|_| is_off))
-    };
-    let editor = MultiEditor {
-        key: name,
-        scope: TaskScope::current(),
-        shown: RwSignal::new(None),
-        draft: RwSignal::new(None),
-        is_asking: RwSignal::new(false),
-        is_busy,
-        problem: RwSignal::default(),
-        off: Signal::derive(move || refusal().or_else(|| is_busy.get().then(String::new))),
-    };
+    let editor = MultiEditor::new(&key);
+    let has_draft = Memo::new(move |_| editor.draft().is_some());
+    keep_focus("#value-key", Box::new(move || editor.shown.track()));
     // The values stay as they are while the user decides.
-    let is_deciding = Memo::new(move |_| editor.draft.read().is_some() || editor.is_asking.get());
+    let is_deciding = Memo::new(move |_| has_draft.get() || editor.is_asking.get());
     Effect::new(move || {
         hash.with(|_| ());
         if !is_deciding.get() {
-            spawn(editor.read());
+            spawn(editor.read(editor.key.get_value()));
         }
     });
     let values = Memo::new(move |_| editor.shown.get().map(|shown| shown.values));
@@ -72,19 +67,15 @@ pub(super) fn MultiPane(key: String, hash: Memo<Option<String>>) -> impl IntoVie
     };
     let card = move |value| view! { <ValueCard editor value /> };
     let is_absent = move || values.get().is_some_and(|values| values.is_empty());
-    let create = move || {
-        editor
-            .draft
-            .set(Some((String::new(), "text/plain".to_owned())))
-    };
+    let create = move || editor.edit("", "text/plain");
     view! {
         <section class="value" data-testid="multi-pane" aria-labelledby="value-key">
-            <h2 class="value-key mono" id="value-key"><bdi>{key}</bdi></h2>
+            <h2 class="value-key mono" id="value-key" tabindex="-1"><bdi>{invisible::visible(&key)}</bdi></h2>
             <Line testid="multi-summary" role="status" text=summary />
-            <Line class="hint" testid="why-off" text=move || refusal().unwrap_or_default() />
+            <Line class="hint" testid="why-off" text=move || editor.refusal.get().unwrap_or_default() />
             <ProblemBox text=editor.problem />
             <div class="multi-values">{move || values.get().unwrap_or_default().into_iter().map(card).collect_view()}</div>
-            <Show when=move || editor.draft.read().is_some()>
+            <Show when=move || has_draft.get()>
                 <DraftForm editor />
             </Show>
             <div class="value-actions" hidden=move || is_deciding.get()>
@@ -99,7 +90,7 @@ pub(super) fn MultiPane(key: String, hash: Memo<Option<String>>) -> impl IntoVie
                 />
             </div>
             <Show when=move || editor.is_asking.get()>
-                <DeleteQuestion editor />
+                <MultiQuestion editor />
             </Show>
         </section>
     }
@@ -119,8 +110,15 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
     };
     let facts = format!("{}, {content_type}, written ", size(bytes.len() as u64));
     let content = (bytes, content_type.clone());
-    let draft = text.clone().map(|text| (text, content_type));
-    let is_binary = draft.is_none();
+    let (is_binary, original) = (text.is_none(), text.clone().unwrap_or_default());
+    let note = invisible::note(&original);
+    let off = Signal::derive(move || {
+        let draft = editor.draft().filter(MultiDraft::is_changed);
+        editor
+            .off
+            .get()
+            .or_else(|| draft.map(|_| "Save or discard your changes first.".to_owned()))
+    });
     let is_only = move || {
         editor
             .shown
@@ -131,10 +129,10 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
     view! {
         <div class="multi-value" data-testid="multi-value">
             <pre class="value-hex" tabindex="0" role="group" aria-label="Value">{text.unwrap_or("(binary)".to_owned())}</pre>
-            <p class="hint">{facts} <Age moment_ms=written_ms /></p>
+            <p class="hint">{facts} <Age moment_ms=written_ms /> ". " {note}</p>
             <div class="value-actions">
-                <Button label="Keep this" testid="multi-keep" hidden=is_only off=editor.off on_click=move || editor.write(Some(content.clone())) />
-                <Button label="Edit" testid="multi-edit" hidden=is_binary off=editor.off on_click=move || editor.draft.set(draft.clone()) />
+                <Button label="Keep this" testid="multi-keep" hidden=is_only off on_click=move || editor.write(Some(content.clone())) />
+                <Button label="Edit" testid="multi-edit" hidden=is_binary off on_click=move || editor.edit(&original, &content_type) />
             </div>
         </div>
     }
@@ -142,12 +140,20 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
 
 #[component]
 fn DraftForm(editor: MultiEditor) -> impl IntoView {
-    let (text, content_type) = editor.draft.get_untracked().unwrap_or_default();
-    let ends = record::ends(&text);
-    let typed = RwSignal::new(text);
     let save = move || {
-        let text = record::written(&typed.get_untracked().replace("\r\n", "\n"), ends);
-        editor.write(Some((text.into_bytes(), content_type.clone())));
+        if editor.json_loss().is_some() {
+            editor.is_asking.set(true);
+        } else {
+            editor.save();
+        }
+    };
+    let typed = move |event: web_sys::Event| {
+        let draft = untrack(|| editor.draft());
+        let typed = event_target_value(&event);
+        editor.keep(
+            &editor.key.get_value(),
+            draft.map(|draft| MultiDraft { typed, ..draft }),
+        );
     };
     view! {
         <label class="field">
@@ -157,37 +163,129 @@ fn DraftForm(editor: MultiEditor) -> impl IntoView {
                 data-testid="multi-editor"
                 rows="8"
                 spellcheck="false"
-                prop:value=move || typed.get()
-                on:input=move |event| typed.set(event_target_value(&event))
+                readonly=move || editor.is_busy.get()
+                prop:value=move || editor.draft().map(|draft| draft.typed).unwrap_or_default()
+                on:input=typed
             ></textarea>
         </label>
         <div class="value-actions">
             <Button class="primary" label="Save" testid="multi-save" off=editor.off on_click=save />
-            <Button label="Discard changes" on_click=move || editor.draft.set(None) />
+            <Button label="Discard changes" on_click=move || editor.keep(&editor.key.get_value(), None) />
         </div>
     }
 }
 
 #[component]
-fn DeleteQuestion(editor: MultiEditor) -> impl IntoView {
+fn MultiQuestion(editor: MultiEditor) -> impl IntoView {
     let close = move || editor.is_asking.set(false);
+    let (label, body) = if let Some(fault) = editor.json_loss() {
+        ("Save anyway", json_warning(fault))
+    } else {
+        let text = "The values shown are deleted, and multi-master keys have no history.";
+        (
+            "Delete key",
+            warning(
+                "Delete this key?",
+                text.to_owned(),
+                "A value written meanwhile stays.",
+            ),
+        )
+    };
+    let is_save = untrack(|| editor.draft()).is_some();
+    let confirm = move || {
+        if is_save {
+            editor.save()
+        } else {
+            editor.write(None)
+        }
+    };
     view! {
         <Dialog label="Please confirm" on_close=close>
-            <h2>"Delete this key?"</h2>
-            <p>"The values shown are deleted, and multi-master keys have no history. A value written meanwhile stays."</p>
+            {body}
             <div class="dialog-actions">
                 <Button label="Cancel" on_click=close />
-                <Button class="danger-button" label="Delete key" testid="confirm" off=editor.off on_click=move || editor.write(None) />
+                <Button class="danger-button" label testid="confirm" off=editor.off on_click=confirm />
             </div>
         </Dialog>
     }
 }
 
 impl MultiEditor {
-    async fn read(self) {
-        match multi::key(&self.key.get_value()).await {
-            Ok(found) => self.shown.set(Some(found)),
-            Err(why) => self.problem.set(why.sentence()),
+    fn new(key: &str) -> Self {
+        let (live, name, is_busy) = (
+            Live::from_context(),
+            StoredValue::new(key.to_owned()),
+            RwSignal::new(false),
+        );
+        let refusal = move || {
+            let is_read_only = live.status.get().is_some_and(|status| status.read_only);
+            let is_off = is_read_only || live.connection.get() != StreamStatus::Live;
+            let denied = Login::of_tab().lacks(Permission::Write(&name.read_value()));
+            denied.or_else(|| live.writes_off.get().filter(|_| is_off))
+        };
+        let editor = Self {
+            key: name,
+            drafts: expect_context(),
+            shown: RwSignal::new(None),
+            is_asking: RwSignal::new(false),
+            is_busy,
+            problem: RwSignal::default(),
+            refusal: Signal::derive(refusal),
+            off: Signal::derive(move || refusal().or_else(|| is_busy.get().then(String::new))),
+        };
+        editor.drafts.multi.write().retain(MultiDraft::is_changed);
+        editor
+            .shown
+            .set(untrack(|| editor.draft()).map(|draft| draft.seen));
+        editor
+    }
+
+    fn draft(self) -> Option<MultiDraft> {
+        let (key, all) = (self.key.try_get_value()?, self.drafts.multi.read());
+        all.iter().find(|draft| draft.seen.key == key).cloned()
+    }
+
+    /// Replaces or ends a key's draft, also after the pane was closed.
+    fn keep(self, key: &str, draft: Option<MultiDraft>) {
+        let mut all = self.drafts.multi.write();
+        all.retain(|other| other.seen.key != key);
+        all.extend(draft);
+    }
+
+    fn edit(self, original: &str, content_type: &str) {
+        let draft = self.shown.get_untracked().map(|seen| MultiDraft {
+            seen,
+            original: original.to_owned(),
+            content_type: content_type.to_owned(),
+            typed: line_ends::shown(original),
+        });
+        self.keep(&self.key.get_value(), draft);
+        after(0, || {
+            focus("[data-testid=multi-editor]");
+        });
+    }
+
+    fn json_loss(self) -> Option<String> {
+        let draft = untrack(|| self.draft())?;
+        KeyRecord::new(
+            draft.original.into(),
+            draft.content_type,
+            RecordStamps::default(),
+        )
+        .json_loss(Some(&draft.typed))
+    }
+
+    fn save(self) {
+        if let Some(draft) = untrack(|| self.draft()) {
+            let text = line_ends::written(&draft.typed, &draft.original);
+            self.write(Some((text.into_bytes(), draft.content_type)));
+        }
+    }
+
+    async fn read(self, key: String) {
+        match multi::key(&key).await {
+            Ok(found) => drop(self.shown.try_set(Some(found))),
+            Err(why) => drop(self.problem.try_set(why.sentence())),
         }
     }
 
@@ -203,12 +301,13 @@ impl MultiEditor {
         } else {
             "Deleted."
         };
-        self.scope.spawn(async move {
+        self.drafts.scope.spawn(async move {
             match multi::write(&key, context, content).await {
                 Ok(()) => {
                     toast(done);
-                    self.draft.set(None);
+                    self.keep(&key, None);
                 }
+                Err(why) if self.problem.is_disposed() => toast(format!("Writing {key}: {why}")),
                 Err(why) if why.may_be_applied() => {
                     self.problem.set(format!(
                         "{why} The values below were read again: check whether yours is among them."
@@ -216,9 +315,9 @@ impl MultiEditor {
                 }
                 Err(why) => self.problem.set(why.sentence()),
             }
-            self.is_asking.set(false);
-            self.read().await;
-            self.is_busy.set(false);
+            self.is_asking.try_set(false);
+            self.read(key).await;
+            self.is_busy.try_set(false);
         });
     }
 }

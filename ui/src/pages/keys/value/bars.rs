@@ -8,7 +8,7 @@ use crate::{
     model::{
         news::KeyEvent,
         text::{age, grouped},
-        value::editing::{EditState, KeyState, RemoteEdit, SaveState},
+        value::editing::{Draft, EditState, KeyState, RemoteEdit, SaveState},
     },
     parts::{Button, Span, ViewState},
 };
@@ -114,7 +114,8 @@ fn UndoBars(work: KeyEditor) -> impl IntoView {
             .map(|_| "Deleted. You can undo this for ".to_owned())
     });
     let dropped = of(|state| {
-        (state.dropped.is_some() && state.draft.is_none()).then(|| "Unsaved draft kept.".to_owned())
+        let is_typing = matches!(state.draft, Some(Draft::Text(_)));
+        (state.dropped.is_some() && !is_typing).then(|| "Unsaved draft kept.".to_owned())
     });
     view! {
                 <Bar tone="warn" testid="value-deleted" text=deleted ticking=left>

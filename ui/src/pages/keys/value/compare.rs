@@ -63,7 +63,7 @@ pub(super) fn Compare(work: KeyEditor) -> impl IntoView {
 /// Compares binary values by size.
 fn sizes(state: &EditState, compared: &DraftMerge) -> impl IntoView + use<> {
     let yours = state.draft.as_ref().map(|draft| match draft {
-        Draft::File { bytes, .. } => bytes.len(),
+        Draft::File { content, .. } => content.bytes.len(),
         Draft::Text(text) => text.len(),
     });
     let [opened, theirs] =

@@ -1,14 +1,15 @@
 //! The value itself: as text that can be edited, or as bytes.
 
+use conclave_shared::plan::PlanValue;
 use leptos::prelude::*;
 use web_sys::Event;
 
-use super::{PaneQuestion, PaneState, editors::KeyEditor, text_area::TextArea};
+use super::{editors::KeyEditor, questions::PaneQuestion, text_area::TextArea, write};
 use crate::{
     api::{Login, write::USER_NAME},
     browser::{chosen_file, download, spawn, store, stored},
     model::{
-        key_id,
+        invisible, key_id,
         text::size,
         value::{
             binary,
@@ -18,7 +19,7 @@ use crate::{
             record::{KeyRecord, ValueKind, beginning},
         },
     },
-    parts::{Button, Field, Line, ViewState, WhyOff, toast},
+    parts::{Button, Field, Line, ValueDiff, ViewState, WhyOff, toast},
 };
 
 /// Values larger than this many bytes are initially shown truncated.
@@ -111,10 +112,10 @@ impl ValueMode {
 
 /// Shows the value and its actions.
 #[component]
-pub(super) fn Editor(pane: PaneState) -> impl IntoView {
-    let (work, chosen) = (pane.work, ViewState::from_context().param("view"));
+pub(super) fn Editor(work: KeyEditor) -> impl IntoView {
+    let chosen = ViewState::from_context().param("view");
     let mode = Memo::new(move |_| ValueMode::of(&work.state.read(), chosen.read().as_deref()));
-    let (is_all, is_formatted) = (RwSignal::new(false), RwSignal::new(false));
+    let [is_all, is_formatted, is_diff]: [RwSignal<bool>; 3] = Default::default();
     let length = move || shown_bytes(&work.state.read()).len();
     let is_part = Memo::new(move |_| !is_all.get() && length() > WHOLE_WITHIN);
     let is_json = Memo::new(move |_| mode.get() == ValueMode::Json);
@@ -140,16 +141,16 @@ pub(super) fn Editor(pane: PaneState) -> impl IntoView {
         }
     });
     let file = move || match &work.state.read().draft {
-        Some(Draft::File { name, bytes, .. }) => {
+        Some(Draft::File { name, content }) => {
             format!(
                 "{name}, {}, replaces the value when you save.",
-                size(bytes.len() as u64)
+                size(content.bytes.len() as u64)
             )
         }
         _ => String::new(),
     };
     view! {
-        <div class="value-editor-frame">
+        <div class="value-editor-frame" data-diff=move || is_diff.get()>
             <div class="toolbar">
                 <ModeSwitch work mode />
                 <FormatButton work is_json is_formatted />
@@ -158,14 +159,15 @@ pub(super) fn Editor(pane: PaneState) -> impl IntoView {
             <Show when=move || mode.get().is_editable() fallback=move || view! { <ByteView work mode is_part /> }>
                 <TextArea work text is_json is_part fault />
             </Show>
+            <Line class="hint" testid="value-invisible" text=move || if is_part.get() { String::new() } else { invisible::note(&text.read()) } />
             <p class="value-part" hidden=move || !is_part.get()>
                 {move || if mode.get().is_editable() { "Showing the first 64 KiB. To edit: " } else { "Showing only the beginning. " }}
                 <Button testid="load-all" label=move || format!("Load all ({})", size(length() as u64)) on_click=move || is_all.set(true) />
             </p>
-            <Line class="value-fault" id="value-fault" testid="value-fault" role="status" text=move || fault.read().as_ref().map(position).unwrap_or_default() />
-            <Actions pane />
+            {move || is_diff.get().then(|| changes(&work.state.read())).flatten()}
+            <Line class="value-fault" id="value-fault" testid="value-fault" role="status" text=move || fault.read().as_ref().map(JsonError::sentence).unwrap_or_default() />
+            <Actions work is_diff />
             <WhyOff denied=move || work.denied() />
-            <NameQuestion />
         </div>
     }
 }
@@ -189,7 +191,8 @@ fn ModeSwitch(work: KeyEditor, mode: Memo<ValueMode>) -> impl IntoView {
 fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl IntoView {
     let dump = move || {
         let state = work.state.read();
-        let bytes = shown_bytes(&state);
+        let draft = state.draft.as_ref().map(|it| it.content(state.opened()).0);
+        let bytes = draft.as_deref().unwrap_or_else(|| shown_bytes(&state));
         let most = if is_part.get() { PART } else { usize::MAX };
         let part = &bytes[..most.min(bytes.len())];
         let text = match mode.get() {
@@ -223,19 +226,26 @@ fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl
     }
 }
 
-/// Describes a JSON syntax error and its position.
-pub(super) fn position(fault: &JsonError) -> String {
-    format!(
-        "Line {}, column {}: {}.",
-        fault.line, fault.column, fault.what
-    )
+/// Shows what a save would change.
+fn changes(state: &EditState) -> Option<AnyView> {
+    let new = Some(state.draft.as_ref()?.content(state.opened()));
+    let old = state
+        .opened()
+        .map(|it| (it.bytes.clone(), it.content_type.clone()));
+    let value = |(bytes, content_type)| PlanValue {
+        bytes,
+        content_type,
+        ..PlanValue::default()
+    };
+    let (old, new) = (old.map(value), new.map(value));
+    Some(view! { <ValueDiff old new /> }.into_any())
 }
 
 /// Returns the bytes of the draft, or else of the opened value.
 fn shown_bytes(state: &EditState) -> &[u8] {
     match (&state.draft, state.opened()) {
         (Some(Draft::Text(text)), _) => text.as_bytes(),
-        (Some(Draft::File { bytes, .. }), _) => bytes,
+        (Some(Draft::File { content, .. }), _) => &content.bytes,
         (None, Some(record)) => &record.bytes,
         (None, None) => &[],
     }
@@ -253,7 +263,7 @@ fn FormatButton(
         .state
         .with_untracked(|state| state.text().map(json::format))
     {
-        Some(Err(fault)) => toast(format!("Not formatted. {}", position(&fault))),
+        Some(Err(fault)) => toast(format!("Not formatted. {}", fault.sentence())),
         Some(Ok(text)) if untrack(has_draft) => work.edit(|state| state.typed(&text)),
         _ => is_formatted.set(!is_formatted.get_untracked()),
     };
@@ -269,9 +279,13 @@ fn FormatButton(
 }
 
 #[component]
-fn Actions(pane: PaneState) -> impl IntoView {
-    let work = pane.work;
+fn Actions(work: KeyEditor, is_diff: RwSignal<bool>) -> impl IntoView {
     let is_clean = move || work.state.read().draft.is_none();
+    Effect::new(move || {
+        if is_clean() {
+            is_diff.set(false);
+        }
+    });
     let is_absent = move || work.state.read().opened().is_none();
     let save_file = move || {
         if let Some(record) = work.state.read_untracked().opened() {
@@ -284,18 +298,12 @@ fn Actions(pane: PaneState) -> impl IntoView {
     let choose = move |event: Event| {
         spawn(async move {
             if let Some(file) = chosen_file(event, FILE_BYTES).await {
-                let content_type = match file.content_type.is_empty() {
-                    true => "application/octet-stream".to_owned(),
-                    false => file.content_type,
+                let content_type = if file.content_type.is_empty() {
+                    "application/octet-stream".to_owned()
+                } else {
+                    file.content_type
                 };
-                let (name, bytes) = (file.name, file.bytes.into());
-                work.update(|state| {
-                    state.chose(Draft::File {
-                        name,
-                        bytes,
-                        content_type,
-                    })
-                });
+                work.update(|state| state.chose(Draft::file(file.name, file.bytes, content_type)));
             }
         });
     };
@@ -308,7 +316,13 @@ fn Actions(pane: PaneState) -> impl IntoView {
                 label=move || if is_absent() { "Create key" } else { "Save" }
                 writes=true
                 off=move || work.write_off().or_else(|| is_clean().then(|| "No changes to save.".to_owned()))
-                on_click=move || pane.save()
+                on_click=move || write::save(work)
+            />
+            <Button
+                label=move || if is_diff.get() { "Back to editing" } else { "Show changes" }
+                testid="value-changes"
+                hidden=is_clean
+                on_click=move || is_diff.set(!is_diff.get_untracked())
             />
             <Button label="Discard changes" testid="key-discard" hidden=is_clean on_click=move || work.edit(EditState::discard) />
             <label class="button value-replace" hidden=move || work.is_read_only()>
@@ -322,7 +336,7 @@ fn Actions(pane: PaneState) -> impl IntoView {
                 hidden=is_absent
                 writes=true
                 off=move || work.write_off()
-                on_click=move || pane.question.set(Some(PaneQuestion::Delete))
+                on_click=move || work.ask(PaneQuestion::Delete)
             />
         </div>
     }
@@ -330,7 +344,7 @@ fn Actions(pane: PaneState) -> impl IntoView {
 
 /// Asks once for the name under which changes appear. On a secured cluster, the token has a name.
 #[component]
-fn NameQuestion() -> impl IntoView {
+pub(super) fn NameQuestion() -> impl IntoView {
     let (name, is_asked) = (
         RwSignal::new(String::new()),
         RwSignal::new(stored(USER_NAME).is_none()),

@@ -1,13 +1,14 @@
 //! Editing state per key. Drafts and in-flight writes outlive the pane, so they survive a visit to
 //! another key or screen.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use conclave_shared::{ReadLevel, api::access::Permission};
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::BeforeUnloadEvent;
 
+use super::{forms::FormDrafts, questions::PaneQuestion};
 use crate::{
     api::{
         Live, Login,
@@ -17,7 +18,10 @@ use crate::{
     model::{
         key_id,
         news::{KeyEvent, LiveEvent},
-        value::editing::{EditState, KeyState, RemoteEdit},
+        value::{
+            editing::{EditState, KeyState, RemoteEdit},
+            record::KeyRecord,
+        },
     },
     parts::UnsavedDrafts,
 };
@@ -43,6 +47,8 @@ pub(super) struct KeyEditor {
     pub(super) restored: RwSignal<u64>,
     /// Holder and fencing token of the lock that has the same name as the key.
     pub(super) lock: RwSignal<Option<(String, u64)>>,
+    /// The open dialog.
+    pub(super) question: RwSignal<Option<PaneQuestion>>,
 }
 
 /// Provides the editors as context, and asks before the tab is closed with unsaved changes.
@@ -52,12 +58,14 @@ pub(in crate::pages) fn start() {
         app: TaskScope::current(),
     };
     provide_context(editors);
+    let forms = FormDrafts::start();
     let is_any = move |holds: fn(&EditState) -> bool| {
-        editors
-            .kept
-            .read()
-            .values()
-            .any(|(work, _)| holds(&work.state.read()))
+        forms.is_any()
+            || editors
+                .kept
+                .read()
+                .values()
+                .any(|(work, _)| holds(&work.state.read()))
     };
     let UnsavedDrafts(has_drafts) = expect_context();
     Effect::new(move || has_drafts.set(is_any(|state| state.draft.is_some())));
@@ -114,18 +122,24 @@ impl KeyEditor {
             source: RwSignal::new(None),
             restored: RwSignal::new(0),
             lock: RwSignal::new(None),
+            question: RwSignal::new(None),
         };
         let live = Live::from_context();
         live.on_news(move |batch| work.news(batch));
-        // Reload a value that was read without a leader once a leader is available.
-        Effect::new(move || {
-            let is_led = live.writes_off.read().is_none();
-            let is_poor = match &work.state.read_untracked().found {
-                KeyState::Present(record) => record.copy_age.is_some(),
-                KeyState::Failed(_) => true,
-                KeyState::Loading | KeyState::Absent(_) => false,
+        let is_alone = Memo::new(move |_| {
+            live.status.track();
+            values::is_leader_gone()
+        });
+        Effect::new(move |earlier: Option<()>| {
+            let (is_writable, is_alone) = (live.writes_off.read().is_none(), is_alone.get());
+            let is_due = match &work.state.read_untracked().found {
+                KeyState::Present(record) => record.copy_age.is_some() && !is_alone,
+                KeyState::Failed(_) => is_writable,
+                // The first read began before the page knew that no leader will answer.
+                KeyState::Loading => is_alone && earlier.is_some(),
+                KeyState::Absent(_) => false,
             };
-            if is_led && is_poor {
+            if is_due {
                 work.read();
             }
         });
@@ -166,6 +180,16 @@ impl KeyEditor {
         }
     }
 
+    /// Opens a dialog about the record that is shown.
+    pub(super) fn ask(self, question: fn(Arc<KeyRecord>) -> PaneQuestion) {
+        self.question.set(self.opened().map(question));
+    }
+
+    /// Returns the record that is shown, without tracking.
+    pub(super) fn opened(self) -> Option<Arc<KeyRecord>> {
+        self.state.read_untracked().opened().cloned()
+    }
+
     pub(super) fn spawn(self, task: impl Future<Output = ()> + 'static) {
         self.scope.spawn(task);
     }
@@ -174,14 +198,16 @@ impl KeyEditor {
     pub(super) fn read(self) {
         self.spawn(async move {
             let level = self.level.get_value();
-            match values::value_at(&self.key(), level).await {
+            let is_alone = values::is_leader_gone();
+            let asked = level.or_else(|| is_alone.then_some(ReadLevel::Stale));
+            match values::value_at(&self.key(), asked).await {
                 // The user has chosen another level meanwhile.
                 _ if self.level.get_value() != level => return,
                 Ok((read, source)) => {
                     self.source.set(Some(source));
                     let mut is_old = false;
                     self.update(|state| is_old = state.arrived_first(read));
-                    if is_old {
+                    if is_old || (is_alone && !values::is_leader_gone()) {
                         self.read();
                     }
                 }

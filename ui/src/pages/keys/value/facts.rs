@@ -3,17 +3,21 @@
 use conclave_shared::{KeyVersion, ReadLevel};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, write::clock};
+use super::{editors::KeyEditor, questions::PaneQuestion, write::clock};
 use crate::{
-    api::{Health, Live, Login, values},
-    browser::node_url,
+    api::{Health, Live, Login, multi, values},
+    browser::{node_url, spawn},
     model::{
         address::Screen,
         events::row::author,
+        invisible::visible,
         key_id,
         nodes::join::quoted,
         text::{age, grouped, size},
-        value::record::{KeyRecord, LineEndings},
+        value::{
+            editing::KeyState,
+            record::{KeyRecord, LineEndings},
+        },
     },
     parts::{Button, CopyButton, Fact, Line, ViewState, link_to},
 };
@@ -33,7 +37,7 @@ fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LocalResource<Opt
     })
 }
 
-/// The key's name, its last change, and the choice of the read level.
+/// The key's name and its last change.
 #[component]
 pub(super) fn Head(work: KeyEditor) -> impl IntoView {
     let (live, key) = (Live::from_context(), work.key());
@@ -46,42 +50,90 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
         let ago = age(live.now.get().saturating_sub(version.wall_time_ms));
         Some(format!(
             "Changed {ago} ago by {}",
-            author(version.client.as_deref(), &version.origin)
+            author(version.client.as_deref())
         ))
     };
-    let url = quoted(&node_url(&key_id::target(&key)));
-    let link =
-        window().location().origin().unwrap_or_default() + &link_to(Screen::Keys, "key", &key);
-    let compare = link_to(Screen::Lab, "key", key_id::text(&key));
-    let (name, is_binary) = (key_id::shown(&key), key_id::is_binary(&key));
+    let name = visible(&key_id::shown(&key));
     let note = key_id::why_not_editable(&key).unwrap_or_default();
     view! {
         <div class="value-head">
             <h2 class="value-key mono" id="value-key" tabindex=(!note.is_empty()).then_some("0")><bdi>{name}</bdi></h2>
             <Line testid="value-key-note" text=note />
             <Line class="quiet" testid="value-author" text=move || changed().unwrap_or_default() />
-            <div class="toolbar">
-                <LevelSwitch work />
-                <a class="hint" data-testid="value-compare-nodes" hidden=is_binary href=compare>"Compare on all nodes"</a>
-            </div>
-            <div class="toolbar value-copies" role="group" aria-label="Copy">
-                <Show when=move || work.state.read().opened().is_some_and(|it| it.text().is_some())>
-                    <CopyButton
-                        label="Copy value"
-                        testid="copy-value"
-                        text=move || work.state.read().opened().map(|it| String::from_utf8_lossy(&it.bytes).into_owned()).unwrap_or_default()
-                    />
-                </Show>
-                <CopyButton label="Copy link" testid="copy-link" text=link />
-                <CopyButton label="Copy curl" testid="copy-curl" text=move || format!("{} {url}", Login::of_tab().curl()) />
-            </div>
         </div>
+    }
+}
+
+#[component]
+pub(super) fn Copies(work: KeyEditor) -> impl IntoView {
+    let key = work.key();
+    let url = quoted(&node_url(&key_id::target(&key)));
+    let link =
+        window().location().origin().unwrap_or_default() + &link_to(Screen::Keys, "key", &key);
+    view! {
+        <div class="toolbar value-copies" role="group" aria-label="Copy">
+            <Show when=move || work.state.read().opened().is_some_and(|it| it.text().is_some())>
+                <CopyButton
+                    label="Copy value"
+                    testid="copy-value"
+                    text=move || work.state.read().opened().map(|it| String::from_utf8_lossy(&it.bytes).into_owned()).unwrap_or_default()
+                />
+            </Show>
+            <CopyButton label="Copy link" testid="copy-link" text=link />
+            <CopyButton label="Copy curl" testid="copy-curl" text=move || format!("{} {url}", Login::of_tab().curl()) />
+        </div>
+    }
+    .into_any()
+}
+
+/// Says that the key does not exist, or leads to the multi-master key of its name.
+#[component]
+pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
+    let (live, route) = (Live::from_context(), ViewState::from_context());
+    let is_editable = key_id::why_not_editable(&work.key()).is_none();
+    let hash = Memo::new(move |_| {
+        let summary = live.status.get()?.multi.clone()?;
+        (is_editable && summary.keys > 0).then_some(summary.hash)
+    });
+    let is_multi = RwSignal::new(false);
+    Effect::new(move || {
+        let has_any = hash.read().is_some();
+        spawn(async move { is_multi.set(has_any && multi::exists(&work.key()).await) });
+    });
+    let text = move || match work.state.read().found {
+        _ if is_multi.get() => {
+            "This is a multi-master key. A value saved here creates an agreed key of the same name."
+                .to_owned()
+        }
+        KeyState::Absent(revision) => {
+            let can_create = !work.is_read_only() && route.address.read().get("past").is_none();
+            let advice = if can_create {
+                " Enter a value to create it."
+            } else {
+                ""
+            };
+            format!(
+                "This key does not exist at revision {}.{advice}",
+                grouped(revision)
+            )
+        }
+        _ => String::new(),
+    };
+    view! {
+        <Line class="quiet" testid="value-absent" text />
+        <Button
+            class="primary"
+            label="Open the multi-master key"
+            testid="value-multi"
+            hidden=move || !is_multi.get()
+            on_click=move || route.open("space", Some("multi"))
+        />
     }
 }
 
 /// The read levels, and the source and age of the value that is shown.
 #[component]
-fn LevelSwitch(work: KeyEditor) -> impl IntoView {
+pub(super) fn LevelSwitch(work: KeyEditor) -> impl IntoView {
     let route = ViewState::from_context();
     let chosen = route.param("level");
     let choice = move |level: ReadLevel| {
@@ -119,12 +171,21 @@ fn LevelSwitch(work: KeyEditor) -> impl IntoView {
             },
         )
     };
+    let key = work.key();
+    let (compare, is_binary) = (
+        link_to(Screen::Lab, "key", key_id::text(&key)),
+        key_id::is_binary(&key),
+    );
     view! {
-        <div class="segments" role="group" aria-label="Read level" data-testid="value-levels">
-            {ReadLevel::ALL.map(choice)}
+        <div class="toolbar">
+            <div class="segments" role="group" aria-label="Read level" data-testid="value-levels">
+                {ReadLevel::ALL.map(choice)}
+            </div>
+            <Line class="hint" testid="value-source" text=move || source().unwrap_or_default() />
+            <a class="hint" data-testid="value-compare-nodes" hidden=is_binary href=compare>"Compare on all nodes"</a>
         </div>
-        <Line class="hint" testid="value-source" text=move || source().unwrap_or_default() />
     }
+    .into_any()
 }
 
 /// The opened record's metadata.
@@ -178,7 +239,7 @@ pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
     }
 }
 
-/// The remaining TTL, or a link to the lease.
+/// The remaining TTL, or a link to the lease. A TTL would take the key from its lease's owner.
 #[component]
 fn Expiry(work: KeyEditor) -> impl IntoView {
     let now = Live::from_context().now;
@@ -200,7 +261,18 @@ fn Expiry(work: KeyEditor) -> impl IntoView {
     view! {
         <div>
             <dt>"Expires"</dt>
-            <dd class="mono" data-testid="value-ttl">{left} {move || lease.get().map(link)}</dd>
+            <dd>
+                <span class="mono" data-testid="value-ttl">{left} {move || lease.get().map(link)}</span>
+                <Button
+                    class="link-button"
+                    label="Change TTL…"
+                    testid="ttl-change"
+                    hidden=move || lease.read().is_some() || work.is_read_only()
+                    writes=true
+                    off=move || work.write_off()
+                    on_click=move || work.ask(PaneQuestion::Ttl)
+                />
+            </dd>
         </div>
     }
 }

@@ -1,29 +1,34 @@
 //! A key's history: its versions, a diff of two of them, and restore.
 
-use std::sync::Arc;
-
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 use leptos::prelude::*;
 
 use super::{editors::KeyEditor, write};
 use crate::{
     api::values,
-    browser::{from_base64, spawn},
+    browser::{focus, spawn},
     model::{
+        failure::ApiError,
+        plan::value_of,
         text::{grouped, size},
-        value::{binary, record::text_of},
+        value::versions::{append, join, next_page},
     },
-    parts::{Age, Button, Diff, Line, ViewState, aria},
+    parts::{Age, Button, Line, Rows, ValueDiff},
 };
 
 /// Approximate limit on the value bytes in one page of history.
 const PAGE_BYTES: usize = 1 << 20;
+/// Pages by which writes may lengthen the list. After that, its oldest versions make room.
+const NEW_PAGES: usize = 10;
 
 /// The versions that are loaded, newest first.
 #[derive(Clone, Copy)]
 struct VersionList {
     work: KeyEditor,
-    history: RwSignal<Option<Result<Arc<KeyHistory>, String>>>,
+    history: RwSignal<Option<KeyHistory>>,
+    problem: RwSignal<String>,
+    /// Length of the list when the user last loaded older versions.
+    requested: StoredValue<usize>,
     /// Revisions of the two versions that are compared.
     older: RwSignal<u64>,
     newer: RwSignal<u64>,
@@ -31,35 +36,13 @@ struct VersionList {
     oldest: RwSignal<u64>,
 }
 
-/// Shows the history behind a toggle.
 #[component]
-pub(super) fn VersionHistory(work: KeyEditor) -> impl IntoView {
-    let route = ViewState::from_context();
-    let requested = route.param("past");
-    let is_open = move || requested.read().is_some();
-    view! {
-        <div class="value-past">
-            <button
-                type="button"
-                class="value-past-toggle"
-                data-testid="value-history"
-                aria-expanded=move || aria(is_open())
-                on:click=move |_| route.set("past", if is_open() { "" } else { "open" })
-            >
-                "History"
-            </button>
-            <Show when=is_open>
-                <Versions work />
-            </Show>
-        </div>
-    }
-}
-
-#[component]
-fn Versions(work: KeyEditor) -> impl IntoView {
+pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
     let list = VersionList {
         work,
         history: RwSignal::new(None),
+        problem: RwSignal::default(),
+        requested: StoredValue::new(0),
         older: RwSignal::new(0),
         newer: RwSignal::new(0),
         oldest: RwSignal::new(0),
@@ -67,35 +50,30 @@ fn Versions(work: KeyEditor) -> impl IntoView {
     let known_revision = Memo::new(move |_| work.state.read().known_revision());
     Effect::new(move || {
         known_revision.with(|_| ());
-        list.load(None);
+        spawn(async move { list.report(list.load_newest().await) });
     });
-    let loaded = move || list.history.get().and_then(Result::ok);
-    let versions = move || {
-        loaded()
-            .map(|history| history.versions.clone())
-            .unwrap_or_default()
+    let names = move || {
+        list.revisions()
+            .iter()
+            .map(u64::to_string)
+            .collect::<Vec<_>>()
     };
-    let has_more = move || loaded().is_some_and(|history| history.more);
-    let end = move || match list.history.get() {
-        None => "Loading history…".to_owned(),
-        Some(Ok(history)) if !history.more => match (history.complete, history.versions.is_empty())
-        {
+    let row = move |name: Memo<String>| {
+        let version = list.version(name.get_untracked().parse().ok()?)?;
+        Some(view! { <VersionRow list version /> }.into_any())
+    };
+    let end = move || match &*list.history.read() {
+        None if list.problem.read().is_empty() => "Loading history…".to_owned(),
+        Some(history) if !history.more => match (history.complete, history.versions.is_empty()) {
             (true, _) => "Complete history.".to_owned(),
             (false, true) => list.nothing(),
             (false, false) => list.start(),
         },
-        Some(_) => String::new(),
+        _ => String::new(),
     };
-    let expires = move || {
-        let state = work.state.read();
-        state
-            .opened()
-            .is_some_and(|it| it.ttl_ms.is_some() || it.lease.is_some())
-    };
-    let older =
-        move || list.load(untrack(loaded).and_then(|it| Some(it.versions.last()?.revision)));
+    let older = move || spawn(async move { list.report(list.load_older().await) });
     view! {
-        <div class="scroll" hidden=move || loaded().is_none_or(|it| it.versions.is_empty())>
+        <div class="scroll value-version-list" hidden=move || list.revisions().is_empty()>
             <table class="table value-versions" aria-label="Versions">
                 <thead>
                     <tr>
@@ -109,14 +87,13 @@ fn Versions(work: KeyEditor) -> impl IntoView {
                         <td></td>
                     </tr>
                 </thead>
-                <tbody>{move || versions().into_iter().map(|version| view! { <VersionRow list version /> }).collect_view()}</tbody>
+                <tbody><Rows each=names key=String::clone children=row /></tbody>
             </table>
         </div>
-        <Button label="Load older versions" testid="history-more" hidden=move || !has_more() on_click=older />
+        <Button label="Load older versions" testid="history-more" hidden=move || list.next_page().is_none() on_click=older />
         <Line class="quiet" testid="history-end" text=end />
-        <Line class="hint" text=move || if expires() { "A restored version has no TTL or lease." } else { "" } />
-        <Line class="quiet" testid="history-failed" text=move || list.history.get().and_then(Result::err).unwrap_or_default() />
-        {move || difference(&*loaded()?, list.older.get(), list.newer.get())}
+        <Line class="quiet" testid="history-failed" text=list.problem />
+        {move || difference(list)}
     }
 }
 
@@ -146,7 +123,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
         work.write_off()
             .or_else(|| is_current.then(|| "This is the current version.".to_owned()))
     };
-    let restore = version.record.map(|_| {
+    let restore = version.record.map(|Envelope { lease, ttl_ms, .. }| {
         view! {
             <Button
                 label="Restore"
@@ -154,7 +131,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
                 name=format!("Restore {}", grouped(revision))
                 writes=true
                 off
-                on_click=move || write::restore(work, revision)
+                on_click=move || write::restore(work, revision, lease.as_deref(), ttl_ms)
             />
         }
     });
@@ -172,84 +149,111 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
     }
 }
 
-fn difference(history: &KeyHistory, older: u64, newer: u64) -> Option<impl IntoView + use<>> {
-    let find = |revision: u64| {
-        history
-            .versions
-            .iter()
-            .find(|version| version.revision == revision)
-    };
-    let (old, new) = (find(older)?, find(newer)?);
-    let body = match (text(old), text(new)) {
-        (Some(old), Some(new)) => view! { <Diff old new /> }.into_any(),
-        _ => {
-            let [old, new] =
-                [old, new].map(|version| size(version.record.as_ref().map_or(0, length)));
-            let text = format!("No diff for binary values. Sizes: {old} and {new}.");
-            view! { <Line class="quiet" text /> }.into_any()
-        }
-    };
-    Some(view! {
+fn difference(list: VersionList) -> Option<AnyView> {
+    let (older, newer) = (list.older.get(), list.newer.get());
+    let [old, new] = [list.version(older)?, list.version(newer)?].map(|it| it.record.map(value_of));
+    let shown = view! {
         <div class="value-difference" data-testid="history-difference">
-            <h3>{format!("From {} to {}", grouped(older), grouped(newer))}</h3>
-            {body}
+            <h3>{format!("From revision {} to {}", grouped(older), grouped(newer))}</h3>
+            <ValueDiff old new />
         </div>
-    })
+    };
+    Some(shown.into_any())
 }
 
 impl VersionList {
-    fn load(self, before: Option<u64>) {
-        let bytes = self
-            .work
-            .state
-            .with_untracked(|state| state.opened().map_or(0, |record| record.bytes.len()));
-        let limit = (PAGE_BYTES / bytes.max(1)).clamp(4, 50);
-        spawn(async move {
-            let key = self.work.key();
-            let read = values::history(&key, before, limit).await;
-            let is_cut = match &read {
-                Ok(history) => !history.more && !history.complete,
-                Err(why) => why.status() == 404,
-            };
-            if is_cut {
-                self.oldest.set(values::oldest(&key).await.unwrap_or(0));
+    fn revisions(self) -> Vec<u64> {
+        let history = self.history.read();
+        let versions = history.as_ref().map_or(&[][..], |it| &it.versions);
+        versions.iter().map(|version| version.revision).collect()
+    }
+
+    /// Does not track, because a version never changes.
+    fn version(self, revision: u64) -> Option<KeyVersion> {
+        let history = self.history.read_untracked();
+        let versions = &history.as_ref()?.versions;
+        versions.iter().find(|it| it.revision == revision).cloned()
+    }
+
+    fn next_page(self) -> Option<u64> {
+        next_page(self.history.read().as_ref()?)
+    }
+
+    fn page_length(self) -> usize {
+        let bytes = self.work.opened().map_or(0, |record| record.bytes.len());
+        (PAGE_BYTES / bytes.max(1)).clamp(4, 50)
+    }
+
+    async fn page(self, before: Option<u64>) -> Result<KeyHistory, ApiError> {
+        let key = self.work.key();
+        let read = values::history(&key, before, self.page_length()).await;
+        let is_cut = match &read {
+            Ok(history) => !history.more && !history.complete,
+            Err(why) => why.status() == 404,
+        };
+        if is_cut {
+            self.oldest.set(values::oldest(&key).await.unwrap_or(0));
+        }
+        read
+    }
+
+    /// Reads back from the newest version to those that are loaded.
+    async fn load_newest(self) -> Result<(), ApiError> {
+        let mut fresh = self.page(None).await?;
+        let known = untrack(|| self.revisions());
+        for _ in 1..NEW_PAGES {
+            let before = next_page(&fresh);
+            if known.is_empty() || before <= known.first().copied() {
+                break;
             }
-            let read = match (read, before, self.history.get_untracked()) {
-                (Ok(more), Some(_), Some(Ok(shown))) => {
-                    let mut all = KeyHistory::clone(&shown);
-                    all.versions.extend(more.versions);
-                    (all.more, all.complete) = (more.more, more.complete);
-                    Ok(Arc::new(all))
-                }
-                (Err(why), ..) if why.status() == 404 => Err(self.nothing()),
-                (read, ..) => read.map(Arc::new).map_err(|why| why.sentence()),
-            };
-            if let Ok(history) = &read {
-                self.choose(history);
+            append(&mut fresh, self.page(before).await?);
+        }
+        let most = self.requested.get_value() + (NEW_PAGES + 1) * self.page_length();
+        self.history.update(|shown| {
+            if let Some(earlier) = shown.take() {
+                join(&mut fresh, earlier, most);
             }
-            self.history.set(Some(read));
+            *shown = Some(fresh);
+        });
+        self.choose(&known);
+        Ok(())
+    }
+
+    async fn load_older(self) -> Result<(), ApiError> {
+        let before = untrack(|| self.next_page());
+        let page = self.page(before).await?;
+        if !page.more {
+            // The button is about to disappear.
+            focus(".value:has([data-testid=history-more]:focus) #value-history");
+        }
+        self.history.update(|shown| {
+            // A second click, or a write, may have changed the end of the list meanwhile.
+            if let Some(shown) = shown
+                .as_mut()
+                .filter(|it| it.more && next_page(it) == before)
+            {
+                append(shown, page);
+                self.requested.set_value(shown.versions.len());
+            }
+        });
+        Ok(())
+    }
+
+    fn report(self, loaded: Result<(), ApiError>) {
+        self.problem.set(match loaded {
+            Ok(()) => String::new(),
+            Err(why) if why.status() == 404 => self.nothing(),
+            Err(why) => why.sentence(),
         });
     }
 
-    /// Selects the two newest versions, unless the user's selection still exists.
-    fn choose(self, history: &KeyHistory) {
-        let revisions: Vec<u64> = history
-            .versions
-            .iter()
-            .map(|version| version.revision)
-            .collect();
-        let is_there = |chosen: RwSignal<u64>| revisions.contains(&chosen.get_untracked());
-        let was_newest = self.history.with_untracked(|shown| match shown {
-            Some(Ok(shown)) => {
-                let newest = shown.versions.first().map(|version| version.revision);
-                newest == Some(self.newer.get_untracked())
-            }
-            _ => true,
-        });
-        if was_newest || !is_there(self.older) || !is_there(self.newer) {
-            let at = |position: usize| revisions.get(position).copied().unwrap_or(0);
-            self.newer.set(at(0));
-            self.older.set(at(1));
+    /// Selects the two newest versions, unless the user has selected others that are still listed.
+    fn choose(self, earlier: &[u64]) {
+        let now = untrack(|| self.revisions());
+        let chosen = [self.newer.get_untracked(), self.older.get_untracked()];
+        if earlier.starts_with(&chosen) || !chosen.iter().all(|it| now.contains(it)) {
+            self.newer.set(now.first().copied().unwrap_or(0));
+            self.older.set(now.get(1).copied().unwrap_or(0));
         }
     }
 
@@ -265,20 +269,6 @@ impl VersionList {
     fn nothing(self) -> String {
         format!("No versions of this key are kept. {}", self.start())
     }
-}
-
-/// Returns a version's text: empty for a deletion, the fields of a Kubernetes object, and `None`
-/// for any other binary value.
-fn text(version: &KeyVersion) -> Option<String> {
-    let Some(record) = &version.record else {
-        return Some(String::new());
-    };
-    let bytes = match &record.value {
-        Some(text) => text.clone().into_bytes(),
-        None => from_base64(record.value_base64.as_deref()?),
-    };
-    let text = text_of(&bytes, &record.content_type).map(str::to_owned);
-    text.or_else(|| binary::fields(&bytes))
 }
 
 /// Returns the size of a version's value in bytes.

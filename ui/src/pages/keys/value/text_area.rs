@@ -59,6 +59,7 @@ pub(super) fn TextArea(
             class="value-text"
             data-coloured=move || is_coloured.get()
             style=("--digits", move || count.get().to_string().len().to_string())
+            style=("--lines", move || count.get().to_string())
             style=("--first", move || first.get().to_string())
             style=("--left", move || format!("{}px", scrolled.get().0))
             style=("--scrolled", move || format!("{}px", scrolled.get().1))

@@ -6,23 +6,24 @@ use std::sync::Arc;
 use conclave_shared::{ErrorCode, limits};
 use leptos::prelude::*;
 
-use super::{editor::FILE_BYTES, editors::KeyEditor};
+use super::{editor::FILE_BYTES, editors::KeyEditor, questions::PaneQuestion};
 use crate::{
     api::{
+        Live,
         http::HttpReply,
         values,
         write::{ApiWrite, WritePhase},
     },
-    browser::{after, monotonic_ms},
+    browser::{after, focus, monotonic_ms},
     model::{
         failure::ApiError,
         key_id,
         news::KeyEvent,
         text::{above_limit, grouped, size},
         value::{
-            editing::{Deletion, Draft, RemoteEdit, SaveState},
-            json,
-            record::{KeyRecord, LineEndings, RecordStamps, written},
+            editing::{Deletion, RemoteEdit, SaveState},
+            record::{KeyRecord, RecordStamps},
+            versions::restore_warning,
         },
     },
     parts::toast,
@@ -57,7 +58,27 @@ pub(super) fn save(work: KeyEditor) {
 }
 
 /// Saves the draft if the key is at revision `over`; 0 means that the key must not exist.
+/// Asks first if the key would stop being JSON.
 pub(super) fn save_over(work: KeyEditor, over: u64) {
+    if untrack(|| Live::from_context().writes_off.read().is_some() || work.is_read_only()) {
+        return;
+    }
+    let fault = work.state.with_untracked(|state| {
+        let theirs = state.compared.as_ref().and_then(|it| it.theirs.as_ref());
+        let replaced = theirs.or_else(|| state.opened());
+        replaced
+            .filter(|_| state.draft.is_some())?
+            .json_loss(state.text())
+    });
+    match fault {
+        Some(fault) => work
+            .question
+            .set(Some(PaneQuestion::InvalidJson { over, fault })),
+        None => save_unchecked(work, over),
+    }
+}
+
+pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
     let now = work.state.with_untracked(|state| {
         let theirs = state.compared.as_ref().and_then(|c| c.theirs.clone());
         let base = theirs.filter(|theirs| theirs.revision == over);
@@ -68,7 +89,7 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
     let Some((draft, base, opened)) = now else {
         return;
     };
-    let (bytes, content_type) = content(&draft, opened.as_deref());
+    let (bytes, content_type) = draft.content(opened.as_ref());
     let write = ApiWrite::put(&work.key())
         .cas(over)
         .content_type(&content_type)
@@ -91,23 +112,30 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
     });
 }
 
-fn content(draft: &Draft, opened: Option<&KeyRecord>) -> (Vec<u8>, String) {
-    match draft {
-        Draft::File {
-            bytes,
-            content_type,
-            ..
-        } => (bytes.to_vec(), content_type.clone()),
-        Draft::Text(text) => {
-            let ends = opened.map_or(LineEndings::Lf, KeyRecord::ends);
-            let content_type = match opened {
-                Some(opened) => opened.content_type.clone(),
-                None if json::is_document(text) => "application/json".to_owned(),
-                None => "text/plain".to_owned(),
-            };
-            (written(text, ends).into_bytes(), content_type)
-        }
+/// Writes a record again with another TTL, or with none. A draft stays a draft.
+pub(super) fn set_ttl(work: KeyEditor, record: &KeyRecord, ttl_ms: Option<u64>) {
+    let mut write = ApiWrite::put(&work.key())
+        .cas(record.revision)
+        .content_type(&record.content_type)
+        .body_bytes(&record.bytes);
+    if let Some(ttl_ms) = ttl_ms {
+        write = write.query("ttl", &format!("{ttl_ms}ms"));
     }
+    let (bytes, content_type) = (record.bytes.clone(), record.content_type.clone());
+    work.update(|state| state.saving = SaveState::Sent);
+    work.spawn(async move {
+        match run(work, write, "TTL not changed").await {
+            SaveOutcome::Done(answer) => {
+                let mut record = saved(&answer, bytes, content_type, None);
+                record.ttl_ms = ttl_ms;
+                toast(ttl_ms.map_or("TTL removed.", |_| "TTL changed."));
+                work.update(|state| state.saved(Arc::new(record), None));
+                work.read();
+            }
+            SaveOutcome::Conflict => report_conflict(work, "TTL not changed"),
+            SaveOutcome::Over => {}
+        }
+    });
 }
 
 /// Builds the saved record from the write's response.
@@ -159,11 +187,8 @@ pub(super) async fn compare(work: KeyEditor) {
     }
 }
 
-/// Deletes the revision that was opened.
-pub(super) fn delete(work: KeyEditor) {
-    let Some(record) = work.state.with_untracked(|state| state.opened().cloned()) else {
-        return;
-    };
+/// Deletes the key if it still has this record.
+pub(super) fn delete(work: KeyEditor, record: Arc<KeyRecord>) {
     let write = ApiWrite::delete(&work.key()).cas(record.revision);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
@@ -175,6 +200,9 @@ pub(super) fn delete(work: KeyEditor) {
                 let until_ms = clock() + u64::from(UNDO_MS);
                 let mut is_back = false;
                 work.update(|state| is_back = state.gone(revision, Deletion { record, until_ms }));
+                after(0, || {
+                    focus(".value:focus-within [data-testid=undo-delete]");
+                });
                 after(UNDO_MS, move || work.update(|state| state.deleted = None));
                 if is_back {
                     work.read();
@@ -195,14 +223,21 @@ pub(super) fn undo(work: KeyEditor) {
     // The etcd API stores keys and values that a put refuses. Those come back from the history.
     let is_refused =
         record.bytes.len() > limits::VALUE_BYTES || key_id::why_not_editable(&work.key()).is_some();
-    let (write, done) = if is_refused {
-        let write = ApiWrite::restore(&work.key(), record.revision);
-        (write, "Key restored, without a TTL or lease.")
+    let write = if is_refused {
+        if record.lease.is_some() || record.ttl_ms.is_some() {
+            return restore(
+                work,
+                record.revision,
+                record.lease.as_deref(),
+                record.ttl_ms,
+            );
+        }
+        ApiWrite::restore(&work.key(), record.revision)
     } else {
         let write = ApiWrite::put(&work.key())
             .content_type(&record.content_type)
             .body_bytes(&record.bytes);
-        (keep_expiry(write, Some(&record)), "Key restored.")
+        keep_expiry(write, Some(&record))
     };
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
@@ -212,7 +247,7 @@ pub(super) fn undo(work: KeyEditor) {
                     state.saving = SaveState::Idle;
                     state.deleted = None;
                 });
-                toast(done);
+                toast("Key restored.");
                 work.read();
             }
             SaveOutcome::Conflict => {
@@ -225,9 +260,21 @@ pub(super) fn undo(work: KeyEditor) {
 }
 
 /// Restores the version at `revision`, unless the key has changed since it was opened.
-pub(super) fn restore(work: KeyEditor, revision: u64) {
-    let known_revision = work.state.with_untracked(|state| state.known_revision());
-    let write = ApiWrite::restore(&work.key(), revision).cas(known_revision);
+/// Asks first if that version's lease or TTL, or the key's present one, would be lost.
+pub(super) fn restore(work: KeyEditor, revision: u64, lease: Option<&str>, ttl_ms: Option<u64>) {
+    let over = work.state.read_untracked().known_revision();
+    match restore_warning(lease, ttl_ms, work.opened().as_deref()) {
+        Some(warning) => work.question.set(Some(PaneQuestion::Restore {
+            revision,
+            over,
+            warning,
+        })),
+        None => restore_unchecked(work, revision, over),
+    }
+}
+
+pub(super) fn restore_unchecked(work: KeyEditor, revision: u64, over: u64) {
+    let write = ApiWrite::restore(&work.key(), revision).cas(over);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "Not restored").await {
@@ -267,7 +314,7 @@ pub(super) fn look(work: KeyEditor) {
         };
         work.update(|state| {
             let (bytes, _) = match &state.draft {
-                Some(draft) => content(draft, state.opened().map(AsRef::as_ref)),
+                Some(draft) => draft.content(state.opened()),
                 None => Default::default(),
             };
             let draft = state.draft.clone();

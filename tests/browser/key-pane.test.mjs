@@ -1,0 +1,232 @@
+// The key pane on one node: its tabs, the diff before a save, the TTL, exact bytes and kept drafts.
+import assert from 'node:assert/strict';
+import { after, afterEach, before } from 'node:test';
+import { inspect, launch, live, open } from './browser.mjs';
+import { press } from './keyboard.mjs';
+import { call, eventually, startNode } from './node.mjs';
+import { test } from './test.mjs';
+
+let node;
+let browser;
+let page;
+let complaints;
+
+before(async () => {
+  node = await startNode('node0');
+  browser = await launch();
+  ({ page, complaints } = await open(browser, `${node.url}/ui/keys`, {
+    allow: [/status of (404|412)/],
+    bypassCSP: true,
+    permissions: ['clipboard-read'],
+    viewport: { width: 1440, height: 900 },
+  }));
+  await live(page);
+});
+
+afterEach(() => assert.deepEqual(complaints.splice(0), []));
+
+after(async () => {
+  await browser?.close();
+  await node?.stop();
+});
+
+const by = (testid) => page.getByTestId(testid);
+const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFor();
+const focused = (testid) => by(testid).and(page.locator(':focus')).waitFor();
+const saved = () => page.waitForFunction(() => !document.title.startsWith('● '));
+const record = (key) => call(node, 'GET', `/api/keys/${key}?format=json`);
+const choose = (buffer) => by('value-replace').setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer });
+
+async function put(target, body, space = 'keys', headers = {}) {
+  const answer = await fetch(`${node.url}/api/${space}/${target}`, { method: 'PUT', body, headers: { 'content-type': 'text/plain', ...headers } });
+  assert.ok(answer.ok, await answer.text());
+}
+
+/** Opens a key without loading the page again. */
+async function visit(key, query = '') {
+  await page.evaluate((href) => {
+    const link = document.body.appendChild(Object.assign(document.createElement('a'), { href }));
+    link.click();
+    link.remove();
+  }, `keys?key=${key}${query}`);
+  await page.locator('.value:not([data-state=loading]) #value-key', { hasText: key }).waitFor();
+}
+
+async function bottomOf(testid) {
+  const { y, height } = await by(testid).boundingBox();
+  return y + height;
+}
+
+test('value and Save are in sight, and the changes can be seen before the save', async () => {
+  const rest = 'line\n'.repeat(200);
+  await put('long', `pool=10\n${rest}`);
+  await visit('long');
+  await by('value-editor').fill(`pool=99\n${rest}`);
+  assert.ok((await bottomOf('value-editor')) < 800 && (await bottomOf('key-save')) < 900);
+  await page.setViewportSize({ width: 360, height: 740 });
+  const [value, facts] = [await by('value-editor').boundingBox(), await by('value-facts').boundingBox()];
+  assert.ok(value.y < 370 && value.y < facts.y, `the value starts at ${value.y} px`);
+  await by('value-changes').click();
+  await shows('diff', /pool=10.*pool=99/);
+  await inspect(page, 'changes');
+  await press(by('key-save'));
+  await by('value-editor').waitFor();
+  await focused('value-tab');
+  await page.keyboard.press('ArrowRight');
+  await shows('history-difference', /pool=10.*pool=99/);
+  await focused('value-history');
+  assert.match(page.url(), /past=open/);
+  assert.ok(await by('value-editor').isHidden());
+});
+
+test('a TTL is set and removed, and a draft stays a draft', async () => {
+  await put('timed', 'stored');
+  await visit('timed');
+  await by('value-editor').fill('draft');
+  await by('ttl-change').click();
+  await by('ttl-field').fill('soon');
+  await page.keyboard.press('Enter');
+  await shows('ttl-problem', 'Enter a TTL');
+  await by('ttl-field').fill('10m');
+  await page.keyboard.press('Enter');
+  await shows('value-ttl', /^in (9|10) m/);
+  assert.equal((await record('timed')).value, 'stored');
+  await by('key-save').click();
+  await saved();
+  const { value, ttl_ms } = await record('timed');
+  assert.ok(value === 'draft' && ttl_ms > 500_000);
+  await by('ttl-change').click();
+  await by('ttl-remove').click();
+  await shows('value-ttl', 'never');
+  assert.equal((await record('timed')).ttl_ms, undefined);
+});
+
+test('a file or a merge that would break JSON asks first', async () => {
+  await put('json', '[\n1,\n2,\n3\n]');
+  await visit('json');
+  for (const [bytes, why] of [[[255], 'not text'], ['{"pool":20,', 'Line 1']]) {
+    await choose(Buffer.from(bytes));
+    await shows('value-file', `${bytes.length} B`);
+    await by('key-save').click();
+    await shows('dialog', why);
+    await page.keyboard.press('Escape');
+  }
+  assert.equal(await by('value-editor').inputValue(), '{"pool":20,');
+  await by('value-editor').fill('[\n1\n2,\n3\n]');
+  await put('json', '[\n1,\n2,\n4\n]');
+  await by('show-difference').click();
+  await press(by('save-merge'));
+  await press(by('confirm'));
+  await saved();
+  await focused('value-tab');
+  assert.equal((await record('json')).value, '[\n1\n2,\n4\n]');
+});
+
+test('a copy and an edit keep every line ending', async () => {
+  await put('ends', 'A=1\r\nB=2\nC=3\rD=4\r\n');
+  await visit('ends');
+  await by('copy-value').click();
+  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), 'A=1\r\nB=2\nC=3\rD=4\r\n');
+  await by('value-editor').fill('A=1\nB=22\nC=3\nD=4\n');
+  await by('key-save').click();
+  await saved();
+  assert.equal((await record('ends')).value, 'A=1\r\nB=22\nC=3\rD=4\r\n');
+});
+
+test('History says "No differences" only of equal values', async () => {
+  const large = 'a line of text\n'.repeat(5_000);
+  const pairs = [['a', 'a'], ['a\n', 'a\r\n'], [Buffer.of(255, 1), Buffer.of(255, 2)], [`${large}1`, `${large}2`], ['', null]];
+  for (const [n, [old, next]] of pairs.entries()) {
+    await put(`pair${n}`, old);
+    await (next === null ? call(node, 'DELETE', `/api/keys/pair${n}`) : put(`pair${n}`, next));
+    await visit(`pair${n}`, '&past=open');
+    assert.equal(/No differences/.test(await by('history-difference').textContent()), old === next, `pair ${n}`);
+  }
+});
+
+test('restoring a version that had a lease or a TTL asks first', async () => {
+  const { id } = await call(node, 'POST', '/api/leases', { ttl_ms: 600_000 });
+  await put('job?ttl=1h', 'timed');
+  await put(`job?lease=${id}`, 'leased');
+  await call(node, 'DELETE', '/api/keys/job');
+  await visit('job', '&past=open');
+  await by('history-restore').first().click();
+  await shows('dialog', `had lease ${id}`);
+  await page.keyboard.press('Escape');
+  await by('history-restore').last().click();
+  await shows('dialog', 'had a TTL of 1 h');
+  await assert.rejects(record('job'), /404/);
+  await by('confirm').click();
+  await shows('value-refreshed', 'Restored');
+  assert.equal((await record('job')).value, 'timed');
+});
+
+test('a write keeps the loaded versions and the chosen pair', async () => {
+  await Promise.all(Array.from({ length: 60 }, (_, n) => put('busy', `${n}`)));
+  await visit('busy', '&past=open');
+  await by('history-more').click();
+  await by('history-row').nth(59).getByRole('radio').first().check();
+  await by('value-tab').click();
+  await put('busy', 'new');
+  await by('value-history').click();
+  await by('history-row').nth(60).waitFor();
+  assert.ok(await by('history-row').nth(60).getByRole('radio').first().isChecked());
+  assert.ok((await bottomOf('history-difference')) < 900);
+});
+
+test('a deletion leaves the focus on Undo, and spares a value written during the question', async () => {
+  await put('doomed', 'one');
+  await visit('doomed');
+  await by('key-delete').press('Enter');
+  await press(by('confirm'));
+  await focused('undo-delete');
+  await page.keyboard.press('Enter');
+  await focused('value-tab');
+  await by('key-delete').click();
+  await put('doomed', 'two');
+  await shows('value-version', '2');
+  await by('confirm').click();
+  await shows('value-refused', 'Not deleted');
+});
+
+test('a multi-master key is found by its name, and its draft survives another screen', async () => {
+  const write = (body) => put('cart', body, 'multi/keys', { 'conclave-context': 'none' });
+  await write('[\r\n1\n]');
+  await visit('cart');
+  await by('value-multi').click();
+  await by('multi-edit').click();
+  await focused('multi-editor');
+  await page.keyboard.press('Control+Home');
+  await page.keyboard.type('ab');
+  await by('nav-nodes').first().click();
+  await page.waitForFunction(() => document.title.startsWith('● Nodes'));
+  await write('unseen');
+  await page.goBack();
+  await by('multi-save').press('Enter');
+  await shows('dialog', 'not valid JSON');
+  await press(by('confirm'));
+  await saved();
+  await page.locator('#value-key:focus').waitFor();
+  const { values } = await call(node, 'GET', '/api/multi/keys/cart?format=json');
+  assert.deepEqual(values.map(({ value }) => value).toSorted(), ['ab[\r\n1\n]', 'unseen']);
+});
+
+test('"New key" keeps its text until the key is created or the user cancels', async () => {
+  await visit('long');
+  const begin = () => page.getByRole('button', { name: 'New key' }).click();
+  for (const end of ['Cancel', 'Create key']) {
+    await begin();
+    assert.equal(await by('key-value').inputValue(), '');
+    await by('key-name').fill('born');
+    await by('key-value').fill('typed');
+    await page.mouse.click(5, 500);
+    await by('nav-nodes').first().click();
+    await page.waitForFunction(() => document.title.startsWith('● Nodes'));
+    await page.goBack();
+    await begin();
+    assert.equal(await by('key-value').inputValue(), 'typed');
+    await by('dialog').getByRole('button', { name: end }).click();
+    await saved();
+  }
+  await eventually('the key is created', async () => (await record('born')).value === 'typed');
+});

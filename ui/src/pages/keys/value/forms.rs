@@ -1,0 +1,49 @@
+//! The drafts of "New key" and of multi-master keys, which outlive their dialog or pane.
+
+use conclave_shared::api::multi::MultiKey;
+use leptos::prelude::*;
+
+use crate::{browser::TaskScope, model::value::line_ends};
+
+/// An edit of a multi-master key.
+#[derive(Clone)]
+pub(in crate::pages::keys) struct MultiDraft {
+    /// The values that the user saw. A save replaces only these.
+    pub(in crate::pages::keys) seen: MultiKey,
+    pub(in crate::pages::keys) original: String,
+    pub(in crate::pages::keys) content_type: String,
+    pub(in crate::pages::keys) typed: String,
+}
+
+impl MultiDraft {
+    pub(in crate::pages::keys) fn is_changed(&self) -> bool {
+        self.typed != line_ends::shown(&self.original)
+    }
+}
+
+/// The drafts, as context.
+#[derive(Clone, Copy)]
+pub(in crate::pages::keys) struct FormDrafts {
+    /// Name, value and TTL of a new key. They are a draft while the value is not empty.
+    pub(in crate::pages::keys) new_key: [RwSignal<String>; 3],
+    pub(in crate::pages::keys) multi: RwSignal<Vec<MultiDraft>>,
+    /// The scope of their writes, which must end a draft even after its screen was left.
+    pub(in crate::pages::keys) scope: TaskScope,
+}
+
+impl FormDrafts {
+    pub(super) fn start() -> Self {
+        let drafts = Self {
+            new_key: Default::default(),
+            multi: RwSignal::default(),
+            scope: TaskScope::current(),
+        };
+        provide_context(drafts);
+        drafts
+    }
+
+    pub(super) fn is_any(self) -> bool {
+        let [_, value, _] = self.new_key;
+        !value.read().is_empty() || self.multi.read().iter().any(MultiDraft::is_changed)
+    }
+}
