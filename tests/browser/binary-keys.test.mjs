@@ -47,6 +47,7 @@ test('binary and long keys are marked, and can be deleted and restored but not e
   assert.equal(await by('key-row').count(), 4);
   await by('value-history').click();
   await having('diff', /first.*second/).waitFor();
+  await by('value-tab').click();
   for (const [row, note, value] of [['binary', 'Binary key', 'second'], ['zzz', 'Long key', 'long']]) {
     await having('key-row', row).click();
     await having('value-key-note', note).waitFor();
@@ -88,10 +89,10 @@ test('a folder of binary keys loads page by page, and is deleted in parts', asyn
   await visit('keys');
   await having('folder-row', 'many/').hover();
   await page.getByLabel('Delete all keys in many/').click();
-  await having('erase-count', 'batches').waitFor();
+  await having('plan-parts', '2 parts').waitFor();
   await by('dialog').getByRole('textbox').fill('many/');
   await page.keyboard.press('Enter');
-  await having('dialog', 'Deleted 10,001 keys.').waitFor();
+  await having('toast', '10,001 deleted.').waitFor();
   assert.deepEqual((await call(node, 'GET', '/api/keys?prefix=many/')).keys, []);
   assert.deepEqual(complaints, []);
 });

@@ -9,8 +9,6 @@ import { eventually } from './node.mjs';
 export const KEYS = 5_000;
 /** Operations of one transaction. */
 const OPS = 125;
-/** Time for 1,000 writes, each of which the browser's driver also follows. */
-const UNDONE_WITHIN_MS = 120_000;
 const DATABASE = 'config/prod/payments/database';
 
 export const at = (key) => `/api/keys?key=${encodeURIComponent(key)}`;
@@ -53,13 +51,16 @@ export async function morning(site, disturb) {
   assert.equal(await deletion('flags/checkout').locator('.ev-by').textContent(), 'deploy');
   await press(deletion('flags/checkout').getByRole('button'));
   await press(page.getByTestId('event-restore'));
-  await shows(page, 'toast', 'Restored');
+  await press(page.getByTestId('confirm'));
+  await shows(page, 'toast', '1 added.');
   assert.equal(await must(site, 'GET', at('flags/checkout')), 'on');
 
   assert.equal(await deletion('1,000 keys deleted').locator('.ev-by').textContent(), 'cleanup');
   await press(deletion('1,000 keys deleted').getByRole('button'));
   await press(page.getByTestId('event-restore').filter({ hasText: '1,000 keys' }));
-  await page.getByTestId('toast').getByText('Restored 999 keys. Skipped 1 ').waitFor({ timeout: UNDONE_WITHIN_MS });
+  await shows(page, 'plan-newer', 'sessions/7');
+  await press(page.getByTestId('confirm'));
+  await shows(page, 'toast', '999 added. Skipped 1 key written since.');
   const { count } = JSON.parse(await must(site, 'GET', '/api/keys?prefix=sessions/&count=true&limit=1'));
   const values = [await must(site, 'GET', at('sessions/7')), await must(site, 'GET', at('sessions/999'))];
   assert.deepEqual([count, values], [1_000, ['written since', 'value 999']]);

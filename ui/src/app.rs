@@ -8,7 +8,7 @@ use leptos_router::{
 use wasm_bindgen::JsCast;
 
 use crate::{
-    api::{Claims, Health, HistorySignal, Live, Login},
+    api::{Claims, Health, HistorySignal, Live, Login, plans::Plans},
     browser::{base, spawn_apart},
     model::address::Screen,
     pages::page,
@@ -40,6 +40,7 @@ fn App() -> impl IntoView {
     Claims::start(live);
     HistorySignal::start(live);
     Health::start(live);
+    Plans::start();
     Toasts::start();
     UnsavedDrafts::start();
     crate::pages::start();

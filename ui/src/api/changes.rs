@@ -1,5 +1,7 @@
 //! A log of changes that begins with the node's history and follows the stream.
 
+use std::sync::Arc;
+
 use conclave_shared::api::history::ChangePage;
 use leptos::prelude::*;
 
@@ -8,9 +10,9 @@ use crate::{
     browser::{TaskScope, after, iso_time},
     model::{
         address::escape,
-        events::{filter::RowFilter, log::ChangeLog},
+        events::{filter::RowFilter, log::ChangeLog, row::EventRow},
         failure::ApiError,
-        news::LiveEvent,
+        news::{Interest, LiveEvent},
     },
 };
 
@@ -95,17 +97,25 @@ impl ChangeFeed {
     /// Reads pages until it has an event and its last revision is whole.
     async fn load(self, first: Option<String>) -> Result<(), ApiError> {
         let (mut events, mut revision, mut before) = (Vec::new(), None, first.clone());
+        let filter = self.filter.get_untracked();
+        let cursor = Live::from_context().subscription.get_untracked();
         loop {
-            let limit = if events.len() > PAGE {
+            let limit = if events.len() > PAGE || filter.client() != filter.by {
                 LARGE_PAGE
             } else {
                 PAGE
             };
-            let page: ChangePage = FetchRequest::get(self.target(before.as_deref(), limit))
-                .json()
-                .await?;
+            let page: ChangePage =
+                FetchRequest::get(Self::target(&filter, cursor, before.as_deref(), limit))
+                    .json()
+                    .await?;
             revision.get_or_insert(page.revision);
-            events.extend(page.events.into_iter().map(LiveEvent::from));
+            events.extend(
+                page.events
+                    .into_iter()
+                    .map(LiveEvent::from)
+                    .filter(|it| filter.is_by(it)),
+            );
             self.oldest_ms.set(page.oldest_wall_time_ms);
             before = page.next;
             let (Some(next), Some(last)) = (&before, events.last().and_then(LiveEvent::revision))
@@ -134,11 +144,38 @@ impl ChangeFeed {
         Ok(())
     }
 
-    fn target(self, before: Option<&str>, limit: usize) -> String {
-        let filter = self.filter.get_untracked();
+    /// Returns a row with all changes of its revision that the token may read.
+    pub(crate) async fn whole_revision(
+        self,
+        row: Arc<EventRow>,
+    ) -> Result<Arc<EventRow>, ApiError> {
+        let filter = self.filter.try_get_untracked().unwrap_or_default();
+        let may_split = filter.interest() != Interest::default() || !filter.by.is_empty();
+        let Some(revision) = row.revision().filter(|_| may_split) else {
+            return Ok(row);
+        };
+        let (mut events, mut before) = (Vec::new(), Some((revision + 1).to_string()));
+        while before.is_some() {
+            let limit = if events.is_empty() { PAGE } else { LARGE_PAGE };
+            let target = Self::target(&RowFilter::default(), revision, before.as_deref(), limit);
+            let page: ChangePage = FetchRequest::get(target).json().await?;
+            let all = page.events.into_iter().map(LiveEvent::from);
+            events.extend(all.filter(|it| it.revision() == Some(revision)));
+            before = page
+                .next
+                .filter(|next| next.starts_with(&format!("{revision}.")));
+        }
+        events.reverse();
+        Ok(if events.len() > row.events.len() {
+            Arc::new(EventRow { events, ..*row })
+        } else {
+            row
+        })
+    }
+
+    fn target(filter: &RowFilter, min_revision: u64, before: Option<&str>, limit: usize) -> String {
         let interest = Login::of_tab().narrow(filter.interest());
-        let cursor = Live::from_context().subscription.get_untracked();
-        let mut target = format!("/api/history?limit={limit}&min_revision={cursor}");
+        let mut target = format!("/api/history?limit={limit}&min_revision={min_revision}");
         let mut add = |name: &str, value: &str| {
             if !value.is_empty() {
                 target += &format!("&{name}={}", escape(value));
@@ -148,7 +185,7 @@ impl ChangeFeed {
             add("prefix", prefix);
         }
         add("types", &interest.types.join(","));
-        add("client", &filter.by);
+        add("client", filter.client());
         add("from", &filter.from_ms.map(iso_time).unwrap_or_default());
         add("to", &filter.to_ms.map(iso_time).unwrap_or_default());
         add("before", before.unwrap_or_default());

@@ -2,6 +2,7 @@
 
 mod changes;
 pub(crate) mod claims;
+pub(crate) mod folders;
 mod health;
 pub(crate) mod http;
 pub(crate) mod keys;
@@ -9,12 +10,14 @@ pub(crate) mod leases;
 pub(crate) mod live;
 mod login;
 pub(crate) mod members;
+pub(crate) mod metrics;
 pub(crate) mod multi;
 mod observed;
+pub(crate) mod plans;
 mod probes;
 pub(crate) mod replicas;
+pub(crate) mod search;
 mod stream;
-pub(crate) mod undo;
 pub(crate) mod values;
 pub(crate) mod write;
 

@@ -46,7 +46,8 @@ pub(super) fn client_label() -> String {
         .collect()
 }
 
-/// A write request builder.
+/// A write request builder. A clone has the same request id.
+#[derive(Clone)]
 pub(crate) struct ApiWrite {
     method: Method,
     target: String,

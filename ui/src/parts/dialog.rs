@@ -8,9 +8,13 @@ use web_sys::MouseEvent;
 pub(crate) fn Dialog(
     label: &'static str,
     #[prop(into)] on_close: Callback<()>,
+    /// While true, the user cannot close the dialog.
+    #[prop(optional, into)]
+    stays: Option<Signal<bool>>,
     children: Children,
 ) -> impl IntoView {
     let frame = NodeRef::<html::Dialog>::new();
+    let stays = move || stays.and_then(|it| it.try_get_untracked()) == Some(true);
     // Fails only for a dialog that was removed meanwhile.
     Effect::new(move || drop(frame.get().map(|dialog| dialog.show_modal())));
     // Only a dialog that is closed gives the focus back.
@@ -33,19 +37,16 @@ pub(crate) fn Dialog(
     };
     // Dragging a text selection out of the dialog also ends in a click on the backdrop.
     let began_beside = StoredValue::new(false);
-    let closed = move |_| {
-        if frame
-            .try_get_untracked()
-            .flatten()
-            .is_some_and(|dialog| !dialog.open())
-        {
-            on_close.run(());
-        }
+    let closed = move |_| match frame.try_get_untracked().flatten().filter(|it| !it.open()) {
+        // A page cannot prevent a repeated Esc, so the dialog opens again.
+        Some(dialog) if stays() => drop(dialog.show_modal()),
+        Some(_) => on_close.run(()),
+        None => {}
     };
     // `close` comes some time after Esc. It would undo a shortcut that has opened the dialog again.
     let cancelled = move |event: web_sys::Event| {
         // A file input inside has an event of the same name.
-        if event.target() == event.current_target() {
+        if event.target() == event.current_target() && !stays() {
             on_close.run(());
         }
     };
@@ -58,7 +59,7 @@ pub(crate) fn Dialog(
             on:close=closed
             on:pointerdown=move |event| began_beside.set_value(is_beside(&event))
             on:click=move |event| {
-                if began_beside.try_get_value() == Some(true) && is_beside(&event) {
+                if began_beside.try_get_value() == Some(true) && is_beside(&event) && !stays() {
                     on_close.run(());
                 }
             }

@@ -1,11 +1,15 @@
-//! A line diff of two texts.
+//! The difference of two values.
 
+use conclave_shared::plan::PlanValue;
 use leptos::{either::Either, prelude::*};
 
 use super::Line;
 use crate::model::{
     text::count,
-    value::diff::{DiffOp, DiffRow, Token, rows},
+    value::{
+        comparison::ValueComparison,
+        diff::{DiffOp, DiffRow, Token, rows},
+    },
 };
 
 /// Equal lines around a change.
@@ -13,16 +17,20 @@ const CONTEXT: usize = 3;
 /// Maximum rows rendered; the rest are only counted.
 const MOST: usize = 2_000;
 
-/// Shows a line diff, with a sign before each added or removed line.
+/// Shows how two values differ. `None` stands for a key that does not exist.
 #[component]
-pub(crate) fn Diff(#[prop(into)] old: String, #[prop(into)] new: String) -> impl IntoView {
-    let rows = rows(&old, &new, CONTEXT);
-    if rows
-        .iter()
-        .all(|row| matches!(row.kind, DiffOp::Same | DiffOp::Skipped(_)))
-    {
-        return view! { <Line class="quiet" text="No differences." /> }.into_any();
+pub(crate) fn ValueDiff(old: Option<PlanValue>, new: Option<PlanValue>) -> impl IntoView {
+    let ValueComparison { notes, old, new } = ValueComparison::of(old.as_ref(), new.as_ref());
+    view! {
+        <Line class="diff-note" testid="diff-note" text=notes.join(" ") />
+        {(old != new).then(|| line_diff(&old, &new))}
     }
+    .into_any()
+}
+
+/// Shows a line diff, with a sign before each added or removed line.
+fn line_diff(old: &str, new: &str) -> AnyView {
+    let rows = rows(old, new, CONTEXT);
     let left_out = match rows.len().saturating_sub(MOST) as u64 {
         0 => String::new(),
         lines => format!("Not shown: {}.", count(lines, "more line", "more lines")),
@@ -66,9 +74,10 @@ fn line(row: DiffRow) -> AnyView {
 pub(crate) fn Pieces(pieces: Vec<Token>) -> impl IntoView {
     let piece = |piece: Token| {
         let text = piece.text.trim_end_matches('\n').to_owned();
-        match piece.is_changed {
-            true => Either::Left(view! { <mark>{text}</mark> }),
-            false => Either::Right(text),
+        if piece.is_changed {
+            Either::Left(view! { <mark>{text}</mark> })
+        } else {
+            Either::Right(text)
         }
     };
     view! { <span class="diff-text">{pieces.into_iter().map(piece).collect_view()}</span> }

@@ -3,10 +3,15 @@
 use leptos::prelude::*;
 
 use super::{Button, Rows, Span};
-use crate::browser::{pause, spawn_apart};
+use crate::{
+    api::plans::{PlanJob, Plans},
+    browser::{pause, spawn_apart},
+};
 
 /// How long a toast is shown, milliseconds.
 const SHOWN_MS: u32 = 6_000;
+/// The same for the result of an action on several keys.
+const UNDO_SHOWN_MS: u32 = 60_000;
 /// Maximum number of toasts shown at once.
 const MOST: usize = 4;
 
@@ -16,6 +21,8 @@ struct Toast {
     text: String,
     /// The label and target of a link after the text.
     link: Option<(&'static str, String)>,
+    /// The revisions that "Undo" takes back.
+    undo: Vec<u64>,
 }
 
 /// The last toast number used, and the visible toasts.
@@ -33,14 +40,35 @@ impl Toasts {
 
     /// Shows a toast, optionally with the label and target of a link.
     pub(crate) fn show(self, text: String, link: Option<(&'static str, String)>) {
+        self.add(text, link, Vec::new(), SHOWN_MS);
+    }
+
+    /// Shows a toast that offers to take back these revisions, in place of an earlier such toast.
+    pub(super) fn show_undo(self, text: String, revisions: Vec<u64>) {
+        self.0.write().1.retain(|toast| toast.undo.is_empty());
+        self.add(text, None, revisions, UNDO_SHOWN_MS);
+    }
+
+    fn add(
+        self,
+        text: String,
+        link: Option<(&'static str, String)>,
+        undo: Vec<u64>,
+        shown_ms: u32,
+    ) {
         let number = self.0.read_untracked().0 + 1;
         self.0.update(|(last, all)| {
             *last = number;
-            all.push(Toast { number, text, link });
+            all.push(Toast {
+                number,
+                text,
+                link,
+                undo,
+            });
             all.drain(..all.len().saturating_sub(MOST));
         });
         spawn_apart(async move {
-            pause(SHOWN_MS).await;
+            pause(shown_ms).await;
             self.remove(number);
         });
     }
@@ -58,13 +86,23 @@ pub(crate) fn toast(text: impl Into<String>) {
 
 #[component]
 pub(crate) fn ToastList() -> impl IntoView {
-    let toasts = Toasts::from_context();
+    let (toasts, plans) = (Toasts::from_context(), Plans::from_context());
     let row = move |toast: Memo<Toast>| {
-        let Toast { number, text, link } = toast.get();
+        let Toast {
+            number,
+            text,
+            link,
+            undo,
+        } = toast.get();
+        let undo = (!undo.is_empty()).then(|| {
+            let open = move || plans.open(PlanJob::revisions(undo.clone()));
+            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=open /> }
+        });
         view! {
             <div class="toast" data-testid="toast">
                 <Span text />
                 {link.map(|(label, href)| view! { <a href=href>{label}</a> })}
+                {undo}
                 <Button class="quiet-button" label="Close" on_click=move || toasts.remove(number) />
             </div>
         }

@@ -21,7 +21,7 @@ use crate::{
     api::{Claims, Health, Login},
     browser::{TaskScope, after, base, focus},
     model::address::Screen,
-    parts::{ToastList, UnsavedDrafts, ViewState},
+    parts::{PlanPreview, ToastList, UnsavedDrafts, ViewState},
 };
 use overlays::{Overlay, Overlays};
 
@@ -58,6 +58,7 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
         <Show when=move || layers.shown.get() == Some(Overlay::Shortcuts)>
             <shortcuts::Shortcuts layers />
         </Show>
+        <PlanPreview />
         <Show when=|| Login::of_tab().prompt.read().is_some()>
             <login::LoginScreen />
         </Show>

@@ -1,5 +1,6 @@
 //! The event filter. The node applies it to the history, and most of it to the stream.
 
+use super::row::{EXPIRY, HELD_BY, UNNAMED, made_by};
 use crate::model::news::{Interest, LiveEvent};
 
 /// Kinds that a user may choose from.
@@ -11,7 +12,7 @@ pub struct RowFilter {
     /// Prefix of key and lock names.
     pub prefix: String,
     pub kinds: Vec<String>,
-    /// Part of the client's label or the lock's owner.
+    /// Part of the text in the column "By".
     pub by: String,
     /// First and last time, milliseconds since 1970.
     pub from_ms: Option<u64>,
@@ -36,22 +37,38 @@ impl RowFilter {
         }
     }
 
+    /// Returns the part of `by` that the node can search: every match has it in its label or owner.
+    #[must_use]
+    pub fn client(&self) -> &str {
+        if [UNNAMED, EXPIRY, HELD_BY]
+            .iter()
+            .any(|words| words.contains(&self.by))
+        {
+            return "";
+        }
+        let owner = (0..HELD_BY.len()).find_map(|at| self.by.strip_prefix(&HELD_BY[at..]));
+        owner.unwrap_or(&self.by)
+    }
+
+    /// Returns whether an event meets the condition `by`.
+    #[must_use]
+    pub fn is_by(&self, event: &LiveEvent) -> bool {
+        self.by.is_empty() || made_by(event).contains(&self.by)
+    }
+
     /// Returns whether an event passes the filter at time `now_ms`. Gaps always pass.
     #[must_use]
     pub fn matches(&self, event: &LiveEvent, now_ms: u64) -> bool {
-        let client = match event {
-            LiveEvent::Gap { .. } => return true,
-            LiveEvent::Key(_, change) => change.client.as_deref().unwrap_or_default(),
-            LiveEvent::Lock(change) => &change.owner,
-            LiveEvent::Member(_) | LiveEvent::Leader(_) => "",
-        };
+        if matches!(event, LiveEvent::Gap { .. }) {
+            return true;
+        }
         let times = self.from_ms.unwrap_or(0)..=self.to_ms.unwrap_or(u64::MAX);
         // Events without a name, such as membership changes, match any prefix.
         (self.kinds.is_empty() || self.kinds.iter().any(|kind| kind == event.kind()))
             && event
                 .name_text()
                 .is_none_or(|name| name.starts_with(&self.prefix))
-            && client.contains(&self.by)
+            && self.is_by(event)
             && times.contains(&event.time_ms().unwrap_or(now_ms))
     }
 }
@@ -60,6 +77,28 @@ impl RowFilter {
 mod tests {
     use super::*;
     use crate::model::events::row::tests::put;
+
+    #[test]
+    fn by_finds_what_a_row_shows() {
+        let by = |text: &str| RowFilter {
+            by: text.to_owned(),
+            ..RowFilter::default()
+        };
+        let mut event = put(1, "a");
+        assert!(!by("unnamed").matches(&event, 0));
+        if let LiveEvent::Key(_, change) = &mut event {
+            change.client = None;
+        }
+        assert!(by("unnamed").matches(&event, 0));
+        for (text, sent) in [
+            ("unnamed", ""),
+            ("TTL", ""),
+            ("Held by job", "job"),
+            ("curl at", "curl at"),
+        ] {
+            assert_eq!(by(text).client(), sent);
+        }
+    }
 
     #[test]
     fn every_condition_must_hold_but_not_for_a_gap() {

@@ -1,6 +1,6 @@
 //! The log of changes: pages of the node's history, followed by the events of the stream.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, ops::Range, sync::Arc};
 
 use super::row::EventRow;
 use crate::model::news::LiveEvent;
@@ -9,6 +9,8 @@ use crate::model::news::LiveEvent;
 const FIRST_LIVE: u64 = 1 << 40;
 /// Rows that are kept however many events they have.
 pub const FEWEST_ROWS: usize = 8;
+/// Rows that stay on each side of the row that is being read: about a screen.
+const HELD_AROUND: u64 = 25;
 /// Averaging window of the rate, milliseconds.
 const RATE_MS: u64 = 5_000;
 
@@ -26,6 +28,10 @@ pub struct ChangeLog {
     pub covered: Option<u64>,
     /// Cursor of the next older page; `None` at the start of the history.
     pub next: Option<String>,
+    /// The ids of rows that are not dropped.
+    held: Range<u64>,
+    /// Rows after the held ones were dropped.
+    pub has_hole: bool,
 }
 
 impl ChangeLog {
@@ -54,15 +60,34 @@ impl ChangeLog {
                 .push_back(EventRow::new(FIRST_LIVE + self.live, events, now_ms));
             self.live += 1;
         }
-        while self.events > self.capacity && self.rows.len() > FEWEST_ROWS {
-            let Some(dropped) = self.rows.pop_front() else {
+        while self.events > self.capacity {
+            let is_held = |row: &&Arc<EventRow>| self.held.contains(&row.id);
+            let held = self.rows.iter().take_while(is_held).count();
+            if self.rows.len() <= held + FEWEST_ROWS {
+                break;
+            }
+            let Some(dropped) = self.rows.remove(held) else {
                 break;
             };
+            self.has_hole |= held > 0;
             self.events -= dropped.events.len();
             if let Some(revision) = dropped.revision() {
                 self.next = Some((revision + 1).to_string());
             }
         }
+    }
+
+    /// Keeps a row and its neighbours, however many events follow. Releases those held before.
+    pub fn hold(&mut self, id: Option<u64>) {
+        if self.has_hole {
+            if id.is_some_and(|id| self.held.contains(&id)) {
+                return;
+            }
+            self.rows.retain(|row| row.id >= self.held.end);
+            self.events = self.rows.iter().map(|row| row.events.len()).sum();
+            self.has_hole = false;
+        }
+        self.held = id.map_or(0..0, |id| id - HELD_AROUND..id + HELD_AROUND);
     }
 
     /// Puts whole revisions of the history, newest first, before the rows. `revision` is that of
@@ -87,7 +112,7 @@ impl ChangeLog {
     /// Returns true when no older page fits.
     #[must_use]
     pub const fn is_full(&self) -> bool {
-        self.events >= self.capacity
+        self.has_hole || self.events >= self.capacity
     }
 
     /// Returns an id that is at least that of every row, and below that of every later row.
@@ -172,6 +197,19 @@ mod tests {
         log.append(puts(1..=12), 0);
         assert_eq!((shown(&log)[0], log.next.as_deref()), (3, Some("3")));
         assert!(log.is_full());
+    }
+
+    #[test]
+    fn a_held_row_stays_and_leaves_no_hole_behind() {
+        let mut log = ChangeLog::new(100);
+        log.append(puts(1..=50), 0);
+        log.hold(Some(log.newest()));
+        log.append(puts(51..=1_000), 0);
+        assert!(shown(&log).contains(&50) && log.has_hole);
+        assert_eq!(log.events, 100);
+        log.hold(None);
+        assert_eq!(shown(&log), (951..=1_000).collect::<Vec<_>>());
+        assert_eq!((log.events, log.next.as_deref()), (50, Some("951")));
     }
 
     #[test]

@@ -1,8 +1,7 @@
-//! The log of changes: rows, filter, undo and virtual scrolling.
+//! The log of changes: rows, filter and virtual scrolling.
 
 pub mod export;
 pub mod filter;
 pub mod log;
 pub mod row;
-pub mod undo;
 pub mod window;

@@ -6,6 +6,7 @@ use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberCh
 
 use crate::model::{
     address::{Address, Screen},
+    invisible::visible,
     key_id,
     news::{KeyEvent, LiveEvent},
     text::{grouped, size},
@@ -82,7 +83,7 @@ impl EventRow {
         } else {
             ""
         };
-        format!("{}{more}", self.common_prefix())
+        format!("{}{more}", visible(&self.common_prefix()))
     }
 
     /// Returns the screen that shows what has changed.
@@ -103,18 +104,10 @@ impl EventRow {
         }
     }
 
-    /// Returns who made the change. A lock's event does not say who has broken the lock.
+    /// Returns who made the change.
     #[must_use]
     pub fn by(&self) -> String {
-        match &self.events[0] {
-            LiveEvent::Key(KeyEvent::Expire, _) => "its TTL or lease".to_owned(),
-            LiveEvent::Key(_, change) => author(change.client.as_deref(), &change.origin),
-            LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => {
-                format!("Held by {}", change.owner)
-            }
-            LiveEvent::Lock(change) => change.owner.clone(),
-            LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => String::new(),
-        }
+        made_by(&self.events[0])
     }
 
     /// Describes the change: for one key, the change in size.
@@ -134,10 +127,29 @@ impl EventRow {
     }
 }
 
-/// Names a client by its label, or else by the node that received its write.
+/// The page's own words for who made a change. The node cannot search them.
+pub(super) const UNNAMED: &str = "an unnamed client";
+pub(super) const EXPIRY: &str = "its TTL or lease";
+pub(super) const HELD_BY: &str = "Held by ";
+
+/// Names a client by its label. Writes through version 0.3.0 may have none.
 #[must_use]
-pub fn author(client: Option<&str>, node: &str) -> String {
-    client.map_or_else(|| format!("a client of {node}"), str::to_owned)
+pub fn author(client: Option<&str>) -> String {
+    client.unwrap_or(UNNAMED).to_owned()
+}
+
+/// Returns who made a change. A lock's event does not say who has broken the lock.
+#[must_use]
+pub fn made_by(event: &LiveEvent) -> String {
+    match event {
+        LiveEvent::Key(KeyEvent::Expire, _) => EXPIRY.to_owned(),
+        LiveEvent::Key(_, change) => author(change.client.as_deref()),
+        LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => {
+            format!("{HELD_BY}{}", change.owner)
+        }
+        LiveEvent::Lock(change) => change.owner.clone(),
+        LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => String::new(),
+    }
 }
 
 /// Describes one event.

@@ -58,7 +58,7 @@ impl List {
         let from = if from >= opened {
             from - self.more
         } else {
-            from
+            from.min(opened - self.more)
         };
         let visible = ((height / self.row).ceil() as usize + 1).min(MOST - 2 * AROUND);
         let last_first = self.rows.saturating_sub(visible);
@@ -111,6 +111,15 @@ mod tests {
         // A viewport that starts inside the expanded row includes that row.
         let part = list.part(200.0, 600.0);
         assert!(part.first <= 3 && part.end > 15);
+        assert!(
+            List {
+                more: 900.0,
+                ..list
+            }
+            .part(950.0, 600.0)
+            .first
+                <= 3
+        );
     }
 
     #[test]

@@ -6,6 +6,8 @@ use imara_diff::{Algorithm, Diff, InternedInput};
 
 /// Longest line whose words are compared, bytes.
 const WORDS_WITHIN: usize = 2_000;
+/// Equal bytes that are shown on each side of the change in a longer line.
+const AROUND: usize = 60;
 
 /// One difference: range `old` of the old sequence was replaced by range `new` of the new one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,7 +151,7 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<DiffRow> {
         same(&mut rows, &old, at, block.old.start, context);
         let paired = block.old.len().min(block.new.len());
         let pairs: Vec<_> = (0..paired)
-            .map(|line| words(old[block.old.start + line], new[block.new.start + line]))
+            .map(|line| changed_parts(old[block.old.start + line], new[block.new.start + line]))
             .collect();
         let row = |kind, number: usize, pieces| DiffRow {
             kind,
@@ -177,6 +179,29 @@ pub fn rows(old: &str, new: &str, context: usize) -> Vec<DiffRow> {
     }
     same(&mut rows, &old, at, old.len(), context);
     rows
+}
+
+/// As [`words`], but cuts the equal start and end off long lines, which would hide the change.
+fn changed_parts(old: &str, new: &str) -> (Vec<Token>, Vec<Token>) {
+    if old.len().max(new.len()) <= WORDS_WITHIN {
+        return words(old, new);
+    }
+    let is_equal = |(one, other): &(u8, u8)| one == other;
+    let head = old.bytes().zip(new.bytes()).take_while(is_equal).count();
+    let tail = old
+        .bytes()
+        .rev()
+        .zip(new.bytes().rev())
+        .take_while(is_equal)
+        .count();
+    let tail = tail.min(old.len().min(new.len()) - head);
+    let cut = |line: &str| {
+        let start = line.floor_char_boundary(head.saturating_sub(AROUND));
+        let end = line.floor_char_boundary(line.len() - tail + AROUND);
+        let dots = |is_cut| if is_cut { "…" } else { "" };
+        [dots(start > 0), &line[start..end], dots(end < line.len())].concat()
+    };
+    words(&cut(old), &cut(new))
 }
 
 fn plain(line: &str) -> Vec<Token> {
@@ -256,6 +281,17 @@ pub(super) mod tests {
             at = block.old.end;
         }
         out + &old[at..].concat()
+    }
+
+    #[test]
+    fn a_long_line_is_cut_to_its_change() {
+        let line = |pool| format!("{0} pool={pool} {0}", "ä ".repeat(5_000));
+        let pieces = &rows(&line(10), &line(99), 3)[1].pieces;
+        assert_eq!(
+            (pieces[1].text.as_str(), pieces[1].is_changed),
+            ("99", true)
+        );
+        assert!(pieces.iter().all(|it| it.text.len() < 2 * AROUND));
     }
 
     #[test]

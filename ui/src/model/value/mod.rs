@@ -1,10 +1,13 @@
 //! The value pane's logic: format detection, diff, merge and editing state.
 
 pub mod binary;
+pub mod comparison;
 pub mod diff;
 pub mod editing;
 pub mod hex;
 pub mod highlight;
 pub mod json;
+pub mod line_ends;
 pub mod merge;
 pub mod record;
+pub mod versions;

@@ -7,7 +7,7 @@ use crate::{
         address::{Address, Screen},
         events::filter::{KINDS, RowFilter},
     },
-    parts::{Button, Check, Field, ViewState},
+    parts::{Button, Check, Field, ViewState, aria},
 };
 
 #[component]
@@ -38,7 +38,17 @@ pub(super) fn Filters(filter: Memo<RowFilter>) -> impl IntoView {
         let pressed = move || date.read().is_none() && last.read().as_deref() == hours;
         view! { <Button label testid pressed on_click=choose /> }
     };
+    let is_open = RwSignal::new(false);
     view! {
+        <button
+            type="button"
+            class="ev-fold"
+            data-testid="events-filters"
+            aria-expanded=move || aria(is_open.get())
+            on:click=move |_| is_open.set(!is_open.get())
+        >
+            {move || if *filter.read() == RowFilter::default() { "Filters" } else { "Filters (on)" }}
+        </button>
         <div class="ev-filters" role="search" aria-label="Filters">
             <Field class="ev-field" kind="search" label="Prefix" testid="events-prefix" placeholder="any key or lock" value=route.field("prefix") />
             <Field class="ev-field" kind="search" label="By" testid="events-by" placeholder="any client" value=route.field("by") />

@@ -19,11 +19,10 @@ use crate::{
     parts::{Button, Check, Line, Rows, aria, href},
 };
 
-/// Row height in pixels on wide screens and, with two lines, on narrow ones; and the extra height of
-/// an expanded row. They must match the style sheet.
+/// Row height in pixels on wide screens and, with two lines, on narrow ones.
+/// They must match the style sheet.
 const ROW: f64 = 32.0;
 const NARROW_ROW: f64 = 56.0;
-const MORE: f64 = 240.0;
 /// Distance from the top at which older rows are loaded, pixels.
 const NEAR_TOP: f64 = 300.0;
 const HEADINGS: [&str; 6] = ["Revision", "Time", "Type", "Key or lock", "Change", "By"];
@@ -41,10 +40,11 @@ struct LogState {
     top: RwSignal<f64>,
 }
 
-/// What was drawn last: the expanded row, and the id and index of the first rendered row.
+/// What was drawn last: the expanded row with its extra height, and the id and index of a rendered row.
 #[derive(Clone, Copy, Default)]
 struct DrawnRows {
     open: Option<u64>,
+    more: f64,
     anchor: (u64, usize),
 }
 
@@ -133,6 +133,7 @@ fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
             .closest("a")
             .is_ok_and(|link| link.is_none())
         {
+            choice.detail_height.set(0.0);
             choice.open.set((!is_open()).then_some(id));
         }
     };
@@ -148,7 +149,22 @@ fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
             <button type="button" class="ev-open" aria-label="Show what changed" aria-expanded=move || aria(is_open())></button>
         </div>
     };
-    view! { {summary} <Show when=is_open><Detail row=row.clone() /></Show> }.into_any()
+    view! { {summary} <Show when=is_open><Detail choice row=row.clone() /></Show> }.into_any()
+}
+
+/// Sets the height of the list, the offset of its rendered rows, and the scroll offset.
+fn place(frame: &Element, height: f64, offset: f64, top: f64) -> Option<()> {
+    let space: HtmlElement = frame.first_element_child()?.unchecked_into();
+    // The height must be there before the scroll offset is set.
+    for (name, pixels) in [("height", height), ("--offset", offset)] {
+        HtmlElement::style(&space)
+            .set_property(name, &format!("{pixels}px"))
+            .ok()?;
+    }
+    if (f64::from(frame.scroll_top()) - top).abs() >= 1.0 {
+        frame.set_scroll_top(top.round() as i32);
+    }
+    Some(())
 }
 
 impl LogState {
@@ -195,47 +211,43 @@ impl LogState {
         let rows = log
             .rows_until(paused.unwrap_or(u64::MAX))
             .saturating_sub(first);
+        let more = choice.detail_height.get();
         let list = List {
             rows,
             row,
             open: open.map(index),
-            more: MORE,
+            more,
         };
         let (height, stopped_at) = (f64::from(frame.client_height()), paused.or(left_at));
         // Rows that were added or dropped above must not move those that are being read.
         let kept = self.top.get() + row * (index(last.anchor.0) as f64 - last.anchor.1 as f64);
         let top = match (stopped_at, list.open) {
             (None, _) => list.height() - height,
-            // Scroll a newly expanded row fully into view.
-            (_, Some(offset)) if last.open != open => kept.max(list.top(offset + 1) - height),
+            // Scroll a row fully into view when it is expanded, and when its details have loaded.
+            (_, Some(at)) if last.open != open || more > last.more => {
+                kept.max(list.top(at + 1) - height).min(list.top(at))
+            }
             _ => kept,
         }
         .max(0.0);
         let part = list.part(top, height);
-        let space: HtmlElement = frame.first_element_child()?.unchecked_into();
-        // The height must be there before the scroll offset is set.
-        HtmlElement::style(&space)
-            .set_property("height", &format!("{}px", list.height()))
-            .ok()?;
-        HtmlElement::style(&space)
-            .set_property("--offset", &format!("{}px", part.top))
-            .ok()?;
-        if (f64::from(frame.scroll_top()) - top).abs() >= 1.0 {
-            frame.set_scroll_top(top.round() as i32);
-        }
+        place(frame, list.height(), part.top, top)?;
         *self.top.write_untracked() = top;
         let shown: Vec<_> = log
             .rows
             .range(first + part.first..first + part.end)
             .cloned()
             .collect();
-        let anchor = shown.first().map_or((0, 0), |row| (row.id, part.first));
+        let read = shown.iter().find(|row| Some(row.id) == open);
+        let anchor = read
+            .or(shown.first())
+            .map_or((0, 0), |row| (row.id, index(row.id)));
         let below = stopped_at.map_or(0, |id| log.rows.len() - log.rows_until(id.max(cleared)));
         self.counts.set((rows, below));
         self.shown.set(shown);
         if top < NEAR_TOP && cleared == 0 && choice.feed.failure.read_untracked().is_none() {
             choice.feed.load_older();
         }
-        Some(DrawnRows { open, anchor })
+        Some(DrawnRows { open, more, anchor })
     }
 }

@@ -31,6 +31,8 @@ struct Choice {
     cleared: RwSignal<u64>,
     /// Id of the expanded row.
     open: RwSignal<Option<u64>>,
+    /// Measured height of its details, pixels.
+    detail_height: RwSignal<f64>,
 }
 
 #[component]
@@ -61,7 +63,9 @@ pub(super) fn EventsPage() -> impl IntoView {
         paused: RwSignal::new(None),
         cleared: RwSignal::new(0),
         open: RwSignal::new(None),
+        detail_height: RwSignal::new(0.0),
     };
+    Effect::new(move || feed.log.write().hold(choice.open.get()));
     // The rows are numbered anew whenever the log is loaded anew.
     let is_loaded = Memo::new(move |_| feed.log.read().covered.is_some());
     Effect::new(move || {
@@ -143,6 +147,7 @@ fn Numbers(feed: ChangeFeed) -> impl IntoView {
         let log = feed.log.read();
         let more = match (log.next.is_some(), log.is_full()) {
             _ if feed.is_loading.get() => "; loading…",
+            _ if log.has_hole => "; some after the open row were dropped",
             (true, true) => "; choose a date or a filter for older ones",
             (true, false) => "; scroll up for older ones",
             (false, _) => "",

@@ -9,8 +9,8 @@ use crate::{
     browser::{after, focus, spawn, spawn_apart},
     model::{
         key_id,
-        keys::erase::counted,
         leases::hexadecimal,
+        plan::counted,
         text::{age, grouped},
     },
     parts::{Button, Dialog, Fact, Icon, Line, ProblemBox, Toasts, ViewState, WhyOff},

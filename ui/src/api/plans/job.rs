@@ -1,0 +1,232 @@
+//! The kinds of actions on several keys, and how each gets its plan.
+
+use std::{pin::Pin, rc::Rc};
+
+use conclave_shared::{
+    ErrorCode, LockList,
+    api::access::Permission,
+    plan::{KeySet, Plan, PlanAction, is_reserved},
+};
+use gloo_net::http::Method;
+use leptos::prelude::*;
+
+use super::reading::{READ_MS, list, undo_except};
+use crate::{
+    api::{Live, Login, http::FetchRequest},
+    model::{
+        address::escape,
+        failure::ApiError,
+        key_id,
+        plan::{PlanOutline, RollbackReply, RollbackScope, ValueSource, counted},
+        text::grouped,
+    },
+};
+
+type PendingPlan = Pin<Box<dyn Future<Output = Result<Plan, ApiError>>>>;
+
+#[derive(Clone)]
+enum PlanOrigin {
+    Rollback(RollbackScope),
+    /// Revisions to take back, oldest first.
+    Revisions(Vec<u64>),
+    Deletion(String),
+    Screen(Rc<dyn Fn() -> PendingPlan>),
+}
+
+/// An action on several keys.
+#[derive(Clone)]
+pub(crate) struct PlanJob {
+    pub(crate) title: String,
+    /// The start of the confirming button's label.
+    pub(crate) verb: &'static str,
+    pub(crate) on_done: Option<Callback<()>>,
+    origin: PlanOrigin,
+}
+
+impl PlanJob {
+    const fn new(title: String, verb: &'static str, origin: PlanOrigin) -> Self {
+        Self {
+            title,
+            verb,
+            on_done: None,
+            origin,
+        }
+    }
+
+    /// Makes the keys of a prefix what they were at a revision.
+    pub(crate) fn rollback(prefix: &str, to: u64) -> Self {
+        let name = if prefix.is_empty() {
+            "all keys"
+        } else {
+            prefix
+        };
+        let title = format!("Roll back {name} to revision {}", grouped(to));
+        Self::new(
+            title,
+            "Roll back",
+            PlanOrigin::Rollback(RollbackScope::Prefix(prefix.to_owned(), to)),
+        )
+    }
+
+    /// Takes back one whole revision.
+    pub(crate) fn revision(revision: u64) -> Self {
+        Self::revisions(vec![revision])
+    }
+
+    /// Takes back the revisions of an earlier action.
+    pub(crate) fn revisions(revisions: Vec<u64>) -> Self {
+        let title = match revisions[..] {
+            [one] => format!("Undo revision {}", grouped(one)),
+            _ => format!("Undo {} revisions", grouped(revisions.len() as u64)),
+        };
+        Self::new(title, "Restore", PlanOrigin::Revisions(revisions))
+    }
+
+    /// Deletes the keys of a prefix.
+    pub(crate) fn delete(prefix: &str) -> Self {
+        Self::new(
+            format!("Delete keys starting with {prefix}"),
+            "Delete",
+            PlanOrigin::Deletion(prefix.to_owned()),
+        )
+    }
+
+    /// Writes the plan of `make`, which reads the keys anew after each conflict.
+    pub(crate) fn planned<F>(
+        title: String,
+        verb: &'static str,
+        make: impl Fn() -> F + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<Plan, ApiError>> + 'static,
+    {
+        Self::new(
+            title,
+            verb,
+            PlanOrigin::Screen(Rc::new(move || Box::pin(make()))),
+        )
+    }
+
+    /// Calls `run` once the whole plan is written, unless the current owner is cleaned up first.
+    pub(crate) fn on_done(mut self, run: impl Fn() + Send + Sync + 'static) -> Self {
+        self.on_done = Some(run.into());
+        self
+    }
+
+    /// Returns the prefix of a deletion.
+    pub(crate) fn deleted_prefix(&self) -> Option<String> {
+        match &self.origin {
+            PlanOrigin::Deletion(prefix) => Some(prefix.clone()),
+            _ => None,
+        }
+    }
+
+    pub(super) async fn outline(&self, takes_temporary: bool) -> Result<PlanOutline, ApiError> {
+        let mut outline = PlanOutline::default();
+        match &self.origin {
+            PlanOrigin::Rollback(scope) => {
+                outline.add_rollback(scope.clone(), dry_run(scope, true).await?)
+            }
+            PlanOrigin::Revisions(revisions) => {
+                for revision in revisions.iter().rev() {
+                    add_undo(&mut outline, *revision).await?;
+                }
+            }
+            PlanOrigin::Deletion(prefix) => {
+                add_deletion(&mut outline, prefix, takes_temporary).await?
+            }
+            PlanOrigin::Screen(make) => add_permitted(&mut outline, make().await?)?,
+        }
+        Ok(outline)
+    }
+}
+
+fn dry_run(
+    scope: &RollbackScope,
+    is_in_parts: bool,
+) -> impl Future<Output = Result<RollbackReply, ApiError>> {
+    FetchRequest::new(Method::POST, "/api/rollback?dry_run=true")
+        .header("content-type", "application/json")
+        .text(&scope.json(is_in_parts, None, None))
+        .timeout(READ_MS)
+        .json()
+}
+
+/// Checks the token first, so that no later part is refused after the first is written.
+fn add_permitted(outline: &mut PlanOutline, plan: Plan) -> Result<(), ApiError> {
+    for entry in &plan.entries {
+        if matches!(entry.action, PlanAction::Write(_))
+            && let Some(why) = Login::of_tab().lacks(Permission::Write(&key_id::of(&entry.key)))
+        {
+            return Err(ApiError::NotAllowed(why));
+        }
+    }
+    let status = Live::from_context().status.get_untracked();
+    outline.add_plan(plan, status.and_then(|it| it.format).unwrap_or_default());
+    Ok(())
+}
+
+/// Plans the rollback of a revision. If some of its keys were written again, plans the others.
+async fn add_undo(outline: &mut PlanOutline, revision: u64) -> Result<(), ApiError> {
+    let scope = RollbackScope::Revision(revision);
+    // In parts, the node passes over keys that are restored already. Otherwise it names them too.
+    let mut reply = dry_run(&scope, true).await;
+    if reply
+        .as_ref()
+        .is_err_and(|why| why.code() == Some(ErrorCode::ConditionFailed))
+    {
+        reply = dry_run(&scope, false).await;
+    }
+    match reply {
+        Ok(reply) => outline.add_rollback(scope, reply),
+        Err(ApiError::Refused {
+            problem: Some(problem),
+            ..
+        }) if problem.code == ErrorCode::ConditionFailed => {
+            let names = problem.keys.unwrap_or_default();
+            if problem.count != Some(names.len() as u64) {
+                let advice = ". To discard those changes too, roll back the folder in its History.";
+                return Err(ApiError::NotAllowed(problem.detail + advice));
+            }
+            add_permitted(outline, undo_except(revision, &names).await?)?;
+            outline.newer_keys.extend(names);
+        }
+        Err(why) => return Err(why),
+    }
+    Ok(())
+}
+
+async fn add_deletion(
+    outline: &mut PlanOutline,
+    prefix: &str,
+    takes_temporary: bool,
+) -> Result<(), ApiError> {
+    let mut listed = list(prefix, "&keys=true").await?;
+    for (key, value) in &mut listed.keys {
+        value.is_temporary &= !takes_temporary;
+        if is_reserved(key) {
+            outline.note = "Keys below conclave/ can only be deleted one by one.".to_owned();
+        }
+    }
+    if !listed.is_whole {
+        let keys = counted(listed.keys.len() as u64);
+        outline.note = format!("This covers the first {keys}. Delete again for the rest.");
+    }
+    add_permitted(outline, Plan::between(listed.keys, KeySet::new(), true))?;
+    for row in &mut outline.rows {
+        row.old = ValueSource::At(listed.revision);
+    }
+    let locks = FetchRequest::get(format!("/api/locks?prefix={}", escape(prefix)));
+    for lock in locks
+        .json::<LockList>()
+        .await
+        .map(|it| it.locks)
+        .unwrap_or_default()
+    {
+        outline.locks.push(match lock.holder {
+            Some(holder) => format!("{} is held by {}", lock.name, holder.owner),
+            None => lock.name,
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,112 @@
+//! Reads the sets of keys from which plans are made.
+
+use conclave_shared::{
+    KeyPage,
+    api::folders::DiffPage,
+    limits::PAGE_ENTRIES,
+    plan::{KeySet, Plan},
+};
+
+use crate::{
+    api::{Login, http::FetchRequest, keys::read_current_as, values::is_leader_gone},
+    model::{access::ListedNames, address::escape, failure::ApiError, key_id, plan::value_of},
+};
+
+/// The most that the page reads for one plan.
+const MOST_KEYS: usize = 200_000;
+const MOST_BYTES: usize = 64 << 20;
+/// Timeout of a read of the history, which may wait 20 s for its turn.
+pub(super) const READ_MS: u32 = 30_000;
+
+/// The first keys of a prefix, at one revision.
+#[derive(Default)]
+pub(super) struct ListedKeySet {
+    pub(super) keys: KeySet,
+    pub(super) revision: u64,
+    pub(super) is_whole: bool,
+}
+
+fn too_large() -> ApiError {
+    ApiError::NotAllowed(
+        "Too large for the dashboard, which reads at most 200,000 keys or 64 MiB. Use the command line.".to_owned(),
+    )
+}
+
+/// Reads all keys of a prefix with their values, now or at a revision. Returns the revision too.
+///
+/// # Errors
+///
+/// If a request fails, or the folder is too large. The result is never partial.
+pub(crate) async fn read_folder(
+    prefix: &str,
+    revision: Option<u64>,
+) -> Result<(KeySet, u64), ApiError> {
+    let at = revision
+        .map(|it| format!("&revision={it}"))
+        .unwrap_or_default();
+    let listed = list(prefix, &at).await?;
+    listed
+        .is_whole
+        .then_some((listed.keys, listed.revision))
+        .ok_or_else(too_large)
+}
+
+/// Lists a prefix up to the limits. `options` are further query parameters.
+pub(super) async fn list(prefix: &str, options: &str) -> Result<ListedKeySet, ApiError> {
+    let first = format!("/api/keys?limit={PAGE_ENTRIES}{options}");
+    let level = if is_leader_gone() { "&stale" } else { "" };
+    let mut target = first.clone() + level;
+    let (mut listed, mut bytes) = (ListedKeySet::default(), 0);
+    while listed.keys.len() < MOST_KEYS && bytes < MOST_BYTES {
+        let prepare = |it: FetchRequest| it.header("accept", "application/json").timeout(READ_MS);
+        let page: KeyPage = read_current_as(&target, prefix, prepare).await?.json()?;
+        let mut last = String::new();
+        for record in page.keys {
+            last = key_id::of_record(&record);
+            let value = value_of(record);
+            bytes += last.len() + value.bytes.len();
+            listed.keys.insert(key_id::bytes(&last).into_owned(), value);
+        }
+        listed.revision = page.revision;
+        let Some(start) = page.next.and(key_id::after(&last)) else {
+            listed.is_whole = true;
+            break;
+        };
+        // A cursor of the present state fails when a proxy chooses another node. A revision does not.
+        target = format!("{first}&{}{level}", key_id::parameter("start", &start));
+        if !options.contains("&revision=") {
+            target += &format!("&revision={}", page.revision);
+        }
+    }
+    Ok(listed)
+}
+
+/// Returns the plan that takes back a revision, except for the keys with these names.
+pub(super) async fn undo_except(revision: u64, names: &[String]) -> Result<Plan, ApiError> {
+    let prefixes = Login::of_tab().read(|token| token.prefixes(ListedNames::Keys));
+    let (mut current, mut wanted, mut bytes) = (KeySet::new(), KeySet::new(), 0);
+    for prefix in prefixes.unwrap_or_else(|| vec![String::new()]) {
+        let mut range = Some(format!("from={}&to={revision}", revision - 1));
+        while let Some(query) = range {
+            let target = format!(
+                "/api/diff?prefix={}&limit={PAGE_ENTRIES}&{query}",
+                escape(&prefix)
+            );
+            let page: DiffPage = FetchRequest::get(target).timeout(READ_MS).json().await?;
+            for diff in page.keys.into_iter().filter(|it| !names.contains(&it.key)) {
+                let id = key_id::of_fields(&diff.key, diff.key_base64.as_deref());
+                for (keys, record) in [(&mut current, diff.after), (&mut wanted, diff.before)] {
+                    if let Some(value) = record.map(value_of) {
+                        bytes += id.len() + value.bytes.len();
+                        keys.insert(key_id::bytes(&id).into_owned(), value);
+                    }
+                }
+            }
+            if bytes > MOST_BYTES {
+                return Err(too_large());
+            }
+            range = page.next.map(|next| format!("cursor={}", escape(&next)));
+        }
+    }
+    Ok(Plan::between(current, wanted, true))
+}

@@ -1,0 +1,113 @@
+//! A list of changed keys, each of which opens to its diff. Values are read only then.
+
+use conclave_shared::plan::{Difference, PlanValue};
+use leptos::prelude::*;
+
+use super::{Button, Line, ValueDiff, aria};
+use crate::{
+    api::values,
+    model::{
+        failure::ApiError,
+        key_id,
+        plan::{ChangedKey, ValueSource},
+        text::count,
+    },
+};
+
+/// Keys that are shown at first, and added by each "Show more".
+const AT_ONCE: usize = 50;
+/// A list of up to this many keys begins with its diffs open.
+const OPEN: usize = 5;
+
+#[component]
+pub(crate) fn KeyChanges(
+    rows: Vec<ChangedKey>,
+    /// The number of all keys, if `rows` has only the first.
+    #[prop(optional)]
+    total: u64,
+) -> impl IntoView {
+    let unlisted = total.saturating_sub(rows.len() as u64);
+    view! { <div class="key-changes">{page(StoredValue::new(rows), 0, unlisted)}</div> }.into_any()
+}
+
+/// Shows the rows from `first` on, and the following page on demand.
+fn page(rows: StoredValue<Vec<ChangedKey>>, first: usize, unlisted: u64) -> AnyView {
+    let (all, goes_on) = (rows.read_value(), RwSignal::new(false));
+    let end = all.len().min(first + AT_ONCE);
+    let items: Vec<_> = (first..end)
+        .map(|at| item(all[at].clone(), all.len() <= OPEN, at == first && at > 0))
+        .collect();
+    let listed = (all.len() - end) as u64;
+    let rest = move || {
+        let more = count(listed + unlisted, "more key", "more keys");
+        if goes_on.get() {
+            page(rows, end, unlisted)
+        } else if listed > 0 {
+            view! { <Button class="quiet-button" testid="plan-more" label=format!("{more}…") on_click=move || goes_on.set(true) /> }.into_any()
+        } else {
+            let text = if unlisted > 0 {
+                format!("Not shown: {more}.")
+            } else {
+                String::new()
+            };
+            view! { <Line class="quiet" text /> }.into_any()
+        }
+    };
+    (items, rest).into_any()
+}
+
+fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
+    let (is_open, name) = (RwSignal::new(is_open), key_id::label(&row.id));
+    let change = match row.change {
+        Difference::Added => "added",
+        Difference::Changed => "changed",
+        Difference::Removed => "deleted",
+    };
+    let button = NodeRef::<leptos::html::Button>::new();
+    if takes_focus {
+        Effect::new(move || drop(button.get().map(|it| it.focus())));
+    }
+    view! {
+        <div class="key-change" data-testid="plan-key" data-change=change>
+            <button type="button" node_ref=button aria-expanded=move || aria(is_open.get()) on:click=move |_| is_open.set(!is_open.get())>
+                <span class="badge">{change}</span>
+                <bdi class="mono">{name}</bdi>
+            </button>
+            {move || is_open.get().then(|| view! { <ChangeDiff row=row.clone() /> }.into_any())}
+        </div>
+    }
+    .into_any()
+}
+
+/// The diff of one key.
+#[component]
+pub(crate) fn ChangeDiff(row: ChangedKey) -> impl IntoView {
+    let sides = LocalResource::new(move || {
+        let ChangedKey { id, old, new, .. } = row.clone();
+        async move { Ok::<_, ApiError>((value(&id, old).await?, value(&id, new).await?)) }
+    });
+    move || match sides.get() {
+        Some(Ok((old, new))) => view! { <ValueDiff old new /> }.into_any(),
+        Some(Err(why)) => {
+            let text = format!("Could not load the old and new value. {why}");
+            view! { <Line class="quiet" text /> }.into_any()
+        }
+        None => view! { <Line class="waiting" text="Loading values…" /> }.into_any(),
+    }
+}
+
+async fn value(key: &str, source: ValueSource) -> Result<Option<PlanValue>, ApiError> {
+    Ok(match source {
+        ValueSource::Absent => None,
+        ValueSource::Known(value) => Some(value),
+        ValueSource::At(revision) => {
+            let record = values::earlier(key, revision).await?;
+            Some(PlanValue {
+                bytes: record.bytes.clone(),
+                content_type: record.content_type.clone(),
+                revision: record.revision,
+                is_temporary: record.ttl_ms.is_some() || record.lease.is_some(),
+            })
+        }
+    })
+}
