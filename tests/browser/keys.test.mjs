@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { axe, eachLook, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
-import { call, eventually, startNode } from './node.mjs';
+import { call, startNode } from './node.mjs';
 import { IS_LONG, test } from './test.mjs';
 
 const THOUSANDS = IS_LONG ? 100 : 20;
@@ -237,30 +237,6 @@ test('KV-5 a long name keeps its last segment, and is whole as title and in the 
   await close();
 });
 
-test('KV-13 deleting a prefix counts, names, asks for the prefix, and says what it did', async () => {
-  for (let at = 0; at < 25; at += 1) await put(`doomed/${String(at).padStart(2, '0')}`, 'v');
-  await call(node, 'POST', '/api/locks/doomed%2Flock', { owner: 'job-7', ttl_ms: 60_000 });
-  const { page, complaints, close, folder } = await openKeys();
-  await folder('doomed/').hover();
-  await folder('doomed/').getByTestId('folder-delete').click();
-  await page.waitForFunction(() => /^25 keys/.test(document.querySelector('[data-testid="erase-count"]')?.textContent));
-  await page.getByTestId('erase-key').nth(19).waitFor();
-  assert.equal(await page.getByTestId('erase-key').count(), 20);
-  assert.equal(await page.getByTestId('erase-lock').textContent(), 'doomed/lock is held by job-7');
-  const confirm = page.getByTestId('confirm');
-  assert.equal(await confirm.isDisabled(), true);
-  await page.getByTestId('confirm-name').fill('doomed');
-  assert.equal(await confirm.isDisabled(), true);
-  await page.getByTestId('confirm-name').fill('doomed/');
-  await confirm.click();
-  await page.waitForFunction(() => document.querySelector('[data-testid="erase-said"]')?.textContent === 'Deleted 25 keys.');
-  await page.getByTestId('erase-close').click();
-  await folder('doomed/').waitFor({ state: 'detached' });
-  assert.deepEqual((await list('doomed/')).keys, []);
-  assert.deepEqual(complaints, []);
-  await close();
-});
-
 test('KV-16 a new key is completed and checked while it is typed, and created once', async () => {
   const { page, complaints, close, key } = await openKeys();
   await page.getByTestId('key-new').click();
@@ -307,7 +283,7 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
     await key(name).click();
     await page.waitForFunction((name) => new URL(location).searchParams.get('key') === name, name);
     assert.equal(await key(name).getAttribute('aria-selected'), 'true', name);
-    assert.equal(await key(name).getAttribute('title'), name);
+    assert.equal(await key(name).getAttribute('title'), name.replace('\t', '‹tab›').replace('\n', '‹LF›'));
   }
   assert.equal(await page.locator('img').count(), 0);
   await page.getByTestId('view-tree').click();
@@ -318,7 +294,7 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
   await page.getByTestId('prefix-delete').click();
   await page.getByTestId('confirm-name').fill('hostile/');
   await page.getByTestId('confirm').click();
-  await page.waitForFunction((said) => document.querySelector('[data-testid="erase-said"]')?.textContent === said, `Deleted ${HOSTILE.length} keys.`);
+  await page.getByTestId('toast-undo').waitFor();
   assert.deepEqual((await list('hostile/')).keys, []);
   assert.equal(dialogs, 0);
   assert.deepEqual(complaints, []);
@@ -422,27 +398,6 @@ test(`job 2: a key is found among ${MANY}`, async () => {
   const took = Date.now() - began;
   console.log(`a key among ${MANY} was found in ${took} ms`);
   assert.ok(took < FOUND_MS, `${took} ms`);
-  assert.deepEqual(complaints, []);
-  await close();
-});
-
-test('KV-13 more keys than one request takes are deleted in parts, until somebody says stop', async () => {
-  const { page, complaints, close, folder } = await openKeys('?prefix=bulk/');
-  await page.getByTestId('prefix-delete').click();
-  await page.getByTestId('erase-count').filter({ hasText: new RegExp(`^${THOUSANDS},000 keys, deleted in batches`) }).waitFor();
-  await page.getByTestId('confirm-name').fill('bulk/');
-  await page.getByTestId('confirm').click();
-  await page.waitForFunction(() => document.querySelector('.keys-erasing progress')?.value > 1_000);
-  await page.getByTestId('erase-stop').click();
-  const said = page.getByTestId('erase-said');
-  await page.waitForFunction(() => /^Stopped/.test(document.querySelector('[data-testid="erase-said"]')?.textContent));
-  const [, deleted] = (await said.textContent()).replaceAll(',', '').match(`^Stopped\\. Deleted (\\d+) of ${MANY} keys\\.$`);
-  const { count } = await call(node, 'GET', '/api/keys?prefix=bulk/&limit=1&count=true&keys=true');
-  assert.equal(count, MANY - Number(deleted));
-  await page.getByTestId('erase-close').click();
-  await eventually('the list has as many', async () =>
-    (await page.getByTestId('key-scope').textContent()).replaceAll(',', '').includes(`${count} keys`));
-  assert.equal(await folder('bulk/').count(), 0);
   assert.deepEqual(complaints, []);
   await close();
 });

@@ -1,39 +1,89 @@
 //! Key listing requests.
 
-use super::{Login, http::FetchRequest};
-use crate::model::{
-    access::ListedNames, address::escape, failure::ApiError, key_id, keys::tree::PageRequest,
+use conclave_shared::{ErrorCode, KeyPage};
+use leptos::prelude::use_context;
+
+use super::{
+    Live, Login,
+    http::{FetchRequest, PendingReply},
 };
-use conclave_shared::KeyPage;
-use leptos::prelude::GetUntracked;
+use crate::{
+    browser::pause,
+    model::{
+        access::ListedNames, address::escape, failure::ApiError, key_id, keys::tree::PageRequest,
+    },
+};
 
 /// Size of a folder's first page: fills any viewport and loads quickly.
 const FIRST_ENTRIES: usize = 500;
 /// Size of later pages: the node's maximum.
 const ENTRIES: usize = 1_000;
+/// Longest wait for the page's first contact with a node, and the interval of the checks, in milliseconds.
+const CONTACT_MS: u32 = 3_000;
+const CHECK_MS: u32 = 10;
+/// Further requests after a node was behind. A load balancer gives each to another node.
+const RETRIES: usize = 2;
 
-/// Reads one page of a folder from the serving node's local state. That state is consistent with
-/// the node's event stream and needs no leader.
-pub(crate) async fn page(page_request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
-    Login::of_tab().check_listing(ListedNames::Keys, &page_request.level)?;
-    let limit = if page_request.is_first {
-        FIRST_ENTRIES
+/// Reads JSON about a prefix from a state that is not older than the event stream. Behind a load
+/// balancer, the answering node may lack changes that the stream will never deliver again.
+pub(super) fn read_current(target: &str, prefix: &str) -> PendingReply {
+    read_current_as(target, prefix, |request| {
+        request.header("accept", "application/json")
+    })
+}
+
+/// As [`read_current`], with the headers and the timeout that `prepare` sets.
+pub(super) fn read_current_as(
+    target: &str,
+    prefix: &str,
+    prepare: fn(FetchRequest) -> FetchRequest,
+) -> PendingReply {
+    let (target, prefix) = (target.to_owned(), prefix.to_owned());
+    Box::pin(async move {
+        let revision = stream_revision().await?;
+        Login::of_tab().check_listing(ListedNames::Keys, &prefix)?;
+        let target = format!(
+            "{target}&prefix={}&min_revision={revision}",
+            escape(&prefix)
+        );
+        let send = || prepare(FetchRequest::get(target.clone())).send();
+        for _ in 0..RETRIES {
+            match send().await {
+                Err(error) if error.code() == Some(ErrorCode::NotCaughtUp) => {}
+                result => return result,
+            }
+        }
+        send().await
+    })
+}
+
+async fn stream_revision() -> Result<u64, ApiError> {
+    // A resource that is still loading has no context after its screen was left.
+    if let Some(live) = use_context::<Live>() {
+        for _ in 0..CONTACT_MS / CHECK_MS {
+            if let Some(revision) = live.cursor() {
+                return Ok(revision);
+            }
+            pause(CHECK_MS).await;
+        }
+    }
+    Err(ApiError::TimedOut(CONTACT_MS))
+}
+
+/// Reads one page of a folder from the serving node's local state, which needs no leader.
+pub(crate) async fn page(request: &PageRequest, delimiter: &str) -> Result<KeyPage, ApiError> {
+    let (limit, count) = if request.is_first {
+        (FIRST_ENTRIES, "&count=true")
     } else {
-        ENTRIES
+        (ENTRIES, "")
     };
-    let count = if page_request.is_first {
-        "&count=true"
-    } else {
-        ""
-    };
-    let prefix = escape(&page_request.level);
-    let start = key_id::parameter("start", &page_request.start);
-    FetchRequest::get(format!(
-        "/api/keys?stale&keys=true&prefix={prefix}&delimiter={}&{start}&limit={limit}{count}",
-        escape(delimiter)
-    ))
-    .json()
-    .await
+    let (delimiter, start) = (
+        escape(delimiter),
+        key_id::parameter("start", &request.start),
+    );
+    let target =
+        format!("/api/keys?stale&keys=true&delimiter={delimiter}&{start}&limit={limit}{count}");
+    read_current(&target, &request.level).await?.json()
 }
 
 /// Reads the first keys under a prefix, with or without folders, and the total key count.
@@ -42,62 +92,9 @@ pub(crate) async fn first(
     delimiter: &str,
     limit: usize,
 ) -> Result<KeyPage, ApiError> {
-    Login::of_tab().check_listing(ListedNames::Keys, prefix)?;
-    FetchRequest::get(format!(
-        "/api/keys?stale&keys=true&count=true&prefix={}&delimiter={}&limit={limit}",
-        escape(prefix),
+    let target = format!(
+        "/api/keys?stale&keys=true&count=true&delimiter={}&limit={limit}",
         escape(delimiter)
-    ))
-    .json()
-    .await
-}
-
-/// Reads a flat page of keys from the leader's state, starting at `start`.
-pub(crate) async fn from(prefix: &str, start: &str) -> Result<KeyPage, ApiError> {
-    FetchRequest::get(format!(
-        "/api/keys?keys=true&prefix={}&{}&limit={ENTRIES}",
-        escape(prefix),
-        key_id::parameter("start", start)
-    ))
-    .json()
-    .await
-}
-
-/// Maximum number of requests of one search. Each compares 100,000 names.
-const SEARCH_REQUESTS: usize = 50;
-const SEARCH_MS: u32 = 3_000;
-
-/// Returns the ids of the first `most` keys whose name contains `text` in any case, within
-/// the token's prefixes.
-pub(crate) async fn search(text: &str, most: usize) -> Result<Vec<String>, ApiError> {
-    let token = Login::of_tab().token.get_untracked();
-    let prefixes = token.map_or_else(|| vec![String::new()], |it| it.prefixes(ListedNames::Keys));
-    let mut found = Vec::new();
-    for prefix in prefixes {
-        let mut start = Some(String::new());
-        for _ in 0..SEARCH_REQUESTS {
-            let Some(from) = start.filter(|_| found.len() < most) else {
-                break;
-            };
-            let (prefix, from, text) = (
-                escape(&prefix),
-                key_id::parameter("start", &from),
-                escape(text),
-            );
-            let target = format!(
-                "/api/keys?stale&keys=true&contains={text}&prefix={prefix}&{from}&limit={}",
-                most - found.len()
-            );
-            let page: KeyPage = FetchRequest::get(target).timeout(SEARCH_MS).json().await?;
-            if page.scanned.is_none() {
-                return Err(ApiError::Malformed("its version has no search.".to_owned()));
-            }
-            found.extend(page.keys.iter().map(key_id::of_record));
-            let encoded = page.next_start_base64.as_deref();
-            start = page
-                .next_start
-                .map(|name| key_id::of_fields(&name, encoded));
-        }
-    }
-    Ok(found)
+    );
+    read_current(&target, prefix).await?.json()
 }

@@ -159,6 +159,11 @@ impl Live {
         });
     }
 
+    /// The revision after which the stream delivers changes; `None` before the first contact.
+    pub(super) fn cursor(self) -> Option<u64> {
+        self.with_inner(|inner| inner.resume.cursor())
+    }
+
     /// Reconnects at once, skipping the backoff.
     pub(crate) fn retry(self) {
         self.with_inner(|inner| inner.resume.retry(monotonic_ms()));

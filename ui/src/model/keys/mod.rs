@@ -5,7 +5,6 @@
 //! [`window`] selects the rows to render, and [`name`] formats key names. None of them does I/O:
 //! the screen fetches what [`tree::Tree::next_requests`] returns.
 
-pub mod erase;
 pub mod level;
 pub mod name;
 pub mod row;

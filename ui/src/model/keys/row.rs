@@ -24,7 +24,7 @@ pub struct KeyRow {
 pub struct RowFlags {
     /// The row that keyboard navigation is on.
     pub is_active: bool,
-    /// The row's key is open in the value pane.
+    /// The row's key or folder is open in the pane.
     pub is_selected: bool,
     /// Sequence number of the change being highlighted; 0 if there is none.
     pub flash: u64,

@@ -9,20 +9,17 @@ use super::{
     state::{Keys, scope},
 };
 use crate::{
-    api::{Live, Login},
-    browser::{after, focus},
-    model::{
-        key_id,
-        keys::{erase::counted, tree::Tree},
-        text::grouped,
+    api::{
+        Live, Login,
+        plans::{PlanJob, Plans},
     },
-    parts::{Button, Icon, KeySearch, Line, Span, Title, WhyOff},
+    browser::{after, focus},
+    model::{folder::names, invisible::visible, keys::tree::Tree, plan::counted, text::grouped},
+    parts::{Button, Icon, KeyMatches, Line, Span, Title, WhyOff},
 };
 
 /// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
-/// Maximum number of keys that a search lists.
-const MATCHES: usize = 100;
 
 /// The title, the view switch and the "New key" button.
 #[component]
@@ -77,7 +74,15 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
         <div class="keys-search">
             <SearchField keys prefix />
             <Matches keys prefix />
-            <Summary keys />
+            <div class="keys-summary">
+                <Summary keys />
+                <Button
+                    class="link-button"
+                    testid="folder-top"
+                    label="Space and history"
+                    on_click=move || keys.show_folder(names::folder_of(&scope(&keys.route.address.get_untracked()).0), None)
+                />
+            </div>
         </div>
     }
 }
@@ -130,8 +135,8 @@ fn SearchField(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
                     class="mono"
                     data-testid="key-search"
                     data-search=""
-                    aria-label="Search keys by any part of their name"
-                    placeholder="Search by any part of the name"
+                    aria-label="Search names and values"
+                    placeholder="Search names and values"
                     autocomplete="off"
                     autocapitalize="off"
                     spellcheck="false"
@@ -163,46 +168,20 @@ fn Matches(keys: Keys, prefix: Memo<Option<String>>) -> impl IntoView {
             .filter(|it| !it.ends_with('/') || keys.look(Tree::is_empty))
             .unwrap_or_default()
     });
-    let search = KeySearch::start(text, MATCHES);
-    let others = Memo::new(move |_| {
-        let mut found = search.keys();
-        found.retain(|key| !key.starts_with(&*text.read()));
-        found
-    });
-    let heading = move || match search.outcome() {
-        Some(Err(why)) => format!("The search has failed. {why}"),
-        _ if others.read().is_empty() => String::new(),
-        Some(Ok(all)) if all.len() == MATCHES => {
-            "The first keys that contain this text:".to_owned()
-        }
-        _ => format!(
-            "{} with this text in the name:",
-            counted(others.read().len() as u64)
-        ),
-    };
-    let line = move |key: String| {
-        let name = key.clone();
-        let href = move || keys.route.link("key", Some(&name));
-        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=href><bdi>{key_id::label(&key)}</bdi></a></li> }
-    };
-    view! {
-        <Line class="keys-scope" testid="matches-count" role="status" text=heading />
-        <ul class="keys-matches" hidden=move || others.read().is_empty()>
-            {move || others.get().into_iter().map(line).collect_view()}
-        </ul>
-    }
+    view! { <KeyMatches text /> }
 }
 
 /// Summarizes the listing and its loading progress.
 #[component]
 fn Summary(keys: Keys) -> impl IntoView {
     let root = move || scope(&keys.route.address.read()).0;
+    let plans = Plans::from_context();
     let around = move |word: &'static str| move || if root().is_empty() { "" } else { word };
     let count = move || keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0));
     view! {
         <p class="keys-scope" data-testid="key-scope">
             <Span text=around("Searching keys starting with ") />
-            <bdi class="mono">{root}</bdi>
+            <bdi class="mono">{move || visible(&root())}</bdi>
             <Span text=move || format!("{}{}{}", around(": ")(), keys.look(loaded), around(". ")()) />
             <Button
                 class="link-button keys-erase"
@@ -211,7 +190,7 @@ fn Summary(keys: Keys) -> impl IntoView {
                 writes=true
                 off=move || Login::of_tab().lacks(Permission::Write(&root()))
                 hidden=move || root().is_empty() || count() == 0
-                on_click=move || keys.erasing.set(Some(untrack(root)))
+                on_click=move || plans.open(PlanJob::delete(&untrack(root)))
             />
         </p>
     }
@@ -260,7 +239,7 @@ pub(super) fn Nothing(keys: Keys) -> impl IntoView {
         view! {
             <div class="empty" data-testid="keys-empty">
                 <Icon name=if is_all { "keys" } else { "search" } />
-                <h2>{if is_all { "No keys yet" } else { "No key starts with " }} <bdi class="mono">{root}</bdi></h2>
+                <h2>{if is_all { "No keys yet" } else { "No key starts with " }} <bdi class="mono">{visible(&root)}</bdi></h2>
                 <Line text=explanation />
                 <div class="toolbar">
                     <Button label="Clear the search" hidden=is_all on_click=move || keys.route.set("prefix", "") />

@@ -11,15 +11,18 @@ use web_sys::{Element, KeyboardEvent, MouseEvent};
 
 use super::state::Keys;
 use crate::{
-    api::Login,
+    api::{
+        Login,
+        plans::{PlanJob, Plans},
+    },
     browser::copy,
     model::{
         key_id,
         keys::{
-            erase::counted,
             row::{KeyRow, RowKind},
             tree::Tree,
         },
+        plan::counted,
         text::{grouped, size},
     },
     parts::{Icon, Rows, aria, toast},
@@ -130,12 +133,6 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             .filter(|it| *it > 0)
             .map(|it| if it % 2 == 0 { "even" } else { "odd" })
     };
-    let click = move |_| {
-        let row = row.get_untracked();
-        keys.go(&row.id());
-        keys.focus();
-        act(keys, &row);
-    };
     view! {
         <div
             role="row"
@@ -161,7 +158,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
                     keys.go(&row.id());
                 }
             }
-            on:click=click
+            on:click=move |event| on_click(keys, &row.get_untracked(), &event)
         >
             <span class="keys-name mono" role="gridcell">
                 {(class == "folder-row").then(|| view! { <Icon name="chevron-right" /> })}
@@ -172,31 +169,58 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             <span class="keys-note" role="gridcell">{text(1)}</span>
             <span class=if class == "folder-row" { "keys-tools" } else { "keys-revision" } role="gridcell">
                 {text(2)}
-                {named("folder-row").map(|prefix| view! { <EraseButton keys prefix row /> })}
+                {named("folder-row").map(|prefix| view! { <FolderButtons keys prefix row /> })}
             </span>
         </div>
     }
 }
 
 #[component]
-fn EraseButton(keys: Keys, prefix: String, row: Memo<KeyRow>) -> impl IntoView {
-    let (label, needed) = (format!("Delete all keys in {prefix}"), prefix.clone());
-    let ask = move |event: MouseEvent| {
-        event.stop_propagation();
-        keys.erasing.set(Some(prefix.clone()));
+fn FolderButtons(keys: Keys, prefix: String, row: Memo<KeyRow>) -> impl IntoView {
+    let (plans, name) = (Plans::from_context(), key_id::label(&prefix));
+    let button = move |testid: &'static str,
+                       icon: &'static str,
+                       label: String,
+                       run: Box<dyn Fn(&str)>| {
+        let click = move |event: MouseEvent| {
+            event.stop_propagation();
+            let row = row.get_untracked();
+            keys.go(&row.id());
+            run(&row.name);
+        };
+        let tabindex = move || if row.read().mark.is_active { "0" } else { "-1" };
+        view! {
+            <button type="button" class="icon-button" data-testid=testid title=label.clone() aria-label=label tabindex=tabindex on:click=click>
+                <Icon name=icon />
+            </button>
+        }
+        .into_any()
     };
-    view! {
-        <button
-            type="button"
-            class="icon-button"
-            data-testid="folder-delete"
-            aria-label=label
-            hidden=move || !Login::of_tab().allows(Permission::Write(&needed))
-            tabindex=move || if row.read().mark.is_active { "0" } else { "-1" }
-            on:click=ask
-        >
-            <Icon name="trash" />
-        </button>
+    move || {
+        let mut all = vec![if keys.is_narrow.get() {
+            button(
+                "folder-open",
+                "folder",
+                format!("Details of {name}"),
+                Box::new(move |it| keys.show_folder(it, None)),
+            )
+        } else {
+            button(
+                "folder-open",
+                "history",
+                format!("History of {name}"),
+                Box::new(move |it| keys.show_folder(it, Some("history"))),
+            )
+        }];
+        if Login::of_tab().allows(Permission::Write(&prefix)) {
+            all.push(button(
+                "folder-delete",
+                "trash",
+                format!("Delete all keys in {name}"),
+                Box::new(move |it| plans.open(PlanJob::delete(it))),
+            ));
+        }
+        all.into_any()
     }
 }
 
@@ -217,8 +241,19 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
 fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
         RowKind::Key { .. } => keys.route.open("key", Some(&row.name)),
-        RowKind::Folder { .. } => keys.toggle(&row.name),
+        RowKind::Folder { is_open, .. } => keys.select(&row.name, is_open),
         RowKind::More { .. } => keys.read_on(&row.name),
+    }
+}
+
+fn on_click(keys: Keys, row: &KeyRow, event: &MouseEvent) {
+    keys.go(&row.id());
+    keys.focus();
+    // A folder's arrow leaves the pane as it is.
+    if let Ok(Some(_)) = event_target::<Element>(event).closest(".icon") {
+        keys.toggle(&row.name);
+    } else {
+        act(keys, row);
     }
 }
 
@@ -246,7 +281,11 @@ fn on_key(keys: Keys, event: &KeyboardEvent) {
         _ => None,
     };
     match (key.as_str(), is_open) {
-        ("Enter" | " ", _) | ("ArrowRight", Some(false)) | ("ArrowLeft", Some(true)) => {
+        ("ArrowRight", Some(false)) | ("ArrowLeft", Some(true)) => {
+            keys.toggle(&row.name);
+            keys.focus();
+        }
+        ("Enter" | " ", _) => {
             act(keys, &row);
             keys.focus();
         }

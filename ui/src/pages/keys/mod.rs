@@ -1,8 +1,8 @@
-//! The Keys screen: the key list on the left, the selected key's value on the right. On narrow
-//! screens the value pane replaces the list.
+//! The Keys screen: the key list on the left, the selected key or folder on the right. On narrow
+//! screens that pane replaces the list.
 
 mod create;
-mod erase;
+mod folder;
 mod head;
 mod list;
 mod multi;
@@ -16,10 +16,16 @@ pub(super) use value::start;
 
 use crate::{
     browser::{after, focus},
-    model::address::{Address, Screen},
+    model::{
+        address::{Address, Screen},
+        folder::names,
+    },
     parts::{Button, ViewState},
 };
 use state::Keys;
+
+/// The widths at which the pane replaces the list.
+const NARROW: &str = "(width < 900px)";
 
 #[component]
 pub(super) fn KeysPage() -> impl IntoView {
@@ -34,7 +40,7 @@ pub(super) fn KeysPage() -> impl IntoView {
 fn AgreedKeys() -> impl IntoView {
     let keys = Keys::start();
     view! {
-        <div class="screen keys" data-open=move || keys.selected.read().is_some()>
+        <div class="screen keys" data-open=move || keys.selected.read().is_some() || keys.folder.read().is_some()>
             <head::Head keys />
             <div class="keys-panes">
                 <div class="keys-left">
@@ -42,12 +48,12 @@ fn AgreedKeys() -> impl IntoView {
                     <list::KeyList keys />
                     <head::Nothing keys />
                 </div>
-                <Pane on_close=move || keys.focus()>
+                <Pane hint="Select a key to see its value, or a folder to see its space and history." on_close=move || keys.focus()>
                     {move || keys.selected.get().map(|key| view! { <value::ValuePane key /> })}
+                    {move || keys.folder.get().map(|prefix| view! { <folder::FolderPane prefix /> })}
                 </Pane>
             </div>
             {move || keys.creating.get().map(|name| view! { <create::CreateDialog keys name /> })}
-            <erase::EraseDialog keys />
         </div>
     }
 }
@@ -65,26 +71,52 @@ fn Spaces(is_multi: bool) -> impl IntoView {
     }
 }
 
-/// The right side: the selected key, or a placeholder.
+/// The right side: the selected key or folder, or a placeholder.
 #[component]
 fn Pane(
     #[prop(optional, into)] on_close: Option<Callback<()>>,
+    #[prop(default = "Select a key to see its value.")] hint: &'static str,
     children: Children,
 ) -> impl IntoView {
     let route = ViewState::from_context();
-    let (selected, is_alone) = (route.param("key"), use_media_query("(width < 900px)"));
+    let (key, folder, is_alone) = (
+        route.param("key"),
+        route.param("folder"),
+        use_media_query(NARROW),
+    );
+    let selected = Memo::new(move |_| key.get().or_else(|| folder.get()));
+    let is_in_folder = move || key.read().is_some() && folder.read().is_some();
     let close = move || {
-        route.open("key", None);
+        if is_in_folder() {
+            return route.open("key", None);
+        }
+        route.go(
+            &names::address_of(route.address.get_untracked(), None),
+            false,
+        );
         if let Some(on_close) = on_close {
             on_close.run(());
         }
     };
-    Effect::new(move || {
-        if selected.read().is_some() && is_alone.get() {
-            after(0, || {
-                focus("[data-testid=pane-close]");
-            });
+    Effect::new(move |earlier: Option<()>| {
+        if selected.read().is_none() {
+            return;
         }
+        let is_alone = is_alone.get();
+        after(0, move || {
+            if is_alone {
+                focus("[data-testid=pane-close]");
+            } else if earlier.is_some()
+                && document()
+                    .active_element()
+                    .is_none_or(|it| it.tag_name() == "BODY")
+            {
+                // The link that had the focus was part of the previous pane.
+                if !focus(".keys-right [role=tab][aria-selected=true]") {
+                    focus(".keys-right");
+                }
+            }
+        });
     });
     let press = move |event: web_sys::KeyboardEvent| {
         let is_in_dialog = document()
@@ -96,17 +128,17 @@ fn Pane(
         }
     };
     view! {
-        <div class="keys-right" on:keydown=press>
+        <div class="keys-right" tabindex="-1" on:keydown=press>
             <Button
                 class="keys-back quiet-button"
                 testid="pane-close"
                 icon="arrow-left"
-                label="All keys"
+                label=move || if is_in_folder() { "Folder" } else { "All keys" }
                 hidden=move || selected.read().is_none()
                 on_click=close
             />
             <p class="keys-unselected hint" hidden=move || selected.read().is_some()>
-                "Select a key to see its value."
+                {hint}
             </p>
             {children()}
         </div>

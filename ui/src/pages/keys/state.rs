@@ -6,6 +6,7 @@ mod viewport;
 use std::{cell::RefCell, rc::Rc};
 
 use leptos::prelude::*;
+use leptos_use_media_query::use_media_query;
 use web_sys::HtmlElement;
 
 use crate::{
@@ -83,15 +84,20 @@ pub(super) struct Keys {
     pub(super) selected: Memo<Option<String>>,
     /// The initial name in the "New key" dialog; `None` while the dialog is closed.
     pub(super) creating: RwSignal<Option<String>>,
-    /// The prefix in the "Delete keys" dialog; `None` while the dialog is closed.
-    pub(super) erasing: RwSignal<Option<String>>,
+    /// The folder that the pane shows; `None` while it shows a key.
+    pub(super) folder: Memo<Option<String>>,
+    /// The pane replaces the list.
+    pub(super) is_narrow: Signal<bool>,
 }
 
 /// Returns the URL's prefix, completed to one that the token allows, and its delimiter, which is
 /// empty for a flat list.
 pub(super) fn scope(address: &Address) -> (String, String) {
-    let prefix =
-        Login::of_tab().listed_prefix(ListedNames::Keys, address.get("prefix"), address.get("key"));
+    let prefix = Login::of_tab().listed_prefix(
+        ListedNames::Keys,
+        address.get("prefix"),
+        address.get("key").or(address.get("folder")),
+    );
     let delimiter = if address.get("view") == Some("flat") {
         ""
     } else {
@@ -130,7 +136,14 @@ impl Keys {
             changed: RwSignal::new(0),
             selected: route.param("key"),
             creating: RwSignal::new(None),
-            erasing: RwSignal::new(None),
+            folder: Memo::new(move |_| {
+                let address = route.address.read();
+                let folder = address
+                    .get("folder")
+                    .filter(|_| address.get("key").is_none())?;
+                Some(Login::of_tab().listed_prefix(ListedNames::Keys, Some(folder), None))
+            }),
+            is_narrow: use_media_query(super::NARROW),
         };
         keys.change(|_| ());
         live.on_news(move |news| keys.apply_events(news));

@@ -7,7 +7,10 @@ use wasm_bindgen::JsCast;
 use web_sys::HtmlElement;
 
 use super::{Keys, KeysInner, ScrollTarget};
-use crate::{browser::pause, model::keys::row::KeyRow};
+use crate::{
+    browser::pause,
+    model::{address::Address, folder::names, keys::row::KeyRow},
+};
 
 /// Maximum length of the list of open folders in the URL, bytes.
 const OPEN_BYTES: usize = 1_500;
@@ -33,13 +36,13 @@ impl Keys {
         if !range.contains(&active) {
             rows.extend(inner.tree.rows(active..active + 1));
         }
-        let selected = self.selected.get();
+        let key = self.selected.get().map(|key| format!("k{key}"));
+        let selected = key.or_else(|| Some(format!("f{}", self.folder.get()?)));
         for row in &mut rows {
             let flash = inner.flashes.iter().find(|flash| flash.name == row.name);
             row.mark.flash = flash.map_or(0, |flash| flash.number);
             row.mark.is_active = row.at == active;
-            row.mark.is_selected =
-                selected.as_ref() == Some(&row.name) && row.id().starts_with('k');
+            row.mark.is_selected = selected == Some(row.id());
         }
         rows
     }
@@ -131,14 +134,43 @@ impl Keys {
 
     /// Toggles a folder and records the open folders in the URL.
     pub(in crate::pages::keys) fn toggle(self, folder: &str) {
+        self.route.go(&self.toggled(folder), true);
+    }
+
+    /// Opens a folder and shows its pane beside the list. A folder that is shown already, or whose
+    /// pane would replace the list, is only toggled.
+    pub(in crate::pages::keys) fn select(self, folder: &str, is_open: bool) {
+        if self.is_narrow.get_untracked() || self.folder.read_untracked().as_deref() == Some(folder)
+        {
+            return self.toggle(folder);
+        }
+        let address = if is_open {
+            self.route.address.get_untracked()
+        } else {
+            self.toggled(folder)
+        };
+        self.route
+            .go(&names::address_of(address, Some(folder)), false);
+    }
+
+    /// Shows a tab of a folder's pane.
+    pub(in crate::pages::keys) fn show_folder(self, folder: &str, tab: Option<&str>) {
+        let address = names::address_of(self.route.address.get_untracked(), Some(folder));
+        self.route.go(&address.with("tab", tab), false);
+    }
+
+    /// Toggles a folder, and returns the address that has the open folders.
+    fn toggled(self, folder: &str) -> Address {
         let mut open = String::new();
         self.change(|inner| {
             inner.goal = None;
             inner.tree.toggle(folder);
             open = inner.tree.open_folders().join("\n");
         });
-        self.route
-            .set("open", if open.len() < OPEN_BYTES { &open } else { "" });
+        let open = (1..OPEN_BYTES)
+            .contains(&open.len())
+            .then_some(open.as_str());
+        self.route.address.get_untracked().with("open", open)
     }
 
     /// Resumes loading a folder that paused at its entry limit.

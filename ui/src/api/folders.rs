@@ -1,0 +1,163 @@
+//! Reads of the folder pane. They use the serving node's own state, and so need no leader.
+
+use std::sync::Arc;
+
+use conclave_shared::{
+    KeyPage,
+    api::{
+        folders::{DiffPage, Usage},
+        history::{ChangePage, RecordedEvent},
+    },
+};
+
+use super::keys::{read_current, read_current_as};
+use crate::model::{
+    address::escape,
+    events::row::author,
+    failure::ApiError,
+    folder::{
+        compare::{ChangesSince, LISTED},
+        rows::{FolderKey, FolderPage},
+        timeline::FolderTimeline,
+    },
+    key_id,
+};
+
+/// Bars of a chart, and keys of a page.
+const BARS: usize = 8;
+const KEYS: usize = 50;
+/// Events of a first request to the history, and of the following ones.
+const FIRST_EVENTS: usize = 200;
+const EVENTS: usize = 1_000;
+/// Most requests for a time line or a diff, and for the authors of a page of keys.
+const REQUESTS: usize = 40;
+const AUTHOR_REQUESTS: usize = 8;
+/// A diff ends after the response that exceeds this total.
+const DIFF_BYTES: usize = 4 << 20;
+/// Largest folder that is exported. The file is held in memory.
+const EXPORT_BYTES: u64 = 64 << 20;
+const EXPORT_MS: u32 = 120_000;
+
+pub(crate) async fn usage(folder: &str) -> Result<Usage, ApiError> {
+    read_current(&format!("/api/usage?stale&limit={BARS}"), folder)
+        .await?
+        .json()
+}
+
+/// Reads the keys from `start` on. Only authors that `known` lacks are looked up.
+pub(crate) async fn page(
+    folder: &str,
+    start: &str,
+    known: Option<&FolderPage>,
+) -> Result<FolderPage, ApiError> {
+    let target = format!(
+        "/api/keys?stale&limit={KEYS}&{}",
+        key_id::parameter("start", start)
+    );
+    let page: KeyPage = read_current(&target, folder).await?.json()?;
+    let mut keys: Vec<FolderKey> = page.keys.into_iter().map(FolderKey::of).collect();
+    let mut missing = Vec::new();
+    for key in &mut keys {
+        match known.and_then(|known| known.keys.iter().find(|it| it.revision == key.revision)) {
+            Some(same) => key.written.clone_from(&same.written),
+            None => missing.push(key.revision),
+        }
+    }
+    for _ in 0..AUTHOR_REQUESTS {
+        let Some(&newest) = missing.iter().max() else {
+            break;
+        };
+        // Without the history, a row shows its revision.
+        let Ok(changes) = history(folder, Some(&(newest + 1).to_string()), FIRST_EVENTS).await
+        else {
+            break;
+        };
+        missing.retain(|it| (changes.oldest..newest).contains(it));
+        for event in changes.events {
+            let RecordedEvent::Put(change) = event else {
+                continue;
+            };
+            missing.retain(|it| *it != change.revision);
+            for key in keys.iter_mut().filter(|it| it.revision == change.revision) {
+                key.written = Some((change.wall_time_ms, author(change.client.as_deref())));
+            }
+        }
+    }
+    let next = page.next.and_then(|_| key_id::after(&keys.last()?.id));
+    Ok(FolderPage { keys, next })
+}
+
+async fn history(folder: &str, before: Option<&str>, limit: usize) -> Result<ChangePage, ApiError> {
+    let before = before
+        .map(|it| format!("&before={}", escape(it)))
+        .unwrap_or_default();
+    read_current(
+        &format!("/api/history?types=put,delete,expire&limit={limit}{before}"),
+        folder,
+    )
+    .await?
+    .json()
+}
+
+/// Reads the revisions before `before`, or the newest. Those in `known` are not read again.
+pub(crate) async fn timeline(
+    folder: &str,
+    before: Option<String>,
+    known: Option<&FolderTimeline>,
+) -> Result<FolderTimeline, ApiError> {
+    let mut timeline = FolderTimeline {
+        next: before,
+        ..FolderTimeline::default()
+    };
+    for request in 0..REQUESTS {
+        let limit = if request == 0 { FIRST_EVENTS } else { EVENTS };
+        let page = history(folder, timeline.next.as_deref(), limit).await?;
+        if timeline.add(page, known) {
+            return Ok(timeline);
+        }
+    }
+    timeline.cut_off();
+    Ok(timeline)
+}
+
+/// Reads the first keys that have changed since a revision or a time.
+pub(crate) async fn changes_since(folder: &str, point: &str) -> Result<ChangesSince, ApiError> {
+    let (mut changes, mut cursor, mut bytes) = (ChangesSince::default(), String::new(), 0);
+    for _ in 0..REQUESTS {
+        let target = format!(
+            "/api/diff?stale&from={}&limit={}{cursor}",
+            escape(point),
+            LISTED - changes.keys.len()
+        );
+        let reply = read_current(&target, folder).await?;
+        let page: DiffPage = reply.json()?;
+        bytes += reply.body.len();
+        (changes.from, changes.is_partial) = (page.from, page.next.is_some());
+        changes
+            .keys
+            .extend(page.keys.into_iter().map(|it| Arc::new(it.into())));
+        let Some(next) = page
+            .next
+            .filter(|_| changes.keys.len() < LISTED && bytes < DIFF_BYTES)
+        else {
+            break;
+        };
+        cursor = format!("&cursor={}", escape(&next));
+    }
+    Ok(changes)
+}
+
+/// Returns the folder at one revision, as `conclave export` prints it.
+pub(crate) async fn export(folder: &str) -> Result<Vec<u8>, ApiError> {
+    if usage(folder).await?.bytes > EXPORT_BYTES {
+        return Err(ApiError::NotAllowed(
+            "The dashboard exports at most 64 MiB. Use the command conclave export.".to_owned(),
+        ));
+    }
+    let reply = read_current_as("/api/keys?stale", folder, |request| {
+        request
+            .header("accept", "application/x-ndjson")
+            .timeout(EXPORT_MS)
+    });
+    Ok(reply.await?.body)
+}

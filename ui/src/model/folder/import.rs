@@ -1,0 +1,311 @@
+//! Turns an export or a nested JSON object into the keys that `conclave apply` makes of it.
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use conclave_shared::{
+    limits,
+    plan::{KeySet, PlanValue, is_reserved},
+};
+
+use super::{
+    json::{self, JsonChildren},
+    names,
+};
+use crate::model::{key_id, plan::counted, text::count};
+
+/// Largest file, and most bytes of all its names and values.
+pub const FILE_BYTES: u32 = 64 << 20;
+const FILE_KEYS: usize = 200_000;
+const TOO_LARGE: &str =
+    "The dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply.";
+const OTHER_FORMAT: &str = "This is neither a Conclave export nor a JSON object. For TOML, .env files and exports of etcd or Consul, use the command conclave apply.";
+const EXPORT_FIELDS: &str = "key key_base64 value value_base64 value_bytes content_type ttl_ms lease flags origin create_revision mod_revision version";
+
+#[derive(Debug, Default)]
+struct FileKey {
+    name: Vec<u8>,
+    bytes: Vec<u8>,
+    content_type: Option<String>,
+    is_list: bool,
+    is_temporary: bool,
+}
+
+/// The keys of a file; at least one.
+#[derive(Debug, Default)]
+pub struct ImportFile {
+    keys: Vec<FileKey>,
+    /// The names are whole, not relative to the target folder.
+    is_export: bool,
+    nulls: u64,
+    bytes: usize,
+}
+
+impl ImportFile {
+    /// Reads and checks a whole file.
+    ///
+    /// # Errors
+    ///
+    /// A message for the user if the file has another format, is damaged or has no keys.
+    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        if bytes.len() > FILE_BYTES as usize {
+            return Err(TOO_LARGE.to_owned());
+        }
+        let text = json::decode(bytes)
+            .ok_or("This is not text in UTF-8 or UTF-16. Choose an export or a JSON file.")?;
+        if text.trim_start().starts_with(|first| first != '{') {
+            return Err(OTHER_FORMAT.to_owned());
+        }
+        let (documents, mut file) = (json::documents(&text)?, Self::default());
+        if let Some(first) = documents.first() {
+            file.is_export = is_export(&json::children(first, 0)?, documents.len() > 1)?;
+        }
+        for (at, document) in documents.into_iter().enumerate() {
+            if file.is_export {
+                file.add(exported(document).map_err(|why| format!("Entry {}: {why}", at + 1))?)?;
+            } else {
+                file.add_object(document, "", 0)?;
+            }
+        }
+        if file.keys.is_empty() {
+            return Err("The file has no keys.".to_owned());
+        }
+        Ok(file)
+    }
+
+    fn add(&mut self, key: FileKey) -> Result<(), String> {
+        self.bytes += key.name.len() + key.bytes.len();
+        if self.bytes > FILE_BYTES as usize || self.keys.len() == FILE_KEYS {
+            return Err(TOO_LARGE.to_owned());
+        }
+        self.keys.push(key);
+        Ok(())
+    }
+
+    fn add_object(&mut self, object: &str, folder: &str, level: usize) -> Result<(), String> {
+        for (name, text) in json::children(object, level)? {
+            if name.is_empty() {
+                return Err(format!("A name in {:.100} is empty.", names::shown(folder)));
+            }
+            let name = format!("{folder}{name}");
+            let value = match text.as_bytes() {
+                [b'{', ..] => {
+                    self.add_object(text, &(name + "/"), level + 1)?;
+                    continue;
+                }
+                b"null" => {
+                    self.nulls += 1;
+                    continue;
+                }
+                [b'"', ..] => json::string(text)?,
+                _ => json::compact(text, level + 1)?,
+            };
+            self.add(FileKey {
+                name: name.into(),
+                bytes: value.into(),
+                is_list: text.starts_with('['),
+                ..FileKey::default()
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Proposes the part of the file that belongs in `folder`. An export does not record its
+    /// folder, so this is the one that all keys share, at most as deep as `folder`.
+    #[must_use]
+    pub fn source_folder(&self, folder: &str) -> String {
+        let has_all = |prefix: &str| {
+            self.keys
+                .iter()
+                .all(|it| it.name.starts_with(prefix.as_bytes()))
+        };
+        if !self.is_export {
+            return String::new();
+        }
+        let within = |it: &FileKey| it.name.starts_with(folder.as_bytes());
+        if self.keys.iter().any(within) {
+            return folder.to_owned();
+        }
+        let first = key_id::of(&self.keys[0].name);
+        let mut shared = names::folder_of(&first);
+        while !has_all(shared) || shared.split('/').count() > folder.split('/').count() {
+            shared = names::parent(shared);
+        }
+        shared.to_owned()
+    }
+
+    /// Says what becomes of the keys below `source`.
+    #[must_use]
+    pub fn summary(&self, source: &str, folder: &str) -> String {
+        let mut used = self
+            .keys
+            .iter()
+            .filter(|it| it.name.starts_with(source.as_bytes()));
+        let Some(first) = used.next() else {
+            return String::new();
+        };
+        let example = key_id::label(&key_id::of(&names::moved(&first.name, source, folder)));
+        let used = used.count() + 1;
+        let mut text = format!("{} to import, such as {example}.", counted(used as u64));
+        if used < self.keys.len() {
+            text += &format!(
+                " Left out: {} outside {}.",
+                counted((self.keys.len() - used) as u64),
+                names::shown(source)
+            );
+        }
+        if self.nulls > 0 {
+            text += &format!(
+                " {} no key.",
+                count(self.nulls, "null value makes", "null values make")
+            );
+        }
+        text
+    }
+
+    /// Returns the keys below `source` with their names in `folder`. A value without a type keeps
+    /// that of the `current` key.
+    ///
+    /// # Errors
+    ///
+    /// A message for the user if there is no such key, or one cannot be stored.
+    pub fn wanted(&self, source: &str, folder: &str, current: &KeySet) -> Result<KeySet, String> {
+        let mut wanted = KeySet::new();
+        for one in self
+            .keys
+            .iter()
+            .filter(|it| it.name.starts_with(source.as_bytes()))
+        {
+            let key = names::moved(&one.name, source, folder);
+            let twice = wanted
+                .contains_key(&key)
+                .then_some("is given twice. Remove one");
+            if let Some(problem) = one.problem(&key).or(twice) {
+                return Err(format!(
+                    "The key {:.100} {problem}.",
+                    key_id::label(&key_id::of(&key))
+                ));
+            }
+            let stored = current.get(&key).map(|it| it.content_type.as_str());
+            let content_type = one
+                .content_type
+                .as_deref()
+                .or(stored)
+                .unwrap_or_else(|| one.default_type())
+                .to_owned();
+            wanted.insert(
+                key,
+                PlanValue {
+                    bytes: one.bytes.clone(),
+                    content_type,
+                    revision: 0,
+                    is_temporary: one.is_temporary,
+                },
+            );
+        }
+        if wanted.is_empty() {
+            return Err(format!(
+                "The file has no keys below {}.",
+                names::shown(source)
+            ));
+        }
+        Ok(wanted)
+    }
+}
+
+impl FileKey {
+    fn default_type(&self) -> &'static str {
+        if self.is_list {
+            "application/json"
+        } else if str::from_utf8(&self.bytes).is_ok() {
+            "text/plain"
+        } else {
+            "application/octet-stream"
+        }
+    }
+
+    fn problem(&self, key: &[u8]) -> Option<&'static str> {
+        let is_type = |text: &str| {
+            (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
+                && text.bytes().all(|it| (32..127).contains(&it))
+        };
+        Some(if key.is_empty() {
+            "has an empty name"
+        } else if key.len() > limits::LONG_KEY_BYTES {
+            "is longer than 4,096 bytes"
+        } else if is_reserved(key) {
+            "belongs to Conclave itself. Remove it from the file"
+        } else if self.bytes.len() > limits::VALUE_BYTES && !self.is_temporary {
+            "has a value above the limit of 1 MiB"
+        } else if !self.content_type.as_deref().is_none_or(is_type) {
+            "has a content type that is not valid"
+        } else {
+            return None;
+        })
+    }
+}
+
+fn is_among(name: &str, names: &str) -> bool {
+    names.split(' ').any(|it| it == name)
+}
+
+/// Tells an export from a nested object, by the members of the file's first object.
+fn is_export(first: &JsonChildren<'_>, has_more: bool) -> Result<bool, &'static str> {
+    let has_any = |names| first.iter().any(|(name, _)| is_among(name, names));
+    let has_only = |names| first.iter().all(|(name, _)| is_among(name, names));
+    let has_etcd_header = first
+        .iter()
+        .any(|(name, text)| name == "header" && text.contains("\"revision\""));
+    let has_key = has_any("key key_base64");
+    if has_key && (has_more || has_any("mod_revision")) {
+        Ok(true)
+    } else if has_more || (has_only("header kvs count more") && (has_etcd_header || has_any("kvs")))
+    {
+        Err(OTHER_FORMAT)
+    } else if has_key && has_only(EXPORT_FIELDS) && has_any("value value_base64") {
+        Err(
+            "This may be an export of one key, or an object with the names key and value. Use the command conclave apply with --format.",
+        )
+    } else {
+        Ok(false)
+    }
+}
+
+/// Reads one line of an export.
+fn exported(line: &str) -> Result<FileKey, String> {
+    let fields = json::children(line, 0)?;
+    if let Some((name, _)) = fields
+        .iter()
+        .find(|(name, _)| !is_among(name, EXPORT_FIELDS))
+    {
+        return Err(format!("An export has no field {name:.100}."));
+    }
+    let field = |name: &str| {
+        fields
+            .iter()
+            .find(|it| it.0 == name && it.1 != "null")
+            .map(|it| it.1)
+    };
+    // Lines of etcd and Consul look similar, but are in Base64.
+    let has_any = |names| fields.iter().any(|(name, _)| is_among(name, names));
+    let is_own = has_any("key_base64 value_base64 value_bytes content_type origin");
+    if has_any("flags") || (!is_own && has_any("create_revision mod_revision version")) {
+        return Err(OTHER_FORMAT.to_owned());
+    }
+    let bytes = |name: &str| match (field(&format!("{name}_base64")), field(name)) {
+        (Some(_), Some(_)) if name == "value" => {
+            Err("There are two values. Remove value or value_base64.".to_owned())
+        }
+        (Some(encoded), _) => BASE64_STANDARD
+            .decode(json::string(encoded)?.as_str())
+            .or(Err(format!("The {name} is not valid Base64."))),
+        (None, Some(text)) => json::string(text).map(String::into_bytes),
+        (None, None) => Err(format!("The {name} is missing.")),
+    };
+    Ok(FileKey {
+        name: bytes("key")?,
+        bytes: bytes("value")?,
+        content_type: field("content_type").map(json::string).transpose()?,
+        is_list: false,
+        is_temporary: field("ttl_ms").is_some()
+            || field("lease").is_some_and(|it| !matches!(it, "0" | "\"0\"")),
+    })
+}

@@ -1,0 +1,11 @@
+//! The folder pane of the Keys screen: its rows, its time line, comparisons and imports.
+
+pub mod compare;
+pub mod import;
+mod json;
+pub mod names;
+pub mod rows;
+pub mod timeline;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,76 @@
+//! Names and addresses of folders.
+
+use conclave_shared::plan::is_reserved;
+
+use crate::model::{address::Address, invisible::visible, key_id};
+
+pub const RESERVED: &str = "The keys below conclave/ belong to Conclave itself.";
+
+/// Returns the address of a folder's pane. The list and the tab stay as they are.
+#[must_use]
+pub fn address_of(address: Address, folder: Option<&str>) -> Address {
+    ["key", "start", "before", "since", "with"]
+        .into_iter()
+        .fold(address, |address, name| address.with(name, None))
+        .with("folder", folder)
+}
+
+/// Returns a folder's name for use in a sentence.
+#[must_use]
+pub fn shown(folder: &str) -> String {
+    if folder.is_empty() {
+        "the top folder".to_owned()
+    } else {
+        visible(folder)
+    }
+}
+
+/// Returns the name of a key within its folder, for display.
+#[must_use]
+pub fn relative(folder: &str, id: &str) -> String {
+    key_id::label(
+        id.strip_prefix(folder)
+            .filter(|rest| !rest.is_empty())
+            .unwrap_or(id),
+    )
+}
+
+/// Returns a name up to its last `/`.
+#[must_use]
+pub fn folder_of(name: &str) -> &str {
+    &name[..name.rfind('/').map_or(0, |at| at + 1)]
+}
+
+#[must_use]
+pub fn parent(folder: &str) -> &str {
+    folder_of(folder.strip_suffix('/').unwrap_or(folder))
+}
+
+/// Adds the final `/` to a typed name, so that `app` never touches `apple/`. Beside a folder with
+/// another delimiter, the name may end in that delimiter instead.
+#[must_use]
+pub fn completed(typed: &str, beside: &str) -> String {
+    let is_complete =
+        typed.is_empty() || typed.ends_with(['/', beside.chars().last().unwrap_or('/')]);
+    format!("{typed}{}", if is_complete { "" } else { "/" })
+}
+
+/// Explains why keys cannot be compared or copied between two folders; `None` if they can.
+#[must_use]
+pub fn why_no_pair(folder: &str, other: &str) -> Option<&'static str> {
+    if folder.starts_with(other) || other.starts_with(folder) {
+        Some("Choose two separate folders: one of these contains the other.")
+    } else {
+        (is_reserved(folder.as_bytes()) || is_reserved(other.as_bytes())).then_some(RESERVED)
+    }
+}
+
+/// Returns the name that a key of the folder `from` has in the folder `to`.
+#[must_use]
+pub fn moved(key: &[u8], from: &str, to: &str) -> Vec<u8> {
+    [
+        to.as_bytes(),
+        key.strip_prefix(from.as_bytes()).unwrap_or(key),
+    ]
+    .concat()
+}

@@ -1,0 +1,165 @@
+//! Tests of the folder pane's logic.
+
+use conclave_shared::{api::history::ChangePage, plan::KeySet};
+use serde_json::json;
+
+use super::{compare, import::ImportFile, names, rows::value_start, timeline::FolderTimeline};
+
+fn import(bytes: &[u8], folder: &str) -> Result<KeySet, String> {
+    let file = ImportFile::parse(bytes)?;
+    file.wanted(&file.source_folder(folder), folder, &KeySet::new())
+}
+
+fn lines(keys: &KeySet) -> Vec<String> {
+    keys.iter()
+        .map(|(key, it)| {
+            format!(
+                "{}={} {}",
+                key.escape_ascii(),
+                String::from_utf8_lossy(&it.bytes),
+                it.content_type
+            )
+        })
+        .collect()
+}
+
+#[test]
+fn an_object_gives_the_same_keys_in_every_encoding() {
+    let object = "{\r\n\"a\": {\"n\": 1.50, \"s\": \"ü😀\"}, \"no\": null,\r\n\"l\": [1e3, {\"z\": \"\\u0041\", \"a\": []}]}\r\n";
+    for text in [object.to_owned(), format!("\u{feff}{object}")] {
+        let wide = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+        for bytes in [
+            text.as_bytes().to_vec(),
+            wide(u16::to_le_bytes),
+            wide(u16::to_be_bytes),
+        ] {
+            assert_eq!(
+                lines(&import(&bytes, "p/").unwrap()),
+                [
+                    "p/a/n=1.50 text/plain",
+                    "p/a/s=ü😀 text/plain",
+                    r#"p/l=[1e3,{"z":"A","a":[]}] application/json"#
+                ]
+            );
+        }
+    }
+}
+
+#[test]
+fn an_export_keeps_bytes_types_and_subfolders() {
+    let export = br#"{"key":"s/db/a","value":"1","content_type":"x/y","lease":"7"}
+        {"key":"shown","key_base64":"cy9kYi//","value_base64":"/w=="}"#;
+    let keys = import(export, "p/").unwrap();
+    assert_eq!(
+        lines(&keys),
+        [
+            "p/db/a=1 x/y",
+            "p/db/\\xff=\u{fffd} application/octet-stream"
+        ]
+    );
+    assert!(keys[b"p/db/a".as_slice()].is_temporary);
+    let untyped = ImportFile::parse(br#"{"db":{"a":2}}"#).unwrap();
+    assert_eq!(
+        lines(&untyped.wanted("", "p/", &keys).unwrap()),
+        ["p/db/a=2 x/y"]
+    );
+    assert!(untyped.wanted("other/", "p/", &keys).is_err());
+}
+
+#[test]
+fn other_files_are_refused_with_the_reason() {
+    let deep = format!("{}1{}", "{\"a\":".repeat(70), "}".repeat(70));
+    for (text, reason) in [
+        ("", "no keys"),
+        ("{}", "no keys"),
+        ("a: 1", "neither"),
+        ("[1]", "neither"),
+        (r#"{"kvs":[]}"#, "neither"),
+        (r#"{"a":1}{"a":2}"#, "neither"),
+        (r#"{"a":1"#, "cut off"),
+        ("{\n\"a\":1,}", "line 2"),
+        (r#"{"a":{},"a":2}"#, "twice"),
+        (r#"{"a/b":1,"a":{"b":2}}"#, "twice"),
+        (r#"{"":1}"#, "empty"),
+        (r#"{"conclave":{"a":1}}"#, "Conclave itself"),
+        (r#"{"key":"a","value":"b"}"#, "--format"),
+        (
+            r#"{"key":"YQ==","value":"YQ==","mod_revision":1}"#,
+            "neither",
+        ),
+        (
+            r#"{"key":"a","mod_revision":1,"origin":"n"}"#,
+            "value is missing",
+        ),
+        (&deep, "deeper"),
+    ] {
+        let error = import(text.as_bytes(), "").unwrap_err();
+        assert!(error.contains(reason), "{text}: {error}");
+    }
+    assert!(import(b"\x89PNG", "").unwrap_err().contains("not text"));
+}
+
+#[test]
+fn folders_are_compared_by_relative_names() {
+    let own = import(br#"{"a":1,"b":1,"same":1}"#, "p/").unwrap();
+    let others = import(br#"{"b":2,"c":1,"same":1}"#, "stage/").unwrap();
+    let found = compare::differences(compare::equalize("p/", own, "stage/", others));
+    let found: Vec<_> = found
+        .iter()
+        .map(|it| (it.id.as_str(), it.old.is_some(), it.new.is_some()))
+        .collect();
+    assert_eq!(
+        found,
+        [
+            ("p/a", true, false),
+            ("p/b", true, true),
+            ("p/c", false, true)
+        ]
+    );
+    assert!(names::why_no_pair("apple/", &names::completed("app", "apple/")).is_none());
+    for other in ["", "a/", "a/b/", "conclave/x/"] {
+        assert!(names::why_no_pair("a/", other).is_some(), "{other}");
+    }
+}
+
+#[test]
+fn a_value_starts_on_one_line() {
+    assert_eq!(value_start("k", b"{\r\n  a\r\n}").unwrap(), "{ a }");
+    assert_eq!(
+        value_start("k", "ü".repeat(81).as_bytes()),
+        Ok("ü".repeat(80) + "…")
+    );
+    assert_eq!(value_start("k", b"\xff"), Err("binary"));
+}
+
+fn page(revisions: impl IntoIterator<Item = u64>, next: Option<&str>) -> ChangePage {
+    let event = |it| json!({"type": "put", "key": "p/k", "revision": it, "origin": "n", "client": format!("c{it}")});
+    let events: Vec<_> = revisions.into_iter().map(event).collect();
+    serde_json::from_value(json!({"revision": 999, "events": events, "next": next, "oldest": 1}))
+        .unwrap()
+}
+
+#[test]
+fn a_revision_is_counted_across_pages_and_read_only_once() {
+    let (mut known, mut newer) = <(FolderTimeline, FolderTimeline)>::default();
+    assert!(!known.add(page([7, 7], Some("7.1")), None));
+    assert!(known.add(page([7, 5], None), None));
+    assert_eq!(known.revisions[0].summary("p/"), "3 keys added: k, k, k");
+    assert!(newer.add(page([9, 7], Some("7.2")), Some(&known)));
+    assert_eq!(newer.revisions[1..], known.revisions);
+    assert_eq!(newer.authors_since(5, true), "Changed by c9, c7.");
+}
+
+#[test]
+fn an_incomplete_time_line_says_so() {
+    let (mut long, mut cut) = <(FolderTimeline, FolderTimeline)>::default();
+    assert!(long.add(page((1..=150).rev(), None), None));
+    assert_eq!(long.next.as_deref(), Some("51"));
+    cut.add(page([7], Some("7.1")), None);
+    cut.cut_off();
+    assert_eq!(cut.revisions[0].summary("p/"), "At least 1 key added: k");
+    assert_eq!(
+        cut.authors_since(2, true),
+        "Changed by c7 and possibly others."
+    );
+}

@@ -1,0 +1,85 @@
+//! A live list of differing keys. A row stays open while the other rows change.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use leptos::prelude::*;
+
+use super::OpenFolder;
+use crate::{
+    model::{
+        folder::{compare::ComparedValues, names},
+        search::is_secret,
+    },
+    parts::{Check, Icon, Rows, Span, ValueDiff, aria},
+};
+
+/// In a list of at most this length, the rows begin open.
+const OPEN_ROWS: usize = 5;
+
+/// The ids of the keys whose checkbox is set.
+pub(super) type ChosenKeys = RwSignal<BTreeSet<String>>;
+
+/// `words` describe a key that has only the new value, both values, and only the old value.
+pub(super) fn list(
+    folder: OpenFolder,
+    keys: Arc<dyn Fn() -> Vec<Arc<ComparedValues>> + Send + Sync>,
+    words: [&'static str; 3],
+    chosen: Option<ChosenKeys>,
+) -> AnyView {
+    let each = Arc::clone(&keys);
+    let row = move |key: Memo<Arc<ComparedValues>>| {
+        let first = key.get();
+        let has_secret = first
+            .old
+            .iter()
+            .chain(&first.new)
+            .any(|it| is_secret(&first.id, &it.bytes));
+        let is_open = RwSignal::new(keys().len() <= OPEN_ROWS && !has_secret);
+        let name = names::relative(&folder.prefix(), &first.id);
+        let check = chosen.map(|chosen| checkbox(chosen, first.id.clone(), name.clone()));
+        let word = move || {
+            let key = key.get();
+            let word = words[usize::from(key.old.is_some()) + usize::from(key.new.is_none())];
+            format!(
+                "{word}{}",
+                if key.is_skipped {
+                    "; has a TTL or lease"
+                } else {
+                    ""
+                }
+            )
+        };
+        let diff = move || {
+            is_open.get().then(|| {
+                let key = key.get();
+                view! { <ValueDiff old=key.old.clone() new=key.new.clone() /> }.into_any()
+            })
+        };
+        view! {
+            <li data-testid="folder-difference">
+                <div class="folder-difference">
+                    {check}
+                    <button type="button" class="quiet-button" aria-expanded=move || aria(is_open.get()) on:click=move |_| is_open.set(!is_open.get_untracked())>
+                        <Icon name="chevron-right" />
+                        <Span class="mono" text=name />
+                        <Span class="badge" text=word />
+                    </button>
+                </div>
+                {diff}
+            </li>
+        }
+    };
+    view! { <ul class="folder-differences"><Rows each=move || each() key=|key| key.id.clone() children=row /></ul> }.into_any()
+}
+
+fn checkbox(chosen: ChosenKeys, id: String, label: String) -> AnyView {
+    let own = id.clone();
+    let change = move |is_on: bool| {
+        if is_on {
+            chosen.write().insert(id.clone());
+        } else {
+            chosen.write().retain(|it| *it != id);
+        }
+    };
+    view! { <Check label testid="difference-choose" checked=move || chosen.read().contains(&own) on_change=change /> }.into_any()
+}

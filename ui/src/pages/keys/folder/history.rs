@@ -1,0 +1,208 @@
+//! The History tab: a folder's revisions, what has changed since one of them, and the rollback.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use web_sys::SubmitEvent;
+
+use super::{OpenFolder, differences, resource::FolderResource};
+use crate::{
+    api::{folders, plans::PlanJob},
+    browser::{iso_time, now_ms, time_of},
+    model::{
+        folder::{
+            compare::ChangesSince,
+            timeline::{FolderTimeline, TimelineRevision},
+        },
+        text::{count, grouped},
+    },
+    parts::{Button, Field, Line, Rows, Span, aria},
+};
+
+const HOUR_MS: f64 = 3_600_000.0;
+const CHANGES: &str = "[data-testid=folder-changes]";
+
+pub(super) fn tab(folder: OpenFolder) -> AnyView {
+    folder
+        .by_param("before", move |before| page(folder, before))
+        .into_any()
+}
+
+/// Formats a moment without its milliseconds.
+fn time(moment_ms: u64) -> String {
+    format!("{:.19}", time_of(moment_ms))
+}
+
+/// Parses a time of the URL, or one of the form, which is in the user's time zone.
+fn moment(text: &str) -> Option<u64> {
+    let moment_ms = js_sys::Date::parse(text);
+    (text.contains('T') && moment_ms >= 0.0).then_some(moment_ms as u64)
+}
+
+fn reach(timeline: &FolderTimeline) -> String {
+    let Some(oldest_ms) = timeline.oldest_ms else {
+        return "This node has no history yet.".to_owned();
+    };
+    let advice = match (timeline.revisions.len(), &timeline.next) {
+        (0, None) => "It has no changes of this folder.",
+        (0, Some(_)) => "The part that was searched has no changes of this folder.",
+        _ => "Choose a point to see what changed after it.",
+    };
+    format!("The history reaches back to {}. {advice}", time(oldest_ms))
+}
+
+fn page(folder: OpenFolder, before: Option<String>) -> AnyView {
+    let is_newest = before.is_none();
+    let timeline =
+        FolderResource::<FolderTimeline>::new(vec![folder.prefix()], async move |prefix, known| {
+            folders::timeline(prefix, before.clone(), known).await
+        });
+    let next = move || timeline.look(|it| it.next.clone());
+    let turn =
+        move |before: Option<String>| folder.show("before", before.as_deref(), "#folder-history");
+    let start = move || timeline.look(|it| it.revisions.last().map(|it| it.revision - 1));
+    let first = point(
+        folder,
+        Arc::new(move || start().unwrap_or(0)),
+        view! { <Span text="Before these changes" /> }.into_any(),
+    );
+    let changes = folder.by_param("since", move |since| {
+        since
+            .map(|since| changes(folder, since, timeline, is_newest))
+            .into_any()
+    });
+    view! {
+        {timeline.status()}
+        <Line class="quiet" testid="folder-reach" text=move || timeline.look(reach) />
+        <ol class="folder-timeline" aria-label="Revisions, the newest first" hidden=move || start().is_none()>
+            <Rows each=move || timeline.look(|it| it.revisions.clone()) key=|it| it.revision.to_string() children=move |it| row(folder, it) />
+            <li>{first}</li>
+        </ol>
+        <div class="toolbar folder-form">
+            {time_form(folder)}
+            <Button label="Newest revisions" hidden=is_newest on_click=move || turn(None) />
+            <Button label="Older revisions" testid="folder-older" hidden=move || next().is_none() on_click=move || turn(next()) />
+        </div>
+        {changes}
+    }
+    .into_any()
+}
+
+fn time_form(folder: OpenFolder) -> AnyView {
+    let chosen_ms = folder.route.address.read().get("since").and_then(moment);
+    let first = time_of(chosen_ms.unwrap_or((now_ms() - HOUR_MS) as u64)).replace(' ', "T");
+    let typed = RwSignal::new(format!("{first:.16}"));
+    let submit = move |event: SubmitEvent| {
+        event.prevent_default();
+        folder.show(
+            "since",
+            moment(&typed.read()).map(iso_time).as_deref(),
+            CHANGES,
+        );
+    };
+    view! {
+        <form class="toolbar folder-form" on:submit=submit>
+            <Field label="Or choose a time" kind="datetime-local" testid="folder-time" value=typed />
+            <Button label="Show changes" testid="folder-time-show" off=move || moment(&typed.read()).is_none().then(String::new) />
+        </form>
+    }
+    .into_any()
+}
+
+/// The button that chooses the folder as it was at a revision.
+fn point(
+    folder: OpenFolder,
+    revision: Arc<dyn Fn() -> u64 + Send + Sync>,
+    label: AnyView,
+) -> AnyView {
+    let own = Arc::clone(&revision);
+    let is_chosen =
+        move || aria(folder.route.address.read().get("since") == Some(&own().to_string()));
+    let choose = move |_| folder.show("since", Some(&revision().to_string()), CHANGES);
+    view! { <button type="button" class="folder-point" data-testid="folder-point" aria-pressed=is_chosen on:click=choose>{label}</button> }.into_any()
+}
+
+fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
+    let TimelineRevision {
+        revision,
+        time_ms,
+        author,
+        ..
+    } = item.get();
+    let label = view! {
+        <Span class="age" text=time(time_ms) />
+        <Span class="strong" text=author />
+        <Span class="quiet" text=format!("revision {}", grouped(revision)) />
+        <Span class="folder-what cut" text=move || item.read().summary(&folder.prefix()) />
+    };
+    view! {
+        <li data-testid="folder-revision">
+            {point(folder, Arc::new(move || revision), label.into_any())}
+            <Button
+                class="quiet-button"
+                label="Undo…"
+                name=format!("Undo revision {revision}")
+                testid="revision-undo"
+                writes=true
+                off=folder.denied
+                on_click=move || folder.plans.open(PlanJob::revision(revision))
+            />
+        </li>
+    }
+    .into_any()
+}
+
+fn changes(
+    folder: OpenFolder,
+    since: String,
+    timeline: FolderResource<FolderTimeline>,
+    is_newest: bool,
+) -> AnyView {
+    let point = match since.parse() {
+        Ok(revision) => format!("revision {}", grouped(revision)),
+        Err(_) => moment(&since).map_or_else(|| since.clone(), time),
+    };
+    let changes =
+        FolderResource::<ChangesSince>::new(vec![folder.prefix()], async move |prefix, _| {
+            folders::changes_since(prefix, &since).await
+        });
+    let differs = |it: &ChangesSince| it.is_partial || !it.keys.is_empty();
+    let summary = move |it: &ChangesSince| {
+        if !differs(it) {
+            return "The folder is the same as at this point. To see a change, choose the point below it.".to_owned();
+        }
+        let (bound, rest) = if it.is_partial {
+            ("At least ", " The preview of the rollback counts all keys.")
+        } else {
+            ("", "")
+        };
+        let authors = timeline.look(|timeline| timeline.authors_since(it.from, is_newest));
+        format!(
+            "{bound}{}. {authors}{rest}",
+            count(it.keys.len() as u64, "key differs", "keys differ")
+        )
+    };
+    let roll_back = move || {
+        changes.look(|it| {
+            folder
+                .plans
+                .open(PlanJob::rollback(&folder.prefix(), it.from))
+        })
+    };
+    let off = move || {
+        folder
+            .denied
+            .get()
+            .or_else(|| (!changes.look(differs)).then(String::new))
+    };
+    view! {
+        <div class="folder-head folder-changes">
+            <h3 tabindex="-1" data-testid="folder-changes">{format!("Changes after {point}")}</h3>
+            <Button class="primary" label="Roll back to here" testid="folder-rollback" writes=true off on_click=roll_back />
+        </div>
+        {changes.status()}
+        <Line class="keys-wrap" testid="changes-summary" role="status" text=move || changes.look(summary) />
+        {differences::list(folder, Arc::new(move || changes.look(|it| it.keys.clone())), ["added", "changed", "deleted"], None)}
+    }
+    .into_any()
+}

@@ -1,0 +1,100 @@
+//! The form that imports a file into a folder.
+
+use std::sync::Arc;
+
+use conclave_shared::plan::{KeySet, Plan};
+use leptos::prelude::*;
+
+use super::{OpenFolder, actions::PlanForm};
+use crate::{
+    api::plans::{PlanJob, read_folder},
+    browser::{chosen_file, spawn},
+    model::{
+        failure::ApiError,
+        folder::{
+            import::{FILE_BYTES, ImportFile},
+            names,
+        },
+    },
+    parts::{Check, Field, Line, Span},
+};
+
+/// The chosen file, or why it cannot be used. The reason is empty until a file is chosen.
+type ParsedImport = Result<Arc<ImportFile>, String>;
+
+pub(super) fn form(folder: OpenFolder) -> PlanForm {
+    let file = RwSignal::<ParsedImport>::new(Err(String::new()));
+    let (name, typed, prunes) = (
+        RwSignal::new(String::new()),
+        RwSignal::new(String::new()),
+        RwSignal::new(false),
+    );
+    let source = move || names::completed(&typed.read(), &folder.prefix());
+    let choose = move |event| {
+        spawn(async move {
+            let Some(chosen) = chosen_file(event, FILE_BYTES + 1).await else {
+                return file.set(Err("The file cannot be read. Choose it again.".to_owned()));
+            };
+            let parsed = ImportFile::parse(&chosen.bytes);
+            typed.set(
+                parsed
+                    .as_ref()
+                    .map(|it| it.source_folder(&folder.prefix()))
+                    .unwrap_or_default(),
+            );
+            name.set(chosen.name);
+            file.set(parsed.map(Arc::new));
+        });
+    };
+    let problem = Memo::new(move |_| {
+        file.get()
+            .and_then(|it| it.wanted(&source(), &folder.prefix(), &KeySet::new()))
+            .err()
+    });
+    let summary = move || {
+        file.get()
+            .map(|it| it.summary(&source(), &folder.prefix()))
+            .unwrap_or_default()
+    };
+    let fields = view! {
+        <Line class="quiet" text="Choose an export, or a JSON object. Inner objects become subfolders." />
+        <div class="toolbar">
+            <label class="button folder-file">"Choose file" <input type="file" data-testid="import-file" on:change=choose /></label>
+            <Span class="mono keys-wrap" text=name />
+        </div>
+        <Field label="Use only this folder of the file (optional)" testid="import-source" value=typed />
+        <Check label="Delete keys that the file lacks" testid="import-prune" checked=prunes on_change=move |is_on| prunes.set(is_on) />
+        <Line class="keys-wrap" testid="import-summary" role="status" text=summary />
+    };
+    PlanForm {
+        title: format!("Import into {}", names::shown(&folder.prefix())),
+        fields: fields.into_any(),
+        problem: problem.into(),
+        job: Box::new(move || {
+            Some(job(
+                file.get().ok()?,
+                &name.read(),
+                source(),
+                folder.prefix(),
+                prunes.get(),
+            ))
+        }),
+    }
+}
+
+fn job(file: Arc<ImportFile>, name: &str, source: String, prefix: String, prunes: bool) -> PlanJob {
+    PlanJob::planned(
+        format!("Import {name} into {}", names::shown(&prefix)),
+        "Import",
+        move || {
+            let (file, source, prefix) = (Arc::clone(&file), source.clone(), prefix.clone());
+            async move {
+                let (current, _) = read_folder(&prefix, None).await?;
+                let wanted = file
+                    .wanted(&source, &prefix, &current)
+                    .map_err(ApiError::NotAllowed)?;
+                Ok(Plan::between(current, wanted, prunes))
+            }
+        },
+    )
+}
