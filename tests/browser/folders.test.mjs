@@ -202,6 +202,7 @@ test('a listing from a node that is behind the stream is not shown', async (t) =
   };
   await balanced.route(/\/api\/keys\?.*delimiter=/, toOtherNode, { times: 1 });
   await balanced.goto(`${leader.url}/ui/keys?prefix=n3/`);
+  await live(balanced);
   assert.equal(await eventually('the first listing', () => status), 503);
   await balanced.locator('[data-key="n3/x"]').waitFor();
 });
