@@ -119,7 +119,7 @@ test('a key with a leading slash is created, browsed, found and deleted apart fr
   await by('search-clear').click();
   await page.locator('[data-prefix="/"]').hover();
   await page.getByRole('button', { name: 'Delete all keys in /', exact: true }).click();
-  await by('dialog').locator('input').fill('/');
+  await by('confirm-name').fill('/');
   await by('dialog').locator('[type=submit]').click();
   await shows('toast', '1 deleted.');
   assert.equal(await (await fetch(node.url + at(key.slice(1)))).text(), 'twin');
