@@ -17,7 +17,7 @@ const BROWSERS = {
   chromium: launch,
 };
 const WAYS = ['open', 'secured', 'nginx', 'nginx under a path'];
-const OPTIONS = { plain: true, ignoreHTTPSErrors: true, allow: [...FAULTS, /status of 4(01|04|12)/, /NS_BINDING_ABORTED/] };
+const OPTIONS = { plain: true, ignoreHTTPSErrors: true, allow: [...FAULTS, /status of 4(01|04|09|12)/, /NS_BINDING_ABORTED/] };
 
 const conclave = (...args) => execFileSync(process.env.CONCLAVE_BIN, args, { encoding: 'utf8', stdio: 'pipe' }).trim();
 

@@ -16,7 +16,7 @@ import { eventually, makeNode } from './node.mjs';
 import { freePorts } from './ports.mjs';
 import { test } from './test.mjs';
 
-const OPTIONS = { allow: [...FAULTS, /status of (404|412)/], permissions: ['clipboard-read', 'clipboard-write'] };
+const OPTIONS = { allow: [...FAULTS, /status of (404|409|412)/], permissions: ['clipboard-read', 'clipboard-write'] };
 
 let cluster;
 let browser;

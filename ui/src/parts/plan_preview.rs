@@ -7,7 +7,7 @@ use web_sys::{BeforeUnloadEvent, Event, SubmitEvent};
 use super::{Button, Check, Dialog, Field, KeyChanges, Line, ProblemBox, Toasts, WhyOff};
 use crate::{
     api::plans::{PlanJob, PlanPhase, PlanRun, Plans},
-    browser::{focus, listen},
+    browser::{focus, listen, pause, spawn_apart},
     model::{
         invisible::visible,
         plan::{LISTED_KEYS, PlanOutline, PlanProgress, counted},
@@ -118,7 +118,20 @@ fn follow(run: PlanRun, job: PlanJob) {
             toasts.show_undo(format!("Stopped. {text}"), undo);
         }
         plans.0.set(None);
+        spawn_apart(keep_focus());
     });
+}
+
+/// The button that opened the dialog may disappear with its keys. The heading then takes the focus.
+async fn keep_focus() {
+    const REDRAWN_MS: u32 = 500;
+    pause(REDRAWN_MS).await;
+    if document()
+        .active_element()
+        .is_none_or(|it| it.tag_name() == "BODY")
+    {
+        focus("main h1");
+    }
 }
 
 fn headline(run: PlanRun) -> String {
