@@ -106,7 +106,7 @@ test('a folder is renamed, and the rename is undone', async () => {
   await confirm('3 to add, 3 to delete');
   await shows('folder-name', 'new/');
   assert.deepEqual([await read('old/'), await read('new/')], [{}, GOOD]);
-  await having('toast', 'Rename').getByTestId('toast-undo').click();
+  await having('toast', 'Rename old/ to new/').getByTestId('toast-undo').click();
   await confirm('6 keys');
   assert.deepEqual([await read('old/'), await read('new/')], [GOOD, {}]);
   await shows('folder-total', 'no keys');

@@ -22,7 +22,7 @@ pub(crate) fn PlanPreview() -> impl IntoView {
 }
 
 fn preview(job: PlanJob) -> AnyView {
-    let (title, verb, prefix) = (visible(&job.title), job.verb, job.deleted_prefix());
+    let (title, verb, prefix) = (job.title.clone(), job.verb, job.deleted_prefix());
     let run = PlanRun::start(job.clone());
     follow(run, job);
     let (is_deletion, typed) = (prefix.is_some(), RwSignal::new(String::new()));
@@ -104,7 +104,7 @@ fn follow(run: PlanRun, job: PlanJob) {
         if !matches!(phase, PlanPhase::Done | PlanPhase::Stopped) {
             return;
         }
-        let text = format!("{}: {}", visible(&job.title), done.sentence());
+        let text = format!("{}: {}", job.title, done.sentence());
         let undo = if done.is_uncertain {
             Vec::new()
         } else {

@@ -16,6 +16,7 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
+        invisible::visible,
         key_id,
         plan::{PlanOutline, RollbackReply, RollbackScope, ValueSource, counted},
         text::grouped,
@@ -56,9 +57,9 @@ impl PlanJob {
     /// Makes the keys of a prefix what they were at a revision.
     pub(crate) fn rollback(prefix: &str, to: u64) -> Self {
         let name = if prefix.is_empty() {
-            "all keys"
+            "all keys".to_owned()
         } else {
-            prefix
+            visible(prefix)
         };
         let title = format!("Roll back {name} to revision {}", grouped(to));
         Self::new(
@@ -85,7 +86,7 @@ impl PlanJob {
     /// Deletes the keys of a prefix.
     pub(crate) fn delete(prefix: &str) -> Self {
         Self::new(
-            format!("Delete keys starting with {prefix}"),
+            format!("Delete keys starting with {}", visible(prefix)),
             "Delete",
             PlanOrigin::Deletion(prefix.to_owned()),
         )
