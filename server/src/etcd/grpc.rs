@@ -10,7 +10,7 @@ use conclave_shared::limits;
 use flate2::bufread::MultiGzDecoder;
 use futures::future::ready;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use http::{HeaderMap, Request, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
 use http_body::Frame;
 use tonic::body::Body;
 use tonic::{Code, Status};
@@ -196,6 +196,14 @@ pub(super) fn trailers(status: &Status) -> HeaderMap {
     trailers
 }
 
+/// Returns the trailers of a call that succeeded, without allocating a `Status`.
+fn success() -> HeaderMap {
+    HeaderMap::from_iter([(
+        const { HeaderName::from_static("grpc-status") },
+        HeaderValue::from_static("0"),
+    )])
+}
+
 /// The body of a response. Small messages that are ready are sent together.
 struct FramedReplies {
     replies: Option<ReplyStream>,
@@ -230,8 +238,10 @@ impl http_body::Body for FramedReplies {
                     }
                 }
                 Poll::Ready(end) => {
-                    let status = end.and_then(Result::err).unwrap_or_else(|| Status::ok(""));
-                    (self.replies, self.next) = (None, Some(Frame::trailers(trailers(&status))));
+                    let end = end
+                        .and_then(Result::err)
+                        .map_or_else(success, |it| trailers(&it));
+                    (self.replies, self.next) = (None, Some(Frame::trailers(end)));
                 }
             }
         }

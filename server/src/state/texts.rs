@@ -1,4 +1,4 @@
-//! Interns strings that many commands and records share: content types and node names.
+//! Interns strings that many commands and records share: content types, node names and client labels.
 //!
 //! Decoding reuses an equal string from a per-thread cache. This saves memory and has no other
 //! effect.
@@ -7,8 +7,8 @@ use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-use serde::Deserializer;
 use serde::de::{Error, Visitor};
+use serde::{Deserialize, Deserializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Number of strings cached per thread.
@@ -40,6 +40,17 @@ pub fn shared(text: &str) -> Arc<str> {
 /// Deserializes a string and interns it with [`shared`]. For `#[serde(deserialize_with)]`.
 pub(crate) fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
     from.deserialize_str(TextVisitor)
+}
+
+/// As [`decode`], for an optional string.
+pub(super) fn decode_optional<'de, D: Deserializer<'de>>(
+    from: D,
+) -> Result<Option<Arc<str>>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(transparent)]
+    struct InternedText(#[serde(deserialize_with = "decode")] Arc<str>);
+
+    Ok(Option::deserialize(from)?.map(|InternedText(text)| text))
 }
 
 struct TextVisitor;

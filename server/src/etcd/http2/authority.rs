@@ -269,8 +269,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AnyAuthority<S> {
         Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
     }
 
+    /// h2 first asks before the preface, to choose the size from which a frame gets a write of its own.
+    /// After `false` that size is 1 KiB instead of 256 bytes, so most responses take one write, not two.
     fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
+        self.filter.as_ref().is_none_or(|it| it.has_preface) && self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -2,6 +2,8 @@
 //!
 //! Missing history gives "compacted", never a wrong answer.
 
+use std::pin::pin;
+
 use conclave_shared::ReadLevel;
 
 use super::past::off_thread;
@@ -47,16 +49,16 @@ impl Node {
             let read = read.filter(|it| *it != Err(BatchLimit::Visited.into()));
             read.ok_or_else(|| Box::new(view.state.clone()))
         };
-        let read = self.read_here(&options, level, try_quickly);
-        let Answer { value, mut meta } = self.bounded(&options, read).await?;
+        let Answer { value, mut meta } = self
+            .bounded(&options, pin!(self.read_here(&options, level, try_quickly)))
+            .await?;
         let read = match value {
             Ok(read) => read,
             Err(mut state) => {
                 if level == ReadLevel::Stale && newest > Some(state.revision().max(1)) {
                     // Only the leader knows whether the revision is in the future.
-                    let current = self
-                        .view(&ReadOptions::level(ReadLevel::Consistent))
-                        .await?;
+                    let current =
+                        Box::pin(self.view(&ReadOptions::level(ReadLevel::Consistent))).await?;
                     (*state, meta) = (current.value.state.clone(), current.meta);
                 }
                 turn.await?;

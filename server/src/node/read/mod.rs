@@ -12,6 +12,7 @@ mod revocations;
 mod rounds;
 pub(super) mod staleness;
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -89,7 +90,7 @@ impl Node {
         options: &ReadOptions,
         key: &Key,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
-        self.bounded(options, self.find(options, key)).await
+        self.bounded(options, pin!(self.find(options, key))).await
     }
 
     async fn find(
@@ -131,7 +132,7 @@ impl Node {
         &self,
         options: &ReadOptions,
     ) -> Result<Answer<Arc<StateView>>, ServiceError> {
-        self.bounded(options, self.take_view(options)).await
+        self.bounded(options, pin!(self.take_view(options))).await
     }
 
     /// Runs `read` with a timeout. The timeout is the sum of the wait for a leader, one lease for
@@ -139,13 +140,12 @@ impl Node {
     async fn bounded<T>(
         &self,
         options: &ReadOptions,
-        read: impl Future<Output = Result<T, ServiceError>> + Send,
+        mut read: Pin<&mut (impl Future<Output = Result<T, ServiceError>> + Send)>,
     ) -> Result<T, ServiceError> {
         let own = options
             .min_revision
             .map_or(Duration::ZERO, |_| options.wait);
         let limit = self.leader_wait() + self.0.options.raft.lease() + own;
-        let mut read = std::pin::pin!(read);
         if let Ok(result) = runtime::timeout(limit, read.as_mut()).await {
             return result;
         }

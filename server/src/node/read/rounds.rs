@@ -5,17 +5,15 @@
 
 use tokio::sync::{mpsc, oneshot};
 
-use crate::runtime::{self, Task};
+use crate::runtime::{self, ReplySlot, Task};
 
 /// Maximum reads queued for the next round. Further reads are refused at once.
 const WAITING: usize = 8_192;
 
-type RoundWaiter<T> = oneshot::Sender<T>;
-
 /// Shares read-index rounds among concurrent reads. Dropping this value stops the rounds.
 #[derive(Debug)]
 pub(super) struct Rounds<T> {
-    waiters: mpsc::Sender<RoundWaiter<T>>,
+    waiters: mpsc::Sender<ReplySlot<T>>,
     _task: Task,
 }
 
@@ -29,7 +27,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
     where
         F: Future<Output = T> + Send,
     {
-        let (waiters, mut arrivals) = mpsc::channel::<RoundWaiter<T>>(WAITING);
+        let (waiters, mut arrivals) = mpsc::channel(WAITING);
         let task = async move {
             let mut gathered = Vec::new();
             while let Some(first) = arrivals.recv().await {
@@ -38,10 +36,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
                     gathered.push(waiter);
                 }
                 let result = round().await;
-                for waiter in gathered.drain(..) {
-                    // Sending fails only if the reader has stopped waiting.
-                    drop(waiter.send(result.clone()));
-                }
+                runtime::reply_to_all(gathered.drain(..).map(|it| (it, result.clone())));
             }
         };
         Self {
@@ -52,7 +47,7 @@ impl<T: Clone + Send + 'static> Rounds<T> {
 
     /// Waits for the result of a round that starts after this call.
     pub(super) async fn next(&self) -> Result<T, RoundRefusal> {
-        let (waiter, result) = oneshot::channel();
+        let (waiter, result) = ReplySlot::new();
         self.waiters
             .try_send(waiter)
             .map_err(|_full_or_closed| RoundRefusal)?;

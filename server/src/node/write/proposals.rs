@@ -14,7 +14,7 @@ use futures::stream::BoxStream;
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::node::consensus::{AppliedProposal, ProposeError};
-use crate::runtime::{self, Elapsed, Task};
+use crate::runtime::{self, Elapsed, ReplySlot, Task};
 use crate::state::Command;
 
 /// Maximum proposals queued for the next batch. `WRITE_KIB` limits their total size.
@@ -44,7 +44,7 @@ pub(super) type MemoryPermit = Arc<OwnedSemaphorePermit>;
 
 /// The caller waiting for an outcome, and the memory reserved until then.
 struct Proposer {
-    answer: oneshot::Sender<Result<AppliedProposal, ProposeError>>,
+    answer: ReplySlot<Result<AppliedProposal, ProposeError>>,
     _room: Option<MemoryPermit>,
 }
 
@@ -77,7 +77,7 @@ impl Proposals {
         room: Option<MemoryPermit>,
         limit: impl Fn() -> Duration + Send,
     ) -> Result<AppliedProposal, ProposeError> {
-        let (answer, outcome) = oneshot::channel();
+        let (answer, outcome) = ReplySlot::new();
         let stage = Arc::new(AtomicU8::new(QUEUED));
         let waiting = QueuedProposal {
             command,
@@ -141,16 +141,25 @@ async fn gather(
 async fn settle(outcomes: Outcomes, writers: Vec<Proposer>) {
     // The stream ends early when Raft stops, or when the proposals are abandoned.
     let mut outcomes = outcomes.fuse();
+    let mut replies = Vec::with_capacity(writers.len());
     for writer in writers {
-        let outcome = outcomes.next().await;
+        let outcome = std::future::poll_fn(|cx| {
+            let next = outcomes.poll_next_unpin(cx);
+            // Known outcomes never wait for later ones.
+            if next.is_pending() {
+                runtime::reply_to_all(replies.drain(..));
+            }
+            next
+        })
+        .await;
         let outcome = outcome.unwrap_or_else(|| {
             Err(ProposeError::Unknown(
                 "raft has stopped, or the disk is stalled".to_owned(),
             ))
         });
-        // Sending fails only if the writer has stopped waiting.
-        drop(writer.answer.send(outcome));
+        replies.push((writer.answer, outcome));
     }
+    runtime::reply_to_all(replies);
 }
 
 #[cfg(test)]

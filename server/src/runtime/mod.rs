@@ -5,10 +5,14 @@
 //! seed. Tokio's channels, locks and notifications work on both. Those modules must get tasks,
 //! timers and threads only from here.
 
+mod replies;
+
 use std::time::Duration;
 
 use futures::future::{AbortHandle, abortable};
 use openraft_rt::AsyncRuntime;
+
+pub use replies::{ReplySlot, reply_to_all};
 
 /// The runtime type for openraft.
 #[cfg(not(feature = "simulation"))]
