@@ -3,10 +3,11 @@
 use std::io;
 
 use conclave_tests::etcd::messages::{PutRequest, RangeRequest, RangeResponse, frame, unframe};
+use conclave_tests::etcd::tls::connect;
 use prost::Message;
 
 use crate::http2::{self, Http2};
-use crate::load::{BenchReply, BenchRequest, BenchSession, connect};
+use crate::load::{BenchReply, BenchRequest, BenchSession};
 
 /// A gRPC connection to an etcd member.
 #[derive(Debug)]

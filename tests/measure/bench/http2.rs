@@ -7,8 +7,8 @@
 
 use std::io;
 
+use conclave_tests::secured::NodeStream;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -44,7 +44,7 @@ const OK_HUFFMAN: [u8; 1] = [0x07];
 /// The client side of an HTTP/2 connection.
 #[derive(Debug)]
 pub(crate) struct Http2 {
-    stream: TcpStream,
+    stream: NodeStream,
     next_stream: u32,
     /// Output buffer. Replies to the server's control frames are sent with the next call.
     out: Vec<u8>,
@@ -66,7 +66,7 @@ struct Http2Frame<'a> {
 
 impl Http2 {
     /// Starts a connection. The server's preface is read with the first response.
-    pub(crate) fn new(stream: TcpStream) -> Self {
+    pub(crate) fn new(stream: NodeStream) -> Self {
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         // Disable the dynamic header table and server push, and make stream windows too large to
         // block.
@@ -108,6 +108,7 @@ impl Http2 {
         put_frame(&mut self.out, HEADERS, END_HEADERS, stream, head);
         put_frame(&mut self.out, DATA, END_STREAM, stream, message);
         self.stream.write_all(&self.out).await?;
+        self.stream.flush().await?;
         self.out.clear();
         self.answer.clear();
         loop {

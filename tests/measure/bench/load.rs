@@ -17,6 +17,7 @@ use tokio::task::LocalSet;
 use crate::grpc::Grpc;
 use crate::histogram::NanoHistogram;
 use crate::http::{ConsulHttp, Http};
+use crate::mix::MixWatches;
 
 /// What each request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +28,8 @@ pub(crate) enum BenchOp {
     /// Writes every key once, in order.
     Load,
     Get(&'static str),
+    /// Nine `consistent` gets for each put, while every key is watched.
+    Mix,
 }
 
 /// The wire protocol.
@@ -94,6 +97,8 @@ pub(crate) struct BenchLoad {
 pub(crate) struct LoadResult {
     pub(crate) latencies: NanoHistogram,
     pub(crate) errors: u64,
+    /// Acknowledged puts.
+    pub(crate) puts: u64,
     pub(crate) took: Duration,
     /// CPU time used by the load generator.
     pub(crate) own_cpu: Duration,
@@ -105,17 +110,29 @@ pub(crate) struct LoadResult {
 ///
 /// # Errors
 ///
-/// The runtime cannot be created.
+/// The runtime cannot be created, or a watch has missed a put.
 pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
+    run_and(load, || ())
+}
+
+/// As [`run`]. Calls `connected` when the measured time begins.
+///
+/// # Errors
+///
+/// As [`run`].
+pub(crate) fn run_and(load: &BenchLoad, connected: impl FnOnce()) -> io::Result<LoadResult> {
     match load.protocol {
-        Protocol::Http => run_over::<Http>(load),
-        Protocol::PlainHttp => run_over::<Http<true>>(load),
-        Protocol::Grpc => run_over::<Grpc>(load),
-        Protocol::Consul => run_over::<ConsulHttp>(load),
+        Protocol::Http => run_over::<Http>(load, connected),
+        Protocol::PlainHttp => run_over::<Http<true>>(load, connected),
+        Protocol::Grpc => run_over::<Grpc>(load, connected),
+        Protocol::Consul => run_over::<ConsulHttp>(load, connected),
     }
 }
 
-fn run_over<S: BenchSession + 'static>(load: &BenchLoad) -> io::Result<LoadResult> {
+fn run_over<S: BenchSession + 'static>(
+    load: &BenchLoad,
+    connected: impl FnOnce(),
+) -> io::Result<LoadResult> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
@@ -126,6 +143,9 @@ fn run_over<S: BenchSession + 'static>(load: &BenchLoad) -> io::Result<LoadResul
     let sessions: Vec<_> = addresses
         .map(|address| runtime.block_on(S::open(address)))
         .collect();
+    let watches =
+        (load.operation == BenchOp::Mix).then(|| runtime.block_on(MixWatches::open(load)));
+    connected();
     let cpu_before = usage::own_cpu_time();
     let started = Instant::now();
     for (number, session) in sessions.into_iter().enumerate() {
@@ -144,11 +164,16 @@ fn run_over<S: BenchSession + 'static>(load: &BenchLoad) -> io::Result<LoadResul
             let mut all = outcome.borrow_mut();
             all.latencies.merge(&own.latencies);
             all.errors += own.errors;
+            all.puts += own.puts;
             all.example = all.example.take().or(own.example);
         });
     }
     runtime.block_on(tasks);
     let mut outcome = outcome.take();
+    // The clock runs until the watches have caught up.
+    if let Some(watches) = watches {
+        runtime.block_on(watches.receive(outcome.puts))?;
+    }
     outcome.took = started.elapsed();
     outcome.own_cpu = usage::own_cpu_time().saturating_sub(cpu_before);
     Ok(outcome)
@@ -198,8 +223,13 @@ impl BenchClient {
             if sent >= self.end {
                 return Ok(());
             }
-            match session.exchange(self.request()).await? {
-                BenchReply::Done => self.outcome.latencies.record(sent.elapsed()),
+            let request = self.request();
+            let is_put = matches!(request, BenchRequest::Put { .. });
+            match session.exchange(request).await? {
+                BenchReply::Done => {
+                    self.outcome.latencies.record(sent.elapsed());
+                    self.outcome.puts += u64::from(is_put);
+                }
                 BenchReply::Refused(text) => self.fail(text),
             }
             key += self.load.clients;
@@ -219,7 +249,7 @@ impl BenchClient {
         }
     }
 
-    fn request(&self) -> BenchRequest<'_> {
+    fn request(&mut self) -> BenchRequest<'_> {
         match self.load.operation {
             BenchOp::Get(level) => BenchRequest::Get {
                 key: &self.key,
@@ -229,7 +259,11 @@ impl BenchClient {
                 key: &self.key,
                 value: &self.value,
             },
-            BenchOp::Put | BenchOp::Load => BenchRequest::Put {
+            BenchOp::Mix if self.random.below(10) > 0 => BenchRequest::Get {
+                key: &self.key,
+                level: "consistent",
+            },
+            BenchOp::Put | BenchOp::Load | BenchOp::Mix => BenchRequest::Put {
                 key: &self.key,
                 value: &self.value,
             },

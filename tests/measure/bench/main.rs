@@ -14,6 +14,7 @@ mod http;
 mod http2;
 mod load;
 mod median;
+mod mix;
 mod options;
 mod profile;
 mod restart;
@@ -35,7 +36,7 @@ use tokio::runtime::Runtime;
 
 use load::{BenchLoad, BenchOp};
 use options::Options;
-use rows::{BenchRow, LOAD, MULTI_MASTER, rows};
+use rows::{BenchRow, LOAD, MIX, MULTI_MASTER, rows};
 use table::{Pairs, RowResult};
 use target::Target;
 
@@ -178,6 +179,7 @@ fn chosen(options: &Options) -> impl Iterator<Item = BenchRow> {
     rows()
         .into_iter()
         .chain(is_alone.then_some(MULTI_MASTER))
+        .chain(options.etcd_api.then_some(MIX))
         .filter(|row| options.wants(*row))
 }
 
@@ -195,7 +197,7 @@ fn measure_both(
     let turns = match row.operation {
         // A second load would overwrite keys instead of creating them.
         BenchOp::Load => 1,
-        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.repeat,
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) | BenchOp::Mix => options.repeat,
     };
     let mut pairs = Vec::new();
     for turn in 0..turns {
@@ -219,10 +221,9 @@ fn measure(
     runtime.block_on(target.leader_first())?;
     let duration = match row.operation {
         BenchOp::Load => Duration::from_secs(600),
-        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) => options.seconds,
+        BenchOp::Put | BenchOp::MultiPut | BenchOp::Get(_) | BenchOp::Mix => options.seconds,
     };
-    let before = target.cpu_time();
-    let outcome = load::run(&BenchLoad {
+    let load = BenchLoad {
         protocol: target.protocol,
         operation: row.operation,
         clients: row.clients,
@@ -230,7 +231,9 @@ fn measure(
         keys: options.keys,
         value_bytes: options.value_bytes,
         duration,
-    })?;
+    };
+    let mut before = None;
+    let outcome = load::run_and(&load, || before = target.cpu_time())?;
     Ok(RowResult {
         outcome,
         servers_cpu: used_since(before, target),

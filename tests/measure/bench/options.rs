@@ -49,8 +49,8 @@ pub(crate) struct Options {
     /// As --etcd, with three servers of this Consul.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["etcd", "beside", "streams"])]
     pub(crate) consul: Option<PathBuf>,
-    /// Drive Conclave through its etcd API, with the gRPC client that drives etcd.
-    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
+    /// Drive Conclave through its etcd API, with the gRPC client that drives etcd. Adds the row `mix`.
+    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "plain", "profile"])]
     pub(crate) etcd_api: bool,
     /// Measure the processor time of listings, past reads, watches and renewals beside --etcd, at two
     /// sizes. Exits with 1 if a row takes more than 1.5 times etcd's at the larger size. --only selects
@@ -68,7 +68,8 @@ pub(crate) struct Options {
     /// Also print the processor time of a put by thread.
     #[arg(long, conflicts_with_all = ["urls", "beside", "streams"])]
     pub(crate) profile: bool,
-    /// Use TLS and a token. With --beside, puts need a ratio of 0.9 and gets of 0.75.
+    /// Use TLS, for --etcd too. HTTP clients send a token, and gRPC clients a certificate.
+    /// With --beside, puts need a ratio of 0.9 and gets of 0.75.
     #[arg(long)]
     pub(crate) secure: bool,
     /// With --secure: clients send their token without TLS.

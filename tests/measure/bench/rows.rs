@@ -51,13 +51,20 @@ pub(crate) const MULTI_MASTER: BenchRow = BenchRow {
     clients: 64,
 };
 
+/// Gets, puts and watches together. Measured only on the etcd API.
+pub(crate) const MIX: BenchRow = BenchRow {
+    operation: BenchOp::Mix,
+    through: ClientRouting::AllNodes,
+    clients: 64,
+};
+
 impl BenchRow {
     /// Returns the row's name, with the peer's equivalent where it differs.
     pub(crate) fn name_beside(self, peer: &str) -> String {
         let note = match self.operation {
             // Consul has the same three read levels.
             _ if peer != "etcd" => "",
-            BenchOp::Put | BenchOp::MultiPut | BenchOp::Load => "",
+            BenchOp::Put | BenchOp::MultiPut | BenchOp::Load | BenchOp::Mix => "",
             BenchOp::Get("stale") => " (etcd: serializable)",
             BenchOp::Get("default") => " (etcd has no lease reads: linearizable)",
             BenchOp::Get(_) => " (etcd: linearizable)",
@@ -71,6 +78,7 @@ impl BenchRow {
             BenchOp::Put => "put",
             BenchOp::MultiPut => "multi-master put",
             BenchOp::Load => "load",
+            BenchOp::Mix => "mix",
             BenchOp::Get("stale") => "get stale",
             BenchOp::Get("default") => "get default",
             BenchOp::Get(_) => "get consistent",

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use conclave_tests::cluster::usage;
-use conclave_tests::etcd::{Members, ServedCluster};
+use conclave_tests::etcd::{Members, ServedCluster, tls};
 use conclave_tests::{Client, Cluster, Request, TestNode};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -80,7 +80,6 @@ impl Target {
         };
         let (protocol, addresses, cluster) = if options.etcd_api {
             let ServedCluster { cluster, addresses } = ServedCluster::start(nodes).await;
-            etcd::check(&addresses, options.value_bytes).await?;
             (Protocol::Grpc, addresses, cluster)
         } else {
             let cluster = nodes.start().await;
@@ -91,6 +90,12 @@ impl Target {
             };
             (protocol, cluster.addresses(), cluster)
         };
+        if options.secure && options.etcd.is_some() {
+            tls::enable(&cluster)?;
+        }
+        if options.etcd_api {
+            etcd::check(&addresses, options.value_bytes).await?;
+        }
         let own = OwnedProcesses::Conclave(cluster);
         let mut target = Self {
             name: "Conclave",

@@ -22,6 +22,7 @@ const PUT: &str = "put, 64 clients, leader";
 const STALE: &str = "get stale, 64 clients, all nodes";
 const DEFAULT: &str = "get default, 64 clients, all nodes";
 const CONSISTENT: &str = "get consistent, 64 clients, all nodes";
+const MIX: &str = "mix, 64 clients, all nodes";
 /// The rows that are compared with the first `--etcd`.
 const ROWS: [&str; 6] = [
     "put, 1 client, leader",
@@ -129,9 +130,12 @@ fn sections(workspace: &Workspace, flags: &BenchFlags) -> Result<Vec<BenchSectio
         None => etcd(workspace)?,
     };
     let etcd_api = [&rounds[..], &["--etcd-api"]].concat();
+    let secured = [&etcd_api[..], &["--secure"]].concat();
     let mut sections = vec![
         native(&ROWS).with("--etcd", &etcd),
-        BenchSection::new("etcd API", &etcd_api, &[PUT, CONSISTENT]).with("--etcd", &etcd),
+        BenchSection::new("etcd API", &etcd_api, &[PUT, CONSISTENT, MIX]).with("--etcd", &etcd),
+        BenchSection::new("etcd API with TLS", &secured, &[PUT, CONSISTENT, MIX])
+            .with("--etcd", &etcd),
     ];
     for other in flags.etcd.iter().skip(1) {
         sections.push(native(&[PUT, STALE, CONSISTENT]).with("--etcd", other));

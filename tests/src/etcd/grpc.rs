@@ -6,7 +6,6 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use prost::Message;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::messages::{AnyResponse, PutRequest, RequestOp, TxnRequest, frame, unframe};
@@ -30,8 +29,7 @@ pub struct GrpcStream {
 
 impl GrpcClient {
     pub async fn connect(address: &str) -> Self {
-        let socket = TcpStream::connect(address).await.expect("a connection");
-        socket.set_nodelay(true).expect("a socket option");
+        let socket = super::tls::connect(address).await.expect("a connection");
         let handshake = h2::client::Builder::new()
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .handshake(socket);

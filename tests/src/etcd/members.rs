@@ -8,6 +8,7 @@ use anyhow::{Result, bail};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use super::tls::{member_flags, url};
 use crate::cluster::Ports;
 use crate::cluster::process::Process;
 
@@ -96,6 +97,7 @@ impl Members {
             // Only applies to a member without data.
             .args(["--initial-cluster-state", "new"])
             .args(["--log-level", "error"])
+            .args(member_flags(Ports::reserve().http))
             .current_dir(folder)
             .stdin(Stdio::null());
         command
@@ -176,8 +178,4 @@ impl Members {
         let tails = self.members.iter().map(|member| member.process.log_tail());
         tails.collect()
     }
-}
-
-fn url(port: u16) -> String {
-    format!("http://127.0.0.1:{port}")
 }

@@ -13,6 +13,7 @@ pub mod messages;
 mod oracle;
 mod random_calls;
 mod served;
+pub mod tls;
 mod watch;
 
 use std::path::{Path, PathBuf};
