@@ -1,7 +1,7 @@
 //! Change streams under faults and past the retained history. No event is lost,
 //! duplicated or reordered, and every gap is reported.
 //!
-//! CI resumes 500 times; `CONCLAVE_TEST_FULL=1` 5,000 times.
+//! CI resumes 500 times; `CONCLAVE_TEST_FULL=1` 50,000 times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -67,7 +67,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         .map(|plan| Watcher::start(&addresses, plan))
         .collect();
 
-    let wanted = rounds(500, 5_000) as u64;
+    let wanted = rounds(500, 50_000) as u64;
     let mut nemesis = Nemesis::default();
     let round = NODE_FAULTS.len();
     let resumed = || watchers.iter().map(Watcher::resumes).sum::<u64>();
@@ -76,7 +76,11 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         if nemesis.done.len() >= round && resumed() >= wanted {
             break;
         }
-        assert!(nemesis.done.len() < 40 * round, "{} resumes", resumed());
+        assert!(
+            nemesis.done.len() < rounds(40, 400) * round,
+            "{} resumes",
+            resumed()
+        );
     }
     Watcher::wait_resumes(&watchers, wanted, RESUMED_WITHIN).await;
     let written = writers.stop().await;

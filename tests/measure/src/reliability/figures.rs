@@ -13,12 +13,26 @@ pub(super) fn reaches(bar: Bar, lines: &[&str]) -> bool {
 /// Returns the measured figure with its label, such as `1,002 kills`.
 pub(super) fn labelled(bar: Bar, lines: &[&str]) -> Option<String> {
     let (Bar::Least(_, _, label) | Bar::Most(_, _, label)) = bar;
-    let mut digits = figure(bar, lines)?.to_string();
+    Some(label.replace("{}", &grouped(figure(bar, lines)?)))
+}
+
+/// Says how a figure misses its threshold; `None` if it reaches it.
+pub(super) fn shortfall(bar: Bar, lines: &[&str]) -> Option<String> {
+    let (side, bound) = match bar {
+        Bar::Least(least, ..) => ("the target is", least),
+        Bar::Most(most, ..) => ("the limit is", most),
+    };
+    let figure = labelled(bar, lines).filter(|_| !reaches(bar, lines))?;
+    Some(format!(" ({figure}; {side} {})", grouped(bound)))
+}
+
+fn grouped(number: f64) -> String {
+    let mut digits = number.to_string();
     let whole = digits.find('.').unwrap_or(digits.len());
     for at in (1..whole.saturating_sub(2)).rev().step_by(3) {
         digits.insert(at, ',');
     }
-    Some(label.replace("{}", &digits))
+    digits
 }
 
 /// Returns the number that is compared with the threshold.
@@ -71,6 +85,16 @@ mod tests {
         assert!(reaches(Bar::Most(9.0, "max {} ms", ""), &lines));
         assert!(!reaches(Bar::Most(8.9, "max {} ms", ""), &lines));
         assert!(!reaches(Bar::Most(9.0, "p99 {} ms", ""), &lines));
+    }
+
+    #[test]
+    fn a_missed_threshold_is_named() {
+        let missed = |line| shortfall(Bar::Most(1_000.0, "max {}", "{} ms"), &[line]);
+        assert_eq!(
+            missed("max 1001").unwrap(),
+            " (1,001 ms; the limit is 1,000)"
+        );
+        assert_eq!(missed("max 1000"), None);
     }
 
     #[test]

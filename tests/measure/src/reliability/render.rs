@@ -2,7 +2,7 @@
 
 use super::{
     CheckVerdict,
-    figures::{labelled, reaches},
+    figures::{labelled, reaches, shortfall},
     record::{CheckResult, Measurements},
     table::{ELSEWHERE, PromiseRow, ROWS},
 };
@@ -48,7 +48,12 @@ impl<'a> ReliabilityReport<'a> {
             let lines = self.lines_of(row);
             let figures = row.bars.iter().filter_map(|bar| labelled(*bar, &lines));
             let figures = figures.collect::<Vec<_>>().join("; ");
-            format!("| {id} | {promise} | {aim} | {figures} | {result} | {run} |\n")
+            let missed: String = row
+                .bars
+                .iter()
+                .filter_map(|bar| shortfall(*bar, &lines))
+                .collect();
+            format!("| {id} | {promise} | {aim} | {figures} | {result}{missed} | {run} |\n")
         };
         let head = "| N | Guarantee | Target | Measured | Result | Oldest run, commit |\n\
             |---|---|---|---|---|---|\n";

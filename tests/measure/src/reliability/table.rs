@@ -168,7 +168,7 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
         bars: &[
             Bar::Most(0.0, "watchers that read: {}", "{} changes lost"),
             Bar::Most(32.0, "at most {} MiB under load", "{} MiB"),
-            Bar::Least(200.0, "| {} after", "{} disconnects"),
+            Bar::Least(200.0, "| {} after", "{} disconnects, since each reconnects"),
             Bar::Most(35.0, "to {} s |", "after at most {} s"),
             Bar::Most(2.0, "rose {} times", "p99 times {}"),
         ],
@@ -207,7 +207,11 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
         bars: &[
             Bar::Least(50.0, "{} times two of five", "{} failures of two nodes"),
             Bar::Least(200.0, "after {} kills", "{} kills of the leader"),
-            Bar::Most(1_000.0, "p50 {} ms", "p50 {} ms"),
+            Bar::Most(
+                1_000.0,
+                "p50 {} ms",
+                "in the worse of both tests, p50 {} ms",
+            ),
             Bar::Most(3_000.0, "p99 {} ms", "p99 {} ms"),
             Bar::Most(5_000.0, "max {} ms", "at most {} ms"),
         ],
@@ -267,7 +271,7 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
         ],
     },
     PromiseRow {
-        id: "22",
+        id: "19",
         promise: "The guarantees hold in a deterministic simulation of whole clusters",
         aim: "10,000 random seeds in one run; no failure",
         figures: &[("simulation", &["simulated clusters"])],
