@@ -106,21 +106,12 @@ pub(crate) struct LoadResult {
     pub(crate) example: Option<String>,
 }
 
-/// Runs a load on the calling thread.
+/// Runs a load on the calling thread. Calls `connected` when the measured time begins.
 ///
 /// # Errors
 ///
 /// The runtime cannot be created, or a watch has missed a put.
-pub(crate) fn run(load: &BenchLoad) -> io::Result<LoadResult> {
-    run_and(load, || ())
-}
-
-/// As [`run`]. Calls `connected` when the measured time begins.
-///
-/// # Errors
-///
-/// As [`run`].
-pub(crate) fn run_and(load: &BenchLoad, connected: impl FnOnce()) -> io::Result<LoadResult> {
+pub(crate) fn run(load: &BenchLoad, connected: impl FnOnce()) -> io::Result<LoadResult> {
     match load.protocol {
         Protocol::Http => run_over::<Http>(load, connected),
         Protocol::PlainHttp => run_over::<Http<true>>(load, connected),

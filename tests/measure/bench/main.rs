@@ -233,7 +233,7 @@ fn measure(
         duration,
     };
     let mut before = None;
-    let outcome = load::run_and(&load, || before = target.cpu_time())?;
+    let outcome = load::run(&load, || before = target.cpu_time())?;
     Ok(RowResult {
         outcome,
         servers_cpu: used_since(before, target),

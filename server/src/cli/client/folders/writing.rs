@@ -13,7 +13,8 @@ use crate::cli::tool::{Status, ToolError};
 /// Enough for the condition on one lock, even if JSON escapes every byte of its name.
 const LOCK_CONDITION_BYTES: usize = 8 * limits::LOCK_NAME_BYTES;
 
-/// Writes a plan. If it takes several revisions, rolling back `folders` in their order undoes it.
+/// Applies a plan to the cluster. For a plan of several revisions, the printed undo commands roll
+/// back each of `folders`, in that order.
 pub(super) async fn carry_out(
     flags: &PlanFlags,
     cluster: &Conclave,

@@ -1,5 +1,4 @@
-//! What diffs and rollbacks share: their prefix, their points in the history, and the error for
-//! missing history.
+//! Parses the prefix, revisions and times of a diff or rollback request, and reports missing history.
 
 use std::borrow::Cow;
 use std::sync::Arc;
