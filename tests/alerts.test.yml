@@ -55,3 +55,21 @@ tests:
       - {eval_time: 1m, alertname: ConclaveNodeDiverged, exp_alerts: [{exp_labels: {severity: critical, job: a, instance: n}}]}
       - {eval_time: 2m, alertname: ConclaveReplicasDiffer, exp_alerts: []}
       - {eval_time: 2m, alertname: ConclaveNodeDiverged, exp_alerts: []}
+  - name: one node makes backups, one stops making them, and one never makes any
+    interval: 1m
+    input_series:
+      - {series: 'conclave_backup_interval_seconds{instance="well"}', values: 600x40}
+      - {series: 'conclave_backup_age_seconds{instance="well"}', values: _ 0+60x9 0+60x9 0+60x9 0+60x9}
+      - {series: 'conclave_backup_failing{instance="well"}', values: 1 0x39}
+      - {series: 'conclave_backup_interval_seconds{instance="stops"}', values: 600x40}
+      - {series: 'conclave_backup_age_seconds{instance="stops"}', values: 0+60x40}
+      - {series: 'conclave_backup_failing{instance="stops"}', values: 0x9 1x30}
+      - {series: 'conclave_backup_interval_seconds{instance="never"}', values: 600x40}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ConclaveBackupOverdue, exp_alerts: []}
+      - {eval_time: 20m, alertname: ConclaveBackupFailing, exp_alerts: []}
+      - {eval_time: 30m, alertname: ConclaveBackupFailing, exp_alerts: [{exp_labels: {severity: warning, instance: stops}}]}
+      - {eval_time: 30m, alertname: ConclaveBackupOverdue, exp_alerts: [{exp_labels: {severity: critical, instance: never}}]}
+      - eval_time: 35m
+        alertname: ConclaveBackupOverdue
+        exp_alerts: [{exp_labels: {severity: critical, instance: never}}, {exp_labels: {severity: critical, instance: stops}}]

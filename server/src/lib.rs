@@ -22,6 +22,8 @@
 #[cfg(not(feature = "simulation"))]
 pub mod app;
 #[cfg(not(feature = "simulation"))]
+mod backup;
+#[cfg(not(feature = "simulation"))]
 pub mod cli;
 #[cfg(not(feature = "simulation"))]
 mod client;

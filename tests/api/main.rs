@@ -30,6 +30,7 @@ mod platform;
 mod read_only;
 mod request_log;
 mod requests;
+mod scheduled_backups;
 mod tidy;
 mod tools;
 mod transactions;

@@ -22,6 +22,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode};
 use crate::discovery::{Advert, Discovery};
 use crate::gateway::{Gateway, Move, Whoami};
@@ -61,6 +62,7 @@ pub async fn run(
     clients: Arc<Threads>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
+    let service = systemd::ServiceManager::connect(&stop);
     let directory = open_directory(&config)?;
     let metrics = Metrics::default();
     metrics.count_lost_lines(telemetry::lost_lines);
@@ -87,7 +89,7 @@ pub async fn run(
         http_tasks.spawn_on(serve, clients.accepting());
     }
     let etcd = EtcdPort::open(listeners.etcd, &edge, &clients, (&http_tasks, &http_stop));
-    let _status = systemd::tell(gateway.clone(), stop.clone());
+    service.follow(gateway, &found);
     let peers = PeerServer::start(
         listeners.raft,
         &config.http.to_string(),
@@ -102,6 +104,7 @@ pub async fn run(
         gateway,
         metrics: &metrics,
         multi: &multi,
+        backups: BackupScheduler::of(&config)?,
         presence: &presence,
         discovery: discovery.as_ref(),
     };

@@ -1,6 +1,7 @@
 //! The components that exist before a node has an identity, and what its flags say about members.
 
 use super::bootstrap::presence::Presence;
+use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::discovery::Discovery;
 use crate::formation::{Group, normalised};
@@ -19,6 +20,7 @@ pub(super) struct NodeParts<'a> {
     pub(super) gateway: &'a Gateway,
     pub(super) metrics: &'a Metrics,
     pub(super) multi: &'a Multi,
+    pub(super) backups: Option<BackupScheduler>,
     pub(super) presence: &'a Presence,
     pub(super) discovery: Option<&'a Discovery>,
 }

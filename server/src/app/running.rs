@@ -132,6 +132,10 @@ pub(super) async fn start(
             .tasks
             .extend([runtime::spawn(raising), runtime::spawn(addresses)]);
     }
+    if let Some(backups) = &parts.backups {
+        let task = backups.start(started.node.clone(), parts.multi.clone());
+        started.tasks.push(task);
+    }
     parts.presence.runs(&started.node);
     Ok(started)
 }

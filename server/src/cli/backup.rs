@@ -15,6 +15,7 @@ use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
 use super::tool::{Report, ToolError, summary};
+use crate::backup::BOTH_PARTS;
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///
@@ -37,10 +38,12 @@ Examples:
   conclave backup --from-etcd e0:2379,e1:2379 --cacert ca.crt --cert c.crt --key c.key --out e.snap
 
 A backup includes only the newest changes of the history. Use conclave restore to restore it.
+A node with -backup-dir saves backups by itself.
 
 Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged or beyond a limit,
 66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
-cannot be created, 74 disk error, 75 the directory is in use by a node."
+cannot be created, 74 disk error, 75 the directory is in use by a node,
+78 invalid configuration file."
 )]
 pub(super) struct BackupFlags {
     #[command(flatten)]
@@ -66,9 +69,13 @@ struct BackupSource {
         long,
         env = "CONCLAVE_ADDR",
         value_name = "HOST:PORT",
-        required_unless_present_any = ["data_dir", "from_etcd"]
+        required_unless_present_any = ["config", "data_dir", "from_etcd"]
     )]
     from: Option<String>,
+
+    /// Take the address and the secret from a running node's configuration file.
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = ["data_dir", "from_etcd"])]
+    config: Option<PathBuf>,
 
     /// Data directory of a stopped node.
     #[arg(long, value_name = "DIR")]
@@ -99,10 +106,6 @@ impl BackupFlags {
         }
     }
 }
-
-/// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
-/// record length far above the limit.
-pub(super) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";
 
 pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
     let source = BackupReader::open(options, say)?;

@@ -1,7 +1,7 @@
 //! Parses the command line into an action: run a node, run a tool, or print a text.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::parser::ValueSource;
 use clap::{Command, CommandFactory, FromArgMatches};
@@ -211,7 +211,12 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
     let tool = match command {
         "backup" => {
             let command = choose_variables(BackupFlags::command(), arguments);
-            Tool::Backup(Box::new(parsed_with(command, arguments)?))
+            let given = matches_of(command.clone(), arguments)?;
+            let mut line = arguments.to_vec();
+            if let Some(path) = given.get_one::<PathBuf>("config") {
+                line.splice(1..1, parse_client::flags_of_file(path, &given, "from")?);
+            }
+            Tool::Backup(Box::new(parsed_with(command, &line)?))
         }
         "restore" => Tool::Restore(parsed(arguments)?),
         "secret" => Tool::Secret(parsed(arguments)?),

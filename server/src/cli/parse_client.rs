@@ -173,7 +173,7 @@ fn parse(all: Command, line: &[OsString]) -> Result<Box<ClientCommand>, EarlyExi
     {
         matches = matches_of(
             all,
-            &[&line[..2], &flags_of_file(path, flags)?, &line[2..]].concat(),
+            &[&line[..2], &flags_of_file(path, flags, "addr")?, &line[2..]].concat(),
         )?;
     }
     if let Some(warning) = slips::warning(line, &matches) {
@@ -183,10 +183,15 @@ fn parse(all: Command, line: &[OsString]) -> Result<Box<ClientCommand>, EarlyExi
 }
 
 /// Returns the flags that `-c FILE` stands for, as far as they are not `given` in another way.
-fn flags_of_file(path: &Path, given: &ArgMatches) -> Result<Vec<OsString>, EarlyExit> {
+/// `address` is the name of the flag for the node's address.
+pub(super) fn flags_of_file(
+    path: &Path,
+    given: &ArgMatches,
+    address: &str,
+) -> Result<Vec<OsString>, EarlyExit> {
     let (node, mut flags) = (super::parse::node_of_file(path)?, Vec::new());
-    if given.value_source("addr") != Some(ValueSource::CommandLine) {
-        flags.push(format!("--addr={}", node.http).into());
+    if given.value_source(address) != Some(ValueSource::CommandLine) {
+        flags.push(format!("--{address}={}", node.http).into());
     }
     if node.is_secured() && !given.contains_id("secret") && !given.contains_id("token") {
         let stored = node.data_dir.map(|directory| directory.join(SECRET_FILE));

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
-use super::backup::{BOTH_PARTS, multi_file};
+use super::backup::multi_file;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, how_to_start, new_member};
 use super::output::Tee;
 use super::revisions;
 use super::tool::{Report, Status, ToolError, summary};
+use crate::backup::BOTH_PARTS;
 use crate::multi::{self, state_file};
 use crate::storage::FullState;
 

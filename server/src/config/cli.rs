@@ -9,6 +9,7 @@ use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
 use conclave_shared::limits;
 
+use super::backups::BackupScheduleFlags;
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
     address, data_format, dead_after, duration, host_name, memory_limit, refuse_secret_text,
@@ -212,6 +213,9 @@ pub(crate) struct Flags {
           value_parser = duration)]
     history_age: Duration,
 
+    #[command(flatten)]
+    backups: BackupScheduleFlags,
+
     /// Remove a member that the leader cannot reach for this long, such as 24h; set it on all nodes
     /// [default: never].
     #[arg(long, env = "CONCLAVE_REMOVE_DEAD_AFTER", value_name = "TIME", value_parser = dead_after)]
@@ -318,6 +322,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
         tls_files: flags.tls_cert.zip(flags.tls_key),
         clients: flags.clients,
+        backups: flags.backups.resolve(data_dir.as_deref())?,
         name_given,
         name,
         http,

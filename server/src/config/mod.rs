@@ -2,6 +2,7 @@
 //! validated once, at start.
 
 mod address;
+mod backups;
 pub(crate) mod cli;
 mod clients;
 mod file;
@@ -13,6 +14,7 @@ pub(crate) mod values;
 mod yzma;
 
 pub use address::{HostPort, InvalidAddress};
+pub use backups::BackupOptions;
 pub use clients::ClientAccessFlags;
 pub use forming::{CompatEnvironment, FormationMode};
 pub use security::{SecretError, SecretPlan};

@@ -8,7 +8,7 @@ use conclave_shared::limits;
 
 use super::cli::listen;
 use super::values::address;
-use super::{ClientAccessFlags, FormationMode, HostPort, InvalidAddress};
+use super::{BackupOptions, ClientAccessFlags, FormationMode, HostPort, InvalidAddress};
 use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
@@ -107,6 +107,8 @@ pub struct Config {
     /// Whether client writes are refused.
     pub read_only: bool,
     pub history: HistoryOptions,
+    /// `None` without `-backup-dir`.
+    pub backups: Option<BackupOptions>,
     /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
     pub disk_reserve: Option<u64>,
     /// `None` with `-memory-limit off`.

@@ -140,6 +140,14 @@ families! {
         "Estimated memory of both key spaces and the locks on this node.";
     MEMORY_CAPACITY = Gauge "conclave_memory_capacity", "bytes",
         "Used memory from which writes that add data are refused; the smallest member's limit decides.";
+    BACKUP_AGE = Gauge "conclave_backup_age", "seconds",
+        "Age of this node's last scheduled backup; absent until the node has made or found one.";
+    BACKUP_INTERVAL = Gauge "conclave_backup_interval", "seconds",
+        "The -backup-every setting; absent without -backup-dir.";
+    BACKUP_SIZE = Gauge "conclave_backup_size", "bytes",
+        "Size of this node's last scheduled backup.";
+    BACKUP_FAILING = Gauge "conclave_backup_failing", "",
+        "1 if the latest attempt at a scheduled backup failed or makes no progress.";
     CERTIFICATE = Gauge "conclave_certificate_expiry", "seconds",
         "Time until the certificate of -tls-cert expires; 0 if it has expired or could not be loaded.";
     BUILD = Info "conclave_build", "",
@@ -181,6 +189,7 @@ impl Collector for Scrape {
         self.state(&mut page)?;
         self.disk(&mut page)?;
         self.memory(&mut page)?;
+        self.backups(&mut page)?;
         self.process(&mut page)
     }
 }
@@ -425,6 +434,15 @@ impl Scrape {
         page.gauge(&MEMORY_LIMIT, memory.and_then(|it| it.limit_bytes))?;
         page.gauge(&MEMORY_USED, memory.map(|it| it.used_bytes))?;
         page.gauge(&MEMORY_CAPACITY, memory.and_then(|it| it.capacity_bytes))
+    }
+
+    fn backups(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
+        let backup = self.status.as_ref().and_then(|it| it.backup.as_ref());
+        page.gauge(&BACKUP_AGE, backup.and_then(|it| it.age_ms).map(seconds))?;
+        page.gauge(&BACKUP_INTERVAL, backup.map(|it| seconds(it.every_ms)))?;
+        page.gauge(&BACKUP_SIZE, backup.and_then(|it| it.bytes))?;
+        let failing = backup.map(|it| u64::from(it.error.is_some()));
+        page.gauge(&BACKUP_FAILING, failing)
     }
 
     fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {

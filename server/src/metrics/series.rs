@@ -355,6 +355,8 @@ mod tests {
             diverged: Vec::new(),
             memory: None,
             multi: None,
+            last_sync_us: None,
+            backup: None,
             leader_contact_age_ms: None,
             followers: vec![FollowerProgress {
                 node: "node1".to_owned(),

@@ -56,6 +56,8 @@ const BACKUPS: usize = 4;
 const OPENING: Duration = Duration::from_secs(3);
 /// Interval between free-space checks while the disk is full.
 const NO_ROOM: Duration = Duration::from_millis(500);
+/// Interval for checking whether this node has caught up with the other members.
+const CATCH_UP_POLL: Duration = Duration::from_millis(50);
 /// Longest wait at shutdown for unsent changes to be replicated.
 const HANDING_ON: Duration = Duration::from_secs(2);
 
@@ -268,6 +270,26 @@ impl Multi {
         let permit = self.0.backups.clone().try_acquire_owned();
         let permit = permit.map_err(|_full| Error::Overloaded)?;
         Ok((self.state().await?, permit))
+    }
+
+    /// Waits for recent reports of at least `members` other members, and returns the first state
+    /// that has all reported changes. The caller limits the wait. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// `Closed`.
+    pub async fn caught_up(&self, members: usize) -> Result<MultiState, Error> {
+        let recent = || self.0.reports.lock().recent(clock::now());
+        let mut reports = recent();
+        loop {
+            match self.state_now() {
+                Err(error @ Error::Closed(_)) => return Err(error),
+                _ if reports.len() < members => reports = recent(),
+                Ok(state) if reports.iter().all(|seen| state.covers(seen)) => return Ok(state),
+                _ => {}
+            }
+            runtime::sleep(CATCH_UP_POLL).await;
+        }
     }
 
     /// Returns a counter that always holds the keys' estimated memory, in bytes.

@@ -156,6 +156,14 @@ impl Reports {
         last_contact.any(|at| now.saturating_duration_since(at) <= RECENT)
     }
 
+    /// Returns the progress of each member that has reported lately.
+    pub(super) fn recent(&self, now: Instant) -> Vec<BTreeMap<u64, u64>> {
+        let is_recent = |at| now.saturating_duration_since(at) <= RECENT;
+        let members = self.members.values();
+        let recent = members.filter(|it| it.last_contact.is_some_and(is_recent));
+        recent.map(|member| member.seen.clone()).collect()
+    }
+
     pub(super) fn contacts(&self, now: Instant) -> Vec<PeerContact> {
         let contact = |member: &PeerProgress| PeerContact {
             node: member.name.clone(),

@@ -32,6 +32,14 @@ pub(crate) fn duration(text: &str) -> Option<Duration> {
         .then_some(duration)
 }
 
+/// Writes milliseconds in one unit, rounded down, such as `90s`, `12m` or `3d`.
+pub(crate) fn rough_duration(ms: u64) -> String {
+    let units = [(86_400_000, 'd'), (3_600_000, 'h'), (60_000, 'm')];
+    let fitting = units.into_iter().find(|(length, _)| ms >= 2 * length);
+    let (length, unit) = fitting.unwrap_or((1_000, 's'));
+    format!("{}{unit}", ms / length)
+}
+
 /// As [`duration`], and a bare number is seconds.
 pub(crate) fn duration_or_seconds(text: &str) -> Option<Duration> {
     match text.bytes().all(|byte| byte.is_ascii_digit()) {

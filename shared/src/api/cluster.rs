@@ -242,6 +242,13 @@ pub struct NodeStatus {
     /// The multi-master keys on this node. Null for older versions.
     #[serde(default)]
     pub multi: Option<super::multi::MultiSummary>,
+    /// The scheduled backups of this node. Null without `-backup-dir`, and for older versions.
+    #[serde(default)]
+    pub backup: Option<super::backup::BackupStatus>,
+    /// Duration of the latest sync of this node's log, in microseconds. Null before the first sync,
+    /// and for older versions.
+    #[serde(default)]
+    pub last_sync_us: Option<u64>,
     /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
     #[serde(default)]
     pub slow_sync_ms: Option<u64>,

@@ -5,6 +5,7 @@
 //! serialises without copying.
 
 pub mod access;
+pub mod backup;
 pub mod cluster;
 pub mod compat;
 pub mod error;

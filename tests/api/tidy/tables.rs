@@ -116,10 +116,14 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     ("telemetry", &["config"]),
     (
+        "backup",
+        &["config", "node", "multi", "storage", "clock", "runtime"],
+    ),
+    (
         "cli",
         &[
             "config", "storage", "raft", "clock", "multi", "security", "platform", "listener",
-            "memory", "util",
+            "memory", "util", "backup",
         ],
     ),
     ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
@@ -159,6 +163,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "etcd",
     "config",
     "telemetry",
+    "backup",
     "cli",
     "app",
 ];
@@ -194,7 +199,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("raft_log", &["storage"]),
     ("prometheus_client", &["metrics"]),
     ("sled", &["history"]),
-    ("jiff", &["http"]),
+    ("jiff", &["http", "backup"]),
     ("clap", &["config", "cli"]),
     ("toml", &["config", "cli/client/source"]),
     ("tracing_subscriber", &["telemetry"]),

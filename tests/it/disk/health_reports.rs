@@ -13,7 +13,7 @@ use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, TestNode, Writers, wait_for};
 
 /// Two values with the same CRC-32, so that the log's checksums accept one for the other.
-const WRITTEN: &str = "plumless";
+pub(super) const WRITTEN: &str = "plumless";
 const DAMAGED: &str = "buckeroo";
 
 /// Returns the output of `conclave status` or `conclave doctor`.
@@ -56,7 +56,7 @@ async fn wait_readyz(node: &TestNode, status: u16, line: &str) {
     .await;
 }
 
-fn damage_log(node: &TestNode) {
+pub(super) fn damage_log(node: &TestNode) {
     for file in fs::read_dir(node.data_dir().join("raft")).expect("a log") {
         let path = file.expect("a log file").path();
         let mut bytes = fs::read(&path).expect("a readable file");

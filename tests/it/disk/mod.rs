@@ -1,5 +1,6 @@
 //! Full, slow and damaged disks, snapshots, backups and recovery.
 
+mod backup_targets;
 mod broken_snapshots;
 mod damage;
 mod disk_full;

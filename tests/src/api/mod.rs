@@ -1,5 +1,6 @@
 //! Requests and checks that tests in both `tests/api` and `tests/it` use.
 
+pub mod backups;
 pub mod key_history;
 pub mod leases;
 pub mod locks;

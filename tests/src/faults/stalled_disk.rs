@@ -29,6 +29,17 @@ impl StalledDisk {
         Self { file }
     }
 
+    /// As [`Self::of`], for only the files whose path contains `part`.
+    ///
+    /// # Panics
+    ///
+    /// There is no C compiler.
+    #[must_use]
+    pub fn of_files(node: &mut TestNode, folder: &Path, part: &str) -> Self {
+        node.set_env(&[("STALLED_PATH", part)]);
+        Self::of(node, folder)
+    }
+
     /// As [`Self::of`], for every node of a cluster.
     ///
     /// # Panics

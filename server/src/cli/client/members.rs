@@ -18,6 +18,7 @@ use crate::cli::tool::{Status, ToolError};
 use crate::clock;
 use crate::config::values::duration;
 use crate::util::text::escape_controls;
+use crate::util::units::rough_duration;
 
 /// Pause between two probes of `ready --wait`.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
@@ -56,6 +57,7 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
         let sentences = [verdict.headline, verdict.works, verdict.advice].join(" ");
         print_line(&escape_controls(sentences.trim_end()))?;
         print_members(&view)?;
+        print_backups(&view)?;
     }
     Ok(
         if verdict.tone == Tone::Danger || verdict.kind == "electing" {
@@ -111,6 +113,30 @@ fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
         ]
     };
     Table::new(["NAME", "ROLE", "STATE", "LAG", "HTTP", "RAFT"]).print(view.members.iter().map(row))
+}
+
+/// Prints the newest scheduled backup and each member's problem, if any member makes backups.
+fn print_backups(view: &ClusterStatus) -> Result<(), ToolError> {
+    let statuses = view.members.iter().filter_map(|it| it.status.as_ref());
+    let backups: Vec<_> = statuses
+        .filter_map(|it| Some((&it.node, it.backup.as_ref()?)))
+        .collect();
+    let ages = backups
+        .iter()
+        .filter_map(|(node, it)| Some((it.age_ms?, node)));
+    print_line(&escape_controls(&match ages.min() {
+        Some((age, node)) => format!("Last backup: {} ago, by {node}.", rough_duration(age)),
+        None if backups.is_empty() => return Ok(()),
+        None => "Last backup: none was made or found yet.".to_owned(),
+    }))?;
+    for (node, backup) in backups {
+        print_line(&escape_controls(&match &backup.error {
+            Some(error) => format!("The backups of {node} are failing: {error}."),
+            None if backup.overdue => format!("The backup of {node} is overdue."),
+            None => continue,
+        }))?;
+    }
+    Ok(())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

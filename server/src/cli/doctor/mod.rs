@@ -1,5 +1,6 @@
 //! `conclave doctor`: checks this machine and the configuration for problems.
 
+mod backups;
 mod directory;
 mod disk;
 mod members;
@@ -173,6 +174,7 @@ pub(super) async fn examine(config: &Config) -> Findings {
     checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(running.as_ref().and_then(memory::of_node));
     checks.extend(running.as_ref().and_then(replicas::of_node));
+    checks.push(backups::examine(config, running.as_ref()));
     checks.extend(network::ports(config, running.as_ref(), &dir_info).await);
     checks.extend(members::examine(&client, config, running.as_ref(), &dir_info).await);
     checks.extend(multicast::examine(config).await);

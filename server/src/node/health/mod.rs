@@ -30,6 +30,8 @@ pub(super) struct HealthState {
     commits: stalled_commits::Commits,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
     multi_summary: OnceLock<status::MultiSource>,
+    /// Reads the state of the scheduled backups; set once, if the node makes any.
+    backups: OnceLock<status::BackupStatusSource>,
     /// The address of the etcd API that each member last reported.
     etcd_addresses: Mutex<etcd_addresses::KnownEtcdAddresses>,
 }
@@ -43,6 +45,7 @@ impl HealthState {
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
             commits: stalled_commits::Commits::default(),
             multi_summary: OnceLock::new(),
+            backups: OnceLock::new(),
             etcd_addresses: Mutex::default(),
         }
     }

@@ -110,18 +110,23 @@ impl Node {
     }
 
     pub(in crate::node) async fn keep_comparing(self) {
-        let (own, replicas) = (self.0.consensus.id(), &self.0.health.replicas);
         loop {
             runtime::sleep(COMPARISON_INTERVAL).await;
-            let facts = self.facts();
-            replicas
-                .lock()
-                .samples
-                .retain(|id, _| facts.members.contains_key(id));
-            if !self.is_removed() {
-                let others = facts.members.keys().filter(|id| **id != own);
-                futures::future::join_all(others.map(|id| self.compare_with(&facts, *id))).await;
-            }
+            self.compare_replicas().await;
+        }
+    }
+
+    /// Compares this node's state with that of every reachable member. The status shows the results.
+    pub async fn compare_replicas(&self) {
+        let (own, replicas) = (self.0.consensus.id(), &self.0.health.replicas);
+        let facts = self.facts();
+        replicas
+            .lock()
+            .samples
+            .retain(|id, _| facts.members.contains_key(id));
+        if !self.is_removed() {
+            let others = facts.members.keys().filter(|id| **id != own);
+            futures::future::join_all(others.map(|id| self.compare_with(&facts, *id))).await;
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use conclave_shared::api::access::SecurityMode;
+use conclave_shared::api::backup::BackupStatus;
 use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
@@ -49,11 +50,17 @@ impl StateStats {
 }
 
 pub(super) type MultiSource = Box<dyn Fn() -> MultiSummary + Send + Sync>;
+pub(super) type BackupStatusSource = Box<dyn Fn() -> BackupStatus + Send + Sync>;
 
 impl Node {
     /// Attaches the source of the status's multi-master figures. Later calls are ignored.
     pub fn attach_multi_summary(&self, source: impl Fn() -> MultiSummary + Send + Sync + 'static) {
         drop(self.0.health.multi_summary.set(Box::new(source)));
+    }
+
+    /// Attaches the source of the status's `backup`, which must not block. Later calls are ignored.
+    pub fn attach_backup_status(&self, source: impl Fn() -> BackupStatus + Send + Sync + 'static) {
+        drop(self.0.health.backups.set(Box::new(source)));
     }
 
     /// Returns this node's status without contacting any peer.
@@ -66,6 +73,7 @@ impl Node {
         let leads = self.is_leader(&facts);
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
+        let last_sync_us = u64::try_from(inner.consensus.syncs().latest().as_micros());
         NodeStatus {
             node: inner.name.to_string(),
             id: inner.consensus.id(),
@@ -108,6 +116,8 @@ impl Node {
             disk: inner.consensus.disk().status(),
             memory: Some(self.memory_status(&facts)),
             multi: inner.health.multi_summary.get().map(|source| source()),
+            backup: inner.health.backups.get().map(|source| source()),
+            last_sync_us: last_sync_us.ok().filter(|us| *us > 0),
             slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
                 .filter(|ms| *ms > 0),
             disk_stalled_ms: age(self.disk_stalled_for()),

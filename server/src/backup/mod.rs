@@ -1,0 +1,18 @@
+//! Scheduled backups: a node saves both key spaces in one file at a fixed interval.
+//!
+//! `schedule` decides when, `source` refuses data that is old or wrong, and `directory` writes,
+//! verifies and removes files. The backup directory may hang at any call, so only the thread of
+//! `worker` touches it, and only the schedule waits for that thread.
+
+mod directory;
+mod names;
+mod schedule;
+mod source;
+mod worker;
+
+pub(crate) use directory::check_writable;
+pub(crate) use schedule::BackupScheduler;
+
+/// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
+/// record length far above the limit.
+pub(crate) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";

@@ -1,0 +1,84 @@
+//! The names of scheduled backups: `NODE-TIME-CLUSTER-NUMBER.backup`.
+//!
+//! The number orders the backups of one node in one cluster, so a wrong clock cannot make the
+//! newest backup look like the oldest.
+
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
+
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+const CLUSTER_DIGITS: usize = 12;
+
+/// What a file's name says about a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BackupStamp {
+    pub(super) number: u64,
+    /// When the backup began, in milliseconds since 1970. A name has only whole seconds.
+    pub(super) wall_ms: u64,
+}
+
+/// The file names of one node in one cluster.
+#[derive(Debug)]
+pub(super) struct BackupNames {
+    node: String,
+    cluster: String,
+}
+
+impl BackupNames {
+    pub(super) fn new(name: &str, cluster: &str) -> Self {
+        let is_unsafe = |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c);
+        let safe = name.replace(is_unsafe, "_");
+        let mut node = safe.trim_start_matches(['.', '-']).to_owned();
+        if node != name {
+            // Without the checksum, `a:1` and `a/1` would remove each other's backups.
+            node += &format!("_{:08x}", crc32fast::hash(name.as_bytes()));
+        }
+        let cluster = cluster.chars().take(CLUSTER_DIGITS).collect();
+        Self { node, cluster }
+    }
+
+    pub(super) fn format(&self, stamp: BackupStamp) -> String {
+        let time = Timestamp::from_millisecond(stamp.wall_ms.cast_signed());
+        let time = time.unwrap_or(Timestamp::MAX).strftime(TIME_FORMAT);
+        let Self { node, cluster } = self;
+        format!("{node}-{time}-{cluster}-{}.backup", stamp.number)
+    }
+
+    /// Returns `None` unless [`Self::format`] returns exactly this name.
+    pub(super) fn parse(&self, name: &str) -> Option<BackupStamp> {
+        let mut parts = name.strip_suffix(".backup")?.rsplit('-');
+        let number = parts.next()?.parse().ok()?;
+        let time = DateTime::strptime(TIME_FORMAT, parts.nth(1)?).ok()?;
+        let time = Offset::UTC.to_timestamp(time).ok()?;
+        let wall_ms = time.as_millisecond().try_into().ok()?;
+        Some(BackupStamp { number, wall_ms }).filter(|stamp| self.format(*stamp) == name)
+    }
+
+    /// Returns the start of the name of a file that is still being written.
+    pub(super) fn unfinished_prefix(&self) -> String {
+        format!(".{}-{}.unfinished-", self.node, self.cluster)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_recognises_only_its_own_names() {
+        let stamp = BackupStamp {
+            number: 7,
+            wall_ms: 1_800_000_000_000,
+        };
+        let nodes = ["a", "a-1", "a:1", "a/1", "a_1", ".a", "..", "ä", "ö"];
+        for writer in nodes {
+            let name = BackupNames::new(writer, "c").format(stamp);
+            assert!(!name.contains('/') && !name.starts_with('.'), "{name}");
+            for reader in nodes {
+                let parsed = BackupNames::new(reader, "c").parse(&name);
+                assert_eq!(parsed, (reader == writer).then_some(stamp), "{name}");
+            }
+        }
+    }
+}

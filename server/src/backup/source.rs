@@ -1,0 +1,87 @@
+//! The data of a scheduled backup. A node that is cut off, behind or diverged provides none, so its
+//! earlier backups stay and their age keeps growing.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_shared::ReadLevel;
+use tokio::sync::mpsc;
+
+use super::BOTH_PARTS;
+use crate::multi::{Multi, MultiState, state_file};
+use crate::node::read::backup::Backup;
+use crate::node::{Node, ReadOptions};
+use crate::runtime;
+
+/// Longest wait for the multi-master changes that other members have reported.
+const CATCH_UP: Duration = Duration::from_secs(10);
+/// Longest wait for the directory to take a chunk. Until then, the backup keeps an old snapshot on
+/// the data disk and old multi-master values in memory.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Waits until the node has every acknowledged write.
+pub(super) async fn check_current(node: &Node) -> Result<(), String> {
+    let view = node.view(&ReadOptions::level(ReadLevel::Consistent)).await;
+    view.map(drop)
+        .map_err(|error| format!("the node cannot confirm that its data is up to date: {error}"))
+}
+
+/// Fails if the node's state differs from another member's, unless that member has diverged.
+pub(super) async fn check_replicas(node: &Node) -> Result<(), String> {
+    // A node that has just started has no comparison yet.
+    node.compare_replicas().await;
+    let status = node.status();
+    let mut differences = status.state_comparisons.iter().filter(|it| !it.equal);
+    match differences.find(|it| !status.diverged.contains(&it.id)) {
+        None => Ok(()),
+        Some(other) => Err(format!(
+            "the node's data differs from that of `{}`; replace the diverged node",
+            other.node
+        )),
+    }
+}
+
+/// Returns the multi-master keys, with every change that the reachable members have reported.
+pub(super) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiState, String> {
+    let voters = node.status().members.iter().filter(|it| it.voter).count();
+    runtime::timeout(CATCH_UP, multi.caught_up(voters / 2))
+        .await
+        .map_err(|_elapsed| "the node's multi-master keys are not up to date; check its connections to the other members")?
+        .map_err(|error| format!("cannot read the multi-master keys: {error}"))
+}
+
+/// Sends a whole backup in the stream format of `conclave backup`. Stops without an error if the
+/// receiver is dropped, because the receiver knows the cause.
+pub(super) async fn send(
+    multi: MultiState,
+    snapshot: Backup,
+    to: mpsc::Sender<Bytes>,
+) -> io::Result<()> {
+    if multi.keys() > 0 {
+        send_chunk(&to, Bytes::from_static(BOTH_PARTS)).await?;
+        let mut records = state_file::records(multi);
+        while !to.is_closed() {
+            let (record, rest) = runtime::blocking(move || (records.next(), records)).await?;
+            let Some(record) = record else { break };
+            send_chunk(&to, record?.into()).await?;
+            records = rest;
+        }
+    }
+    let mut position = 0;
+    loop {
+        let chunk = snapshot.read(position).await?;
+        if chunk.is_empty() || to.is_closed() {
+            return Ok(());
+        }
+        position += chunk.len() as u64;
+        send_chunk(&to, chunk).await?;
+    }
+}
+
+async fn send_chunk(to: &mpsc::Sender<Bytes>, chunk: Bytes) -> io::Result<()> {
+    let sent = runtime::timeout(CHUNK_TIMEOUT, to.send(chunk)).await;
+    sent.map(drop).map_err(|_elapsed| {
+        io::Error::other(format!("the directory took no data for {CHUNK_TIMEOUT:?}"))
+    })
+}

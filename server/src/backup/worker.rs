@@ -1,0 +1,71 @@
+//! The one thread that makes all calls on the backup directory.
+//!
+//! The thread belongs to no runtime and is never joined. A hung mount therefore costs one thread,
+//! and delays no other work.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::clock;
+
+/// When the running job last made progress; `None` between jobs.
+#[derive(Debug, Default)]
+pub(super) struct BackupProgress(Mutex<Option<Instant>>);
+
+impl BackupProgress {
+    pub(super) fn record(&self) {
+        *self.0.lock() = Some(clock::now());
+    }
+}
+
+type BackupJob = Box<dyn FnOnce(&BackupProgress) + Send>;
+
+/// Handle to the thread, which ends with the last clone.
+#[derive(Debug, Clone)]
+pub(super) struct BackupWorker {
+    jobs: mpsc::Sender<BackupJob>,
+    progress: Arc<BackupProgress>,
+}
+
+impl BackupWorker {
+    pub(super) fn start() -> io::Result<Self> {
+        let (jobs, mut queue) = mpsc::channel::<BackupJob>(1);
+        let progress = Arc::<BackupProgress>::default();
+        let shared = progress.clone();
+        let work = move || {
+            while let Some(job) = queue.blocking_recv() {
+                shared.record();
+                job(&shared);
+                *shared.0.lock() = None;
+            }
+        };
+        std::thread::Builder::new()
+            .name("backup".to_owned())
+            .spawn(work)?;
+        Ok(Self { jobs, progress })
+    }
+
+    /// Runs a job, and waits for as long as the directory hangs. Dropping the future does not stop
+    /// the job.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&BackupProgress) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let (reply, result) = oneshot::channel();
+        let job: BackupJob = Box::new(move |progress| drop(reply.send(job(progress))));
+        // A job that cannot be sent drops `reply`.
+        drop(self.jobs.send(job).await);
+        result
+            .await
+            .map_err(|_closed| io::Error::other("the backup thread has stopped"))?
+    }
+
+    /// Returns the time since the running job last made progress.
+    pub(super) fn stalled_for(&self) -> Option<Duration> {
+        self.progress.0.lock().map(clock::since)
+    }
+}
