@@ -381,7 +381,7 @@ pub struct Command {
     #[serde(deserialize_with = "texts::decode")]
     pub origin: Arc<str>,
     /// The label that the client sent in `Conclave-Client`, at most 64 bytes.
-    #[serde(deserialize_with = "texts::decode_optional")]
+    #[serde(default, deserialize_with = "texts::decode_optional")]
     pub client: Option<Arc<str>>,
     /// The lock that must be held for the command to be applied.
     pub guard: Option<Guard>,
