@@ -9,14 +9,16 @@ use gloo_net::http::Method;
 use super::{http::FetchRequest, write::ApiWrite};
 use crate::model::{address::escape, failure::ApiError};
 
-/// Leases of one page.
-const PAGE: usize = 100;
 const READ_MS: u32 = 3_000;
 
-/// Reads the page that begins with the id `start`, or else the first one.
-pub(crate) async fn page(start: Option<&str>) -> Result<LeaseList, ApiError> {
-    let start = start.map_or_else(String::new, |id| format!("&start={}", escape(id)));
-    let target = format!("/api/leases?level=stale&limit={PAGE}{start}");
+/// Reads the page that begins with the id `start`, or the first page if that is empty.
+pub(crate) async fn page(start: &str, limit: usize) -> Result<LeaseList, ApiError> {
+    let start = if start.is_empty() {
+        String::new()
+    } else {
+        format!("&start={}", escape(start))
+    };
+    let target = format!("/api/leases?level=stale&limit={limit}{start}");
     FetchRequest::get(target).timeout(READ_MS).json().await
 }
 

@@ -2,6 +2,7 @@
 
 mod changes;
 pub(crate) mod claims;
+pub(crate) mod etcd_locks;
 pub(crate) mod folders;
 mod health;
 pub(crate) mod http;
@@ -18,6 +19,7 @@ mod probes;
 pub(crate) mod replicas;
 pub(crate) mod search;
 mod stream;
+mod topology;
 pub(crate) mod values;
 pub(crate) mod write;
 
@@ -28,3 +30,4 @@ pub(crate) use live::Live;
 pub(crate) use login::Login;
 pub(crate) use observed::HistorySignal;
 pub(crate) use probes::Probes;
+pub(crate) use topology::follow_topology;

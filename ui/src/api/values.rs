@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use conclave_shared::{ErrorCode, KeyHistory, LockInfo, ReadLevel, limits, verdict::is_cut_off};
+use conclave_shared::{
+    ErrorCode, KeyHistory, KeyVersion, LockInfo, ReadLevel, limits, verdict::is_cut_off,
+};
 use leptos::prelude::*;
 
 use super::{
@@ -177,4 +179,13 @@ pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
     let info: LockInfo = FetchRequest::get(target).json().await.ok()?;
     let holder = info.holder?;
     Some((holder.owner, holder.token))
+}
+
+/// Looks up the change of a key at a revision. The history may no longer have it.
+pub(crate) async fn version(key: String, revision: Option<u64>) -> Option<KeyVersion> {
+    let mut found = history(&key, Some(revision? + 1), 1).await.ok()?;
+    found
+        .versions
+        .pop()
+        .filter(|it| Some(it.revision) == revision)
 }

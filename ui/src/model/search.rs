@@ -1,9 +1,13 @@
-//! What a search finds: keys by the words of their names and values, and the palette's commands.
+//! The matching rules of the search.
+//!
+//! A key matches if each typed word is in its name or its value. A command of the palette matches
+//! if each typed word begins one of its words.
 
 use super::{
     address::{Address, escape},
     invisible::visible,
     key_id,
+    value::secret::is_secret,
 };
 
 /// Characters of a value that are shown before the matching word, and in all.
@@ -96,18 +100,6 @@ pub fn excerpt(query: &str, name: &str, value: &str) -> Option<String> {
     )
 }
 
-/// Returns true for what may be a Kubernetes Secret: by its name in etcd, or by its kind in
-/// protobuf, JSON or YAML.
-#[must_use]
-pub fn is_secret(key: &str, value: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(value);
-    let is_filler = |it: char| it.is_ascii_whitespace() || matches!(it, '"' | '\'' | '\\' | ':');
-    let mut kinds = text.split("kind").skip(1);
-    (key.starts_with('/') && key.contains("/secrets/"))
-        || (text.starts_with("k8s\0") && text.contains("\x12\x06Secret"))
-        || kinds.any(|it| it.trim_start_matches(is_filler).starts_with("Secret"))
-}
-
 /// Returns the scans that find all keys with the words of `query` in their names, or else with
 /// some of them in their values.
 ///
@@ -177,6 +169,5 @@ mod tests {
         ] {
             assert!(!excerpt("hunt", name, value).unwrap().contains("hunt"));
         }
-        assert!(!is_secret("/registry/pods/a", b"kind: Pod\nname: Secret"));
     }
 }

@@ -3,12 +3,14 @@
 use conclave_shared::plan::PlanValue;
 use leptos::{either::Either, prelude::*};
 
-use super::Line;
+use super::{Line, SecretSwitch};
 use crate::model::{
     text::count,
     value::{
         comparison::ValueComparison,
         diff::{DiffOp, DiffRow, Token, rows},
+        kubernetes,
+        secret::is_secret,
     },
 };
 
@@ -17,13 +19,34 @@ const CONTEXT: usize = 3;
 /// Maximum rows rendered; the rest are only counted.
 const MOST: usize = 2_000;
 
-/// Shows how two values differ. `None` stands for a key that does not exist.
+/// Shows how two values of the key `id` differ. `None` stands for a key that does not exist.
 #[component]
-pub(crate) fn ValueDiff(old: Option<PlanValue>, new: Option<PlanValue>) -> impl IntoView {
-    let ValueComparison { notes, old, new } = ValueComparison::of(old.as_ref(), new.as_ref());
+pub(crate) fn ValueDiff(
+    id: String,
+    old: Option<PlanValue>,
+    new: Option<PlanValue>,
+) -> impl IntoView {
+    let sides = || new.iter().chain(&old);
+    let title = sides().find_map(|it| kubernetes::title(&it.bytes));
+    let has_secret = sides().any(|it| is_secret(&id, &it.bytes));
+    let is_shown = RwSignal::new(!has_secret);
+    let body = move || {
+        let compare = if is_shown.get() {
+            ValueComparison::of
+        } else {
+            ValueComparison::masked
+        };
+        let ValueComparison { notes, old, new } = compare(old.as_ref(), new.as_ref());
+        view! {
+            <Line class="diff-note" testid="diff-note" text=notes.join(" ") />
+            {(old != new).then(|| line_diff(&old, &new))}
+        }
+        .into_any()
+    };
     view! {
-        <Line class="diff-note" testid="diff-note" text=notes.join(" ") />
-        {(old != new).then(|| line_diff(&old, &new))}
+        <Line class="diff-note" testid="diff-object" text=title.unwrap_or_default() />
+        {has_secret.then(|| view! { <SecretSwitch is_shown /> }.into_any())}
+        {body}
     }
     .into_any()
 }

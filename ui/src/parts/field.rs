@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-use super::aria;
+use super::{Icon, ViewState, aria};
 
 /// A text field that edits `value`.
 #[component]
@@ -33,6 +33,35 @@ pub(crate) fn Field(
                 spellcheck="false"
                 prop:value=move || value.get()
                 on:input=move |event| value.set(event_target_value(&event))
+            />
+        </label>
+    }
+    .into_any()
+}
+
+/// A search field beside a screen's title. Enter writes its text to a parameter of the URL.
+#[component]
+pub(crate) fn SearchBox(
+    param: &'static str,
+    testid: &'static str,
+    label: &'static str,
+    placeholder: &'static str,
+) -> impl IntoView {
+    let route = ViewState::from_context();
+    let text = route.param(param);
+    view! {
+        <label class="search lk-search">
+            <Icon name="search" />
+            <input
+                class="mono"
+                type="search"
+                data-testid=testid
+                aria-label=label
+                placeholder=placeholder
+                autocomplete="off"
+                spellcheck="false"
+                prop:value=move || text.get().unwrap_or_default()
+                on:change=move |event| route.set(param, &event_target_value(&event))
             />
         </label>
     }

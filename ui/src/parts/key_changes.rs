@@ -82,12 +82,13 @@ fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
 /// The diff of one key.
 #[component]
 pub(crate) fn ChangeDiff(row: ChangedKey) -> impl IntoView {
+    let id = row.id.clone();
     let sides = LocalResource::new(move || {
         let ChangedKey { id, old, new, .. } = row.clone();
         async move { Ok::<_, ApiError>((value(&id, old).await?, value(&id, new).await?)) }
     });
     move || match sides.get() {
-        Some(Ok((old, new))) => view! { <ValueDiff old new /> }.into_any(),
+        Some(Ok((old, new))) => view! { <ValueDiff id=id.clone() old new /> }.into_any(),
         Some(Err(why)) => {
             let text = format!("Could not load the old and new value. {why}");
             view! { <Line class="quiet" text /> }.into_any()

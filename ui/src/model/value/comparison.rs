@@ -2,7 +2,7 @@
 
 use conclave_shared::plan::PlanValue;
 
-use super::{binary, record::text_of};
+use super::{json, kubernetes, record::text_of, secret};
 use crate::model::text::{grouped, size};
 
 /// Bytes of a line of hex, and the number of lines that are compared.
@@ -21,6 +21,25 @@ pub struct ValueComparison {
 impl ValueComparison {
     #[must_use]
     pub fn of(old: Option<&PlanValue>, new: Option<&PlanValue>) -> Self {
+        Self::with(old, new, Self::compare_bytes)
+    }
+
+    /// Compares two versions of a Secret without showing their data.
+    #[must_use]
+    pub fn masked(old: Option<&PlanValue>, new: Option<&PlanValue>) -> Self {
+        Self::with(old, new, |found, old, new, _| {
+            [found.old, found.new] = secret::masked_pair(&old.bytes, &new.bytes);
+            if found.old == found.new {
+                found.note("The values differ in a part that is not shown.");
+            }
+        })
+    }
+
+    fn with(
+        old: Option<&PlanValue>,
+        new: Option<&PlanValue>,
+        compare: fn(&mut Self, &PlanValue, &PlanValue, bool),
+    ) -> Self {
         let (mut found, absent) = (Self::default(), PlanValue::default());
         let (before, after) = (old.unwrap_or(&absent), new.unwrap_or(&absent));
         let (are_both, is_equal) = (old.is_some() && new.is_some(), before.bytes == after.bytes);
@@ -28,7 +47,7 @@ impl ValueComparison {
             (None, Some(_)) if is_equal => found.note("The key is added, with an empty value."),
             (Some(_), None) if is_equal => found.note("The key is deleted. Its value was empty."),
             _ if is_equal => {}
-            _ => found.compare_bytes(before, after, are_both),
+            _ => compare(&mut found, before, after, are_both),
         }
         if are_both && before.content_type != after.content_type {
             found.note(&format!(
@@ -52,11 +71,23 @@ impl ValueComparison {
     fn compare_bytes(&mut self, old: &PlanValue, new: &PlanValue, are_both: bool) {
         let texts = [old, new].map(|it| text_of(&it.bytes, &it.content_type));
         if let [Some(old), Some(new)] = texts {
+            // Kubernetes stores JSON as one long line.
+            let formatted = [old, new].map(|text| {
+                let lines =
+                    kubernetes::title(text.as_bytes()).and_then(|_| json::format(text).ok());
+                lines.unwrap_or_else(|| text.to_owned())
+            });
+            let is_one_line = |text: &str| !text.trim_end().contains('\n');
+            if is_one_line(old) && is_one_line(new) && formatted[0] != formatted[1] {
+                return self.compare_texts(&formatted[0], &formatted[1]);
+            }
             return self.compare_texts(old, new);
         }
         let (old, new) = (&old.bytes[..], &new.bytes[..]);
-        let readable =
-            |text: Option<&str>, bytes| text.map(str::to_owned).or_else(|| binary::fields(bytes));
+        let readable = |text: Option<&str>, bytes| {
+            text.map(str::to_owned)
+                .or_else(|| kubernetes::fields(bytes, None))
+        };
         if let (Some(old), Some(new)) = (readable(texts[0], old), readable(texts[1], new))
             && old != new
         {

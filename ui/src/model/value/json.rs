@@ -86,6 +86,27 @@ pub fn is_document(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && check(text).is_ok()
 }
 
+/// Calls `take` with the path, offset and text of each string, number and literal of a document.
+/// Names in a path stay as written, and that of an array's item is empty.
+pub(super) fn scalars(
+    text: &str,
+    take: &mut dyn FnMut(&[&str], usize, &str),
+) -> Result<(), JsonError> {
+    let mut path = Vec::new();
+    read(text, |start, token| {
+        let end = start + token.len();
+        match (token, path.last_mut()) {
+            ("{" | "[", _) => path.push(""),
+            ("}" | "]", _) => path.truncate(path.len() - 1),
+            ("," | ":", _) => {}
+            (_, Some(name)) if text[end..].trim_start().starts_with(':') => {
+                *name = text[start..end].trim_matches('"');
+            }
+            _ => take(&path, start, token),
+        }
+    })
+}
+
 /// The token that the parser expects next.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonState {

@@ -1,6 +1,6 @@
 //! A fetched value and its detected format.
 
-use super::{binary, json, line_ends};
+use super::{binary, json, kubernetes, line_ends};
 
 /// A value's format, guessed from its bytes and content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,8 +186,9 @@ pub fn beginning(text: &str, bytes: usize) -> &str {
 
 /// Guesses a binary format from its magic number.
 fn look(bytes: &[u8]) -> &'static str {
-    const SIGNS: [(&[u8], &str); 10] = [
-        (binary::KUBERNETES, "Kubernetes protobuf"),
+    const SIGNS: [(&[u8], &str); 11] = [
+        (kubernetes::MAGIC, "Kubernetes protobuf"),
+        (b"k8s:enc:", "encrypted by Kubernetes"),
         (b"\x89PNG\r\n", "PNG image"),
         (b"\xff\xd8\xff", "JPEG image"),
         (b"GIF8", "GIF image"),

@@ -1,19 +1,24 @@
 //! One lease: its TTL, all its keys, and its revocation.
 
+use std::sync::Arc;
+
 use conclave_shared::api::{access::Permission, lease::LeaseInfo};
 use leptos::prelude::*;
 
-use super::{LeasesScreen, POLL_MS, clock, key_links, pause_while_hidden};
+use super::{LeasesScreen, key_links};
 use crate::{
     api::{Login, leases},
-    browser::{after, focus, spawn, spawn_apart},
+    browser::{after, focus, spawn_apart},
     model::{
         key_id,
         leases::hexadecimal,
         plan::counted,
         text::{age, grouped},
     },
-    parts::{Button, Dialog, Fact, Icon, Line, ProblemBox, Toasts, ViewState, WhyOff},
+    parts::{
+        Button, Dialog, Fact, Icon, Line, POLL_MS, Polled, ProblemBox, Toasts, ViewState, WhyOff,
+        use_polled,
+    },
 };
 
 /// Keys that are listed before the user asks for all.
@@ -27,11 +32,8 @@ const SLOW_POLL_MS: u32 = 5_000;
 struct OpenLease {
     id: StoredValue<String>,
     /// `None` until the lease is loaded, and after its end.
-    lease: RwSignal<Option<LeaseInfo>>,
-    /// When the lease was requested, on the tab's clock.
-    read_ms: RwSignal<u64>,
-    /// Why the lease is not shown, or not up to date.
-    note: RwSignal<String>,
+    lease: Signal<Option<Arc<LeaseInfo>>>,
+    polled: Polled<Option<Arc<LeaseInfo>>>,
     /// Why the last revocation failed.
     problem: RwSignal<String>,
     is_asking: RwSignal<bool>,
@@ -41,26 +43,25 @@ struct OpenLease {
 #[component]
 pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
     let route = ViewState::from_context();
+    let polled = poll(id.clone());
     let open = OpenLease {
         id: StoredValue::new(id.clone()),
-        lease: RwSignal::new(None),
-        read_ms: RwSignal::new(0),
-        note: RwSignal::new("Loading lease…".to_owned()),
+        lease: Signal::derive(move || Option::clone(&*polled.get()?)),
+        polled,
         problem: RwSignal::default(),
         is_asking: RwSignal::new(false),
         is_busy: RwSignal::new(false),
     };
-    spawn(open.poll());
     // On a narrow screen the details are above a table that may be long.
     after(0, || {
         focus("#lease-id");
     });
     let of = move |text: fn(&LeaseInfo) -> String| {
-        Signal::derive(move || open.lease.read().as_ref().map(text).unwrap_or_default())
+        Signal::derive(move || open.lease.read().as_deref().map(text).unwrap_or_default())
     };
     let left = move || {
         Some(
-            page.time_left(open.lease.read().as_ref()?, open.read_ms.get())
+            page.time_left(open.lease.read().as_ref()?, polled.read_ms())
                 .0,
         )
     };
@@ -80,7 +81,7 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
                 <Fact label="Owner" value=of(|it| it.owner.clone().unwrap_or_default()) />
                 <Fact label="Keys" class="mono" testid="lease-count" value=of(|it| grouped(it.key_count)) />
             </dl>
-            <Line class="quiet" role="status" testid="lease-note" text=open.note />
+            <Line class="quiet" role="status" testid="lease-note" text=move || open.note() />
             <Button
                 class="danger-button"
                 testid="lease-revoke"
@@ -100,6 +101,18 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
     }
 }
 
+/// Also reads a lease that is gone: the node may be behind, or a client may choose the id again.
+fn poll(id: String) -> Polled<Option<Arc<LeaseInfo>>> {
+    use_polled(
+        Signal::stored(Some(id)),
+        |lease| match lease {
+            Some(lease) if lease.key_count <= MANY_KEYS => POLL_MS,
+            _ => SLOW_POLL_MS,
+        },
+        async |id| Ok(leases::lease(id).await?.map(Arc::new)),
+    )
+}
+
 #[component]
 fn AllKeys(open: OpenLease) -> impl IntoView {
     let is_all = RwSignal::new(false);
@@ -107,7 +120,7 @@ fn AllKeys(open: OpenLease) -> impl IntoView {
     let keys = Memo::new(move |_| {
         open.lease
             .read()
-            .as_ref()
+            .as_deref()
             .map(key_id::of_lease)
             .unwrap_or_default()
     });
@@ -153,33 +166,16 @@ impl OpenLease {
         Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
     }
 
-    /// Also reads a lease that is gone: the node may be behind, or a client may choose the id again.
-    async fn poll(self) {
-        let mut interval_ms = POLL_MS;
-        loop {
-            let requested_ms = clock();
-            match leases::lease(&self.id.get_value()).await {
-                Ok(Some(lease)) => {
-                    let is_large = lease.key_count > MANY_KEYS;
-                    interval_ms = if is_large { SLOW_POLL_MS } else { POLL_MS };
-                    self.lease.set(Some(lease));
-                    self.read_ms.set(requested_ms);
-                    self.note.set(String::new());
-                }
-                Ok(None) => {
-                    interval_ms = SLOW_POLL_MS;
-                    self.end();
-                }
-                Err(why) => self.note.set(why.sentence()),
+    /// Says why the lease is not shown, or not up to date.
+    fn note(self) -> String {
+        match (self.polled.failure(), self.polled.get().as_deref()) {
+            (Some(why), _) => why.sentence(),
+            (None, None) => "Loading lease…".to_owned(),
+            (None, Some(None)) => {
+                "This lease has expired, was revoked or never existed.".to_owned()
             }
-            pause_while_hidden(interval_ms).await;
+            (None, Some(Some(_))) => String::new(),
         }
-    }
-
-    fn end(self) {
-        let note = "This lease has expired, was revoked or never existed.";
-        self.lease.try_set(None);
-        self.note.try_set(note.to_owned());
     }
 
     /// The write goes on if the user leaves, and then reports by a toast.
@@ -192,7 +188,7 @@ impl OpenLease {
             match leases::revoke(&id).await {
                 Ok(()) => {
                     toasts.show(format!("Revoked lease {id}."), None);
-                    self.end();
+                    self.polled.refetch();
                 }
                 Err(why) => {
                     if let Some(unshown) = self.problem.try_set(why.sentence()) {

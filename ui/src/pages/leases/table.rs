@@ -19,16 +19,27 @@ use crate::{
 #[component]
 pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
     let route = ViewState::from_context();
-    let of = move |number: fn(&LeaseList) -> u64| page.list.read().as_ref().map(number);
+    let of = move |number: fn(&LeaseList) -> u64| page.list.get().as_deref().map(number);
     let shown = move || of(|list| list.leases.len() as u64).unwrap_or(0);
-    let next = move || page.list.read().as_ref()?.next_start.clone();
-    let leases = move || page.list.get().unwrap_or_default().leases;
+    let next = move || page.list.get()?.next_start.clone();
+    let leases = move || {
+        page.list
+            .get()
+            .map(|it| it.leases.clone())
+            .unwrap_or_default()
+    };
     let has_owners = Memo::new(move |_| leases().iter().any(|lease| lease.owner.is_some()));
-    let note = move || match (of(|list| list.count), page.failure.get()) {
+    let note = move || match (
+        of(|list| list.count),
+        page.list
+            .failure()
+            .map(|why| why.sentence())
+            .unwrap_or_default(),
+    ) {
         (None, why) if why.is_empty() => "Loading leases…".to_owned(),
         (None, why) => why,
         (Some(_), why) if !why.is_empty() => {
-            let passed = page.now.get().saturating_sub(page.read_ms.get());
+            let passed = page.now.get().saturating_sub(page.list.read_ms());
             format!("Updated {} ago. {why}", age(passed))
         }
         (Some(0), _) => String::new(),
@@ -90,7 +101,7 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
                 <Span class="ls-second" text=move || hexadecimal(&id()) />
             </th>
             <td>
-                <TimeLeft left=move || page.time_left(&lease.read(), page.read_ms.get()) />
+                <TimeLeft left=move || page.time_left(&lease.read(), page.list.read_ms()) />
                 <Span class="ls-second" text=move || format!("of {}", age(lease.read().granted_ttl_ms)) />
             </td>
             <td class="ls-owner" data-label="Owner"><Span text=move || lease.get().owner.unwrap_or_default() /></td>

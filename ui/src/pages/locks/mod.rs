@@ -1,5 +1,6 @@
 //! The Locks screen: who holds what under which token, who waits, and what this tab holds itself.
 
+mod etcd;
 mod force;
 mod mine;
 mod queue;
@@ -10,76 +11,86 @@ use conclave_shared::{LockInfo, LockList};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Claims, Live, Login, http::FetchRequest},
-    browser::{every, is_hidden, pause, spawn},
+    api::{Claims, Live, Login, etcd_locks, http::FetchRequest},
+    browser::{after, every},
     model::{
         access::{BrowserToken, ListedNames},
         address::escape,
         failure::ApiError,
-        locks::list::LockTable,
+        locks::{etcd::EtcdQueues, list::LockTable},
         news::{Interest, LiveEvent},
     },
-    parts::{Icon, Title, ViewState},
+    parts::{POLL_MS, Polled, SearchBox, Title, ViewState, use_polled},
 };
 
-/// The list's polling interval, needed because renewals produce no events.
-const READ_MS: u64 = 1_000;
 /// Delay that batches events before the list is reloaded, in milliseconds.
 const TOGETHER_MS: u32 = 50;
 /// Maximum number of locks listed for a prefix.
 const MOST: u32 = 200;
 
 /// State of the Locks screen.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 struct LocksScreen {
     locks: RwSignal<LockTable>,
-    /// Why the last list could not be loaded.
-    failure: RwSignal<Option<ApiError>>,
+    /// Fills `locks`. Its own data is the selected lock, if the list omits it.
+    polled: Polled<Option<LockInfo>>,
+    etcd: Polled<EtcdQueues>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<f64>,
     selected: Memo<Option<String>>,
     prefix: Memo<Option<String>>,
     /// The lock to force-release.
     force: RwSignal<Option<String>>,
-    /// The selected lock, if the list omits it.
-    beside: RwSignal<Option<LockInfo>>,
 }
 
 #[component]
 pub(super) fn LocksPage() -> impl IntoView {
     let route = ViewState::from_context();
+    let (selected, prefix) = (route.param("lock"), route.param("prefix"));
+    let (locks, claims) = (RwSignal::new(LockTable::default()), Claims::from_context());
+    let now = RwSignal::new(claims.clock());
+    every(500, move || now.set(claims.clock()));
+    let polled = use_polled(
+        prefix.into(),
+        |_| POLL_MS,
+        async move |prefix| {
+            // Timestamp the list before the request, so that its age is never underestimated.
+            let requested_at = now.get();
+            let listed = list(prefix.to_owned()).await?;
+            locks.write().take(listed, requested_at);
+            let omitted = selected
+                .get()
+                .filter(|name| locks.read().get(name).is_none());
+            let Some(name) = omitted else { return Ok(None) };
+            Login::of_tab().check_listing(ListedNames::Locks, &name)?;
+            let target = format!("/api/locks?level=stale&name={}", escape(&name));
+            FetchRequest::get(target)
+                .timeout(3_000)
+                .json()
+                .await
+                .map(Some)
+        },
+    );
     let page = LocksScreen {
-        locks: RwSignal::default(),
-        failure: RwSignal::new(None),
-        now: RwSignal::new(Claims::from_context().clock()),
-        selected: route.param("lock"),
-        prefix: route.param("prefix"),
+        locks,
+        polled,
+        etcd: use_polled(prefix.into(), EtcdQueues::interval_ms, etcd_locks::find),
+        now,
+        selected,
+        prefix,
         force: RwSignal::new(None),
-        beside: RwSignal::new(None),
     };
     page.follow();
     view! {
         <div class="screen locks">
             <Title text="Locks">
-                <label class="search lk-search">
-                    <Icon name="search" />
-                    <input
-                        class="mono"
-                        type="search"
-                        data-testid="locks-prefix"
-                        aria-label="Filter locks by prefix"
-                        placeholder="Filter by prefix"
-                        autocomplete="off"
-                        spellcheck="false"
-                        prop:value=move || page.prefix.get().unwrap_or_default()
-                        on:change=move |event| route.set("prefix", &event_target_value(&event))
-                    />
-                </label>
+                <SearchBox param="prefix" testid="locks-prefix" label="Filter locks by prefix" placeholder="Filter by prefix" />
             </Title>
             <div class="lk-body" data-open=move || page.selected.read().is_some()>
                 <table::AllLocks page />
                 {move || page.selected.get().map(|name| view! { <queue::Queue page name /> })}
             </div>
+            <etcd::EtcdLocks found=page.etcd />
             <mine::OwnLocks />
             <take::TakeForm page />
             {move || page.force.get().map(|name| view! { <force::ForceDialog page name /> })}
@@ -88,9 +99,9 @@ pub(super) fn LocksPage() -> impl IntoView {
 }
 
 impl LocksScreen {
-    /// Reads the list now, on lock events, and every second.
+    /// Reads the list again on lock events, and when another lock is selected.
     fn follow(self) {
-        let (live, claims) = (Live::from_context(), Claims::from_context());
+        let live = Live::from_context();
         Effect::new(move || {
             if Login::of_tab().read(BrowserToken::has_separate_locks) == Some(true) {
                 let types = vec!["lock".to_owned()];
@@ -100,68 +111,32 @@ impl LocksScreen {
                 });
             }
         });
-        every(500, move || self.now.set(claims.clock()));
-        every(READ_MS, move || {
-            if !is_hidden() {
-                spawn(self.read());
-            }
-        });
         Effect::new(move || {
-            self.selected.with(|_| ());
-            spawn(self.read_selected());
+            if self.selected.read().is_some() {
+                self.polled.refetch();
+            }
         });
         Effect::new(move || {
             self.prefix.with(|_| ());
             self.locks.set(LockTable::default());
-            spawn(self.read());
         });
         let is_due = StoredValue::new(false);
         live.on_news(move |batch| {
             let is_news =
                 |news: &LiveEvent| matches!(news, LiveEvent::Lock(_) | LiveEvent::Gap { .. });
             if batch.iter().any(is_news) && !std::mem::replace(&mut *is_due.write_value(), true) {
-                spawn(async move {
-                    pause(TOGETHER_MS).await;
+                after(TOGETHER_MS, move || {
                     is_due.set_value(false);
-                    self.read().await;
+                    self.polled.refetch();
                 });
             }
         });
     }
 
-    async fn read(self) {
-        // Timestamp the list before the request, so that its age is never underestimated.
-        let (requested_at, prefix) = (self.now.get_untracked(), self.prefix.get_untracked());
-        match list(prefix.clone().unwrap_or_default()).await {
-            _ if self.prefix.get_untracked() != prefix => return,
-            Ok(list) => {
-                self.failure.set(None);
-                self.locks.write().take(list, requested_at);
-            }
-            Err(why) => self.failure.set(Some(why)),
-        }
-        self.read_selected().await;
-    }
-
-    /// Fetches the selected lock if the filtered or truncated list omits it.
-    async fn read_selected(self) {
-        let name = self.selected.get_untracked();
-        let Some(name) = name.filter(|name| self.locks.read_untracked().get(name).is_none()) else {
-            return self.beside.set(None);
-        };
-        if let Err(why) = Login::of_tab().check_listing(ListedNames::Locks, &name) {
-            return self.failure.set(Some(why));
-        }
-        let target = format!("/api/locks?level=stale&name={}", escape(&name));
-        if let Ok(lock) = FetchRequest::get(target).timeout(3_000).json().await {
-            self.beside.set(Some(lock));
-        }
-    }
-
     /// Returns a lock's last known state, with reactive tracking; `None` until it is loaded.
     fn lock(self, name: &str) -> Option<LockInfo> {
         let listed = self.locks.read().get(name).cloned();
-        listed.or_else(|| self.beside.get().filter(|lock| lock.name == name))
+        listed.or_else(|| Option::clone(&*self.polled.get()?).filter(|lock| lock.name == name))
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
         } else {
             ""
         };
-        match page.failure.get() {
+        match page.polled.failure() {
             Some(why) if locks.revision == 0 || matches!(why, ApiError::NotAllowed(_)) => {
                 why.sentence()
             }
@@ -61,7 +61,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
                     </tbody>
                 </table>
             </div>
-            <Show when=move || is_empty() && page.failure.read().is_none()>
+            <Show when=move || is_empty() && page.polled.failure().is_none() && page.etcd.get().is_none_or(|it| it.queues.is_empty())>
                 <div class="empty"><Icon name="unlock" /><Line text=none /></div>
             </Show>
             <Line class="hint" testid="locks-note" text=note />

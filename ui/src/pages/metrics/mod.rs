@@ -8,7 +8,7 @@ use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
 use crate::{
-    browser::{node_url, spawn, time_of},
+    browser::{node_url, time_of},
     model::{
         metrics::{catalogue::CHARTS, plot::PlotFrame},
         text::age,
@@ -23,11 +23,7 @@ const FAR: u64 = 10;
 #[component]
 pub(super) fn MetricsPage() -> impl IntoView {
     let state = MetricsScreen::new();
-    Effect::new(move || {
-        let range_s = state.range_s();
-        state.forget();
-        spawn(state.follow(range_s));
-    });
+    let polled = state.follow();
     let range = move |word: &'static str, value: Option<&'static str>, range_s: u64| {
         view! {
             <a
@@ -64,7 +60,7 @@ pub(super) fn MetricsPage() -> impl IntoView {
                     <CopyButton testid="copy-prometheus" text=node_url("/metrics") />
                 </span>
             </div>
-            <ProblemBox text=move || state.failure.get().map(|why| why.sentence()).unwrap_or_default() retry=move || spawn(state.ask_again()) />
+            <ProblemBox text=move || polled.failure().map(|why| why.sentence()).unwrap_or_default() retry=move || polled.refetch() />
             <div class="metrics-moment">
                 <Line testid="moment" text=move || moment(state) />
                 <Button label="Resume charts" testid="resume" hidden=move || state.held.read().is_none() on_click=move || state.let_go() />

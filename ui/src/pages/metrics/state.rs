@@ -5,7 +5,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, metrics::series},
-    browser::{monotonic_ms, pause},
+    browser::monotonic_ms,
     model::{
         failure::ApiError,
         metrics::{
@@ -13,7 +13,7 @@ use crate::{
             window::{append, index_of},
         },
     },
-    parts::ViewState,
+    parts::{POLL_MS, Polled, ViewState, use_polled},
 };
 
 /// The default time range, seconds. The other range covers all samples that a node keeps.
@@ -39,7 +39,6 @@ pub(super) struct MetricsScreen {
     pub(super) only: Memo<Option<String>>,
     /// The charts that are shown as tables.
     pub(super) tables: Memo<Option<String>>,
-    pub(super) failure: RwSignal<Option<ApiError>>,
     range: Memo<Option<String>>,
     live: Live,
     pub(super) route: ViewState,
@@ -57,7 +56,6 @@ impl MetricsScreen {
             held: route.param("at"),
             only: route.param("only"),
             tables: route.param("table"),
-            failure: RwSignal::new(None),
             range: route.param("range"),
             live: Live::from_context(),
             route,
@@ -76,53 +74,37 @@ impl MetricsScreen {
         self.data.try_with_value(both).flatten()
     }
 
-    /// Discards all samples when the range changes.
-    pub(super) fn forget(self) {
-        self.data.try_set_value(None);
-        self.drawn.set(0);
-        self.cursor.set(None);
-    }
-
-    /// Polls once a second while the tab is visible and the charts are not paused, until the task
-    /// is dropped.
-    pub(super) async fn follow(self, range_s: u64) {
-        loop {
-            let begun = monotonic_ms();
-            let is_needed = self.held.get_untracked().is_none() || self.read(|_| ()).is_none();
-            if is_needed && !document().hidden() {
-                self.ask(range_s).await;
-            }
-            #[expect(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "at most a second"
-            )]
-            let rest = (1_000.0 - (monotonic_ms() - begun)).clamp(100.0, 1_000.0) as u32;
-            pause(rest).await;
-        }
-    }
-
-    /// Polls at once, for the retry button.
-    pub(super) async fn ask_again(self) {
-        self.ask(self.range_s()).await;
-    }
-
-    async fn ask(self, range_s: u64) {
-        let newest = self.missing_s().filter(|newest| *newest < range_s);
-        let answer = match series(self.live, newest.unwrap_or(range_s), 1).await {
-            // Refetch the whole range if the new samples do not line up, as after a node restart.
-            Ok(newer) if newest.is_some() => {
-                if self.append(newer, range_s) {
-                    return;
+    /// Polls while the charts are not paused. A new range discards all samples.
+    pub(super) fn follow(self) -> Polled<()> {
+        let loaded_s = StoredValue::new(0);
+        use_polled(
+            self.range.into(),
+            |()| POLL_MS,
+            async move |_| {
+                let range_s = self.range_s();
+                if loaded_s.get_value() != range_s {
+                    loaded_s.set_value(range_s);
+                    self.data.set_value(None);
+                    self.drawn.set(0);
+                    self.cursor.set(None);
                 }
-                series(self.live, range_s, 1).await
-            }
-            other => other,
-        };
-        match answer {
-            Ok(all) => self.take(all),
-            Err(failure) => self.failure.set(Some(failure)),
+                if self.held.get().is_none() || self.read(|_| ()).is_none() {
+                    self.load(range_s).await?;
+                }
+                Ok(())
+            },
+        )
+    }
+
+    async fn load(self, range_s: u64) -> Result<(), ApiError> {
+        if let Some(newest) = self.missing_s().filter(|newest| *newest < range_s)
+            && self.append(series(self.live, newest, 1).await?, range_s)
+        {
+            return Ok(());
         }
+        // The whole range is also needed if new samples do not line up, as after a node restart.
+        self.take(series(self.live, range_s, 1).await?);
+        Ok(())
     }
 
     /// Returns how many recent seconds to fetch; `None` means the whole range.
@@ -169,7 +151,6 @@ impl MetricsScreen {
 
     fn changed(self) {
         self.received_ms.try_set_value(monotonic_ms());
-        self.failure.update(|failure| *failure = None);
         self.tick.update(|tick| *tick += 1);
         let (tick, drawn) = (self.tick.get_untracked(), self.drawn.get_untracked());
         // Until the line has moved by a pixel there is nothing to draw.

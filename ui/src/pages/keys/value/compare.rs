@@ -12,7 +12,7 @@ use crate::{
             merge::{Chunk, MergeKind, Side},
         },
     },
-    parts::{Button, Fact, Line, Pieces},
+    parts::{Button, Fact, Line, Pieces, SecretGate},
 };
 
 /// Maximum chunks rendered. Above this, the user can only choose a whole text.
@@ -34,7 +34,11 @@ const fn of_side(side: Side) -> (&'static str, &'static str) {
 
 /// Shows the comparison and the actions that resolve the conflict.
 #[component]
-pub(super) fn Compare(work: KeyEditor) -> impl IntoView {
+pub(super) fn Compare(
+    work: KeyEditor,
+    masked: Signal<Option<String>>,
+    is_shown: RwSignal<bool>,
+) -> impl IntoView {
     // Built once per conflicting revision; only the chosen sides are reactive.
     let revision = Memo::new(move |_| work.state.read().compared.as_ref().map(|it| it.revision));
     move || {
@@ -46,14 +50,18 @@ pub(super) fn Compare(work: KeyEditor) -> impl IntoView {
             (Some(_), who) => format!("{who} wrote revision {revision} while you were editing."),
             (None, _) => format!("The key was deleted at revision {revision}. Recreate it?"),
         };
-        let body = match compared.chunks.is_empty() {
-            true => sizes(&state, &compared).into_any(),
-            false => table(work, &compared).into_any(),
-        };
+        let merge = compared.clone();
+        let body = StoredValue::new(move || {
+            if merge.chunks.is_empty() {
+                sizes(&state, &merge).into_any()
+            } else {
+                table(work, &merge).into_any()
+            }
+        });
         Some(view! {
             <div class="value-compare" data-testid="value-compare">
                 <h3 data-testid="compare-head">{head}</h3>
-                {body}
+                <SecretGate masked is_shown>{body.read_value()()}</SecretGate>
                 <Resolutions work compared />
             </div>
         })

@@ -16,10 +16,11 @@ use crate::{
             editing::{Draft, EditState},
             hex,
             json::{self, JsonError},
+            kubernetes,
             record::{KeyRecord, ValueKind, beginning},
         },
     },
-    parts::{Button, Field, Line, ValueDiff, ViewState, WhyOff, toast},
+    parts::{Button, Field, Line, SecretGate, ValueDiff, ViewState, WhyOff, toast},
 };
 
 /// Values larger than this many bytes are initially shown truncated.
@@ -88,7 +89,7 @@ impl ValueMode {
         let is_text = state.text().is_some();
         match self {
             Self::Json | Self::Text => is_text,
-            Self::Fields => !is_text && shown_bytes(state).starts_with(binary::KUBERNETES),
+            Self::Fields => !is_text && shown_bytes(state).starts_with(kubernetes::MAGIC),
             Self::Strings => !is_text,
             Self::Hex => true,
         }
@@ -112,7 +113,11 @@ impl ValueMode {
 
 /// Shows the value and its actions.
 #[component]
-pub(super) fn Editor(work: KeyEditor) -> impl IntoView {
+pub(super) fn Editor(
+    work: KeyEditor,
+    masked: Signal<Option<String>>,
+    is_shown: RwSignal<bool>,
+) -> impl IntoView {
     let chosen = ViewState::from_context().param("view");
     let mode = Memo::new(move |_| ValueMode::of(&work.state.read(), chosen.read().as_deref()));
     let [is_all, is_formatted, is_diff]: [RwSignal<bool>; 3] = Default::default();
@@ -151,20 +156,22 @@ pub(super) fn Editor(work: KeyEditor) -> impl IntoView {
     };
     view! {
         <div class="value-editor-frame" data-diff=move || is_diff.get()>
-            <div class="toolbar">
-                <ModeSwitch work mode />
-                <FormatButton work is_json is_formatted />
-            </div>
             <Line testid="value-file" text=file />
-            <Show when=move || mode.get().is_editable() fallback=move || view! { <ByteView work mode is_part /> }>
-                <TextArea work text is_json is_part fault />
-            </Show>
-            <Line class="hint" testid="value-invisible" text=move || if is_part.get() { String::new() } else { invisible::note(&text.read()) } />
-            <p class="value-part" hidden=move || !is_part.get()>
-                {move || if mode.get().is_editable() { "Showing the first 64 KiB. To edit: " } else { "Showing only the beginning. " }}
-                <Button testid="load-all" label=move || format!("Load all ({})", size(length() as u64)) on_click=move || is_all.set(true) />
-            </p>
-            {move || is_diff.get().then(|| changes(&work.state.read())).flatten()}
+            <SecretGate masked is_shown>
+                <div class="toolbar">
+                    <ModeSwitch work mode />
+                    <FormatButton work is_json is_formatted />
+                </div>
+                <Show when=move || mode.get().is_editable() fallback=move || view! { <ByteView work mode is_part /> }>
+                    <TextArea work text is_json is_part fault />
+                </Show>
+                <Line class="hint" testid="value-invisible" text=move || if is_part.get() { String::new() } else { invisible::note(&text.read()) } />
+                <p class="value-part" hidden=move || !is_part.get()>
+                    {move || if mode.get().is_editable() { "Showing the first 64 KiB. To edit: " } else { "Showing only the beginning. " }}
+                    <Button testid="load-all" label=move || format!("Load all ({})", size(length() as u64)) on_click=move || is_all.set(true) />
+                </p>
+            </SecretGate>
+            {move || is_diff.get().then(|| changes(work.key(), &work.state.read())).flatten()}
             <Line class="value-fault" id="value-fault" testid="value-fault" role="status" text=move || fault.read().as_ref().map(JsonError::sentence).unwrap_or_default() />
             <Actions work is_diff />
             <WhyOff denied=move || work.denied() />
@@ -197,7 +204,9 @@ fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl
         let part = &bytes[..most.min(bytes.len())];
         let text = match mode.get() {
             // Only a whole message can be decoded.
-            ValueMode::Fields => binary::fields(bytes).map(|all| beginning(&all, most).to_owned()),
+            ValueMode::Fields => {
+                kubernetes::fields(bytes, None).map(|all| beginning(&all, most).to_owned())
+            }
             ValueMode::Strings => Some(binary::strings(part)),
             _ => Some(hex::dump(part)),
         };
@@ -208,7 +217,9 @@ fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl
         }
     };
     let hint = move || match mode.get() {
-        ValueMode::Fields => "Protobuf stores the numbers of fields, not their names.",
+        ValueMode::Fields => {
+            "Protobuf stores no field names, so less common fields appear by number."
+        }
         _ => "",
     };
     view! {
@@ -227,7 +238,7 @@ fn ByteView(work: KeyEditor, mode: Memo<ValueMode>, is_part: Memo<bool>) -> impl
 }
 
 /// Shows what a save would change.
-fn changes(state: &EditState) -> Option<AnyView> {
+fn changes(id: String, state: &EditState) -> Option<AnyView> {
     let new = Some(state.draft.as_ref()?.content(state.opened()));
     let old = state
         .opened()
@@ -238,7 +249,7 @@ fn changes(state: &EditState) -> Option<AnyView> {
         ..PlanValue::default()
     };
     let (old, new) = (old.map(value), new.map(value));
-    Some(view! { <ValueDiff old new /> }.into_any())
+    Some(view! { <ValueDiff id old new /> }.into_any())
 }
 
 /// Returns the bytes of the draft, or else of the opened value.

@@ -16,6 +16,7 @@ use crate::{
         text::{age, grouped, size},
         value::{
             editing::KeyState,
+            kubernetes,
             record::{KeyRecord, LineEndings},
         },
     },
@@ -25,16 +26,7 @@ use crate::{
 /// Looks up the change of a key at a revision. The history may no longer have it.
 fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LocalResource<Option<KeyVersion>> {
     let revision = Memo::new(move |_| work.state.read().opened().map(|record| pick(record)));
-    LocalResource::new(move || {
-        let (key, revision) = (work.key(), revision.get());
-        async move {
-            let history = values::history(&key, Some(revision? + 1), 1).await.ok()?;
-            history
-                .versions
-                .into_iter()
-                .find(|version| Some(version.revision) == revision)
-        }
-    })
+    LocalResource::new(move || values::version(work.key(), revision.get()))
 }
 
 /// The key's name and its last change.
@@ -53,11 +45,13 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
             author(version.client.as_deref())
         ))
     };
+    let object = move || kubernetes::title(&work.state.read().opened()?.bytes);
     let name = visible(&key_id::shown(&key));
     let note = key_id::why_not_editable(&key).unwrap_or_default();
     view! {
         <div class="value-head">
             <h2 class="value-key mono" id="value-key" tabindex=(!note.is_empty()).then_some("0")><bdi>{name}</bdi></h2>
+            <Line testid="value-object" text=move || object().unwrap_or_default() />
             <Line testid="value-key-note" text=note />
             <Line class="quiet" testid="value-author" text=move || changed().unwrap_or_default() />
         </div>

@@ -155,7 +155,7 @@ fn difference(list: VersionList) -> Option<AnyView> {
     let shown = view! {
         <div class="value-difference" data-testid="history-difference">
             <h3>{format!("From revision {} to {}", grouped(older), grouped(newer))}</h3>
-            <ValueDiff old new />
+            <ValueDiff id=list.work.key() old new />
         </div>
     };
     Some(shown.into_any())

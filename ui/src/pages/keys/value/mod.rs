@@ -23,7 +23,7 @@ use web_sys::KeyboardEvent;
 pub(in crate::pages) use editors::start;
 
 use crate::{
-    model::value::editing::KeyState,
+    model::value::{editing::KeyState, secret},
     parts::{Line, Tabs, ViewState},
 };
 use editors::KeyEditor;
@@ -96,12 +96,16 @@ fn Panels(work: KeyEditor, state: Memo<&'static str>) -> impl IntoView {
             route.set("past", "");
         }
     });
+    let is_shown = RwSignal::new(false);
+    let masked = Signal::from(Memo::new(move |_| {
+        secret::masked_edit(&work.key(), &work.state.read())
+    }));
     let body = move || {
         is_read.get().then(|| {
             if is_compared.get() {
-                view! { <compare::Compare work /> }.into_any()
+                view! { <compare::Compare work masked is_shown /> }.into_any()
             } else {
-                view! { <editor::Editor work /> }.into_any()
+                view! { <editor::Editor work masked is_shown /> }.into_any()
             }
         })
     };

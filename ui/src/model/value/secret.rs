@@ -1,0 +1,166 @@
+//! Recognises Kubernetes Secrets, and describes them without their data.
+//!
+//! Everything is hidden that is not known to be harmless. That includes all annotations, because
+//! `kubectl apply` and other tools copy the data into them.
+
+use std::collections::BTreeSet;
+
+use super::{
+    editing::{Draft, EditState},
+    json, kubernetes,
+    record::beginning,
+};
+
+/// Bytes of a masked value that are shown.
+const SHOWN_BYTES: usize = 256 << 10;
+
+/// Returns true for what may be a Secret: by its name in etcd, or by its kind in protobuf, JSON or
+/// YAML. The kind may be at any depth, as in a list or a quoted manifest.
+#[must_use]
+pub fn is_secret(key: &str, value: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(value);
+    let is_filler = |it: char| it.is_ascii_whitespace() || matches!(it, '"' | '\'' | '\\' | ':');
+    let names_secret = |rest: &str| {
+        let mut words = rest
+            .trim_start_matches(is_filler)
+            .split(|it: char| !it.is_ascii_alphabetic());
+        matches!(words.next(), Some("Secret" | "SecretList"))
+    };
+    (key.starts_with('/') && key.contains("/secrets/"))
+        || (value.starts_with(kubernetes::MAGIC) && text.contains("\x12\x06Secret"))
+        || text.split("kind").skip(1).any(names_secret)
+}
+
+/// Describes a Secret without its data; `None` for any other value.
+#[must_use]
+pub fn masked(key: &str, value: &[u8]) -> Option<String> {
+    is_secret(key, value)
+        .then(|| beginning(&SecretMask::default().apply(value), SHOWN_BYTES).to_owned())
+}
+
+/// As [`masked`], for the values of an editor. Typed text does not count, so that the field never
+/// disappears while the user types.
+#[must_use]
+pub fn masked_edit(key: &str, state: &EditState) -> Option<String> {
+    let file = match &state.draft {
+        Some(Draft::File { content, .. }) => masked(key, &content.bytes),
+        _ => None,
+    };
+    file.or_else(|| masked(key, &state.opened()?.bytes))
+        .or_else(|| masked(key, &state.compared.as_ref()?.theirs.as_ref()?.bytes))
+}
+
+/// Describes two versions without their data. The lines of changed entries differ.
+pub(super) fn masked_pair(old: &[u8], new: &[u8]) -> [String; 2] {
+    let mut mask = SecretMask::default();
+    let first = mask.apply(old);
+    mask.is_comparing = !old.is_empty();
+    [first, mask.apply(new)]
+}
+
+/// Replaces values with placeholders.
+#[derive(Debug, Default)]
+pub struct SecretMask {
+    /// The hidden names and values of the first version.
+    earlier: BTreeSet<String>,
+    is_comparing: bool,
+}
+
+impl SecretMask {
+    pub(super) fn hide(&mut self, name: &str, value: &[u8]) -> &'static str {
+        let entry = format!("{name}\0{}", value.escape_ascii());
+        if !self.is_comparing {
+            self.earlier.insert(entry);
+        } else if !self.earlier.contains(&entry) {
+            return "(hidden, new value)";
+        }
+        "(hidden)"
+    }
+
+    fn apply(&mut self, value: &[u8]) -> String {
+        if value.is_empty() {
+            return String::new();
+        }
+        kubernetes::fields(value, Some(self))
+            .or_else(|| self.apply_to_json(value))
+            .unwrap_or_else(|| self.hide("", value).to_owned())
+    }
+
+    fn apply_to_json(&mut self, value: &[u8]) -> Option<String> {
+        kubernetes::title(value)?;
+        let text = json::format(str::from_utf8(value).ok()?).ok()?;
+        let (mut out, mut copied) = (String::new(), 0);
+        let mut replace = |path: &[&str], start: usize, token: &str| match path {
+            ["apiVersion" | "kind" | "type" | "immutable"] => {}
+            ["metadata", name, ..] if kubernetes::is_public_metadata(name) => {}
+            _ => {
+                out += &text[copied..start];
+                out += self.hide(path.last().unwrap_or(&""), token.as_bytes());
+                copied = start + token.len();
+            }
+        };
+        json::scalars(&text, &mut replace).ok()?;
+        Some(out + &text[copied..])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::value::kubernetes::tests::{entry, field, object};
+
+    fn forms(password: &str) -> [Vec<u8>; 2] {
+        let metadata = field(
+            1,
+            &[field(1, b"db"), entry(12, "applied", password)].concat(),
+        );
+        let unknown = field(9, password.as_bytes());
+        let fields = [
+            metadata,
+            entry(2, "password", password),
+            entry(2, "user", "hunter"),
+            unknown,
+        ];
+        let json = r#"{"apiVersion":"v1","data":{"password":"X","type":"X","user":"hunter"},
+            "kind":"Secret","metadata":{"annotations":{"name":"X"},"name":"db"},"other":["X"]}"#;
+        [
+            object("Secret", &fields),
+            json.replace('X', password).into(),
+        ]
+    }
+
+    #[test]
+    fn a_diff_names_the_changed_entry_and_shows_no_data() {
+        for (old, new) in forms("hunter2").iter().zip(forms("hunter3")) {
+            let [old, new] = masked_pair(old, &new).map(|it| it.replace('"', ""));
+            assert!(!old.contains("hunter") && !new.contains("hunter"), "{new}");
+            for line in [
+                "name: db",
+                "password: (hidden, new value)",
+                "user: (hidden)",
+            ] {
+                assert!(new.contains(line), "{new}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_truncated_secret_shows_no_data() {
+        for value in forms("hunter2") {
+            for end in 0..value.len() {
+                let shown = masked("/registry/secrets/a/db", &value[..end]).unwrap();
+                assert!(!shown.contains("hunt"), "{shown}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_secret_is_known_by_its_kind_under_any_key() {
+        assert!(forms("a").iter().all(|it| is_secret("copy", it)));
+        assert_eq!(
+            masked("copy", b"kind: Secret\ndata: {a: b}").unwrap(),
+            "(hidden)"
+        );
+        assert_eq!(masked("copy", b"kind: SecretStore\nname: Secret"), None);
+    }
+}

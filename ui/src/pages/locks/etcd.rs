@@ -1,0 +1,144 @@
+//! etcd's locks and elections, each with its holder and its queue.
+
+use leptos::prelude::*;
+
+use crate::{
+    api::{Live, values},
+    model::{
+        address::Screen,
+        events::row::author,
+        key_id,
+        locks::etcd::{EtcdContender, EtcdQueue, EtcdQueues},
+        text::{age, grouped},
+    },
+    parts::{Button, Line, Polled, Rows, Span, link_to},
+};
+
+/// Waiters that are listed before the user asks for more. Each costs one read of the history.
+const FIRST_WAITERS: usize = 3;
+
+#[component]
+pub(super) fn EtcdLocks(found: Polled<EtcdQueues>) -> impl IntoView {
+    let has_any = move || found.get().is_some_and(|it| !it.queues.is_empty());
+    let note = move || match (found.failure(), found.get()) {
+        (Some(why), _) if has_any() => format!("This list may be out of date. {why}"),
+        (Some(why), _) => why.sentence(),
+        (None, Some(it)) if it.is_cut => {
+            "The search has reached its limit, so some may be missing. Filter by prefix.".to_owned()
+        }
+        _ => String::new(),
+    };
+    view! {
+        <section hidden=move || !has_any() && note().is_empty()>
+            <h2>"etcd locks and elections"</h2>
+            <Line class="hint" testid="etcd-note" text=note />
+            <Rows each=move || found.get().unwrap_or_default().queues.clone() key=|it| it.folder.clone() children=queue />
+        </section>
+    }
+    .into_any()
+}
+
+fn queue(queue: Memo<EtcdQueue>) -> AnyView {
+    let is_open = RwSignal::new(false);
+    let shown = move || {
+        let mut all = queue.get().contenders;
+        if !is_open.get() {
+            all.truncate(FIRST_WAITERS + 1);
+        }
+        all
+    };
+    let summary = move || {
+        let queue = queue.read();
+        let kind = if queue.is_election {
+            "Election"
+        } else {
+            "Lock"
+        };
+        if queue.contenders.is_empty() {
+            return "The folder has too many keys to find the holder.".to_owned();
+        }
+        format!("{kind}, {} waiting", grouped(queue.waiting as u64))
+    };
+    view! {
+        <div class="lk-etcd-queue" data-testid="etcd-queue">
+            <div>
+                <h3 class="mono">{queue.read().name()}</h3>
+                <Line class="quiet" text=summary />
+                <Button
+                    class="link-button"
+                    testid="etcd-more"
+                    label=move || if is_open.get() { "Show fewer waiters" } else { "Show more waiters" }
+                    hidden=move || queue.read().waiting <= FIRST_WAITERS
+                    on_click=move || is_open.set(!is_open.get_untracked())
+                />
+            </div>
+            <ol><Rows each=shown key=row_key children=move |it| contender(queue, it) /></ol>
+        </div>
+    }
+    .into_any()
+}
+
+/// Contains what a row reads only once.
+fn row_key(it: &EtcdContender) -> String {
+    format!(
+        "{} {} {}",
+        it.create_revision,
+        it.lease.as_deref().unwrap_or_default(),
+        it.id
+    )
+}
+
+fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
+    let EtcdContender {
+        id,
+        create_revision,
+        lease,
+        ..
+    } = own.get();
+    let link = |href: String, text: String, class: &'static str| {
+        view! { <a class=class href=href>{text}</a> }.into_any()
+    };
+    let key = link(
+        link_to(Screen::Keys, "key", &id),
+        key_id::label(&id),
+        "mono",
+    );
+    let lease = lease.map(|id| {
+        link(
+            link_to(Screen::Leases, "lease", &id),
+            "Open lease".to_owned(),
+            "lk-etcd-lease",
+        )
+    });
+    let creation = LocalResource::new(move || values::version(id.clone(), Some(create_revision)));
+    let now = Live::from_context().now;
+    let joined = move || match creation.get().flatten() {
+        Some(it) => format!(
+            "{}, joined {} ago",
+            author(it.client.as_deref()),
+            age(now.get().saturating_sub(it.wall_time_ms))
+        ),
+        None => format!("joined at revision {}", grouped(create_revision)),
+    };
+    let position = move || {
+        let (id, queue) = (own.get().id, queue.read());
+        match queue.contenders.iter().position(|it| it.id == id) {
+            Some(0) if queue.is_election => "Leader".to_owned(),
+            Some(0) => "Holder".to_owned(),
+            at => at.map(|at| format!("Waiter {at}")).unwrap_or_default(),
+        }
+    };
+    view! {
+        <li data-testid="etcd-contender">
+            <Span text=position />
+            <div>
+                <Span class="strong" text=move || own.get().proposal />
+                {key}
+                <Span class="quiet" text=joined />
+                {lease}
+                <Line class="danger" text=move || own.read().warning />
+            </div>
+        </li>
+    }
+    .into_any()
+}
