@@ -1,15 +1,18 @@
 //! Logging: readable lines by default, JSON on request, on standard error.
 //!
 //! A separate thread writes the lines, so logging never blocks the node. If standard error stalls
-//! or its disk is full, lines are dropped and counted.
+//! or its disk is full, lines are dropped and counted. In systemd's journal, each line has the
+//! priority of its level.
 
 use std::io::{self, IsTerminal, Write};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
 
-use tracing_appender::non_blocking::{ErrorCounter, NonBlockingBuilder, WorkerGuard};
+use tracing::{Level, Metadata};
+use tracing_appender::non_blocking::{ErrorCounter, NonBlocking, NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
+use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{self, FormatTime as _};
 
@@ -39,6 +42,7 @@ const WAITING: usize = 16_384;
 static REFUSED: AtomicU64 = AtomicU64::new(0);
 /// Lines dropped because the buffer was full.
 static CROWDED: OnceLock<ErrorCounter> = OnceLock::new();
+static IS_JOURNAL: LazyLock<bool> = LazyLock::new(is_journal);
 
 /// Flushes buffered lines on drop, waiting at most a second.
 #[derive(Debug)]
@@ -62,7 +66,10 @@ pub fn start(filter: &str, format: LogFormat) -> Result<Logging, String> {
     CROWDED.get_or_init(|| lines.error_counter());
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
-        .with_writer(lines);
+        .with_writer(LevelWriter {
+            lines,
+            level: Level::INFO,
+        });
     let started = match format {
         LogFormat::Text => builder
             .with_target(false)
@@ -127,6 +134,66 @@ pub fn fatal_as_json(message: &str) -> String {
     let (Ok(()) | Err(_)) = time::SystemTime.format_time(&mut Writer::new(&mut timestamp));
     let line = serde_json::json!({"timestamp": timestamp, "level": "ERROR", "message": message, "target": "conclave"});
     line.to_string()
+}
+
+/// Returns true if standard error is the journal. A child of a service inherits the variable even if
+/// its output is redirected, so `systemd.exec(5)` asks to compare the device and inode.
+#[expect(clippy::disallowed_methods, reason = "systemd's own variable")]
+fn is_journal() -> bool {
+    std::env::var("JOURNAL_STREAM").is_ok_and(|stream| {
+        rustix::fs::fstat(io::stderr())
+            .is_ok_and(|file| stream == format!("{}:{}", file.st_dev, file.st_ino))
+    })
+}
+
+/// Returns `text` for standard error. For the journal, each line starts with the priority of
+/// `level`, as in `sd-daemon(3)`.
+pub(crate) fn with_priority(level: Level, text: &str) -> String {
+    let priority = match level {
+        _ if !*IS_JOURNAL => "",
+        Level::ERROR => "<3>",
+        Level::WARN => "<4>",
+        Level::INFO => "<6>",
+        _ => "<7>",
+    };
+    text.split_inclusive('\n')
+        .flat_map(|line| [priority, line])
+        .collect()
+}
+
+/// Queues the events of one level for the log's thread.
+#[derive(Clone)]
+struct LevelWriter {
+    lines: NonBlocking,
+    level: Level,
+}
+
+impl MakeWriter<'_> for LevelWriter {
+    type Writer = Self;
+
+    fn make_writer(&self) -> Self {
+        self.clone()
+    }
+
+    fn make_writer_for(&self, event: &Metadata<'_>) -> Self {
+        Self {
+            lines: self.lines.clone(),
+            level: *event.level(),
+        }
+    }
+}
+
+impl Write for LevelWriter {
+    /// Expects one whole event per call.
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        let text = with_priority(self.level, &String::from_utf8_lossy(event));
+        self.lines.write_all(text.as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.lines.flush()
+    }
 }
 
 /// Returns how many lines of the log are lost.

@@ -83,6 +83,11 @@ fn print_stderr(text: &str) {
     write_stderr(lines.collect());
 }
 
+/// As [`print_stderr`], for the error that ends a node.
+fn print_fatal(text: &str) {
+    print_stderr(&telemetry::with_priority(tracing::Level::ERROR, text));
+}
+
 /// Writes to standard error, with a timeout so that a stalled reader cannot block the exit.
 fn write_stderr(line: String) {
     let (done, is_done) = mpsc::channel();
@@ -143,7 +148,7 @@ pub fn main() -> ExitCode {
         }
         Ok(Invocation::Tool(tool)) => return run_tool(&tool),
         Err(error) => {
-            print_stderr(&format!("conclave: {error}"));
+            print_fatal(&format!("conclave: {error}"));
             return ExitCode::from(match error {
                 ConfigError::File(_) => CONFIG,
                 _ => USAGE,
@@ -153,7 +158,7 @@ pub fn main() -> ExitCode {
     let logging = match telemetry::start(&config.log_filter, config.log_format) {
         Ok(logging) => logging,
         Err(error) => {
-            print_stderr(&format!("conclave: {error}"));
+            print_fatal(&format!("conclave: {error}"));
             return ExitCode::from(USAGE);
         }
     };
@@ -172,9 +177,10 @@ pub fn main() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             match format {
-                LogFormat::Text => print_stderr(&format!("conclave: {error:#}")),
+                LogFormat::Text => print_fatal(&format!("conclave: {error:#}")),
                 LogFormat::Json => {
-                    write_stderr(telemetry::fatal_as_json(&format!("{error:#}")) + "\n")
+                    let line = telemetry::fatal_as_json(&format!("{error:#}")) + "\n";
+                    write_stderr(telemetry::with_priority(tracing::Level::ERROR, &line));
                 }
             }
             match error.downcast_ref() {
