@@ -73,3 +73,11 @@ tests:
       - eval_time: 35m
         alertname: ConclaveBackupOverdue
         exp_alerts: [{exp_labels: {severity: critical, instance: never}}, {exp_labels: {severity: critical, instance: stops}}]
+  - name: one node keeps -securing
+    interval: 1m
+    input_series:
+      - {series: 'conclave_securing{instance="done"}', values: 1x60 0x1440}
+      - {series: 'conclave_securing{instance="forgotten"}', values: 1x1500}
+    alert_rule_test:
+      - {eval_time: 23h, alertname: ConclaveStillSecuring, exp_alerts: []}
+      - {eval_time: 25h, alertname: ConclaveStillSecuring, exp_alerts: [{exp_labels: {severity: warning, instance: forgotten}}]}

@@ -150,10 +150,11 @@ fn edge(config: &Config, gateway: &Gateway, metrics: &Metrics) -> Edge {
     gateway.set_ownerless_lease_users(&config.clients.ownerless_lease_users);
     listen::check_file_limit();
     let limits = listen::ClientLimits::of(config);
+    let admits_everybody = config.security.is_none() || config.is_securing();
     let options = HttpOptions {
         read_only: config.read_only,
         security: config.security.clone(),
-        host_check: (config.is_local() && config.security.is_none()).then(|| HostCheck {
+        host_check: (config.is_local() && admits_everybody).then(|| HostCheck {
             ports: [config.http_listen.port]
                 .into_iter()
                 .chain(config.etcd.iter().map(|it| it.listen.port))

@@ -273,10 +273,12 @@ fn node_options(
         raft: config.raft_options,
         ui_build: crate::http::UI_BUILD,
         read_only: config.read_only,
-        secret_id: config
+        secret_ids: config
             .security
-            .as_ref()
-            .map(|security| security.secret_id.clone()),
+            .iter()
+            .flat_map(|it| it.secret_ids.clone())
+            .collect(),
+        is_securing: config.is_securing(),
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
         memory,
@@ -412,7 +414,8 @@ mod tests {
             member,
             raft: options,
             ui_build: "",
-            secret_id: None,
+            secret_ids: Vec::new(),
+            is_securing: false,
             is_exposed: false,
             read_only: false,
             metrics: Metrics::default(),

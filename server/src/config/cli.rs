@@ -12,8 +12,8 @@ use conclave_shared::limits;
 use super::backups::BackupScheduleFlags;
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
-    address, data_format, dead_after, duration, host_name, memory_limit, refuse_secret_text,
-    round_trip, size,
+    address, data_format, dead_after, duration, file_name, host_name, memory_limit,
+    refuse_secret_text, round_trip, size,
 };
 use super::{
     ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat,
@@ -88,6 +88,13 @@ pub(crate) struct Flags {
         hide_env_values = true
     )]
     secret: Option<PathBuf>,
+    /// With -secret: still admit nodes and clients without credentials, so that an open cluster can
+    /// be secured node by node.
+    #[arg(long, env = "CONCLAVE_SECURING", action = ArgAction::Set, value_name = "BOOL",
+          num_args = 0..=1, require_equals = true, default_value = "false",
+          default_missing_value = "true", hide_possible_values = true,
+          value_parser = BoolishValueParser::new())]
+    securing: bool,
     /// Run without a secret on purpose: do not warn that other machines can reach this open node.
     #[arg(long, env = "CONCLAVE_INSECURE", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
@@ -331,6 +338,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         raft_listen,
         hosts: flags.hosts,
         secure: flags.secure,
+        securing: flags.securing,
         insecure: flags.insecure,
         secret_file: flags.secret,
         security: None,
@@ -480,17 +488,4 @@ pub(crate) fn listen(
         });
     }
     bound.map_or_else(|| Ok(advertised.clone()), |text| address(listen, text))
-}
-
-/// A node name as one path component: `localhost:12000` becomes `localhost_12000`.
-fn file_name(name: &str) -> String {
-    let safe = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    let text: String = name
-        .chars()
-        .map(|c| if safe(c) { c } else { '_' })
-        .collect();
-    match text.trim_start_matches('.') {
-        "" => "node".to_owned(),
-        text => text.to_owned(),
-    }
 }

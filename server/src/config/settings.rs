@@ -83,6 +83,8 @@ pub struct Config {
     pub hosts: Vec<String>,
     /// `-secure`: the node must not start without a secret.
     pub secure: bool,
+    /// `-securing`: a node with a secret still admits everybody.
+    pub securing: bool,
     /// `-insecure`: the node must not start with a secret.
     pub insecure: bool,
     pub secret_file: Option<PathBuf>,

@@ -88,3 +88,16 @@ pub(crate) fn refuse_secret_text(
         false => Ok(()),
     }
 }
+
+/// A node name as one path component: `localhost:12000` becomes `localhost_12000`.
+pub(super) fn file_name(name: &str) -> String {
+    let safe = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let text: String = name
+        .chars()
+        .map(|c| if safe(c) { c } else { '_' })
+        .collect();
+    match text.trim_start_matches('.') {
+        "" => "node".to_owned(),
+        text => text.to_owned(),
+    }
+}

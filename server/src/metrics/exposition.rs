@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::atomic::Ordering;
 
+use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{NodeStatus, Role};
 use prometheus_client::collector::Collector;
@@ -52,6 +53,12 @@ families! {
         "Time from an HTTP request to its response headers.";
     REFUSED = Counter "conclave_refused", "",
         "Requests that a secured node refused for lack of TLS, a valid token or a permission";
+    SECURING = Gauge "conclave_securing", "",
+        "1 if this node has a secret, but still admits everybody because of -securing.";
+    OPEN_REQUESTS = Counter "conclave_open_requests", "",
+        "Requests without credentials that a node with -securing has admitted.";
+    OPEN_CLIENTS = Gauge "conclave_open_clients", "",
+        "Current connections on which a node with -securing has admitted a request without credentials.";
     SLOW_CLIENTS = Counter "conclave_slow_clients_ended", "",
         "Calls, streams and connections that were ended to free their memory, by reason.";
     LOG_LOST = Counter "conclave_log_lines_lost", "",
@@ -183,6 +190,7 @@ impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut page = FamilyWriter(encoder);
         self.http(&mut page)?;
+        self.securing(&mut page)?;
         self.writes(&mut page)?;
         self.raft(&mut page)?;
         self.replication(&mut page)?;
@@ -306,6 +314,16 @@ impl Scrape {
             )
         })?;
         page.gauge(&WATCHERS, Some(self.metrics.watchers()))
+    }
+
+    fn securing(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
+        let inner = &*self.metrics.0;
+        let mode = self.status.as_ref().and_then(|it| it.security);
+        let securing = mode.map(|it| u64::from(it == SecurityMode::Securing));
+        page.gauge(&SECURING, securing)?;
+        page.counter(&OPEN_REQUESTS, inner.open_requests.load(Ordering::Relaxed))?;
+        let clients = inner.open_clients.load(Ordering::Relaxed);
+        page.gauge(&OPEN_CLIENTS, Some(clients))
     }
 
     fn writes(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {

@@ -15,7 +15,7 @@ mod process;
 mod requests;
 mod series;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -102,6 +102,8 @@ struct MetricsInner {
     dead_voters: AtomicU64,
     /// When the certificate of `-tls-cert` expires, seconds since 1970; 0 while it is unusable.
     certificate_expires: Mutex<Option<u64>>,
+    open_requests: AtomicU64,
+    open_clients: AtomicI64,
     /// Returns the number of dropped log lines.
     lost_lines: OnceLock<fn() -> u64>,
     /// Locked by the sampler, by series requests, and on leader and membership changes.
@@ -127,6 +129,8 @@ impl Default for Metrics {
             multi: Default::default(),
             dead_voters: AtomicU64::new(0),
             certificate_expires: Mutex::default(),
+            open_requests: AtomicU64::new(0),
+            open_clients: AtomicI64::new(0),
             lost_lines: OnceLock::new(),
             series: Mutex::default(),
         }))
@@ -212,6 +216,16 @@ impl Metrics {
     /// Records when the certificate of `-tls-cert` expires, in seconds since 1970.
     pub fn certificate_expires(&self, time: u64) {
         *self.0.certificate_expires.lock() = Some(time);
+    }
+
+    /// Counts a request without credentials that `-securing` has admitted.
+    pub fn open_request(&self) {
+        self.0.open_requests.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Changes the number of connections that have sent a request without credentials.
+    pub fn open_clients_changed(&self, by: i64) {
+        self.0.open_clients.fetch_add(by, Ordering::Relaxed);
     }
 
     /// Sets the function that counts dropped log lines.

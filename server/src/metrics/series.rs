@@ -376,6 +376,7 @@ mod tests {
             version: String::new(),
             security: None,
             secret_id: None,
+            secret_ids: Vec::new(),
             exposed: false,
             format: None,
             highest_format: None,

@@ -262,6 +262,10 @@ pub struct NodeStatus {
     /// The public ID of the node's secret; null if the node has no secret.
     #[serde(default)]
     pub secret_id: Option<String>,
+    /// The IDs of all secrets that the node trusts; the first one signs. Empty without a secret,
+    /// and for older versions.
+    #[serde(default)]
+    pub secret_ids: Vec<String>,
     /// True if the node has no secret, is reachable from other machines, and was started without
     /// `-insecure`.
     #[serde(default)]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use conclave_client::{Conclave, ErrorKind};
+use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::{MemberPlan, MemberState, TransferResult};
 use conclave_shared::verdict::{HealthVerdict, Tone, is_cut_off};
 use conclave_shared::{ClusterStatus, MemberStatus, NodeStatus};
@@ -58,6 +59,7 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
         print_line(&escape_controls(sentences.trim_end()))?;
         print_members(&view)?;
         print_backups(&view)?;
+        print_security(&view)?;
     }
     Ok(
         if verdict.tone == Tone::Danger || verdict.kind == "electing" {
@@ -113,6 +115,32 @@ fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
         ]
     };
     Table::new(["NAME", "ROLE", "STATE", "LAG", "HTTP", "RAFT"]).print(view.members.iter().map(row))
+}
+
+/// Prints the members' progress while the cluster is being secured, or gets a new secret.
+fn print_security(view: &ClusterStatus) -> Result<(), ToolError> {
+    let statuses = || view.members.iter().filter_map(|it| it.status.as_ref());
+    if statuses().any(|it| it.secret_ids.len() > 1) {
+        for status in statuses() {
+            let Some(signing) = &status.secret_id else {
+                continue;
+            };
+            let mut ids = vec![format!("{signing} (signs)")];
+            ids.extend(status.secret_ids.iter().skip(1).cloned());
+            let line = format!("Secrets of {}: {}.", status.node, ids.join(", "));
+            print_line(&escape_controls(&line))?;
+        }
+    }
+    if statuses().any(|it| it.security == Some(SecurityMode::Securing)) {
+        let open = statuses().filter(|it| it.security != Some(SecurityMode::Secured));
+        let names: Vec<_> = open.map(|it| escape_controls(&it.node)).collect();
+        let verb = if names.len() == 1 { "admits" } else { "admit" };
+        let names = names.join(", ");
+        print_line(&format!(
+            "Not secured yet: {names} still {verb} everybody (-securing)."
+        ))?;
+    }
+    Ok(())
 }
 
 /// Prints the newest scheduled backup and each member's problem, if any member makes backups.

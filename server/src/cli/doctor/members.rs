@@ -121,6 +121,7 @@ pub(super) async fn examine(
                 findings.extend(super::memory::of_node(&asked.status));
                 findings.extend(super::replicas::of_node(&asked.status));
                 findings.extend(super::backups::of_node(&asked.status));
+                findings.extend(super::security::of_node(client, &asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
             Err(ProbeFailure::Secret(reason)) => {

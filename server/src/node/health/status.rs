@@ -121,11 +121,9 @@ impl Node {
             slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
                 .filter(|ms| *ms > 0),
             disk_stalled_ms: age(self.disk_stalled_for()),
-            security: Some(match inner.options.secret_id {
-                Some(_) => SecurityMode::Secured,
-                None => SecurityMode::Open,
-            }),
-            secret_id: inner.options.secret_id.clone(),
+            security: Some(self.security_mode()),
+            secret_id: inner.options.secret_ids.first().cloned(),
+            secret_ids: inner.options.secret_ids.clone(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
             format: Some(view.format),
@@ -133,6 +131,16 @@ impl Node {
             leases: view.leases,
             etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
+        }
+    }
+
+    fn security_mode(&self) -> SecurityMode {
+        if self.0.options.secret_ids.is_empty() {
+            SecurityMode::Open
+        } else if self.0.options.is_securing {
+            SecurityMode::Securing
+        } else {
+            SecurityMode::Secured
         }
     }
 
