@@ -47,8 +47,11 @@ pub(crate) async fn send(
     body: Option<&Value>,
     security: Option<&Arc<NodeSecurity>>,
 ) -> Result<(StatusCode, Vec<u8>), HttpFailure> {
-    let credentials = security.map(|security| &security.credentials);
-    let stream = connect(target, credentials).await?;
+    let stream = connect(target, security.map(Arc::as_ref)).await?;
+    // The token is never sent without TLS.
+    let credentials = security
+        .filter(|_| matches!(stream, MaybeTls::Right(_)))
+        .map(|security| &security.credentials);
     let (status, body) = exchange(stream, request(target, path, body, credentials)?).await?;
     match serde_json::from_slice(&body) {
         Ok(problem) if security.is_none() && needs_credentials(&problem) => {
@@ -67,16 +70,21 @@ const fn needs_credentials(problem: &Problem) -> bool {
 
 async fn connect(
     target: &HostPort,
-    credentials: Option<&Credentials>,
+    security: Option<&NodeSecurity>,
 ) -> Result<MaybeTls<TcpStream>, HttpFailure> {
     let address = target.to_string();
-    let connected = async {
+    let dial = || async {
         let stream = network::connect(&address).await?;
-        stream.set_nodelay(true)?;
-        match credentials {
-            Some(credentials) => credentials.connect(stream, &address).await,
-            None => Ok(MaybeTls::Left(stream)),
+        stream.set_nodelay(true).map(|()| stream)
+    };
+    let connected = async {
+        if let Some(security) = security {
+            match security.credentials.connect(dial().await?, &address).await {
+                Err(error) if security.falls_back_after(&error) => {}
+                connected => return connected,
+            }
         }
+        dial().await.map(MaybeTls::Left)
     };
     connected.await.map_err(|error| match error {
         _ if is_other_protocol(&error) => {

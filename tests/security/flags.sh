@@ -32,7 +32,7 @@ start c "${c[@]}"
 ready $IP:11002
 logs c "$warning"
 exits 0 "warn  security: $warning" doctor "${c[@]}" c
-answers 200 '"security":"open","secret_id":null,"exposed":true' $IP:11002/api/status
+answers 200 '"security":"open","secret_id":null,"secret_ids":[],"exposed":true' $IP:11002/api/status
 answers 201 '' -H 'Authorization: Bearer ignored' -X PUT $IP:11002/api/keys/a -d kept
 exits 1 '' test -e c/secret -o -e c/certificate
 stop c

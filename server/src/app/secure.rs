@@ -37,7 +37,7 @@ pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Ar
         .chain(config.etcd_addresses().map(|address| &address.host))
         .chain(&config.hosts);
     let names = certificate_names(hosts.map(String::as_str));
-    let mut security = NodeSecurity::new(&secret, &names, directory)
+    let mut security = NodeSecurity::new(&secret, &names, directory, config.mode_with_secret())
         .context("cannot create this node's certificate")?;
     if let Some(authority) = authority {
         let names = config.clients.etcd_client_allow.clone();
@@ -45,10 +45,23 @@ pub(super) fn prepare(config: &Config, is_new: bool) -> anyhow::Result<Option<Ar
             .admit_etcd_clients(&secret, authority, names)
             .context("cannot use -etcd-client-ca")?;
     }
+    let state = if security.is_securing {
+        "being secured"
+    } else {
+        "secured"
+    };
     tracing::info!(
         secret_id = %secret.id(),
-        "secured by {file}: nodes join with -secret, clients get in with \
+        "{state} by {file}: nodes join with -secret, clients get in with \
          conclave token create NAME PERMISSION… -secret {file}"
     );
+    if let [first, others @ ..] = &security.secret_ids[..]
+        && !others.is_empty()
+    {
+        tracing::info!(
+            "this node signs with the secret {first}, and also trusts {}",
+            others.join(" and ")
+        );
+    }
     Ok(Some(Arc::new(security)))
 }

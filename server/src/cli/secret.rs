@@ -38,7 +38,8 @@ pub(super) enum SecretCommand {
         /// The file to create.
         file: PathBuf,
     },
-    /// Prints the CA certificate that clients must trust. The certificate is public.
+    /// Prints the CA certificate that clients must trust, one for each secret in the file.
+    /// Certificates are public.
     Certificate {
         /// The secret, such as the file `secret` in a data directory.
         #[arg(

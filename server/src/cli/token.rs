@@ -118,7 +118,7 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
                         .div_ceil(1_000)
                 }),
             };
-            let secret = secret::read(secret)?;
+            let secret = signing_secret(secret, say)?;
             // A certificate has the limits of a token.
             let token = secret.token_key().sign(&claims);
             let token = token.map_err(|reason| ToolError::new(Status::Usage, reason))?;
@@ -143,6 +143,22 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             ..
         } => revoke(credentials, name, at, say).await,
     }
+}
+
+/// Reads the secret, and says which one signs if the file has several.
+fn signing_secret(path: &Path, say: fn(&str)) -> Result<Secret, ToolError> {
+    let secret = secret::read(path)?;
+    if let Some(warning) = secret.repetition_warning(path) {
+        say(&format!("warning: {warning}"));
+    }
+    if secret.ids().len() > 1 {
+        say(&format!(
+            "warning: `{}` has several secrets. The first one signs, so this access ends when {} is removed",
+            path.display(),
+            secret.id()
+        ));
+    }
+    Ok(secret)
 }
 
 fn write_certificate(

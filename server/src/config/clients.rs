@@ -27,7 +27,7 @@ pub struct ClientAccessFlags {
     pub etcd_client_allow: Vec<AllowedName>,
 
     /// Names of tokens or certificates that may renew and revoke leases without an owner, such as
-    /// those from etcd [default: only admin].
+    /// those from etcd [default: those who may write the keys of the lease].
     #[arg(long, env = "CONCLAVE_OWNERLESS_LEASE_USERS", value_name = "NAME,…",
           value_delimiter = ',', value_parser = name_in_list)]
     pub ownerless_lease_users: Vec<String>,

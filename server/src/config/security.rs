@@ -3,10 +3,10 @@
 //! The decision depends only on the flags and the data directory. If replies from the network
 //! counted, an attacker could turn off a node's security.
 
-use std::path::PathBuf;
+use conclave_shared::api::access::SecurityMode;
 
 use super::{Config, FormationMode};
-use crate::security::{SECRET_FILE, Secret};
+use crate::security::{SECRET_FILE, Secret, was_secured};
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
@@ -25,11 +25,9 @@ pub enum SecretError {
          make one with conclave secret create FILE. Then start every node with -secret FILE."
     )]
     Missing,
-    #[error(
-        "-insecure cannot be used with the secret `{}`. Remove -insecure or CONCLAVE_INSECURE. \
-         To open the cluster, delete the files `secret` and `certificate` on every node.", .0.display()
-    )]
-    Insecure(PathBuf),
+    /// `-insecure` or `-securing`, which both admit everybody, does not fit this node.
+    #[error("{0}")]
+    Insecure(String),
     #[error("{0}")]
     Unreadable(String),
 }
@@ -40,6 +38,46 @@ impl Config {
     pub fn is_secured(&self) -> bool {
         let stored = self.data_dir.as_ref().map(|path| path.join(SECRET_FILE));
         self.secure || self.secret_file.is_some() || stored.is_some_and(|path| path.exists())
+    }
+
+    /// Returns true if the running node has a secret, and still admits everybody.
+    #[must_use]
+    pub fn is_securing(&self) -> bool {
+        self.security.as_ref().is_some_and(|it| it.is_securing)
+    }
+
+    /// Returns the mode in which the node runs if it has a secret.
+    #[must_use]
+    pub const fn mode_with_secret(&self) -> SecurityMode {
+        if self.securing {
+            SecurityMode::Securing
+        } else {
+            SecurityMode::Secured
+        }
+    }
+
+    /// Checks `-securing`, and returns its warning. A forgotten setting must not open a secured node.
+    /// Ignoring it would not do: it would count again after the loss of the disk.
+    fn check_securing(&self, has_secret: bool) -> Result<&'static str, String> {
+        if !has_secret {
+            return Err(
+                "-securing needs a secret. Make one with conclave secret create FILE, and \
+                 start every node with -secret FILE -securing."
+                    .to_owned(),
+            );
+        }
+        if let Some(directory) = self.data_dir.as_deref().filter(|it| was_secured(it)) {
+            return Err(format!(
+                "-securing would open this node, which is already secured. Remove -securing or \
+                 CONCLAVE_SECURING; a new secret does not need it. To admit everybody again, \
+                 delete `{}`.",
+                directory.join("certificate").display()
+            ));
+        }
+        Ok(
+            "-securing is set: anyone who reaches this node can still read, change and delete \
+             everything. Remove it once all members have the secret and all clients have tokens.",
+        )
     }
 
     /// Reads the secret, if there is one. `is_new` is true if the data directory has no identity
@@ -63,10 +101,20 @@ impl Config {
         if found.is_some() || self.secure {
             warnings.extend(self.hosts.iter().filter_map(|name| wildcard_warning(name)));
         }
+        if self.securing {
+            let checked = self.check_securing(found.is_some() || (self.secure && is_founder));
+            warnings.push(checked.map_err(SecretError::Insecure)?.to_owned());
+        }
         match found {
-            Some(_) if self.insecure => Err(SecretError::Insecure(
-                self.data_dir.clone().unwrap_or_default().join(SECRET_FILE),
-            )),
+            Some(_) if self.insecure => Err(SecretError::Insecure(format!(
+                "-insecure cannot be used with the secret `{}`. Remove -insecure or CONCLAVE_INSECURE. \
+                 To open the cluster, delete the files `secret` and `certificate` on every node.",
+                self.data_dir
+                    .clone()
+                    .unwrap_or_default()
+                    .join(SECRET_FILE)
+                    .display()
+            ))),
             Some(secret) => Ok(SecretPlan::Use(Box::new(secret))),
             None if self.secure && is_founder => Ok(SecretPlan::Create),
             None if self.secure => Err(SecretError::Missing),

@@ -6,15 +6,18 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use conclave_shared::ErrorCode;
-use http::HeaderMap;
 use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use tonic::{Code, Status};
 
 use super::error;
 use crate::clock;
 use crate::gateway::{Caller, GatewayError};
-use crate::security::{CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken};
+use crate::security::{
+    CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken, mentions_token,
+};
+use crate::serving::{Edge, OpenClient};
 
 /// Longest wait before the wall clock is read again, because it may have been set.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,6 +30,7 @@ pub(super) struct EtcdClient {
     is_tls: bool,
     certificate: CertificateAccess,
     last_token: Mutex<TokenCache>,
+    open: OpenClient,
 }
 
 impl EtcdClient {
@@ -41,25 +45,51 @@ impl EtcdClient {
             address: address.to_canonical(),
             is_tls: matches!(stream, MaybeTls::Right(_)),
             last_token: Mutex::default(),
+            open: OpenClient::default(),
         }
     }
 
     /// Returns the caller, and an error if it has no token with a valid signature.
     pub(super) fn identify(&self, headers: &HeaderMap) -> (Caller, Result<(), Status>) {
+        if self.security.is_securing && !self.has_credentials(headers) {
+            return (Caller::open(self.address, self.is_tls), Ok(()));
+        }
         let token = self.token(headers);
         let caller = Caller {
             address: self.address,
             is_tls: self.is_tls,
             token: token.as_ref().ok().cloned(),
+            is_open: false,
             audited: Mutex::default(),
             is_just_checked: AtomicBool::new(false),
         };
         (caller, token.map(drop))
     }
 
+    fn has_credentials(&self, headers: &HeaderMap) -> bool {
+        !matches!(self.certificate, CertificateAccess::Anonymous)
+            || token_header(headers).is_some_and(|it| mentions_token(it.as_bytes()))
+    }
+
+    /// Records a call that only `-securing` admits.
+    pub(super) fn report_open(&self, edge: &Edge, headers: &HeaderMap) {
+        self.open.report(edge, self.address, headers);
+    }
+
+    /// Returns true if a log-in with this password gets the answer of an open node.
+    pub(super) fn ignores_password(&self, password: &str) -> bool {
+        self.security.is_securing && !mentions_token(password.as_bytes())
+    }
+
+    /// Returns true if the client must use TLS for the other members. Clients take their endpoints
+    /// from the member list, so a plain client of a node with `-securing` needs plain addresses.
+    pub(super) fn needs_https(&self) -> bool {
+        self.is_tls || !self.security.is_securing
+    }
+
     fn token(&self, headers: &HeaderMap) -> Result<Arc<VerifiedToken>, Status> {
         self.check_private()?;
-        let Some(value) = headers.get("token").or_else(|| headers.get(AUTHORIZATION)) else {
+        let Some(value) = token_header(headers) else {
             return match &self.certificate {
                 CertificateAccess::Claims(token) | CertificateAccess::Listed(token) => {
                     Ok(token.clone())
@@ -97,6 +127,10 @@ impl EtcdClient {
             )),
         }
     }
+}
+
+fn token_header(headers: &HeaderMap) -> Option<&HeaderValue> {
+    headers.get("token").or_else(|| headers.get(AUTHORIZATION))
 }
 
 /// Completes in the last second of a listed certificate. Its connection must then be closed: a client

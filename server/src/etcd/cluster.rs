@@ -4,6 +4,7 @@ use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{MemberAddress, Role};
 use tonic::{Code, Status};
 
+use super::access::EtcdClient;
 use super::call::{EncodedReply, EtcdCall, header};
 use super::error;
 use super::messages::cluster::{
@@ -29,7 +30,8 @@ pub(super) async fn members(
     call: &EtcdCall,
     _request: EmptyRequest,
 ) -> Result<EncodedReply, Status> {
-    let scheme = if call.connection.client.is_some() {
+    let client = call.connection.client.as_ref();
+    let scheme = if client.is_some_and(EtcdClient::needs_https) {
         "https"
     } else {
         "http"
@@ -142,7 +144,7 @@ pub(super) fn auth_status(
     call.edge.authorize(Need::Status)?;
     call.reply(&AuthStatusResponse {
         header: present(call)?,
-        enabled: call.connection.client.is_some(),
+        enabled: call.edge.token().is_some(),
         auth_revision: 1,
     })
 }
@@ -153,7 +155,12 @@ pub(super) fn authenticate(
     request: &AuthenticateRequest,
 ) -> Result<EncodedReply, Status> {
     let open = || error::known(Code::FailedPrecondition, "authentication is not enabled");
-    let client = call.connection.client.as_ref().ok_or_else(open)?;
+    let client = call
+        .connection
+        .client
+        .as_ref()
+        .filter(|it| !it.ignores_password(&request.password))
+        .ok_or_else(open)?;
     client.check_private()?;
     let is_valid = client.verify(&request.password).is_ok_and(|token| {
         token.claims.name == request.name && call.edge.check_still_valid(&token).is_ok()

@@ -201,17 +201,20 @@ async fn answer_and_record(
         true => MethodRow::of_grpc(path),
         false => MethodRow::of_json(path),
     };
-    let (mut audit, mut identified) = (None, Ok(()));
+    let (mut audit, mut identified, mut is_open) = (None, Ok(()), true);
     if let Some(client) = &connection.client {
         let (caller, token) = client.identify(headers);
+        is_open = caller.is_open;
         edge = edge.with_caller(caller);
         audit = Some(AuditEntry::new(edge.clone(), &request));
-        identified = if row.is_some_and(MethodRow::needs_token) {
-            token
-        } else {
-            Ok(())
-        };
-    } else if row.is_some_and(|row| row.class != Method::Read) {
+        if row.is_some_and(MethodRow::needs_token) {
+            identified = token;
+        }
+        if is_open && row.map_or(path == "/metrics", MethodRow::needs_token) {
+            client.report_open(&edge, headers);
+        }
+    }
+    if is_open && row.is_some_and(|row| row.class != Method::Read) {
         edge.set_default_label(connection.label.of(headers));
     }
     let has_flag = |name| headers.get(name).is_some_and(|value| value == "true");

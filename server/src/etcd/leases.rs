@@ -118,7 +118,7 @@ pub(super) async fn time_to_live(
     if let Some(lease) = view.state.leases().get(id) {
         response.ttl = (lease.remaining_ms(view.state.log_time_ms()) / 1_000).cast_signed();
         response.granted_ttl = seconds(lease.ttl_ms);
-        if request.keys && !call.edge.may_use_lease(lease) {
+        if request.keys && !call.edge.may_use_lease(&view.state, id, lease) {
             return Err(error::denied());
         }
     }

@@ -15,9 +15,25 @@ pub(crate) struct Caller {
     pub(crate) is_tls: bool,
     /// A token with a valid signature. The gateway checks expiry and revocation.
     pub(crate) token: Option<Arc<VerifiedToken>>,
+    /// The request has no credentials, and `-securing` admits it as an open node would.
+    pub(crate) is_open: bool,
     /// The action to record in the audit log when the request ends.
     pub(crate) audited: Mutex<Option<String>>,
     /// True until the first permission check of a read whose token was just checked. Such a request
     /// has not waited for a body or for the node, so the token needs no second check.
     pub(crate) is_just_checked: AtomicBool,
+}
+
+impl Caller {
+    /// Returns a caller without credentials, whom `-securing` admits.
+    pub(crate) fn open(address: IpAddr, is_tls: bool) -> Self {
+        Self {
+            address,
+            is_tls,
+            token: None,
+            is_open: true,
+            audited: Mutex::default(),
+            is_just_checked: AtomicBool::new(false),
+        }
+    }
 }

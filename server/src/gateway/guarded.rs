@@ -19,7 +19,7 @@ impl Gateway {
         Self {
             shared: self.shared.clone(),
             caller: Some(Arc::new(caller)),
-            default_label: None,
+            default_label: self.default_label.clone(),
         }
     }
 
@@ -65,7 +65,9 @@ impl Gateway {
     /// Expiry and revocation are checked again, because the request may have waited a long time
     /// for its body or for the node to start.
     fn authorize_caller(&self, caller: &Caller, need: Need<'_>) -> Result<(), GatewayError> {
-        let token = caller.token.as_ref().ok_or(GatewayError::NoToken)?;
+        let Some(token) = &caller.token else {
+            return caller.is_open.then_some(()).ok_or(GatewayError::NoToken);
+        };
         if !caller.is_just_checked.swap(false, Ordering::Relaxed) {
             self.check_still_valid(token)?;
         }

@@ -1,17 +1,28 @@
 //! Who may renew a lease, revoke it and see its keys.
 //!
-//! The state machine compares a command's user with the lease's owner. It knows nothing of
-//! `-ownerless-lease-users`, which can differ between nodes. For those users and a lease without an
-//! owner, the gateway proposes the command without a user, as it does for `admin`.
+//! A lease from etcd, or from the time when the cluster was open, has no owner. It is open to those
+//! who may write its keys, and to `-ownerless-lease-users`. The state machine only compares a
+//! command's user with the owner. So for these callers the gateway proposes the command without a
+//! user, as it does for `admin`.
 
+use std::convert::identity;
 use std::sync::Arc;
 
 use conclave_shared::ReadLevel;
 use conclave_shared::api::access::Permission;
 
-use super::Gateway;
+use super::{Gateway, Need};
 use crate::node::{Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Lease, LeaseAccess, LeaseId, Op};
+use crate::state::{Lease, LeaseAccess, LeaseId, Op, State};
+
+/// What a caller wants of a lease without an owner.
+#[derive(Clone, Copy)]
+enum OwnerlessUse {
+    /// One writable key is enough: any writer can add a key, which must not make the lease expire.
+    Renewal,
+    /// Revoking the lease or seeing its keys. A lease without keys could be anybody's session.
+    AllKeys,
+}
 
 impl Gateway {
     /// Sets the names of `-ownerless-lease-users`. Later calls are ignored.
@@ -20,9 +31,9 @@ impl Gateway {
     }
 
     /// Returns true if the caller may see the keys of this lease.
-    pub(crate) fn may_use_lease(&self, lease: &Lease) -> bool {
+    pub(crate) fn may_use_lease(&self, state: &State, id: LeaseId, lease: &Lease) -> bool {
         lease.is_open_to(self.lease_user().as_deref())
-            || (lease.owner.is_none() && self.is_ownerless_lease_user())
+            || (lease.owner.is_none() && self.may_use_ownerless(state, id, OwnerlessUse::AllKeys))
     }
 
     /// Returns the caller's name; `None` if the caller may use every lease.
@@ -31,14 +42,29 @@ impl Gateway {
         (!claims.allows(Permission::Admin)).then(|| claims.name.as_str().into())
     }
 
-    fn is_ownerless_lease_user(&self) -> bool {
+    fn may_use_ownerless(&self, state: &State, id: LeaseId, purpose: OwnerlessUse) -> bool {
+        let Some(token) = self.token() else {
+            return false;
+        };
         let names = self.shared.ownerless_lease_users.get();
-        names
-            .zip(self.token())
-            .is_some_and(|(names, token)| names.contains(&token.claims.name))
+        if names.is_some_and(|names| names.contains(&token.claims.name)) {
+            return true;
+        }
+        let has_keys = state.lease_key_count(id) > 0;
+        let mut writable = state.lease_keys(id).map(|key| {
+            // Prefixes are text, so only the text at the start of a binary key can match.
+            let start = key.as_bytes().utf8_chunks().next();
+            Need::Write(start.map_or("", |it| it.valid()))
+                .check(&token.claims)
+                .is_ok()
+        });
+        match purpose {
+            OwnerlessUse::Renewal => !has_keys || writable.any(identity),
+            OwnerlessUse::AllKeys => has_keys && writable.all(identity),
+        }
     }
 
-    /// Returns the access with which to propose a renewal or a revocation.
+    /// Returns the access with which to propose a renewal.
     pub(super) async fn lease_access(
         &self,
         node: &Node,
@@ -46,8 +72,8 @@ impl Gateway {
     ) -> Result<LeaseAccess, ServiceError> {
         let mut user = self.lease_user();
         if user.is_some()
-            && self.is_ownerless_lease_user()
-            && Box::pin(is_ownerless(node, id)).await?
+            && !node.has_owned_lease(id)
+            && Box::pin(self.acts_as_owner(node, id, OwnerlessUse::Renewal)).await? == Some(true)
         {
             user = None;
         }
@@ -62,28 +88,37 @@ impl Gateway {
         id: LeaseId,
         request: &WriteRequest,
     ) -> Result<Op, ServiceError> {
-        let access = self.lease_access(node, id).await?;
-        let without_user = Op::RevokeLease(LeaseAccess { id, user: None });
-        if self.is_ownerless_lease_user()
-            && let Some(request_id) = &request.request_id
-            && let Some(first) = node.request_outcome(request_id).await?.value
-            && first.is_for(&without_user, request.guard.as_ref())
-        {
-            return Ok(without_user);
+        let revocation = |user| Op::RevokeLease(LeaseAccess { id, user });
+        let user = self.lease_user();
+        if user.is_none() || node.has_owned_lease(id) {
+            return Ok(revocation(user));
         }
-        Ok(Op::RevokeLease(access))
+        let acts = self.acts_as_owner(node, id, OwnerlessUse::AllKeys).await?;
+        let is_without_user = match (acts, &request.request_id) {
+            (None, Some(request_id)) => {
+                let first = node.request_outcome(request_id).await?.value;
+                first.is_some_and(|it| it.is_for(&revocation(None), request.guard.as_ref()))
+            }
+            _ => acts == Some(true),
+        };
+        Ok(revocation(user.filter(|_| !is_without_user)))
     }
-}
 
-/// Only a consistent read may say yes: a follower that is behind can still have the lease after
-/// its id has passed to an owner. A wrong no gives nothing away, so an owned lease needs no such read.
-async fn is_ownerless(node: &Node, id: LeaseId) -> Result<bool, ServiceError> {
-    let has_owner = |level| async move {
-        let view = node.view(&ReadOptions::level(level)).await?.value;
-        Ok::<_, ServiceError>(view.state.leases().get(id).map(|it| it.owner.is_some()))
-    };
-    if matches!(has_owner(ReadLevel::Stale).await, Ok(Some(true))) {
-        return Ok(false);
+    /// Returns whether the lease has no owner and is open to the caller; `None` if it does not exist.
+    ///
+    /// Only a consistent read may say yes: a follower that is behind can still have the lease after
+    /// its id has passed to an owner. A wrong no gives nothing away, so an owned lease needs no such read.
+    async fn acts_as_owner(
+        &self,
+        node: &Node,
+        id: LeaseId,
+        purpose: OwnerlessUse,
+    ) -> Result<Option<bool>, ServiceError> {
+        let view = node
+            .view(&ReadOptions::level(ReadLevel::Consistent))
+            .await?
+            .value;
+        let lease = view.state.leases().get(id);
+        Ok(lease.map(|it| it.owner.is_none() && self.may_use_ownerless(&view.state, id, purpose)))
     }
-    Ok(has_owner(ReadLevel::Consistent).await? == Some(false))
 }

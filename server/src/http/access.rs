@@ -18,8 +18,8 @@ use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
 use crate::mutants::{self, Mutant};
-use crate::security::{NodeSecurity, TokenCache};
-use crate::serving::Edge;
+use crate::security::{NodeSecurity, TokenCache, mentions_token};
+use crate::serving::{Edge, OpenClient};
 
 /// How often an open connection checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);
@@ -32,6 +32,7 @@ pub(crate) struct SecuredClient {
     is_tls: bool,
     /// Holds the token of the latest request, if that token was accepted.
     token: Mutex<TokenCache>,
+    open: OpenClient,
 }
 
 impl SecuredClient {
@@ -41,6 +42,7 @@ impl SecuredClient {
             address: address.to_canonical(),
             is_tls,
             token: Mutex::default(),
+            open: OpenClient::default(),
         }
     }
 
@@ -54,6 +56,20 @@ impl SecuredClient {
     pub(crate) fn identify(&self, edge: &Edge, request: &Request) -> (Caller, Option<Failure>) {
         let runs_at_once = request.method() == Method::GET && edge.is_attached();
         let mut cache = self.token.lock();
+        let has_token = || {
+            request
+                .headers()
+                .get_all(AUTHORIZATION)
+                .iter()
+                .any(|it| mentions_token(it.as_bytes()))
+        };
+        if self.security.is_securing && !has_token() {
+            *cache = TokenCache::default();
+            if !ROUTER.is_public(request) {
+                self.open.report(edge, self.address, request.headers());
+            }
+            return (Caller::open(self.address, self.is_tls), None);
+        }
         let verified = match self.is_private() {
             true => bearer(request.headers()).and_then(|text| {
                 cache
@@ -77,6 +93,7 @@ impl SecuredClient {
                 address: self.address,
                 is_tls: self.is_tls,
                 token,
+                is_open: false,
                 audited: Mutex::default(),
                 is_just_checked: AtomicBool::new(runs_at_once && refusal.is_none()),
             },
@@ -88,7 +105,11 @@ impl SecuredClient {
     pub(crate) fn redirect_to_https(&self, edge: &Edge, request: &Request) -> Option<Response> {
         let uri = request.uri();
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-        if self.is_private() || !is_read || ROUTER.class_of(uri.path()) != Route::Dashboard {
+        if self.is_private()
+            || self.security.is_securing
+            || !is_read
+            || ROUTER.class_of(uri.path()) != Route::Dashboard
+        {
             return None;
         }
         let location = https_origin(edge, request.headers()) + uri.path_and_query()?.as_str();

@@ -71,8 +71,10 @@ pub struct NodeOptions {
     pub ui_build: &'static str,
     /// The `-read-only` flag. Used here only for the status; the HTTP layer enforces it.
     pub read_only: bool,
-    /// The ID of the secret on a secured node.
-    pub secret_id: Option<String>,
+    /// The IDs of the secrets; empty on an open node.
+    pub secret_ids: Vec<String>,
+    /// Shown in the status: the node has a secret, and still admits everybody.
+    pub is_securing: bool,
     /// Shown in the status: the node is open, and other machines can reach it.
     pub is_exposed: bool,
     pub metrics: Metrics,

@@ -8,6 +8,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::Path;
 
+use conclave_shared::api::access::SecurityMode;
 use rcgen::{
     CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
     PKCS_ECDSA_P256_SHA256, date_time_ymd,
@@ -24,6 +25,9 @@ use super::{Secret, crypto};
 /// freely.
 pub(super) const INTERNAL_NAME: &str = "conclave.internal";
 pub(super) const FILE: &str = "certificate";
+/// The file has this line while the node runs with `-securing`. Earlier versions would refuse a data
+/// directory with a further file.
+const SECURING_LINE: &str = "# securing\n";
 
 /// Returns the names for a node's certificate: `hosts`, the loopback names and `conclave.internal`.
 pub fn certificate_names<'a>(hosts: impl IntoIterator<Item = &'a str>) -> BTreeSet<String> {
@@ -117,27 +121,38 @@ pub(super) fn load_or_issue(
     secret: &Secret,
     names: &BTreeSet<String>,
     directory: Option<&Path>,
+    mode: SecurityMode,
 ) -> io::Result<KeyAndCertificate> {
     let Some(path) = directory.map(|directory| directory.join(FILE)) else {
         return issue(secret, names);
     };
     let listed = Vec::from_iter(names.iter().map(String::as_str)).join(" ");
     let first_line = format!("# secret {}, names {listed}\n", secret.id());
-    if let Ok(text) = files::read_text(&path)
-        && text.starts_with(&first_line)
-        && let Ok(pair) = KeyAndCertificate::from_pem(&text)
-        && verified(secret, &pair).is_ok()
-    {
-        return Ok(pair);
-    }
-    let pair = issue(secret, names)?;
-    if let Err(error) = files::replace_private(&path, (first_line + &pair.to_pem()).as_bytes()) {
+    let text = files::read_text(&path).unwrap_or_default();
+    let is_securing = mode == SecurityMode::Securing;
+    let stored = KeyAndCertificate::from_pem(&text)
+        .ok()
+        .filter(|pair| text.starts_with(&first_line) && verified(secret, pair).is_ok());
+    let pair = match stored {
+        Some(pair) if text.contains(SECURING_LINE) == is_securing => return Ok(pair),
+        Some(pair) => pair,
+        None => issue(secret, names)?,
+    };
+    let text = first_line + if is_securing { SECURING_LINE } else { "" } + &pair.to_pem();
+    if let Err(error) = files::replace_private(&path, text.as_bytes()) {
         tracing::warn!(
             "cannot write `{}`: {error}; this node will have a new certificate after a restart",
             path.display()
         );
     }
     Ok(pair)
+}
+
+/// Returns true if the node of this data directory last ran with a secret and without `-securing`.
+#[must_use]
+pub fn was_secured(directory: &Path) -> bool {
+    let path = directory.join(FILE);
+    path.exists() && !files::read_text(&path).is_ok_and(|text| text.contains(SECURING_LINE))
 }
 
 /// Returns true when a certificate is valid for a host name or an IP address.

@@ -27,13 +27,13 @@ impl Credentials {
     /// Returns the credentials with which a node calls the others.
     #[must_use]
     pub fn root(secret: &Secret) -> Self {
-        let roots = crypto::trusting([secret.certificate().clone()]);
+        let roots = crypto::trusting(secret.trusted());
         let mut config = tls::client(roots).with_no_client_auth();
         config.alpn_protocols = vec![tls::HTTP.to_vec()];
         Self {
             token: secret.token_key().root(),
             config: Arc::new(config),
-            source: format!("this node, which has {}", secret.id()),
+            source: format!("this node, which has {}", secret.ids().join(" and ")),
         }
     }
 

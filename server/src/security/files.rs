@@ -77,7 +77,6 @@ pub(super) fn is_world_readable(path: &Path) -> bool {
 }
 
 /// A certificate with its private key. It has no `Debug`, so that the key cannot reach a log.
-#[derive(PartialEq, Eq)]
 pub(super) struct KeyAndCertificate {
     pub(super) certificate: CertificateDer<'static>,
     pub(super) key: PrivatePkcs8KeyDer<'static>,
@@ -102,6 +101,22 @@ impl KeyAndCertificate {
     pub(super) fn to_pem(&self) -> String {
         self.certificate_pem() + &pem("PRIVATE KEY", self.key.secret_pkcs8_der())
     }
+}
+
+/// Splits PEM text into at least one part, each with at most one certificate and one key. Joined
+/// files may lack the line break between them, or have a byte order mark there.
+pub(super) fn split_pairs(text: &str) -> Vec<String> {
+    const BEGIN: &str = "-----BEGIN ";
+    let (mut parts, mut part) = (Vec::new(), String::new());
+    for block in text.replace('\u{feff}', "").split(BEGIN).skip(1) {
+        let label = block.split('-').next().unwrap_or_default();
+        if part.contains(&format!("{BEGIN}{label}")) {
+            parts.push(std::mem::take(&mut part));
+        }
+        part.extend([BEGIN, block, "\n"]);
+    }
+    parts.push(part);
+    parts
 }
 
 fn pem(label: &str, der: &[u8]) -> String {

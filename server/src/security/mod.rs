@@ -21,7 +21,7 @@ mod tls;
 mod token;
 
 pub use authority::AuthorityFile;
-pub use certificate::{certificate_names, missing_from_certificate};
+pub use certificate::{certificate_names, missing_from_certificate, was_secured};
 pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
 pub use etcd_tls::EtcdTls;
@@ -29,7 +29,9 @@ pub use files::{keep_new_files_private, read_text};
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
 pub use secret::{SECRET_FILE, Secret};
 pub use tls::{
-    MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch, socket_of,
-    starts_with_tls,
+    MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
+    name_refused_secret, socket_of, starts_with_tls,
 };
-pub use token::{TokenCache, TokenKey, TokenText, VerifiedToken, revocation_key, token_name};
+pub use token::{
+    TokenCache, TokenKey, TokenText, VerifiedToken, mentions_token, revocation_key, token_name,
+};

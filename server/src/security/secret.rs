@@ -1,4 +1,5 @@
-//! The cluster secret: a PEM file with a CA certificate and its private key.
+//! The cluster secret: a PEM file with a CA certificate and its private key. While the secret is
+//! being changed, the file holds several: all are trusted, and the first one signs.
 //!
 //! The CA certificate is stored instead of being regenerated from the key, because Firefox refuses
 //! two different certificates for one CA.
@@ -17,12 +18,18 @@ use super::token::TokenKey;
 
 /// The name of the secret's file in a data directory.
 pub const SECRET_FILE: &str = "secret";
+/// Maximum number of secrets in one file.
+const SECRETS: usize = 8;
 
 /// The cluster's certificate authority. Whoever has it can run a node and create tokens.
 pub struct Secret {
     id: String,
     pair: KeyAndCertificate,
     pub(super) issuer: Issuer<'static, KeyPair>,
+    /// The further secrets of the file, which are trusted but sign nothing.
+    others: Vec<Self>,
+    /// The ID of a secret that the file has more than once.
+    repeated: Option<String>,
 }
 
 impl fmt::Debug for Secret {
@@ -51,13 +58,38 @@ impl Secret {
         })
     }
 
-    /// Reads a secret from a file or a pipe.
+    /// Reads the secrets of a file or a pipe.
     ///
     /// # Errors
     ///
-    /// The file cannot be read or is not a secret. The message never quotes the content.
+    /// The file cannot be read or any part of it is not a secret.
+    /// The message never quotes the content.
     pub fn read(path: &Path) -> io::Result<Self> {
-        Self::new(KeyAndCertificate::from_pem(&files::read_text(path)?)?)
+        let text = files::read_text(path)?;
+        let parts = files::split_pairs(&text);
+        let count = parts.len();
+        if count > SECRETS {
+            return Err(invalid(&format!(
+                "the file has {count} parts, and may hold at most {SECRETS} secrets"
+            )));
+        }
+        let parse = |index: usize| {
+            let parsed = KeyAndCertificate::from_pem(&parts[index]).and_then(Self::new);
+            parsed.map_err(|error| match count {
+                1 => error,
+                _ => invalid(&format!("secret {} of {count}: {error}", index + 1)),
+            })
+        };
+        let mut secret = parse(0)?;
+        for index in 1..count {
+            let other = parse(index)?;
+            if secret.trusts(&other.id) {
+                secret.repeated = Some(other.id);
+            } else {
+                secret.others.push(other);
+            }
+        }
+        Ok(secret)
     }
 
     fn new(pair: KeyAndCertificate) -> io::Result<Self> {
@@ -68,6 +100,8 @@ impl Secret {
             issuer: Issuer::new(authority(&id), key),
             id,
             pair,
+            others: Vec::new(),
+            repeated: None,
         };
         // Signing and verifying one certificate proves that the key and the CA certificate belong
         // together.
@@ -110,12 +144,21 @@ impl Secret {
         for path in paths {
             let shown = path.display();
             match Self::read(path) {
+                // The file may be meant to remove a secret, which must not stay valid unnoticed.
+                Ok(secret) if !problems.is_empty() && !secret.others.is_empty() => {
+                    problems.push(format!("the secret is being changed, so repair that file, or start without -secret to use `{shown}`"));
+                }
                 Ok(secret) => {
                     warnings.extend(
                         problems
                             .iter()
                             .map(|problem| format!("{problem}; using `{shown}`")),
                     );
+                    warnings.extend(secret.repetition_warning(path));
+                    let previous = stored.as_deref().filter(|it| *it != path);
+                    if let Some(Ok(previous)) = previous.map(Self::read) {
+                        warnings.extend(secret.change_warning(&previous, path));
+                    }
                     return Ok(Some(secret));
                 }
                 Err(error) => problems.push(format!("cannot read the secret `{shown}`: {error}")),
@@ -138,13 +181,47 @@ impl Secret {
         }
     }
 
+    /// Returns a warning if the file at `path`, from which this was read, has a secret twice.
+    #[must_use]
+    pub fn repetition_warning(&self, path: &Path) -> Option<String> {
+        Some(format!(
+            "`{}` has the secret {} more than once: to change the secret, join the old file and a new one from conclave secret create",
+            path.display(),
+            self.repeated.as_ref()?
+        ))
+    }
+
+    /// Returns a warning if this node could not talk to members that still have `previous`. That is no
+    /// error, because all nodes may have been stopped for the change.
+    fn change_warning(&self, previous: &Self, path: &Path) -> Option<String> {
+        let problem = if !self.trusts(&previous.id) {
+            format!(
+                "lacks the secret {}, which has signed until now",
+                previous.id
+            )
+        } else if !previous.trusts(&self.id) {
+            format!(
+                "begins with the secret {}, which was not trusted until now",
+                self.id
+            )
+        } else {
+            return None;
+        };
+        Some(format!(
+            "`{}` {problem}, so this node cannot talk to members that have not changed. Unless you \
+         change all nodes at once, the file is out of date or a round was skipped: the rounds \
+         are OLD NEW, then NEW OLD, then NEW",
+            path.display()
+        ))
+    }
+
     /// Writes the secret to a new file that only its owner can read.
     ///
     /// # Errors
     ///
     /// The file exists or cannot be written.
     pub fn write_new(&self, path: &Path) -> io::Result<()> {
-        files::create_private(path, self.pair.to_pem().as_bytes())
+        files::create_private(path, self.to_pem().as_bytes())
     }
 
     /// Stores the secret in a data directory. A different secret that was there is kept as
@@ -155,7 +232,7 @@ impl Secret {
     /// The disk fails.
     pub fn store_in(&self, directory: &Path) -> io::Result<()> {
         let path = directory.join(SECRET_FILE);
-        if Self::read(&path).is_ok_and(|stored| stored.pair == self.pair) {
+        if Self::read(&path).is_ok_and(|stored| stored.to_pem() == self.to_pem()) {
             return Ok(());
         }
         // Copy the old secret instead of renaming it. A crash after a rename would leave no secret
@@ -172,19 +249,41 @@ impl Secret {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
-        files::replace_private(&path, self.pair.to_pem().as_bytes())
+        files::replace_private(&path, self.to_pem().as_bytes())
     }
 
-    /// Returns the public ID that logs and the status show.
+    fn all(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.others)
+    }
+
+    fn to_pem(&self) -> String {
+        self.all().map(|it| it.pair.to_pem()).collect()
+    }
+
+    fn trusts(&self, id: &str) -> bool {
+        self.all().any(|it| it.id == id)
+    }
+
+    /// Returns the public IDs of all secrets, in the order of the file.
+    #[must_use]
+    pub fn ids(&self) -> Vec<String> {
+        self.all().map(|it| it.id.clone()).collect()
+    }
+
+    /// Returns the public ID of the secret that signs.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Returns the CA certificate that clients must trust.
+    /// Returns the CA certificates that clients must trust.
     #[must_use]
     pub fn certificate_pem(&self) -> String {
-        self.pair.certificate_pem()
+        self.all().map(|it| it.pair.certificate_pem()).collect()
+    }
+
+    pub(super) fn trusted(&self) -> impl Iterator<Item = CertificateDer<'static>> {
+        self.all().map(|it| it.pair.certificate.clone())
     }
 
     pub(super) const fn certificate(&self) -> &CertificateDer<'static> {
@@ -194,7 +293,8 @@ impl Secret {
     /// Returns the key that signs and verifies tokens.
     #[must_use]
     pub fn token_key(&self) -> TokenKey {
-        TokenKey::derive(self.pair.key.secret_pkcs8_der())
+        let others = self.others.iter().map(|it| it.pair.key.secret_pkcs8_der());
+        TokenKey::derive(self.pair.key.secret_pkcs8_der(), others)
     }
 }
 

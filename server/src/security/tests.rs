@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use conclave_shared::api::access::{Permission, TokenClaims};
+use conclave_shared::api::access::{Permission, SecurityMode, TokenClaims};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
@@ -20,7 +20,7 @@ fn claims(allow: Vec<Permission>) -> TokenClaims {
 /// Python's `hmac`.
 #[test]
 fn the_token_format_is_stable() {
-    let token = TokenKey::derive(b"key")
+    let token = TokenKey::derive(b"key", std::iter::empty())
         .sign(&claims(vec![Permission::Status]))
         .unwrap();
     assert_eq!(
@@ -138,7 +138,7 @@ fn a_certificate_changes_only_with_its_names_or_its_secret() {
     let [one, other] = [(); 2].map(|()| Secret::generate().unwrap());
     let load = |secret, hosts: &[&str]| {
         let names = certificate_names(hosts.iter().copied());
-        certificate::load_or_issue(secret, &names, Some(folder.path()))
+        certificate::load_or_issue(secret, &names, Some(folder.path()), SecurityMode::Secured)
             .unwrap()
             .certificate
     };
@@ -176,7 +176,7 @@ fn a_certificate_changes_only_with_its_names_or_its_secret() {
 async fn the_raft_port_needs_a_certificate_of_the_same_secret() {
     let [secret, other] = [(); 2].map(|()| Secret::generate().unwrap());
     let names = certificate_names([]);
-    let node = NodeSecurity::new(&secret, &names, None).unwrap();
+    let node = NodeSecurity::new(&secret, &names, None, SecurityMode::Secured).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     for (pair, is_accepted) in [
@@ -208,7 +208,13 @@ async fn nodes_connect_with_x25519_also_with_a_p384_secret() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     for secret in [Secret::generate(), Secret::with_key(&p384)] {
-        let node = NodeSecurity::new(&secret.unwrap(), &certificate_names([]), None).unwrap();
+        let node = NodeSecurity::new(
+            &secret.unwrap(),
+            &certificate_names([]),
+            None,
+            SecurityMode::Secured,
+        )
+        .unwrap();
         let dialled = TcpStream::connect(address).await.unwrap();
         let accepted = node.accept_peer(listener.accept().await.unwrap().0, address.ip());
         let (_client, accepted) = tokio::join!(node.connect_peer(dialled, ""), accepted);

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fmt, io};
 
+use conclave_shared::api::access::SecurityMode;
 use parking_lot::Mutex;
 use rustls::client::{Resumption, WantsClientCert};
 use rustls::server::danger::ClientCertVerifier;
@@ -69,7 +70,10 @@ pub async fn starts_with_tls(stream: &TcpStream) -> io::Result<bool> {
 
 /// The keys and TLS settings of a secured node.
 pub struct NodeSecurity {
-    pub secret_id: String,
+    /// The first one signs.
+    pub secret_ids: Vec<String>,
+    /// The node also admits peers and clients without credentials.
+    pub is_securing: bool,
     pub token_key: TokenKey,
     /// For this node's HTTPS requests to other nodes.
     pub credentials: Credentials,
@@ -102,12 +106,13 @@ impl NodeSecurity {
         secret: &Secret,
         names: &BTreeSet<String>,
         directory: Option<&Path>,
+        mode: SecurityMode,
     ) -> io::Result<Self> {
-        let pair = certificate::load_or_issue(secret, names, directory)?;
+        let pair = certificate::load_or_issue(secret, names, directory, mode)?;
         let own = Arc::new(certificate::verified(secret, &pair).map_err(io::Error::other)?);
         let choice = Arc::new(CertificateChoice::new(own.clone()));
         let own = Arc::new(SingleCertAndKey::from(own));
-        let roots = trusting([secret.certificate().clone()]);
+        let roots = trusting(secret.trusted());
         let server = |versions| {
             ServerConfig::builder_with_provider(provider())
                 .with_protocol_versions(versions)
@@ -139,7 +144,8 @@ impl NodeSecurity {
         peer_client.resumption = Resumption::disabled();
 
         Ok(Self {
-            secret_id: secret.id().to_owned(),
+            secret_ids: secret.ids(),
+            is_securing: mode == SecurityMode::Securing,
             token_key: secret.token_key(),
             credentials: Credentials::root(secret),
             certificate: pair.certificate,
@@ -166,9 +172,9 @@ impl NodeSecurity {
         mut authority: AuthorityFile,
         names: Vec<AllowedName>,
     ) -> io::Result<()> {
-        authority.0.push(secret.certificate().clone());
+        authority.0.extend(secret.trusted());
         self.etcd = etcd_server(AuthorityVerifier::for_clients(authority)?, &self.choice)?;
-        let secret = AuthorityVerifier::new(AuthorityFile(vec![secret.certificate().clone()]))?;
+        let secret = AuthorityVerifier::new(AuthorityFile(secret.trusted().collect()))?;
         self.listed = Some(ListedClients { secret, names });
         Ok(())
     }
@@ -210,6 +216,17 @@ impl NodeSecurity {
         address: &str,
     ) -> io::Result<MaybeTls<TcpStream>> {
         connect(&self.peer_client, stream, address, &self.holder()).await
+    }
+
+    /// Returns true if this node must dial again without TLS after this failure of a handshake. An
+    /// open node answers without TLS; before 0.2.0, it closed the connection.
+    #[must_use]
+    pub fn falls_back_after(&self, error: &io::Error) -> bool {
+        use io::ErrorKind::{ConnectionReset, UnexpectedEof};
+        let cause = error.get_ref().and_then(|it| it.downcast_ref());
+        self.is_securing
+            && (matches!(cause, Some(SecretMismatch::Open(_)))
+                || matches!(error.kind(), ConnectionReset | UnexpectedEof))
     }
 
     /// Performs the TLS handshake on the Raft port.
@@ -312,7 +329,7 @@ impl NodeSecurity {
     }
 
     fn holder(&self) -> String {
-        format!("this node, which has {}", self.secret_id)
+        format!("this node, which has {}", self.secret_ids.join(" and "))
     }
 
     fn report_other_secret(&self, error: &io::Error, from: IpAddr) {
@@ -362,8 +379,16 @@ pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsC
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct SecretMismatch(String);
+enum SecretMismatch {
+    #[error("{0} has another secret than {1}")]
+    Other(String, String),
+    #[error("{0} has no secret: it answered without TLS")]
+    Open(String),
+    #[error(
+        "{0} does not trust the first secret of this node: add a new secret on every node before you put it first"
+    )]
+    NotTrusted(String),
+}
 
 /// Performs a client's handshake. `holder` describes the caller's own secret in error messages.
 pub(super) async fn connect(
@@ -377,16 +402,28 @@ pub(super) async fn connect(
         Ok(stream) => return Ok(Either::Right(Box::new(stream.into()))),
         Err(error) => error,
     };
-    let text = match tls_error(&error) {
+    let mismatch = match tls_error(&error) {
         Some(rustls::Error::InvalidCertificate(_)) => {
-            format!("{address} has another secret than {holder}")
+            SecretMismatch::Other(address.to_owned(), holder.to_owned())
         }
         Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            format!("{address} has no secret: it answered without TLS")
+            SecretMismatch::Open(address.to_owned())
         }
         _ => return Err(error),
     };
-    Err(io::Error::other(SecretMismatch(text)))
+    Err(io::Error::other(mismatch))
+}
+
+/// Explains the error of a connection's first read. In TLS 1.3, only that read tells the caller that
+/// its own certificate was refused.
+#[must_use]
+pub fn name_refused_secret(error: io::Error, address: &str) -> io::Error {
+    match tls_error(&error) {
+        Some(rustls::Error::AlertReceived(AlertDescription::UnknownCA)) => {
+            io::Error::other(SecretMismatch::NotTrusted(address.to_owned()))
+        }
+        _ => error,
+    }
 }
 
 /// Returns true when a handshake failed because the other node has another secret or none. A retry

@@ -68,17 +68,35 @@ pub struct VerifiedToken {
     pub revocation_key: Option<String>,
 }
 
-/// The HMAC key for tokens.
+/// Returns true if a header or password is meant as a token, valid or not. Open nodes ignore other
+/// credentials, such as those for a proxy, so a node with `-securing` must ignore them too.
+#[must_use]
+pub fn mentions_token(text: &[u8]) -> bool {
+    text.split(u8::is_ascii_whitespace)
+        .any(|word| word.starts_with(TOKEN_PREFIX.as_bytes()))
+}
+
+/// The HMAC keys for tokens, one for each secret.
 #[derive(Debug)]
-pub struct TokenKey(hmac::Key);
+pub struct TokenKey {
+    signing: hmac::Key,
+    others: Vec<hmac::Key>,
+}
 
 impl TokenKey {
-    pub(super) fn derive(private_key: &[u8]) -> Self {
-        let derived = hmac::sign(
-            &hmac::Key::new(hmac::HMAC_SHA256, private_key),
-            b"conclave token",
-        );
-        Self(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
+    /// Derives the keys from the private keys of the secrets.
+    pub(super) fn derive<'a>(signing: &'a [u8], others: impl Iterator<Item = &'a [u8]>) -> Self {
+        let derive = |private_key| {
+            let derived = hmac::sign(
+                &hmac::Key::new(hmac::HMAC_SHA256, private_key),
+                b"conclave token",
+            );
+            hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref())
+        };
+        Self {
+            signing: derive(signing),
+            others: others.map(derive).collect(),
+        }
     }
 
     /// Creates a token.
@@ -104,7 +122,7 @@ impl TokenKey {
 
     pub(super) fn sign_json(&self, json: &[u8]) -> TokenText {
         let signed = format!("{TOKEN_PREFIX}{}", BASE64.encode(json));
-        let signature = BASE64.encode(hmac::sign(&self.0, signed.as_bytes()));
+        let signature = BASE64.encode(hmac::sign(&self.signing, signed.as_bytes()));
         TokenText(format!("{signed}.{signature}"))
     }
 
@@ -127,9 +145,10 @@ impl TokenKey {
             .ok_or(MALFORMED)?;
         let payload = signed.strip_prefix(TOKEN_PREFIX).ok_or(MALFORMED)?;
         let signature = BASE64.decode(signature).or(Err(MALFORMED))?;
-        hmac::verify(&self.0, signed.as_bytes(), &signature).or(Err(
-            "the token is invalid: it was changed, or made with another secret",
-        ))?;
+        let mut keys = std::iter::once(&self.signing).chain(&self.others);
+        if !keys.any(|key| hmac::verify(key, signed.as_bytes(), &signature).is_ok()) {
+            return Err("the token is invalid: it was changed, or made with another secret");
+        }
         let json = BASE64.decode(payload).or(Err(MALFORMED))?;
         VerifiedToken::of_signed(&json)
     }

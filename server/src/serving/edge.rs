@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 
 use super::audit::RefusalLog;
 use super::budget::RequestBudget;
+use super::open_clients::OpenClientLog;
 use super::options::HttpOptions;
 use crate::gateway::{Caller, Gateway};
 use crate::metrics::Metrics;
@@ -26,6 +27,7 @@ struct EdgeInner {
     metrics: Metrics,
     budget: RequestBudget,
     refusals: RefusalLog,
+    open_clients: OpenClientLog,
     /// The free connection slots of all client ports.
     connection_slots: Arc<Semaphore>,
 }
@@ -61,6 +63,7 @@ impl Edge {
             http_address,
             metrics,
             refusals: RefusalLog::default(),
+            open_clients: OpenClientLog::default(),
         });
         Self { gateway, shared }
     }
@@ -104,6 +107,10 @@ impl Edge {
 
     pub(super) fn connection_slots(&self) -> &Arc<Semaphore> {
         &self.shared.connection_slots
+    }
+
+    pub(super) fn open_clients(&self) -> &OpenClientLog {
+        &self.shared.open_clients
     }
 
     pub(crate) fn refusals(&self) -> &RefusalLog {

@@ -114,7 +114,7 @@ impl TokenClaims {
 pub enum SecurityMode {
     /// The node has no secret and serves everybody.
     Open,
-    /// Reserved for a node that has a secret but still serves clients without a token.
+    /// The node has a secret, but still admits nodes and clients without credentials.
     Securing,
     /// Other nodes need the secret, and clients need a token.
     Secured,

@@ -97,16 +97,22 @@ async fn keys_and_leases_move_and_old_revisions_are_compacted() {
 }
 
 #[tokio::test]
-async fn only_the_named_users_get_leases_without_an_owner() {
+async fn only_named_users_and_writers_of_the_keys_get_leases_without_an_owner() {
     let (source, mut served) = (ServedCluster::single().await, secured().await);
     for id in [1, 2] {
         grant(&mut source.client(0), id).await;
+    }
+    for key in [b"a/1", b"b/\xff"] {
+        source
+            .client(0)
+            .ok("kv/put", &json!({"key": encode(key), "lease": 1}))
+            .await;
     }
     back_up(served.cluster.folder(), &source.addresses[0], 0).await;
     served.cluster[0].add_args(["-ownerless-lease-users", "named,reader"]);
     restore(&mut served.cluster).await;
     let [mut named, mut other, mut reader] =
-        ["named write:a/", "other write:a/", "reader read:"].map(|it| client(&served, it));
+        ["named write:c/", "other write:c/", "reader read:"].map(|it| client(&served, it));
     let (lease, denied) = (json!({"ID": 1, "keys": true}), (7, "permission denied"));
     let renew = async |user: &JsonClient| {
         user.stream("lease/keepalive", &[json!({"ID": 1})])
@@ -121,6 +127,15 @@ async fn only_the_named_users_get_leases_without_an_owner() {
     };
     assert_refused(&mut other).await;
     reader.refused("lease/revoke", &lease, denied).await;
+    let mut partial = client(&served, "partial write:a/");
+    assert_eq!(renew(&partial).await["TTL"], "600");
+    partial.refused("lease/revoke", &lease, denied).await;
+    partial
+        .refused("lease/revoke", &json!({"ID": 2}), denied)
+        .await;
+    let mut writer = client(&served, "writer write:a/ write:b/");
+    assert_eq!(renew(&writer).await["TTL"], "600");
+    writer.ok("lease/timetolive", &lease).await;
     assert_eq!(renew(&named).await["TTL"], "600");
     named.ok("lease/timetolive", &lease).await;
     named.ok("lease/revoke", &lease).await;

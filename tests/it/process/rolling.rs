@@ -296,11 +296,44 @@ async fn versions_found_a_cluster(earlier: &Path) {
     }
 }
 
+/// The upgrade also gives each node a secret and `-securing`, and every node leads in each mixture.
+/// Then one node goes back to the earlier server, as docs/security.md describes.
+async fn securing_works_beside_open_nodes(earlier: &Path) {
+    let mut cluster = Cluster::builder().binary(Some(earlier)).start().await;
+    let file = cluster.folder().join("secret").display().to_string();
+    run_node(&["secret", "create", &file], &[], READY_WITHIN).await;
+    let writers = Writers::start(&cluster.addresses(), CLIENTS);
+    for node in 0..NODES {
+        cluster[node].add_args(["-secret", &file, "-securing"]);
+        restart(&mut cluster, node, None).await;
+        assert_eq!(cluster[node].status().await["security"], "securing");
+        for target in 0..NODES {
+            transfer(&cluster, target).await;
+            settle(&cluster, &writers).await;
+        }
+    }
+    for name in ["secret", "certificate"] {
+        std::fs::remove_file(cluster[0].data_dir().join(name)).expect("the file exists");
+    }
+    let usual = cluster[0].usual_args();
+    cluster[0].set_args(usual);
+    let back = downgrade(&mut cluster, 0, Some(earlier)).await;
+    let log = writers.stop().await;
+    for node in &cluster.nodes()[1..] {
+        log.assert_kept(node, "consistent").await;
+    }
+    measured(&format!(
+        "upgrade with -securing: 0 of {} acknowledged writes lost; the way back: {back}",
+        log.acknowledged()
+    ));
+}
+
 #[tokio::test]
 async fn a_rolling_restart_loses_nothing() {
     let earlier = settings::earlier_binary();
     let earlier = earlier.as_deref();
     if let Some(server) = earlier {
+        securing_works_beside_open_nodes(server).await;
         versions_found_a_cluster(server).await;
         versions_discover_each_other(server).await;
         for order in [

@@ -18,6 +18,16 @@ async fn flags_and_the_directory_decide_whether_a_node_is_secured() {
 }
 
 #[tokio::test]
+async fn an_open_cluster_is_secured_without_a_failed_write() {
+    run("security/securing.sh").await;
+}
+
+#[tokio::test]
+async fn the_secret_changes_without_a_failed_write() {
+    run("security/new-secret.sh").await;
+}
+
+#[tokio::test]
 async fn clients_see_a_company_certificate_and_its_renewal() {
     run("security/certificate.sh").await;
 }

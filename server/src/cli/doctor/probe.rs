@@ -8,7 +8,12 @@ use crate::config::HostPort;
 use crate::security::Secret;
 
 /// Logs in with the node's secret, if it has one.
-pub(super) struct MemberProbe(pub(super) Option<Box<Secret>>);
+#[derive(Default)]
+pub(super) struct MemberProbe {
+    pub(super) secret: Option<Box<Secret>>,
+    /// The node also works with open members.
+    pub(super) is_securing: bool,
+}
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeFailure {
@@ -31,15 +36,26 @@ impl MemberProbe {
         path: &str,
         timeout: Duration,
     ) -> Result<Response, ProbeFailure> {
-        let mut builder = Conclave::builder(&node.to_string())
-            .direct()
-            .timeout(timeout);
-        if let Some(secret) = &self.0 {
-            builder = builder.token(secret.token_key().root().expose());
-            builder = builder.certificates(secret.certificate_pem());
-        }
-        let sent = async { builder.build()?.request("GET", path).send().await };
-        sent.await.map_err(|error| self.classify(node, &error))
+        let send = async |secret: Option<&Secret>| {
+            let mut builder = Conclave::builder(&node.to_string())
+                .direct()
+                .timeout(timeout);
+            if let Some(secret) = secret {
+                builder = builder.token(secret.token_key().root().expose());
+                builder = builder.certificates(secret.certificate_pem());
+            }
+            builder.build()?.request("GET", path).send().await
+        };
+        let may_be_open = |error: &Error| {
+            error.kind() == ErrorKind::Denied
+                && error.known_cause().is_none()
+                && error.code().is_none()
+        };
+        let sent = match send(self.secret.as_deref()).await {
+            Err(error) if self.is_securing && may_be_open(&error) => send(None).await,
+            sent => sent,
+        };
+        sent.map_err(|error| self.classify(node, &error))
     }
 
     fn classify(&self, node: &HostPort, error: &Error) -> ProbeFailure {
@@ -48,10 +64,14 @@ impl MemberProbe {
         if let Some((status, code)) = error.status().zip(error.code()) {
             text = format!("{status} {code}: {text}");
         }
-        match (error.known_cause(), error.code(), &self.0) {
+        match (error.known_cause(), error.code(), &self.secret) {
             (Some(ErrorCause::RaftPort), ..) => ProbeFailure::RaftPort(text),
             (Some(ErrorCause::OtherSecret), _, Some(own)) => ProbeFailure::Secret(format!(
                 "{node} has another secret than this node, which has {}",
+                own.ids().join(" and ")
+            )),
+            (_, Some("unauthenticated"), Some(own)) => ProbeFailure::Secret(format!(
+                "{node} does not trust the secret {}: add a new secret on every node before you put it first",
                 own.id()
             )),
             (_, Some("unauthenticated" | "tls_required"), None) => ProbeFailure::Secret(format!(

@@ -1,5 +1,8 @@
 //! Checks the secret and the certificate, and warns of an open node that other machines can reach.
 
+use conclave_shared::NodeStatus;
+use conclave_shared::api::access::SecurityMode;
+
 use super::Finding;
 use super::directory::DirectoryInfo;
 use super::probe::MemberProbe;
@@ -11,7 +14,7 @@ const WHAT: &str = "security";
 
 /// Returns the findings, and a client for the member checks that logs in with the node's secret.
 pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe, Vec<Finding>) {
-    let (mut warnings, mut own_secret) = (Vec::new(), None);
+    let (mut warnings, mut probe) = (Vec::new(), MemberProbe::default());
     let finding = match config.secret_plan(dir_info.identity.is_none(), &mut warnings) {
         Err(error) => Some(Finding::fail(WHAT, error.to_string())),
         Ok(SecretPlan::Open) => config.insecure.then(|| {
@@ -23,18 +26,48 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe
             if config.data_dir.as_ref().is_some_and(|directory| missing_from_certificate(directory, host)) {
                 warnings.push(format!("the node's certificate is not valid for {host}: restart the node with this -haddr"));
             }
-            let finding = Finding::ok(WHAT, format!("secured by the secret {}", secret.id()));
-            own_secret = Some(secret);
+            probe.is_securing = config.securing;
+            let others = secret.ids()[1..].join(" and ");
+            if !others.is_empty() {
+                warnings.push(format!("the change of secret is not finished: this node also trusts {others}"));
+            }
+            let state = if probe.is_securing { "being secured" } else { "secured" };
+            let finding = Finding::ok(WHAT, format!("{state} by the secret {}", secret.id()));
+            probe.secret = Some(secret);
             Some(finding)
         }
     };
     let warnings = warnings
         .into_iter()
         .map(|warning| Finding::warn(WHAT, warning));
-    (
-        MemberProbe(own_secret),
-        finding.into_iter().chain(warnings).collect(),
-    )
+    (probe, finding.into_iter().chain(warnings).collect())
+}
+
+/// Reports a member at which a change of security is not finished.
+pub(super) fn of_node(probe: &MemberProbe, status: &NodeStatus) -> Option<Finding> {
+    let ids = if status.secret_ids.is_empty() {
+        status.secret_id.as_slice()
+    } else {
+        &status.secret_ids
+    };
+    let text = match probe.secret.as_ref().map(|it| it.ids()) {
+        _ if status.security == Some(SecurityMode::Securing) => {
+            "runs with -securing, so it still admits everybody".to_owned()
+        }
+        Some(_) if ids.is_empty() => {
+            "has no secret yet: keep -securing until every member has it".to_owned()
+        }
+        Some(own) if own != ids => format!(
+            "has {}, and this node has {}: give every member the same secrets before the next round",
+            ids.join(" then "),
+            own.join(" then ")
+        ),
+        _ => return None,
+    };
+    Some(Finding::warn(
+        WHAT,
+        format!("node `{}` {text}", status.node),
+    ))
 }
 
 /// Reports a file of `-etcd-client-ca` with which the node would not start.

@@ -142,7 +142,7 @@ fn info(
     most_keys: usize,
 ) -> LeaseInfo {
     let keys = || state.lease_keys(id).take(most_keys);
-    let shows_keys = caller.may_use_lease(lease);
+    let shows_keys = caller.may_use_lease(state, id, lease);
     let shows_base64 = shows_keys && keys().any(|key| key.as_text().is_none());
     LeaseInfo {
         id: id.to_string(),

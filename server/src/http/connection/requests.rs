@@ -95,7 +95,7 @@ impl HttpConnection {
             socket_options,
             timer,
             client,
-            label: None,
+            label: security.is_securing.then(|| DefaultLabel::new(from)),
         })
     }
 

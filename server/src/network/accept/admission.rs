@@ -35,7 +35,7 @@ impl PeerAdmission {
     }
 
     /// Returns the connection, or `None` if the caller was refused. A secured node decodes no frame
-    /// from a caller without the secret.
+    /// from a caller without the secret, unless it runs with `-securing`.
     pub(in crate::network) async fn admit(
         &self,
         stream: TcpStream,
@@ -54,6 +54,9 @@ impl PeerAdmission {
             (Some(security), true) => {
                 return Ok(Some(framed(security.accept_peer(stream, from).await?)));
             }
+            (Some(security), false) if security.is_securing => {
+                return Ok(Some(framed(MaybeTls::Left(stream))));
+            }
             (Some(_), false) => ("it has no secret, and this node has one", NEEDS_SECRET),
             (None, true) => (
                 "it has a secret, and this node has none",
@@ -61,7 +64,8 @@ impl PeerAdmission {
             ),
         };
         self.warn_once(&format!(
-            "refused a node at {from}: {warning}; start all nodes with the same -secret"
+            "refused a node at {from}: {warning}; start all nodes with the same -secret. \
+             Only a node with -securing works with both kinds"
         ));
         let mut connection = framed(MaybeTls::Left(stream));
         send(&mut connection, &HelloAck::Refused(reason.to_owned())).await?;

@@ -18,7 +18,7 @@ use crate::network::wire::{
     send_introduced, set_socket_options, within,
 };
 use crate::raft::{Member, NodeId};
-use crate::security::{MaybeTls, is_secret_mismatch};
+use crate::security::{MaybeTls, is_secret_mismatch, name_refused_secret};
 
 /// Maximum concurrent connection attempts per member.
 const ATTEMPTS: usize = 6;
@@ -341,10 +341,19 @@ async fn greet(
 ) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
     set_socket_options(&stream)?;
     let mut connection = framed(match &local.security {
-        Some(security) => security.connect_peer(stream, address).await?,
+        Some(security) => match security.connect_peer(stream, address).await {
+            Err(error) if security.falls_back_after(&error) => {
+                let plain = dns::connect(address).await?;
+                set_socket_options(&plain)?;
+                MaybeTls::Left(plain)
+            }
+            connected => connected?,
+        },
         None => MaybeTls::Left(stream),
     });
     send_introduced(&mut connection, hello, local).await?;
-    let answer = receive_introduced(&mut connection).await?;
+    let answer = receive_introduced(&mut connection)
+        .await
+        .map_err(|error| name_refused_secret(error, address))?;
     Ok((connection, answer))
 }

@@ -55,16 +55,9 @@ pub async fn ask_forming(
         }
         Ok(reply)
     };
-    // TLS adds one round trip to the three of this exchange.
-    within(
-        if security.is_some() {
-            limit * 4 / 3
-        } else {
-            limit
-        },
-        ask,
-    )
-    .await
+    // TLS adds one round trip to the three of this exchange, and dialling again without TLS another.
+    let added = security.map_or(0, |it| 1 + u32::from(it.is_securing));
+    within(limit * (3 + added) / 3, ask).await
 }
 
 /// Answers one request. A sender that names no data format accepts the `highest_format` of its

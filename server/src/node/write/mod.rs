@@ -67,7 +67,7 @@ impl WriteState {
             log_clock: LogClock::default(),
             free_kib: Arc::new(Semaphore::new(WRITE_KIB)),
             proposals,
-            request_ids: RequestIds::new(options.secret_id.is_some()),
+            request_ids: RequestIds::new(!options.secret_ids.is_empty()),
             renewals: RenewalQueue::default(),
             revocation_order: RwLock::new(()),
             large_trial: Arc::default(),

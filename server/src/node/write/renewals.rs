@@ -7,7 +7,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::node::{Answer, Node, ServiceError};
 use crate::runtime;
-use crate::state::{LEASE_FORMAT, LeaseAccess, LeaseRefusal, Op, Outcome};
+use crate::state::{LEASE_FORMAT, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
 /// Maximum number of renewals that wait for a command.
 const WAITING: usize = 65_536;
@@ -22,6 +22,17 @@ pub(super) struct RenewalQueue {
 }
 
 impl Node {
+    /// Returns true if this node's state has the lease, and the lease has an owner.
+    #[must_use]
+    pub fn has_owned_lease(&self, id: LeaseId) -> bool {
+        self.0.consensus.published().read(|view| {
+            view.state
+                .leases()
+                .get(id)
+                .is_some_and(|it| it.owner.is_some())
+        })
+    }
+
     /// Starts a lease's TTL again, and returns that TTL in milliseconds.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use crate::state::{Lifetime, Op, Outcome, Put, Span, State, Step, TxnOp};
 impl Node {
     /// Returns true if the operation must go through [`Self::propose_keeping_revocations`].
     pub(super) fn concerns_revocations(&self, op: &Op) -> bool {
-        self.0.options.secret_id.is_some()
+        !self.0.options.secret_ids.is_empty()
             && (op.may_put_below(REVOCATION_KEYS) || may_delete_revocations(op))
     }
 
