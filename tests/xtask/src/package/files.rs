@@ -11,11 +11,12 @@ use crate::process::{output_of, run};
 use crate::workspace::Workspace;
 
 /// Repository files that are packaged unchanged.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "CHANGELOG.md",
     "packaging/alerts.yml",
+    "packaging/compose.yaml",
     "packaging/conclave.service",
     "packaging/conclave.sysusers",
     "packaging/conclave.toml.example",
