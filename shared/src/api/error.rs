@@ -154,7 +154,7 @@ error_codes! {
     NodeRemoved = "node_removed", 503, retry: false, [Read, Write, Members, Multi];
     /// This compatibility API cannot show the value.
     NotAcceptable = "not_acceptable", 406, retry: false, [Compat];
-    /// `Transfer-Encoding` is not `chunked`.
+    /// `Transfer-Encoding` has another coding before `chunked`, as in `gzip, chunked`.
     NotBuilt = "not_built", 501, retry: false, [Body];
     /// The node has not applied enough of the log to answer.
     NotCaughtUp = "not_caught_up", 503, retry: true, [Read, Write, Members];

@@ -66,10 +66,14 @@ fn blocks(page: &str) -> Vec<(usize, Vec<&str>)> {
 
 /// Returns a block as a script that also prints the shown answers.
 fn with_marks(block: &[&str]) -> String {
-    let mut script = String::new();
+    let (mut script, mut command_start) = (String::new(), 0);
     for lines in block.chunk_by(|_, next| next.starts_with("# ")) {
+        // An indented line continues the command above it.
+        if !lines[0].starts_with(' ') {
+            command_start = script.len();
+        }
         if lines.len() > 1 {
-            script += &format!("printf '{COMMAND_MARK}'\n");
+            script.insert_str(command_start, &format!("printf '{COMMAND_MARK}'\n"));
         }
         script += &format!("{}\n", lines[0]);
         for answer in &lines[1..] {
@@ -186,6 +190,8 @@ async fn commands_of_the_http_api() {
 #[tokio::test]
 async fn commands_for_keys_and_locks() {
     for page in [
+        "concepts",
+        "limits",
         "cli",
         "folders",
         "reads",

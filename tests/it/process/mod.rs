@@ -5,6 +5,7 @@ mod documented;
 mod format_switch;
 mod history_upgrade;
 mod lost_log_lines;
+mod manual;
 mod memory_limit;
 mod metrics_faults;
 mod ordinary_settings;

@@ -2,7 +2,7 @@
 //!
 //! `…` stands for any text. So does the value of a field that differs from run to run.
 
-const VARYING_FIELDS: [&str; 2] = ["revision\":", "context\":"];
+const VARYING_FIELDS: [&str; 4] = ["revision\":", "context\":", "session\":", "token\":"];
 
 /// Returns whether one line of `output` is the `shown` answer.
 pub(super) fn is_in(output: &str, shown: &str) -> bool {

@@ -17,20 +17,22 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 19] = [
+const NEEDS: [(&str, &str, &[&str]); 21] = [
     ("curl", "curl", &["test", "faults", "clients"]),
     ("etcdctl", "etcd-client", &["clients"]),
     ("ip", "iproute2", &["test", "faults", "clients"]),
     (FAKETIME, "libfaketime", &["faults"]),
+    ("docker-compose", "docker-compose", &["faults"]),
     ("haproxy", "haproxy", &["faults"]),
     ("jq", "jq", &["faults", "clients"]),
     ("mkfs.ext4", "e2fsprogs", &["faults"]),
     ("nginx", "nginx-light", &["faults"]),
     ("openssl", "openssl", &["faults", "clients"]),
     ("pgrep", "procps", &["faults"]),
+    ("rsync", "rsync", &["faults"]),
     ("mandoc", "mandoc", &["packaging"]),
-    ("promtool", "prometheus", &["packaging"]),
-    ("systemd-analyze", "systemd", &["packaging"]),
+    ("promtool", "prometheus", &["faults", "packaging"]),
+    ("systemd-analyze", "systemd", &["faults", "packaging"]),
     (VENV, "python3-venv", &["packaging", "scripts"]),
     ("git", "git", &["scripts"]),
     ("shellcheck", "shellcheck", &["scripts"]),

@@ -55,10 +55,12 @@ fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
 }
 
 /// The package must pass Debian's linter, install and uninstall, and form a cluster from its
-/// example configuration.
+/// example configuration. `docs/three-machines.md` must work with it.
 fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
-    if which("lintian").is_none() {
-        debian::install(workspace, "lintian")?;
+    for program in ["lintian", "prometheus", "rsync"] {
+        if which(program).is_none() {
+            debian::install_without_services(workspace, program)?;
+        }
     }
     let mut lintian = workspace.command("lintian");
     run({
@@ -77,7 +79,20 @@ fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     if Path::new("/usr/bin/conclave").exists() {
         bail!("the binary still exists after `dpkg --purge`");
     }
-    checked
+    checked?;
+    let mut lesson = workspace.command("unshare");
+    lesson
+        .args([
+            "-np",
+            "--kill-child",
+            "--mount-proc",
+            "/usr/bin/python3",
+            "-B",
+        ])
+        .arg(workspace.root().join("tests/manual/three_machines.py"))
+        .arg(path)
+        .current_dir(folder);
+    run(lesson)
 }
 
 /// Starts three nodes from the example configuration, with its hosts replaced by `localhost`.
@@ -115,6 +130,7 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
         let data = folder.join(format!("data{number}"));
         text = text.replace("/var/lib/conclave", &data.to_string_lossy());
         text = text.replace("/etc/conclave/secret", &secret_of(number).to_string_lossy());
+        text = text.replace("/var/backups/conclave", &folder.to_string_lossy());
         let file = folder.join(format!("node{number}.toml"));
         fs::write(&file, text).context("a configuration")?;
         let mut conclave = workspace.command("/usr/bin/conclave");
@@ -133,7 +149,7 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The server must run as the image's user with only the image's files.
+/// The server must run as the image's user with only the image's files, and write a backup there.
 fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let (layers, root) = (folder.join("layers"), folder.join("root"));
     fs::create_dir(&layers).context("creating a folder for the layers")?;
@@ -150,6 +166,7 @@ fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let mut chroot = workspace.command("chroot");
     chroot.arg("--userspec").arg(USER).arg(&root);
     chroot.arg("/usr/bin/conclave").args(ports.flags());
+    chroot.args(["-backup-dir", "/backups"]);
     let recipe = fs::read_to_string(workspace.root().join("packaging/Containerfile"))
         .context("the Containerfile")?;
     let variables = recipe
@@ -164,7 +181,20 @@ fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     );
     let mut node = PackagedNode::start(chroot)?;
     node.has_dashboard(workspace, &ports)?;
-    needs_token(workspace, &ports)
+    needs_token(workspace, &ports)?;
+    wait_for_backup(&root.join("backups"))
+}
+
+fn wait_for_backup(folder: &Path) -> Result<()> {
+    let end = Instant::now() + READY;
+    while Instant::now() < end {
+        let mut files = fs::read_dir(folder).context("the backup folder")?.flatten();
+        if files.any(|file| file.path().extension().is_some_and(|it| it == "backup")) {
+            return Ok(());
+        }
+        thread::sleep(Duration::from_millis(200));
+    }
+    bail!("no backup within {READY:?}")
 }
 
 fn needs_token(workspace: &Workspace, ports: &PackagePorts) -> Result<()> {

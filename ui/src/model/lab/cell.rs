@@ -21,7 +21,7 @@ pub const fn guarantee(level: ReadLevel) -> &'static str {
              state; Conclave-Last-Contact bounds its age in ms."
         }
         ReadLevel::Default => {
-            "Waits for a quorum's answer to the leader within half a lease. Served by the leader; a \
+            "Waits for nothing, if a majority has just confirmed the leader. Served by the leader; a \
              follower forwards. Guarantee: linearizable while clocks run at the same rate."
         }
         ReadLevel::Consistent => {

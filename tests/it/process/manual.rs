@@ -1,0 +1,65 @@
+//! Runs the scripts in `tests/manual/`, which follow the manual's lessons as a reader does.
+
+use conclave_tests::Cluster;
+use conclave_tests::cluster::conclave;
+use conclave_tests::report::skipped;
+use tokio::process::Command;
+
+/// Time limit of one script, in seconds.
+const LIMIT: &str = "400";
+/// The system's own Python, which has the modules that its packages install.
+const PYTHON: &str = "/usr/bin/python3";
+
+/// Runs a script as process 1 of new namespaces, so that no node outlives it. The test is skipped
+/// if the shell command `probe` fails there.
+async fn follow(script: &str, namespaces: &str, probe: &str) {
+    let isolated = || {
+        let mut command = Command::new("timeout");
+        command.args([
+            "--signal=KILL",
+            LIMIT,
+            "unshare",
+            namespaces,
+            "--kill-child",
+            "--mount-proc",
+        ]);
+        command
+    };
+    let probe = format!("ip link set lo up && type curl {PYTHON} && {probe}");
+    let probed = isolated().args(["bash", "-c", &probe]).output().await;
+    if !probed.is_ok_and(|output| output.status.success()) {
+        return skipped(&format!("needs `unshare {namespaces}`, and `{probe}`"));
+    }
+    // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
+    let reserved = Cluster::builder().prepare().await;
+    let script = format!("{}/manual/{script}", env!("CARGO_MANIFEST_DIR"));
+    let mut command = isolated();
+    command
+        .args([PYTHON, "-B", &script])
+        .env("CONCLAVE", conclave())
+        .current_dir(reserved.folder());
+    let output = command.output().await.expect("timeout starts");
+    let [out, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    assert!(
+        output.status.success(),
+        "{}:\n{out}\n{errors}",
+        output.status
+    );
+}
+
+#[tokio::test]
+async fn the_tutorial_shows_what_its_commands_print() {
+    follow("tutorial.py", "-rnp", "true").await;
+}
+
+#[tokio::test]
+async fn the_compose_file_forms_a_secured_cluster_that_backs_itself_up() {
+    let probe = format!("type docker-compose && {PYTHON} -c 'import yaml'");
+    follow("compose.py", "-np", &probe).await;
+}
+
+#[tokio::test]
+async fn three_machines_change_their_secret_and_survive_the_loss_of_all_disks() {
+    let probe = "type dpkg prometheus rsync systemd-sysusers";
+    follow("three_machines.py", "-np", probe).await;
+}
