@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek as _, Write as _};
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -96,11 +96,12 @@ impl BackupDirectory {
     /// Creates a hidden file with the mode 0600, which is deleted on drop.
     fn create(&self) -> io::Result<NamedTempFile> {
         let prefix = self.names.unfinished_prefix();
-        let created = tempfile::Builder::new()
+        let mut options = File::options();
+        options.create_new(true).read(true).write(true).mode(0o600);
+        // Unlike `tempfile_in`, this keeps the temporary name out of the error.
+        tempfile::Builder::new()
             .prefix(&prefix)
-            .tempfile_in(&self.path);
-        // Keep the cause, without the temporary name.
-        created.map_err(|error| error.kind().into())
+            .make_in(&self.path, |path| options.open(path))
     }
 
     /// Checks that the rest of a backup of `bytes` leaves enough space.
