@@ -7,6 +7,8 @@ mod divergence;
 mod settings;
 mod stalled_disks;
 
+pub use divergence::differing_members;
+
 use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Role};
 
 /// Time without contact after which a member counts as unreachable, in milliseconds.

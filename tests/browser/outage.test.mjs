@@ -35,7 +35,7 @@ async function roles() {
 
 async function overview(t, id) {
   const page = await siteAt(t, cluster.node(id).url).visit('');
-  await shows(page, 'verdict', 'Healthy');
+  await shows(page, 'headline', 'Healthy');
   return page;
 }
 
@@ -44,12 +44,12 @@ async function drawn(page, seats) {
   for (const [id, role] of Object.entries(seats)) await page.locator(`[data-testid=seat][data-node=${id}][data-role=${role}]`).waitFor({ state: 'attached' });
 }
 
-/** Checks that top line, panel, headline and tab title give one verdict. */
+/** Checks that only the panel and the tab title give the verdict. */
 async function says(page, name, { label, problem, works, advice }) {
   await shows(page, 'bar-text', problem);
   await shows(page, 'bar-advice', advice);
   await shows(page, 'bar-works', works);
-  await shows(page, 'headline', problem);
+  assert.equal(await page.locator('.verdict:visible').count(), 0);
   assert.equal(await page.getByTestId('verdict').textContent(), label);
   assert.ok((await page.title()).includes(label), await page.title());
   await inspect(page, `outage-${name}`);

@@ -4,7 +4,7 @@ import { after, before } from 'node:test';
 import { FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually, startNode } from './node.mjs';
-import { test } from './test.mjs';
+import { IS_LONG, test } from './test.mjs';
 
 const DESK = { width: 1280, height: 900 };
 const TELEPHONE = { width: 360, height: 740 };
@@ -61,6 +61,9 @@ test('OV-1 the first sentence says what the cluster can lose', async () => {
     const { page, complaints, close } = await overview(id);
     await says(page, 'headline', /^Healthy: 3 of 3 voters up, 1 may fail\.$/);
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'calm');
+    assert.equal(await page.getByText(/healthy|voters up/i).filter({ visible: true }).count(), 1);
+    await page.getByTestId('seat').filter({ hasText: /Up to date(Disk|Slow) sync <?\d/ }).nth(2).waitFor();
+    assert.ok((await page.getByTestId('round-table').boundingBox()).height <= DESK.height / 2);
     await hasRole(page, leader, 'leader');
     assert.deepEqual(complaints, []);
     await close();
@@ -69,7 +72,7 @@ test('OV-1 the first sentence says what the cluster can lose', async () => {
 
 test('OV-2 seats stand in the order of names, and each acknowledgement is one tick on its chord', async () => {
   const [leader, shown, other] = await roles();
-  const { page, complaints, close } = await overview(shown);
+  const { page, complaints, close } = await overview(shown, { reducedMotion: 'no-preference' });
   await hasRole(page, leader, 'leader');
   const names = await page.getByTestId('seat').evaluateAll((seats) => seats.map(({ dataset }) => dataset.node));
   assert.deepEqual(names, cluster.ids);
@@ -153,7 +156,7 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
   await close();
 });
 
-test('OV-4 the centre says term, rate, and since when the leader leads', async () => {
+test('OV-4 the picture says term, rate, and since when the leader leads', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   const { term } = await cluster.status(leader);
@@ -210,7 +213,7 @@ test('OV-7 the last eight events and the node\'s figures stand at the side', asy
   await page.getByTestId('nav-keys').click();
   await page.getByTestId('nav-overview').click();
   await page.getByTestId('recent-row').nth(7).waitFor();
-  assert.equal(await page.locator('[data-testid="spark"]:visible').count(), 2, 'a follower has no figures of a leader');
+  assert.equal(await page.locator('[data-testid="spark"]:visible').count(), 4, 'a follower has no figures of a leader');
   for (const series of ['applied_per_s', 'watchers']) {
     const figure = page.locator(`[data-testid="spark"][data-series="${series}"]`);
     await eventually(`a line of ${series}`, async () => /^M/.test(await figure.locator('path').getAttribute('d')));
@@ -225,7 +228,6 @@ test('OV-8 the same facts stand in a table, and the picture has words', async ()
   const { page, complaints, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
   const words = await page.getByTestId('round-table').getAttribute('aria-label');
-  assert.match(words, /Healthy: 3 of 3 voters up, 1 may fail\./);
   for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower), applied \\d`, 'm'));
 
   await page.getByTestId('view-as-table').click();
@@ -351,9 +353,11 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   assert.ok(height <= 120, `a ribbon of ${height} px`);
 
   await page.setViewportSize(DESK);
+  await page.evaluate(() => Object.assign(globalThis.heartbeat.status, { diverged: [2] }));
+  await seat(page, 'member-01').getByText('Data differs').waitFor();
   await page.evaluate(() => {
     const { status, cluster } = globalThis.heartbeat;
-    Object.assign(status, { leader: null, role: 'candidate', term: 9 });
+    Object.assign(status, { leader: null, role: 'candidate', term: 9, diverged: [] });
     Object.assign(cluster, { leader: null, term: 9 });
     cluster.members[2].status.role = 'follower';
   });
@@ -387,7 +391,7 @@ test('MO the screen fits a desk and a telephone in both themes', async () => {
 
 test('G-7 the screen breaks no rule of accessibility', async () => {
   const [, shown] = await roles();
-  for (const query of ['', '?view=table']) {
+  for (const query of IS_LONG ? ['', '?view=table'] : ['']) {
     // The policy would refuse the checker itself; every other test runs under it.
     const { page, close } = await overview(shown, { query, bypassCSP: true });
     const sizes = [DESK, TELEPHONE].map(({ width, height }) => [width, height]);
@@ -428,7 +432,7 @@ test('OV-1 OV-6 a node that is cut off says so, and the picture agrees', async (
   try {
     await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
     await hasAttribute(page, 'headline', 'data-tone', 'warn');
-    await says(page, 'reign', new RegExp(`^${shown} is cut off`));
+    await seat(page, shown).getByText('Cut off').waitFor();
     await hasRole(page, shown, 'unreachable');
     await hasRole(page, leader, 'leader');
     await hasRole(page, other, 'follower');

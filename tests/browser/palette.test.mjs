@@ -244,7 +244,7 @@ test('G-7 the keyboard reaches everything: skip link, one title a screen, a ring
 });
 
 test('G-7 no screen and no layer breaks a rule of accessibility in either theme', async () => {
-  for (const colorScheme of ['light', 'dark']) {
+  for (const colorScheme of IS_LONG ? ['light', 'dark'] : ['dark']) {
     const { page, close } = await show('', { colorScheme, bypassCSP: true, allow: [/404/] });
     // Each screen's own file checks it too, with content.
     for (const screen of IS_LONG ? SCREENS : []) {

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before } from 'node:test';
 import { axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { call, eventually, startNode } from './node.mjs';
-import { test } from './test.mjs';
+import { longTest, test } from './test.mjs';
 
 const SCREENS = ['', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
 /** Tabs that must load at once. */
@@ -40,9 +40,10 @@ async function openPage(url, options) {
 }
 
 test('G-1 the status line is on every screen and says who answers, what it is and how it is heard', async () => {
-  const { page, complaints } = await openPage('about:blank');
+  const { page, complaints } = await openPage(`${node.url}/ui/`);
   for (const screen of SCREENS) {
-    await page.goto(`${node.url}/ui/${screen}`);
+    await page.getByTestId(`nav-${screen || 'overview'}`).click();
+    await page.waitForURL(`**/ui/${screen}`);
     await live(page, 'node0');
     const line = page.getByTestId('status-line');
     assert.equal((await line.boundingBox()).height, 40 - 1, screen);
@@ -50,7 +51,7 @@ test('G-1 the status line is on every screen and says who answers, what it is an
     assert.equal(await line.getByTestId('node-role').textContent(), 'leader');
     assert.equal(await line.getByTestId('leader').textContent(), 'node0');
     assert.equal(await line.getByTestId('connection').textContent(), 'Live');
-    await line.getByTestId('verdict').getByText('Single node').waitFor();
+    await page.getByTestId(screen ? 'verdict' : 'headline').getByText('Single node').waitFor();
     assert.equal(await line.getByTestId('env').textContent(), (await call(node, 'GET', '/api/status')).env);
     assert.equal(await page.getByTestId('bar').count(), 0);
   }
@@ -228,7 +229,7 @@ test('G-11 an age ticks by the node\'s clock, and hovering it gives the exact ti
   assert.deepEqual(complaints, []);
 });
 
-test('G-7 MO the status line breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+longTest('G-7 MO the status line breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const { page } = await openPage(`${node.url}/ui/lab`, { bypassCSP: true });
   await live(page, 'node0');
   await eachLook(page, [[1280, 800], [800, 600], [360, 740]], async (name) => {

@@ -3,7 +3,8 @@
 //   node shots.mjs FOLDER [--only=WORD]...    those whose file names contain a WORD, or all
 //   node shots.mjs FOLDER --readme            those of the README and the manual
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { FAULTS, launch, live, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
@@ -13,13 +14,14 @@ const SCREENS = {
   overview: '',
   nodes: 'nodes',
   keys: 'keys?key=config/prod/payments/database',
+  folder: 'keys?prefix=config/&open=config/prod/%0Aconfig/prod/payments/&folder=config/prod/&tab=history',
   locks: 'locks',
   leases: 'leases',
   events: 'events',
   lab: 'lab?key=features/new-checkout',
   metrics: 'metrics',
 };
-const IN_MANUAL = { keys: 'keys.png', events: 'events.png', lab: 'read-levels.png' };
+const IN_MANUAL = { keys: 'keys.png', folder: 'folder.png', events: 'events.png', lab: 'read-levels.png' };
 const STATES = ['empty', 'healthy', 'cut-off', 'electing'];
 const THEMES = ['light', 'dark'];
 const DESK = { width: 1440, height: 900 };
@@ -29,6 +31,8 @@ const LOCK_TTL_MS = 3_600_000;
 const HEARD_MS = 2_500;
 /** For a change of theme or width to be drawn. */
 const DRAWN_MS = 150;
+/** For the charts in the README to have a dozen points. */
+const TRAFFIC_MS = 60_000;
 
 const options = process.argv.slice(2).filter((argument) => argument.startsWith('--'));
 const [folder] = process.argv.slice(2).filter((argument) => !argument.startsWith('--'));
@@ -51,9 +55,27 @@ function namesOf(screen, state) {
 
 const wanted = (state) => Object.keys(SCREENS).some((screen) => namesOf(screen, state).length > 0);
 
+/** Changes keys as the client of that name. */
+async function send(node, client, method, path, body) {
+  const headers = { 'conclave-client': client, 'content-type': body?.startsWith('{') ? 'application/json' : 'text/plain' };
+  assert.ok((await fetch(`${node.url}/api/keys${path}`, { method, body, headers })).ok, path);
+}
+
+/** Lets three services write, each at a pace that rises and falls. */
+function traffic(node) {
+  const end = Date.now() + TRAFFIC_MS;
+  const services = [['shop', 'sessions/', 150], ['scheduler', 'jobs/import/', 400], ['registry', 'services/web/', 600]];
+  return Promise.all(services.map(async ([client, prefix, pauseMs]) => {
+    for (let n = 0; Date.now() < end; n += 1) {
+      await send(node, client, 'PUT', `/${prefix}${4100 + n}`, 'active');
+      await pause(pauseMs * (1 + Math.sin(n / 25) / 2));
+    }
+  }));
+}
+
 /** Fills a cluster with what a small company might keep in it. */
 async function fill(cluster) {
-  const put = (key, value, at, query = '') => cluster.api('PUT', `/api/keys/${key}${query}`, value, cluster.ids[at % 3]);
+  const put = (key, value, at, query = '') => send(cluster.nodes[at % 3], 'setup', 'PUT', `/${key}${query}`, value);
   const regions = ['eu-north', 'eu-west', 'us-east'];
   for (const [at, region] of regions.entries()) {
     await put(`config/${region}/limits`, JSON.stringify({ requests: 500 * (at + 1), burst: 50 }), at);
@@ -78,7 +100,6 @@ async function fill(cluster) {
   await cluster.api('POST', '/api/locks/deploy', { owner: 'ada', ttl_ms: LOCK_TTL_MS });
   const lease = await cluster.api('POST', '/api/leases', { ttl_ms: LOCK_TTL_MS });
   await put('workers/worker-1', 'up', 0, `?lease=${lease.id}`);
-  await change(cluster.nodes[0]);
 }
 
 /** Makes the newest changes, by clients with names. */
@@ -90,12 +111,13 @@ async function change(node) {
     ['cleanup', 'DELETE', '/jobs/import/?recursive=true'],
     ['registry', 'PUT', '/services/mail/eu-west', JSON.stringify({ host: 'mail-2.eu-west.example', port: 8081 })],
     ['ada', 'PUT', '/features/dark-mode', 'on'],
+    ['hotfix', 'PUT', '/config/prod/payments/timeout', '30ms'],
+    ['hotfix', 'PUT', '/config/prod/payments/debug', 'on'],
     ['ada', 'PUT', '/config/prod/payments/database', database(50)],
   ];
-  for (const [client, method, path, body] of changes) {
-    const headers = { 'conclave-client': client, 'content-type': body?.startsWith('{') ? 'application/json' : 'text/plain' };
-    assert.ok((await fetch(`${node.url}/api/keys${path}`, { method, body, headers })).ok, path);
-    await pause(300);
+  for (const request of changes) {
+    await send(node, ...request);
+    await pause(100);
   }
 }
 
@@ -108,6 +130,12 @@ async function takeState(browser, node, state) {
     await live(page);
     await page.evaluate(() => document.fonts.ready);
     if (screen === 'events' && state === 'healthy') await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
+    if (screen === 'folder' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'deploy' }).first().click();
+    await page.mouse.move(0, 0);
+    if (isForReadme && screen === 'overview') {
+      await traffic(node);
+      await change(node);
+    }
     await pause(HEARD_MS);
     for (const { theme, size, name } of names) {
       await page.emulateMedia({ colorScheme: theme });
@@ -130,9 +158,11 @@ async function takeEmpty(browser) {
 }
 
 async function takeCluster(browser) {
-  const cluster = await startCluster();
+  const backups = mkdtempSync(join(tmpdir(), 'conclave-shots-'));
+  const cluster = await startCluster({ flags: ['-backup-dir', backups] });
   try {
     await fill(cluster);
+    if (!isForReadme) await change(cluster.nodes[0]);
     const leader = await cluster.waitForLeader();
     const shown = cluster.nodes.find(({ id }) => id !== leader);
     const hasLost = async () => (await cluster.status(shown.id)).leader === null;
@@ -152,6 +182,7 @@ async function takeCluster(browser) {
     }
   } finally {
     await cluster.stop();
+    rmSync(backups, { recursive: true });
   }
 }
 

@@ -1,9 +1,22 @@
 //! The verdict on members whose states differ at the same log index.
 
 use super::{HealthVerdict, MemberViews, Tone, listed};
-use crate::api::cluster::{MemberStatus, NodeStatus};
+use crate::api::cluster::{ClusterStatus, MemberStatus, NodeStatus};
 
-impl MemberViews<'_> {
+/// Returns the names of the members whose data may be wrong: those that differ from a majority, or
+/// else all that differ from another member.
+#[must_use]
+pub fn differing_members<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Vec<&'a str> {
+    let members = MemberViews { status, cluster };
+    let diverged = members.diverged();
+    if diverged.is_empty() {
+        members.differing()
+    } else {
+        diverged
+    }
+}
+
+impl<'a> MemberViews<'a> {
     /// Adds a difference between replicas to `other`. A verdict that requests fail stays first.
     pub(super) fn with_divergence(self, other: HealthVerdict) -> HealthVerdict {
         let Some(divergence) = self.divergence() else {
@@ -23,9 +36,7 @@ impl MemberViews<'_> {
     fn divergence(self) -> Option<HealthVerdict> {
         let verdict =
             |headline| HealthVerdict::new("diverged", Tone::Danger, "Replicas differ", headline);
-        let diverged = self.names(&|member| {
-            self.any_status(&|status| status.diverged.contains(&member.address.id))
-        });
+        let diverged = self.diverged();
         if !diverged.is_empty() {
             let names = listed(&diverged, "and");
             let headline = format!("The data on {names} differs from the majority's.");
@@ -36,8 +47,7 @@ impl MemberViews<'_> {
                 ),
             ));
         }
-        let members = &self.cluster.members;
-        let differing = self.names(&|one| members.iter().any(|other| self.differ(one, other)));
+        let differing = self.differing();
         if differing.is_empty() {
             return None;
         }
@@ -47,6 +57,17 @@ impl MemberViews<'_> {
             "Requests are served, but answers may be wrong.",
             "If this lasts with all voters up, copy every data directory before you replace a node.",
         ))
+    }
+
+    fn diverged(self) -> Vec<&'a str> {
+        self.names(&|member| {
+            self.any_status(&|status| status.diverged.contains(&member.address.id))
+        })
+    }
+
+    fn differing(self) -> Vec<&'a str> {
+        let members = &self.cluster.members;
+        self.names(&|one| members.iter().any(|other| self.differ(one, other)))
     }
 
     fn any_status(self, condition: &dyn Fn(&NodeStatus) -> bool) -> bool {

@@ -77,6 +77,11 @@ impl ChangeFeed {
 
     /// Loads the next older revisions, if there are any and they fit.
     pub(crate) fn load_older(self) {
+        self.load_older_by(PAGE);
+    }
+
+    /// As [`Self::load_older`], with about this many events, at most 1,000.
+    pub(crate) fn load_older_by(self, count: usize) {
         let log = self.log.read_untracked();
         let has_more = log.covered.is_none() || (log.next.is_some() && !log.is_full());
         let Some(requests) = self.requests.get_value() else {
@@ -89,13 +94,13 @@ impl ChangeFeed {
         self.failure.set(None);
         let before = log.next.clone().filter(|_| log.covered.is_some());
         requests.spawn(async move {
-            self.failure.set(self.load(before).await.err());
+            self.failure.set(self.load(before, count).await.err());
             self.is_loading.set(false);
         });
     }
 
     /// Reads pages until it has an event and its last revision is whole.
-    async fn load(self, first: Option<String>) -> Result<(), ApiError> {
+    async fn load(self, first: Option<String>, count: usize) -> Result<(), ApiError> {
         let (mut events, mut revision, mut before) = (Vec::new(), None, first.clone());
         let filter = self.filter.get_untracked();
         let cursor = Live::from_context().subscription.get_untracked();
@@ -103,7 +108,7 @@ impl ChangeFeed {
             let limit = if events.len() > PAGE || filter.client() != filter.by {
                 LARGE_PAGE
             } else {
-                PAGE
+                count
             };
             let page: ChangePage =
                 FetchRequest::get(Self::target(&filter, cursor, before.as_deref(), limit))

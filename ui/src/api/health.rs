@@ -105,6 +105,13 @@ impl Health {
         expect_context()
     }
 
+    /// Returns the verdict while it needs the panel: it has advice, and is no ordinary election.
+    pub(crate) fn trouble(self) -> Option<HealthVerdict> {
+        self.verdict
+            .get()
+            .filter(|it| !it.advice.is_empty() && !self.is_electing.get())
+    }
+
     fn follow_recovery(self, live: Live, mut recovery: Recovery) -> Recovery {
         let (is_ill, connection) = (self.is_stale.get(), live.connection.get());
         if let Some(status) = live.status.get() {

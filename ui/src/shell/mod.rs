@@ -46,6 +46,7 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
             <div class="column">
                 <div class="bars">
                     <notices::Exposed />
+                    <notices::Securing />
                     <trouble::TroublePanel />
                     <notices::Notices />
                 </div>

@@ -1,5 +1,6 @@
 //! Notices above every screen, other than the verdict.
 
+use conclave_shared::api::access::SecurityMode;
 use leptos::prelude::*;
 
 use crate::{
@@ -54,6 +55,29 @@ pub(super) fn Exposed() -> impl IntoView {
             </section>
         })
     }
+}
+
+/// The bar of a cluster in which some node has a secret, and still serves clients without a token.
+#[component]
+pub(super) fn Securing() -> impl IntoView {
+    let live = Live::from_context();
+    let warning = move || {
+        let cluster = live.cluster.get()?;
+        let statuses = cluster.members.iter().filter_map(|it| it.status.as_ref());
+        let securing = statuses.filter(|it| it.security == Some(SecurityMode::Securing));
+        let names = securing
+            .map(|it| it.node.as_str())
+            .collect::<Vec<_>>()
+            .join(", ");
+        (!names.is_empty()).then(|| format!("Not secured yet: anyone who reaches {names} can still read, change and delete everything. \
+                 When all clients have tokens, restart each node without -securing."))
+    };
+    view! {
+        <section class="bar" data-tone="warn" data-testid="securing" aria-label="Security is not complete" hidden=move || warning().is_none()>
+            <Icon name="warn" />
+            <Line class="bar-text" text=move || warning().unwrap_or_default() />
+        </section>
+    }.into_any()
 }
 
 #[component]

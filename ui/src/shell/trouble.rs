@@ -15,10 +15,7 @@ use crate::{
 #[component]
 pub(super) fn TroublePanel() -> impl IntoView {
     let health = Health::from_context();
-    let verdict = Memo::new(move |_| {
-        let verdict = health.verdict.get().filter(|it| !it.advice.is_empty());
-        verdict.filter(|_| !health.is_electing.get())
-    });
+    let verdict = Memo::new(move |_| health.trouble());
     view! {
         <Show when=move || verdict.read().is_some()>
             <Panel verdict />

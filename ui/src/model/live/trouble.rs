@@ -140,7 +140,7 @@ pub fn copy_age_ms(status: &NodeStatus) -> Option<u64> {
 mod tests {
     use super::*;
     use crate::model::{
-        nodes::probe::tests::answered, overview::topology::tests::cluster, seats::tests::status,
+        nodes::probe::tests::answered, seats::tests::status, topology::tests::cluster,
     };
 
     #[test]

@@ -5,8 +5,7 @@ use conclave_shared::{
     api::cluster::{MemberPlan, QuorumStatus},
 };
 
-use super::NodeRow;
-use crate::model::seats::NodeRole;
+use crate::model::{member::MemberView, seats::NodeRole};
 
 /// A membership action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,9 +21,9 @@ pub enum MemberCommand {
 impl MemberCommand {
     /// Returns the actions available for a member, least disruptive first.
     #[must_use]
-    pub fn offered(row: &NodeRow) -> Vec<Self> {
-        let leads = matches!(row.seat, NodeRole::Leader | NodeRole::Unconfirmed);
-        let first = match (row.voter, leads) {
+    pub fn offered(member: &MemberView) -> Vec<Self> {
+        let leads = matches!(member.seat, NodeRole::Leader | NodeRole::Unconfirmed);
+        let first = match (member.voter, leads) {
             (false, _) => Self::Promote,
             (true, false) => Self::Hand,
             (true, true) => Self::StepDown,

@@ -52,9 +52,11 @@ pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
     if status.round_trip_ms > DEFAULT_ROUND_TRIP_MS {
         command += &format!(" -round-trip {}ms", status.round_trip_ms);
     }
-    if status.security == Some(SecurityMode::Secured) {
-        command += " -secret FILE";
-    }
+    command += match status.security {
+        Some(SecurityMode::Secured) => " -secret FILE",
+        Some(SecurityMode::Securing) => " -secret FILE -securing",
+        Some(SecurityMode::Open) | None => "",
+    };
     format!("{command} {name}")
 }
 
@@ -78,7 +80,7 @@ mod tests {
     use conclave_shared::Role;
 
     use super::*;
-    use crate::model::{overview::topology::tests::cluster, seats::tests::status};
+    use crate::model::{seats::tests::status, topology::tests::cluster};
 
     #[test]
     fn the_command_has_the_settings_of_the_cluster() {

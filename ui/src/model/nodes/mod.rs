@@ -4,14 +4,14 @@
 //! this browser. Neither is authoritative; a note explains any difference.
 
 pub mod change;
+pub mod cross_check;
 pub mod join;
 pub mod position;
 pub mod probe;
-pub mod row;
 pub mod story;
 
 pub use change::MemberCommand;
+pub use cross_check::{CrossCheck, Evidence};
 pub use position::LogBar;
 pub use probe::{Probe, ProbeResult};
-pub use row::{Evidence, NodeRow, rows};
 pub use story::{ClusterHistory, RoleChange};

@@ -10,8 +10,6 @@ use conclave_shared::{ClusterStatus, NodeStatus, api::cluster::Role, api::events
 
 /// Maximum history entries per member.
 pub const CHANGES: usize = 20;
-/// Number of commit index samples kept.
-const COMMITS: usize = 240;
 /// Longest time by which a status may arrive out of order, milliseconds.
 const LATE_MS: u64 = 5_000;
 
@@ -40,7 +38,7 @@ pub struct ClusterHistory {
     /// HTTP addresses of the membership at page load: those that the content security policy
     /// allows.
     first: Option<Vec<String>>,
-    commits: VecDeque<(u64, u64)>,
+    newest: u64,
 }
 
 impl ClusterHistory {
@@ -67,13 +65,7 @@ impl ClusterHistory {
 
     /// Records a member's own status, whether probed or relayed.
     pub fn see_own(&mut self, own: &Arc<NodeStatus>, now_ms: u64) {
-        let newest = self.commits.back().map_or(0, |(_, commit)| *commit);
-        if own.commit_index > newest {
-            self.commits.push_back((now_ms, own.commit_index));
-            if self.commits.len() > COMMITS {
-                self.commits.pop_front();
-            }
-        }
+        self.newest = self.newest.max(own.commit_index);
         let member = self.member(&own.node);
         let part = (own.role, own.term);
         if member
@@ -168,18 +160,10 @@ impl ClusterHistory {
         changes.unwrap_or_default()
     }
 
-    /// Returns how long a node at this applied index has been behind, milliseconds; none if it is
-    /// up to date.
-    #[must_use]
-    pub fn behind_ms(&self, applied: u64, now_ms: u64) -> Option<u64> {
-        let mut later = self.commits.iter().filter(|(_, commit)| *commit > applied);
-        later.next().map(|(at, _)| now_ms.saturating_sub(*at))
-    }
-
     /// Returns the highest commit index that any member reported.
     #[must_use]
-    pub fn newest(&self) -> u64 {
-        self.commits.back().map_or(0, |(_, commit)| *commit)
+    pub const fn newest(&self) -> u64 {
+        self.newest
     }
 }
 
@@ -279,17 +263,6 @@ mod tests {
                 "Rejoined as id 9, replacing id 3."
             ]
         );
-    }
-
-    #[test]
-    fn a_node_is_behind_since_the_first_commit_that_it_lacks() {
-        let mut story = ClusterHistory::default();
-        for (at, commit) in [(1_000, 10), (2_000, 12), (3_000, 15)] {
-            story.see_own(&own(Role::Leader, 1, commit), at);
-        }
-        assert_eq!(story.behind_ms(15, 3_400), None);
-        assert_eq!(story.behind_ms(11, 3_400), Some(1_400));
-        assert_eq!(story.newest(), 15);
     }
 
     #[test]

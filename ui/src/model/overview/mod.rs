@@ -1,7 +1,8 @@
-//! Pure logic of the Overview screen: cluster state, layout and texts.
+//! Pure logic of the Overview screen: activity, backups, layout and texts.
 
+pub mod activity;
+pub mod backups;
 pub mod ribbon;
 pub mod spark;
 pub mod table;
-pub mod topology;
 pub mod words;

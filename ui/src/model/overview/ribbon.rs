@@ -1,7 +1,7 @@
 //! Geometry of the log ribbon, a chart of the newest log entries on each member. Each column is one
 //! log index.
 
-use super::topology::LogSpan;
+use crate::model::member::LogSpan;
 
 /// Number of log indexes shown.
 pub const COLUMNS: u64 = 256;

@@ -13,9 +13,9 @@ pub const MIN_WIDTH: f64 = 500.0;
 /// Radius of a seat, including the member's icon, lag arc and leader ring.
 pub const SEAT: f64 = 28.0;
 /// Width and height of a label.
-pub const LABEL: (f64, f64) = (112.0, 50.0);
+pub const LABEL: (f64, f64) = (112.0, 66.0);
 
-const LARGEST_RADIUS: f64 = 178.0;
+const LARGEST_RADIUS: f64 = 116.0;
 /// Distance from a seat's centre to its label.
 const GAP: f64 = SEAT + 10.0;
 /// Margin at the top and bottom of the diagram.
@@ -57,16 +57,6 @@ pub struct SeatLayout {
 }
 
 impl SeatLayout {
-    /// Returns the vertical offset of a label that has two lines instead of three.
-    #[must_use]
-    pub fn short_by(&self) -> f64 {
-        match self.anchor {
-            Anchor::Middle if self.label.1 < self.y => 16.0,
-            Anchor::Middle => 0.0,
-            Anchor::Start | Anchor::End => 8.0,
-        }
-    }
-
     /// Returns the x coordinate of the label's text anchor.
     #[must_use]
     pub fn text_x(&self) -> f64 {

@@ -1,9 +1,10 @@
 //! Texts of the Overview screen.
 
-use super::topology::{NodeView, Span, Topology};
 use crate::model::{
+    member::MemberView,
     seats::NodeRole,
     text::{age, grouped},
+    topology::Topology,
 };
 
 /// Age above which a status is shown as old.
@@ -26,9 +27,9 @@ pub const fn freshness(last_contact: Option<u64>, now: u64) -> Option<&'static s
 
 /// Formats a member's state and the time since the last contact: `Unreachable 38 s`.
 #[must_use]
-pub fn role(node_view: &NodeView, now: u64) -> String {
-    let word = node_view.seat.word();
-    match (node_view.seat, node_view.last_contact) {
+pub fn role(member: &MemberView, now: u64) -> String {
+    let word = member.seat.word();
+    match (member.seat, member.last_contact) {
         (NodeRole::Unreachable, Some(last_contact)) => {
             format!("{word} {}", age(now.saturating_sub(last_contact)))
         }
@@ -36,46 +37,16 @@ pub fn role(node_view: &NodeView, now: u64) -> String {
     }
 }
 
-/// Describes how far a member is behind: `3 behind, 0.4 s`. Empty for the leader.
-#[must_use]
-pub fn lag(node_view: &NodeView) -> String {
-    match (node_view.seat, node_view.lag) {
-        (NodeRole::Leader, _) => String::new(),
-        (_, None) => "Lag unknown".to_owned(),
-        (NodeRole::Unreachable, Some(0)) => "No entry missed".to_owned(),
-        (_, Some(0)) => "Up to date".to_owned(),
-        (seat, Some(lag)) => match node_view.behind {
-            // Omit the time if the role label already shows one, or if it is a lower bound under a
-            // second.
-            Some(behind)
-                if seat != NodeRole::Unreachable && !(behind.at_least && behind.ms < 1_000) =>
-            {
-                format!("{} behind, {}", grouped(lag), span(behind))
-            }
-            _ => format!("{} behind", grouped(lag)),
-        },
-    }
-}
-
 /// Returns how much of the lag arc is filled, in percent: a third at 10 entries, all at 1,000 or
 /// more.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
-pub fn arc(node_view: &NodeView) -> f64 {
-    match node_view.lag {
-        Some(lag) if node_view.seat != NodeRole::Leader => {
+pub fn arc(member: &MemberView) -> f64 {
+    match member.lag {
+        Some(lag) if member.seat != NodeRole::Leader => {
             ((lag as f64 + 1.0).log10() / 3.0 * 100.0).min(100.0)
         }
         _ => 0.0,
-    }
-}
-
-fn span(span: Span) -> String {
-    let time = age(span.ms);
-    if span.at_least {
-        format!("over {time}")
-    } else {
-        time
     }
 }
 
@@ -109,10 +80,7 @@ pub fn tenure(topology: &Topology, now: u64) -> String {
     let Some(since) = topology.leaderless else {
         return String::new();
     };
-    match topology.voters_up() {
-        (up, all) if up > all / 2 => format!("Electing, {}", age(now.saturating_sub(since))),
-        _ => "No majority".to_owned(),
-    }
+    format!("Electing, {}", age(now.saturating_sub(since)))
 }
 
 /// Shortens a name that would not fit into a label.
@@ -125,20 +93,16 @@ pub fn clipped(name: &str) -> String {
     name.chars().take(MOST - 1).chain(['…']).collect()
 }
 
-/// Returns the diagram's text alternative: the headline, then a line per member.
+/// Returns the diagram's text alternative: the term, then a line per member.
 #[must_use]
-pub fn picture(headline: &str, topology: &Topology, now: u64) -> String {
-    let mut text = format!("Cluster diagram. {headline} Term {}.", topology.term);
-    for node_view in &topology.nodes {
-        text.push_str(&format!("\n{}: {}", node_view.node, role(node_view, now)));
-        if let Some(log) = node_view.log {
+pub fn picture(topology: &Topology, now: u64) -> String {
+    let mut text = format!("Cluster diagram. Term {}.", topology.term);
+    for member in &topology.nodes {
+        text.push_str(&format!("\n{}: {}", member.node, role(member, now)));
+        if let Some(log) = member.log {
             text.push_str(&format!(", applied {}", grouped(log.applied)));
         }
-        let lag = lag(node_view);
-        if !lag.is_empty() {
-            text.push_str(&format!(", {}", lag.to_lowercase()));
-        }
-        text.push('.');
+        text.push_str(&format!(". {}. {}.", member.lag_text(), member.sync_text()));
     }
     text
 }
@@ -148,7 +112,7 @@ mod tests {
     use conclave_shared::api::cluster::Role;
 
     use super::*;
-    use crate::model::{overview::topology::tests::cluster, seats::tests::status};
+    use crate::model::{member::Span, seats::tests::status, topology::tests::cluster};
 
     fn topology(role: Role) -> Topology {
         let status = status(role, 3);
@@ -168,24 +132,24 @@ mod tests {
 
     #[test]
     fn a_lag_has_a_number_and_a_time() {
-        let mut node_view = topology(Role::Leader).nodes.swap_remove(1);
-        assert_eq!(lag(&node_view), "Up to date");
-        node_view.lag = Some(1_204);
-        node_view.behind = Some(Span {
+        let mut member = topology(Role::Leader).nodes.swap_remove(1);
+        assert_eq!(member.lag_text(), "Up to date");
+        member.lag = Some(1_204);
+        member.behind = Some(Span {
             ms: 430,
             at_least: false,
         });
-        assert_eq!(lag(&node_view), "1,204 behind, 0.4 s");
-        node_view.lag = None;
-        assert_eq!(lag(&node_view), "Lag unknown");
+        assert_eq!(member.lag_text(), "1,204 behind, 0.4 s");
+        member.lag = None;
+        assert_eq!(member.lag_text(), "Lag unknown");
     }
 
     #[test]
     fn the_arc_grows_by_the_logarithm() {
-        let mut node_view = topology(Role::Leader).nodes.swap_remove(1);
+        let mut member = topology(Role::Leader).nodes.swap_remove(1);
         let mut arc_of = |lag| {
-            node_view.lag = Some(lag);
-            arc(&node_view)
+            member.lag = Some(lag);
+            arc(&member)
         };
         assert!(arc_of(0).abs() < 0.001);
         assert!((arc_of(9) - 100.0 / 3.0).abs() < 0.001);
@@ -202,22 +166,20 @@ mod tests {
     }
 
     #[test]
-    fn an_election_is_told_from_a_lost_majority() {
-        let mut topology = topology(Role::Candidate);
-        assert_eq!(tenure(&topology, 11_200), "Electing, 1.2 s");
-        for node_view in &mut topology.nodes[1..] {
-            node_view.seat = NodeRole::Unreachable;
-        }
-        assert_eq!(tenure(&topology, 11_200), "No majority");
+    fn an_election_has_a_duration() {
+        assert_eq!(
+            tenure(&topology(Role::Candidate), 11_200),
+            "Electing, 1.2 s"
+        );
     }
 
     #[test]
     fn the_picture_has_a_line_per_member() {
-        let message = picture("Healthy.", &topology(Role::Leader), 10_000);
+        let message = picture(&topology(Role::Leader), 10_000);
         assert_eq!(message.lines().count(), 4);
         assert!(message.contains("node0: Leader, applied 41."), "{message}");
         assert!(
-            message.contains("node2: Follower, applied 41, up to date."),
+            message.contains("node2: Follower, applied 41. Up to date."),
             "{message}"
         );
     }

@@ -100,7 +100,7 @@ pub(super) fn leader_hint(nodes: Nodes) -> String {
 #[component]
 fn StatusFacts(own: OwnStatus) -> impl IntoView {
     type StatusFact = (&'static str, &'static str, fn(&NodeStatus) -> String);
-    let facts: [StatusFact; 17] = [
+    let facts: [StatusFact; 18] = [
         ("etcd API", "mono", |it| {
             it.etcd.clone().unwrap_or_else(|| "off".to_owned())
         }),
@@ -142,6 +142,9 @@ fn StatusFacts(own: OwnStatus) -> impl IntoView {
         }),
         ("Wall clock", "number", |it| time_of(it.now_ms)),
         ("Environment", "mono", |it| it.env.clone()),
+        ("Secret IDs (the first signs)", "mono", |it| {
+            it.secret_ids.join(", ")
+        }),
         ("Cluster", "mono", |it| it.cluster_id.clone()),
     ];
     let fact = move |(label, class, text): StatusFact| {

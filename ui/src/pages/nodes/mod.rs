@@ -10,12 +10,13 @@ use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 
 use crate::{
-    api::{Health, HistorySignal, Live, Login, Probes},
+    api::{Health, HistorySignal, Live, Login, Probes, follow_topology},
+    model::member::MemberView,
     model::nodes::{
-        MemberCommand, NodeRow,
+        CrossCheck, MemberCommand,
+        cross_check::{Sources, cross_check},
         join::quoted,
         probe::EVERY_MS,
-        row::{Sources, rows},
     },
     parts::{Button, CertificateHint, Command, Line, Title, ViewState},
 };
@@ -26,7 +27,7 @@ struct Nodes {
     live: Live,
     observed: HistorySignal,
     probes: Probes,
-    rows: Memo<Vec<NodeRow>>,
+    rows: Memo<Vec<CrossCheck>>,
     /// The action that the open dialog confirms, and its member.
     ask: RwSignal<Option<(MemberCommand, String)>>,
 }
@@ -36,19 +37,23 @@ impl Nodes {
         let (live, observed) = (Live::from_context(), HistorySignal::from_context());
         let probes = Health::from_context().probes;
         probes.follow(EVERY_MS);
+        let topology = follow_topology();
         let made = move || {
-            let (status, cluster, probes) =
-                (live.status.get()?, live.cluster.get(), probes.all.read());
-            let (status, cluster, probes, now_ms) =
-                (&*status, cluster.as_deref(), &*probes, live.now.get());
+            let (status, cluster) = (live.status.get()?, live.cluster.get()?);
+            let (probes, topology) = (probes.all.read(), topology.read());
             Some(observed.with(|story| {
-                rows(Sources {
-                    status,
-                    cluster,
-                    probes,
+                let sources = Sources {
+                    status: &status,
+                    cluster: &cluster,
+                    probes: &probes,
                     story,
-                    now_ms,
-                })
+                    now_ms: live.now.get(),
+                };
+                topology
+                    .nodes
+                    .iter()
+                    .map(|it| cross_check(sources, it))
+                    .collect()
             }))
         };
         let rows = Memo::new(move |_| made().unwrap_or_default());
@@ -61,23 +66,26 @@ impl Nodes {
         }
     }
 
-    /// Returns a member's row, with reactive tracking.
-    fn row(self, name: &str) -> Option<NodeRow> {
+    /// Returns a member, with reactive tracking.
+    fn row(self, name: &str) -> Option<MemberView> {
         self.rows
             .read()
             .iter()
-            .find(|row| row.name == name)
+            .map(|row| &row.member)
+            .find(|row| row.node == name)
             .cloned()
     }
 
     /// The names and addresses of the other members whose last probe got no status.
     fn unreachable(self) -> Vec<(String, String)> {
         let (rows, probes) = (self.rows.read(), self.probes.all.read());
-        let is_silent =
-            |row: &&NodeRow| !row.serving && probes.get(&row.name).is_some_and(|it| it.misses > 0);
+        let is_silent = |row: &&MemberView| {
+            !row.serving && probes.get(&row.node).is_some_and(|it| it.misses > 0)
+        };
         rows.iter()
+            .map(|row| &row.member)
             .filter(is_silent)
-            .map(|row| (row.name.clone(), row.http.clone()))
+            .map(|row| (row.node.clone(), row.http.clone()))
             .collect()
     }
 }
@@ -102,8 +110,8 @@ pub(super) fn NodesPage() -> impl IntoView {
             .rows
             .get()
             .into_iter()
-            .find(|row| row.serving)
-            .map(|row| row.http);
+            .find(|row| row.member.serving)
+            .map(|row| row.member.http);
         let secret = if Login::of_tab().name().is_some() {
             " --secret FILE"
         } else {

@@ -7,10 +7,8 @@ use super::{OverviewState, table::role_label};
 use crate::{
     api::http::member_origin,
     model::{
-        overview::{
-            topology::{LogSpan, NodeView},
-            words,
-        },
+        member::{LogSpan, MemberView},
+        overview::words,
         text::{age, grouped},
     },
     parts::{Mark, Rows, Span},
@@ -27,6 +25,7 @@ pub(super) fn MemberTable(shared: OverviewState) -> impl IntoView {
                         <th scope="col">"Node"</th>
                         <th scope="col">"Role"</th>
                         <th scope="col">"Behind"</th>
+                        <th scope="col">"Disk"</th>
                         <th scope="col">"Applied"</th>
                         <th scope="col">"Last index"</th>
                         <th scope="col">"Snapshot"</th>
@@ -45,7 +44,7 @@ pub(super) fn MemberTable(shared: OverviewState) -> impl IntoView {
 }
 
 #[component]
-fn MemberLine(shared: OverviewState, member: Memo<NodeView>) -> impl IntoView {
+fn MemberLine(shared: OverviewState, member: Memo<MemberView>) -> impl IntoView {
     let node = member.get_untracked().node;
     let index = move |label: &'static str, pick: fn(LogSpan) -> u64| {
         let text = move || {
@@ -80,6 +79,7 @@ fn MemberLine(shared: OverviewState, member: Memo<NodeView>) -> impl IntoView {
             data-node=node.clone()
             data-role=move || member.read().seat.as_str()
             data-reachable=move || member.read().seat.reachable()
+            data-differs=move || member.read().data_differs
             data-age=move || words::freshness(member.read().last_contact, shared.now.get())
         >
             <th scope="row">
@@ -90,7 +90,8 @@ fn MemberLine(shared: OverviewState, member: Memo<NodeView>) -> impl IntoView {
                 <Mark role=move || member.read().seat />
                 <Span text=role_label(member, shared.now) />
             </td>
-            <td class="ov-behind">{move || words::lag(&member.read())}</td>
+            <td class="ov-behind">{move || member.read().lag_text()}</td>
+            <td class="ov-sync">{move || member.read().sync_text()}</td>
             {index("Applied", |log| log.applied)}
             {index("Last index", |log| log.last)}
             {index("Snapshot", |log| log.snapshot)}

@@ -1,30 +1,27 @@
-//! The Overview screen: verdict, figures, cluster diagram, log ribbon and recent changes.
+//! The Overview screen: verdict, cluster diagram, activity, storage and recent changes.
 
+mod activity;
+mod figures;
 mod first;
 mod members;
+mod recent;
 mod ribbon;
-mod side;
+mod storage;
 mod table;
 
-use conclave_shared::{NodeStatus, Role};
 use leptos::prelude::*;
 
 use crate::{
-    api::{ChangeFeed, Health, Live},
-    browser::{every, monotonic_ms},
+    api::{ChangeFeed, Health, Live, Login, follow_topology},
     model::{
-        address::{Address, Screen},
+        access::ListedNames,
         events::filter::RowFilter,
-        overview::{topology::Topology, words},
-        text::{age, count, grouped, size},
+        overview::{activity::EVENTS, words},
+        text::grouped,
+        topology::Topology,
     },
-    parts::{Button, Fact, Line, Title, ViewState, href},
+    parts::{Button, Span, Title, ViewState},
 };
-
-/// Refresh interval of the displayed time without a leader, milliseconds.
-const ELECTION_MS: u64 = 200;
-/// Events kept for the recent changes, the write rate and the ribbon.
-const EVENTS: usize = 1_000;
 
 /// What the parts of the screen share.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +30,7 @@ struct OverviewState {
     changes: ChangeFeed,
     /// The members are shown as a table instead of a picture.
     is_table: Memo<bool>,
-    /// The serving node's clock, updated every second, or more often while there is no leader.
+    /// The serving node's clock, updated every second.
     now: RwSignal<u64>,
 }
 
@@ -42,31 +39,13 @@ pub(super) fn OverviewPage() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let route = ViewState::from_context();
     let shared = OverviewState {
-        topology: RwSignal::default(),
+        topology: follow_topology(),
         changes: ChangeFeed::start(RowFilter::default().into(), EVENTS),
         is_table: Memo::new(move |_| route.address.read().get("view") == Some("table")),
-        now: RwSignal::new(live.now.get_untracked()),
+        now: live.now,
     };
-    follow_heartbeats(live, health, shared);
     let last_contact = move || Some(shared.topology.read().last_contact).filter(|at| *at > 0);
     let freshness = move || words::freshness(Some(last_contact()?), shared.now.get());
-    let as_of = move || match (freshness(), health.age_ms.get()) {
-        (Some(_), Some(ms)) => format!(
-            "Last contact {} ago. Showing the last known state.",
-            age(ms)
-        ),
-        _ => String::new(),
-    };
-    let toggle = move || {
-        route.set(
-            "view",
-            if shared.is_table.get_untracked() {
-                ""
-            } else {
-                "table"
-            },
-        )
-    };
     view! {
         <div
             class="screen overview"
@@ -74,119 +53,89 @@ pub(super) fn OverviewPage() -> impl IntoView {
             data-age=freshness
         >
             <header class="ov-head">
-                <Title text="Overview">
-                    <Button
-                        class="quiet-button ov-toggle"
-                        testid="view-as-table"
-                        label="View as table"
-                        pressed=shared.is_table
-                        on_click=toggle
-                    />
-                </Title>
+                <Title text="Overview" />
                 <p
-                    class="ov-headline"
+                    class="verdict ov-headline"
+                    hidden=move || health.trouble().is_some()
                     data-testid="headline"
                     data-tone=move || health.verdict.get().map(|it| it.tone.as_str())
                 >
                     {move || health.verdict.get().map_or("Connecting…".to_owned(), |it| it.headline)}
                 </p>
-                <Line class="quiet" testid="as-of" text=as_of />
-                <Totals />
             </header>
             <first::FirstSteps />
             <div class="ov-grid">
-                <Show when=move || last_contact().is_some()>
-                    <div class="ov-main">
-                        <table::RoundTable shared />
-                        <members::MemberTable shared />
-                        <ribbon::Ribbon shared />
-                    </div>
-                </Show>
-                <side::SideColumn shared />
+                <ClusterCard shared />
+                <activity::ActivityCard shared />
+                <storage::StorageCard shared />
+                <recent::RecentCard shared />
+                <figures::FiguresCard shared />
             </div>
         </div>
     }
 }
 
-/// What the serving node stores.
+/// A titled part of the screen. `aside` stands at the other end of the title's line.
 #[component]
-fn Totals() -> impl IntoView {
-    let live = Live::from_context();
-    let of = move |text: fn(&NodeStatus) -> Option<String>| {
-        Signal::derive(move || {
-            live.status
-                .get()
-                .and_then(|it| text(&it))
-                .unwrap_or_default()
-        })
-    };
-    let conflicts = of(|it| {
-        let conflicts = Some(it.multi.as_ref()?.conflicts).filter(|conflicts| *conflicts > 0)?;
-        Some(count(conflicts, "key", "keys"))
-    });
-    let to_conflicts = Address::of(Screen::Keys)
-        .with("space", Some("multi"))
-        .with("conflicts", Some("true"));
-    let multi = of(|it| {
-        Some(it.multi.as_ref()?.keys)
-            .filter(|keys| *keys > 0)
-            .map(grouped)
-    });
+fn Card(
+    name: &'static str,
+    title: &'static str,
+    aside: AnyView,
+    children: Children,
+) -> impl IntoView {
     view! {
-        <dl class="ov-totals" data-testid="totals">
-            <Fact label="Keys" testid="total-keys" value=of(|it| Some(grouped(it.keys))) />
-            <Fact label="Size" value=of(|it| Some(size(it.bytes))) />
-            <Fact label="Locks" value=of(|it| Some(grouped(it.locks))) />
-            <Fact label="Free disk" value=of(|it| Some(size(it.disk?.free_bytes))) />
-            <Fact label="Multi-master keys" value=multi />
-            <div hidden=move || conflicts.read().is_empty()>
-                <dt>"In conflict"</dt>
-                <dd><a data-testid="total-conflicts" href=href(&to_conflicts)>{conflicts}</a></dd>
-            </div>
-        </dl>
+        <section class=format!("ov-card {name}") aria-labelledby=name>
+            <div class="ov-card-head"><h2 id=name>{title}</h2>{aside}</div>
+            {children()}
+        </section>
+    }
+    .into_any()
+}
+
+/// A bar that is filled to a percentage. The figure must stand beside it.
+#[component]
+fn ShareBar(#[prop(into)] percent: Signal<u64>) -> impl IntoView {
+    view! { <span class="ov-share" style=("--share", move || format!("{}%", percent.get().min(100)))></span> }.into_any()
+}
+
+#[component]
+fn ClusterCard(shared: OverviewState) -> impl IntoView {
+    let (route, health) = (ViewState::from_context(), Health::from_context());
+    let toggle = move || {
+        let was_table = shared.is_table.get_untracked();
+        route.set("view", if was_table { "" } else { "table" });
+    };
+    let term = move || match shared.topology.read().term {
+        0 => String::new(),
+        term => format!("Term {}", grouped(term)),
+    };
+    let tenure = move || {
+        let topology = shared.topology.read();
+        let is_led = topology.tenure.is_some() && !health.is_stale.get();
+        if is_led || health.verdict.get().is_some_and(|it| it.kind == "electing") {
+            words::tenure(&topology, shared.now.get())
+        } else {
+            String::new()
+        }
+    };
+    let aside = view! {
+        <Span class="ov-note" testid="term" text=term />
+        <Span class="ov-note" testid="reign" text=tenure />
+        <Button class="link-button ov-toggle" testid="view-as-table" label="View as table" pressed=shared.is_table on_click=toggle />
+    };
+    view! {
+        <Card name="ov-cluster" title="Cluster" aside=aside.into_any()>
+            <Show when=move || !shared.topology.read().nodes.is_empty()>
+                <table::RoundTable shared />
+                <members::MemberTable shared />
+                <ribbon::Ribbon shared />
+            </Show>
+        </Card>
     }
 }
 
-/// Records each heartbeat and keeps the screen's clock running.
-fn follow_heartbeats(live: Live, health: Health, shared: OverviewState) {
-    // The node's clock minus the browser's monotonic clock, at the last heartbeat.
-    let offset = StoredValue::new(0.0);
-    // While the verdict names a leader that the serving node cannot report, the picture does too.
-    let other_leader = move || {
-        let leader = health
-            .other_leader
-            .get()
-            .filter(|_| health.is_stale.get())?;
-        (live.status.get()?.role != Role::Removed).then_some(leader)
-    };
-    Effect::new(move || {
-        if let (Some(status), Some(cluster)) = (live.status.get(), live.cluster.get()) {
-            let now = live.now.get_untracked();
-            offset.set_value(now as f64 - monotonic_ms());
-            if untrack(other_leader).is_none() {
-                shared.topology.write().observe(&status, &cluster, now);
-            }
-        }
-    });
-    Effect::new(move || {
-        if let (Some(leader), Some(status), Some(cluster)) =
-            (other_leader(), live.status.get(), live.cluster.get())
-        {
-            let probes = health.probes.all.read();
-            shared.topology.write().observe_probes(
-                &status.node,
-                &leader,
-                (*cluster).clone(),
-                &probes,
-            );
-        }
-    });
-    Effect::new(move || shared.now.set(live.now.get()));
-    every(ELECTION_MS, move || {
-        let topology = shared.topology.read_untracked();
-        if topology.leaderless.is_some() {
-            let now = monotonic_ms() + offset.get_value();
-            shared.now.set(topology.last_contact.max(now as u64));
-        }
-    });
+/// Returns the first prefix of keys that the token may read: empty for all keys, `None` for none.
+fn readable_prefix() -> Option<String> {
+    let first = Login::of_tab().read(|token| token.complete(ListedNames::Keys, "", ""));
+    first.unwrap_or_else(|| Some(String::new()))
 }

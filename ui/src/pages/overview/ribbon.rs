@@ -9,9 +9,9 @@ use super::OverviewState;
 use crate::{
     model::{
         address::{Address, Screen},
+        member::MemberView,
         overview::{
             ribbon::{COLUMNS, column, extent, index, ticks},
-            topology::NodeView,
             words,
         },
         seats::NodeRole,
@@ -72,7 +72,7 @@ pub(super) fn Ribbon(shared: OverviewState) -> impl IntoView {
 #[component]
 fn RibbonRow(
     shared: OverviewState,
-    member: Memo<NodeView>,
+    member: Memo<MemberView>,
     pointed: RwSignal<Option<u64>>,
 ) -> impl IntoView {
     let (route, node) = (ViewState::from_context(), member.get_untracked().node);
@@ -103,13 +103,13 @@ fn RibbonRow(
         }
     };
     let end = move || match member.get() {
-        NodeView { log: None, .. } => "unknown".to_owned(),
-        NodeView {
+        MemberView { log: None, .. } => "unknown".to_owned(),
+        MemberView {
             lag: Some(lag @ 1..),
             seat,
             ..
         } if seat != NodeRole::Leader => format!("−{}", grouped(lag)),
-        NodeView { log: Some(log), .. } => grouped(log.applied),
+        MemberView { log: Some(log), .. } => grouped(log.applied),
     };
     view! {
         <div

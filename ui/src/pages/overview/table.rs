@@ -4,24 +4,20 @@
 use leptos::{html, prelude::*};
 use leptos_use_element_size::use_element_size;
 
-use super::OverviewState;
+use super::{OverviewState, readable_prefix};
 use crate::{
     api::Health,
     model::{
+        member::MemberView,
         overview::{
             ribbon::COLUMNS,
-            table::{Layout, SEAT, SeatLayout},
-            topology::NodeView,
+            table::{Layout, SEAT},
             words,
         },
         seats::NodeRole,
-        text::grouped,
     },
     parts::{Rows, aria},
 };
-
-/// Minimum diagram radius at which the centre fits large text.
-const ROOMY: f64 = 140.0;
 
 fn px(length: f64) -> String {
     format!("{length:.1}")
@@ -34,21 +30,14 @@ fn translate(x: f64, y: f64) -> String {
 /// Draws the diagram at the available width.
 #[component]
 pub(super) fn RoundTable(shared: OverviewState) -> impl IntoView {
-    let (frame, health) = (NodeRef::<html::Div>::new(), Health::from_context());
+    let frame = NodeRef::<html::Div>::new();
     let (width, topology) = (use_element_size(frame).width, shared.topology);
     let layout = Memo::new(move |_| Layout::of(topology.read().nodes.len(), width.get().round()));
     let of = move |pick: fn(&Layout) -> f64| move || px(pick(&layout.read()));
-    let label = move || {
-        let headline = health
-            .verdict
-            .get()
-            .map(|it| it.headline)
-            .unwrap_or_default();
-        words::picture(&headline, &topology.read(), shared.now.get())
-    };
+    let label = move || words::picture(&topology.read(), shared.now.get());
     let followers = move || {
         let topology = topology.read();
-        let is_led = |it: &&NodeView| {
+        let is_led = |it: &&MemberView| {
             topology
                 .leader()
                 .is_some_and(|leader| leader.node != it.node)
@@ -87,7 +76,7 @@ pub(super) fn RoundTable(shared: OverviewState) -> impl IntoView {
 
 /// A line from the leader to another member, on which acknowledgements are animated.
 #[component]
-fn Chord(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> impl IntoView {
+fn Chord(shared: OverviewState, layout: Memo<Layout>, member: Memo<MemberView>) -> impl IntoView {
     let chord = move || {
         let leader = shared.topology.read().leader().map(|leader| leader.at);
         leader
@@ -125,11 +114,12 @@ fn Chord(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) ->
 
 /// A member's icon and label.
 #[component]
-fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> impl IntoView {
+fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<MemberView>) -> impl IntoView {
     let node = member.get_untracked().node;
     let spot = move || layout.read().seats.get(member.read().at).copied();
     let arc = move || words::arc(&member.read());
-    let lag = Signal::derive(move || words::lag(&member.read()));
+    let lag = Signal::derive(move || member.read().lag_text());
+    let sync = Signal::derive(move || member.read().sync_text());
     // The leader's ring is drawn separately, so that it can move.
     let mark = move || match member.read().seat {
         NodeRole::Leader => "#mark-follower".to_owned(),
@@ -137,21 +127,12 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> 
     };
     let line =
         move |class: &'static str, down: f64, text: Signal<String>, title: Option<String>| {
-            let y = move |spot: SeatLayout| {
-                spot.label.1
-                    + down
-                    + if lag.read().is_empty() {
-                        spot.short_by()
-                    } else {
-                        0.0
-                    }
-            };
             view! {
                 <text
                     class=class
                     data-testid=class.strip_prefix("ov-label-")
                     x=move || spot().map(|spot| px(spot.text_x()))
-                    y=move || spot().map(y).map(px)
+                    y=move || spot().map(|spot| px(spot.label.1 + down))
                     text-anchor=move || spot().map(|spot| spot.anchor.as_str())
                 >
                     {text}
@@ -166,6 +147,8 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> 
             data-testid="seat"
             data-node=node.clone()
             data-role=move || member.read().seat.as_str()
+            data-differs=move || member.read().data_differs
+            data-slow=move || member.read().has_slow_disk()
             data-age=move || words::freshness(member.read().last_contact, shared.now.get())
         >
             <g transform=move || spot().map(|spot| translate(spot.x, spot.y))>
@@ -192,13 +175,14 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<NodeView>) -> 
                 {line("ov-label-name", 13.0, words::clipped(&node).into(), Some(node.clone()))}
                 {line("ov-label-role", 29.0, role, None)}
                 {line("ov-label-lag", 45.0, lag, None)}
+                {line("ov-label-sync", 61.0, sync, None)}
             </g>
         </g>
     }
 }
 
 /// A member's role. While the page's data is stale, the panel has the one age and the one leader.
-pub(super) fn role_label(member: Memo<NodeView>, now: RwSignal<u64>) -> Signal<String> {
+pub(super) fn role_label(member: Memo<MemberView>, now: RwSignal<u64>) -> Signal<String> {
     let health = Health::from_context();
     let is_cut_off = move || {
         member.read().serving && health.verdict.get().is_some_and(|it| it.kind == "cut-off")
@@ -239,67 +223,29 @@ fn LeaderRing(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
     }
 }
 
-/// The centre of the diagram: voters up, term, write rate and leader.
+/// The centre of the diagram: the write rate.
 #[component]
 fn Centre(shared: OverviewState, layout: Memo<Layout>) -> impl IntoView {
-    let (topology, health) = (shared.topology, Health::from_context());
-    let is_roomy = move || layout.read().radius >= ROOMY;
-    let line = move |class: &'static str,
-                     testid: &'static str,
-                     [far, near]: [f64; 2],
-                     text: Signal<String>| {
-        view! {
-            <text
-                class=class
-                data-testid=testid
-                text-anchor="middle"
-                x=move || px(layout.read().x)
-                y=move || px(layout.read().y + if is_roomy() { far } else { near })
-            >
-                {text}
-            </text>
+    let health = Health::from_context();
+    let rate = move || {
+        let log = shared.changes.log.read();
+        if health.is_stale.get() || log.covered.is_none() || readable_prefix().is_none() {
+            "–".to_owned()
+        } else {
+            words::number(log.rate(shared.now.get()))
         }
     };
-    let word = Signal::derive(move || match health.verdict.get().map(|it| it.kind) {
-        _ if health.other_leader.read().is_some() => "Voters up".to_owned(),
-        Some("lost" | "refused" | "no-network") => "Last seen up".to_owned(),
-        _ if health.is_stale.get() => "Voters reached".to_owned(),
-        _ => "Voters up".to_owned(),
-    });
-    let voters = Signal::derive(move || {
-        let (up, all) = topology.read().voters_up();
-        format!("{up}/{all}")
-    });
-    let term = Signal::derive(move || format!("Term {}", grouped(topology.read().term)));
-    let rate = Signal::derive(move || match health.is_stale.get() {
-        true => String::new(),
-        false => words::number(shared.changes.log.read().rate(shared.now.get())) + " writes/s",
-    });
-    let tenure = Signal::derive(move || {
-        let summary = words::tenure(&topology.read(), shared.now.get());
-        match (health.verdict.get(), summary.split_once(" leader ")) {
-            (Some(verdict), _) if verdict.kind == "cut-off" => {
-                format!("{} is cut off", words::clipped(&topology.read().serving))
-            }
-            (Some(verdict), _) if health.is_stale.get() && verdict.kind != "electing" => {
-                verdict.label
-            }
-            (_, Some((_, time))) if !is_roomy() => time.to_owned(),
-            _ => summary,
+    let unit = || {
+        if readable_prefix().is_some_and(|it| !it.is_empty()) {
+            " writes/s to your keys"
+        } else {
+            " writes/s"
         }
-    });
+    };
     view! {
-        <g
-            class="ov-centre"
-            data-testid="centre"
-            data-roomy=move || aria(is_roomy())
-            data-leads=move || aria(topology.read().tenure.is_some() && !health.is_stale.get())
-        >
-            {line("ov-centre-word", "voters-word", [-52.0, -42.0], word)}
-            {line("ov-centre-count", "voters", [6.0, 2.0], voters)}
-            {line("ov-centre-figure", "term", [36.0, 24.0], term)}
-            {line("ov-centre-figure", "rate", [55.0, 40.0], rate)}
-            {line("ov-centre-reign", "reign", [80.0, 58.0], tenure)}
+        <g class="ov-centre" data-testid="rate" text-anchor="middle" transform=move || translate(layout.read().x, layout.read().y)>
+            <text class="ov-centre-count" y="12">{rate}</text>
+            <text y="34">{unit}</text>
         </g>
     }
 }

@@ -1,4 +1,4 @@
-//! The Overview's cluster state: each member's latest status, plus enough history for the
+//! The cluster's state: each member's latest status, plus enough history for the
 //! leader's tenure and term boundaries.
 //!
 //! An unreachable member keeps its last status and the time of that status. Times are on the
@@ -11,61 +11,17 @@ use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::cluster::{MemberStatus, Role},
     api::metrics::{Mark, MarkKind},
-    verdict::{UNREACHABLE_AFTER_MS, is_cut_off},
+    verdict::{differing_members, is_cut_off},
 };
 
+use crate::model::member::{LogSpan, MemberView, Span, view_of};
 use crate::model::nodes::Probe;
 use crate::model::order::sort;
-use crate::model::seats::{NodeRole, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
-/// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
-/// two clock readings, so it varies slightly.
-const SAME_ACK_MS: u64 = 30;
 /// Number of term boundaries kept.
 const TERMS: usize = 4;
-
-/// A member's log positions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct LogSpan {
-    pub last: u64,
-    pub commit: u64,
-    pub applied: u64,
-    pub snapshot: u64,
-}
-
-/// A duration, exact or a lower bound.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
-    pub ms: u64,
-    pub at_least: bool,
-}
-
-/// One member.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeView {
-    pub node: String,
-    pub http: String,
-    /// Index in name order, out of `of` members.
-    pub at: usize,
-    pub of: usize,
-    pub seat: NodeRole,
-    pub voter: bool,
-    pub serving: bool,
-    /// The member's log positions; `None` if never reported.
-    pub log: Option<LogSpan>,
-    /// Time of the last contact, if any.
-    pub last_contact: Option<u64>,
-    /// Number of the member's acknowledgements to the leader observed so far. Drives the animation.
-    pub beats: u32,
-    /// Committed entries that the member has not applied; `None` if unknown.
-    pub lag: Option<u64>,
-    /// How long the oldest unapplied entry has been committed.
-    pub behind: Option<Span>,
-    /// Moment of its last acknowledgement, by the leader's clock.
-    ack: Option<u64>,
-}
 
 /// The current leader's tenure.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +38,7 @@ pub struct TermInfo {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Topology {
     /// In the order of the names.
-    pub nodes: Vec<NodeView>,
+    pub nodes: Vec<MemberView>,
     pub serving: String,
     pub term: u64,
     /// Highest known log index of any member; the log ribbon ends there.
@@ -125,13 +81,17 @@ impl Topology {
         let polled_at = polled_at(status, cluster).unwrap_or(now).min(now);
         let mut members: Vec<&MemberStatus> = cluster.members.iter().collect();
         sort(&mut members, |a, b| a.address.node.cmp(&b.address.node));
-        let of = members.len();
+        // A node that rejoins with a new data directory has two ids for a moment.
+        members.retain(|it| {
+            let mut all = cluster.members.iter().map(|other| &other.address);
+            !all.any(|other| other.node == it.address.node && other.id > it.address.id)
+        });
+        let differing = differing_members(status, cluster);
         let nodes = members.into_iter().enumerate().map(|(at, member)| {
-            let old = self
-                .nodes
-                .iter()
-                .find(|old| old.node == member.address.node);
-            node_view(old, (at, of), member, status, leading, polled_at)
+            let old = self.nodes.iter().find(|old| old.id == member.address.id);
+            let mut view = view_of(old, at, member, status, leading, polled_at);
+            view.data_differs = differing.contains(&view.node.as_str());
+            view
         });
         self.nodes = nodes.collect();
         self.measure(polled_at);
@@ -187,26 +147,17 @@ impl Topology {
     #[must_use]
     pub fn logs_differ(&self) -> bool {
         let lags =
-            |it: &NodeView| it.lag.is_none() || it.behind.is_some_and(|span| span.ms >= 1_000);
+            |it: &MemberView| it.lag.is_none() || it.behind.is_some_and(|span| span.ms >= 1_000);
         self.nodes.iter().any(lags)
     }
 
     /// Returns the member that is leader.
     #[must_use]
-    pub fn leader(&self) -> Option<&NodeView> {
+    pub fn leader(&self) -> Option<&MemberView> {
         let tenure = self.tenure.as_ref()?;
         self.nodes
             .iter()
-            .find(|node_view| node_view.node == tenure.leader)
-    }
-
-    /// Returns the number of voters that the serving node or its leader reaches, and of all voters.
-    #[must_use]
-    pub fn voters_up(&self) -> (usize, usize) {
-        let is_voter = |it: &&NodeView| it.voter && it.seat != NodeRole::Removed;
-        let voters = self.nodes.iter().filter(is_voter);
-        let up = voters.clone().filter(|it| it.seat != NodeRole::Unreachable);
-        (up.count(), voters.count())
+            .find(|member| member.node == tenure.leader)
     }
 
     fn update_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
@@ -232,10 +183,7 @@ impl Topology {
     /// Computes each member's lag.
     fn measure(&mut self, polled_at: u64) {
         let known = |pick: fn(&LogSpan) -> u64| {
-            let logs = self
-                .nodes
-                .iter()
-                .filter_map(|node_view| node_view.log.as_ref());
+            let logs = self.nodes.iter().filter_map(|member| member.log.as_ref());
             logs.map(pick).max().unwrap_or_default()
         };
         self.head = known(|log| log.last);
@@ -248,17 +196,14 @@ impl Topology {
             self.samples.drain(..surplus);
         }
         let leads = self.tenure.as_ref().map(|tenure| tenure.leader.as_str());
-        for node_view in &mut self.nodes {
+        for member in &mut self.nodes {
             // Without a leader, the current commit index is unknown, and so is the lag. An empty
             // node has none either: after a restore, the log does not begin at 0.
-            let applied = node_view
-                .log
-                .map(|log| log.applied)
-                .filter(|index| *index > 0);
-            node_view.lag = leads
+            let applied = member.log.map(|log| log.applied).filter(|index| *index > 0);
+            member.lag = leads
                 .and(applied)
                 .map(|applied| self.commit.saturating_sub(applied));
-            node_view.behind = match (node_view.lag, applied) {
+            member.behind = match (member.lag, applied) {
                 (Some(1..), Some(applied)) => behind(&self.samples, applied, polled_at),
                 _ => None,
             };
@@ -280,112 +225,6 @@ fn leading<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Option<&'a
 fn polled_at(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
     let mut statuses = cluster.members.iter().filter_map(|m| m.status.as_ref());
     Some(statuses.find(|own| own.node == status.node)?.now_ms)
-}
-
-/// Builds the view of a member. All log positions come from the same poll: the serving node's newer
-/// status would make the others appear to lag.
-fn node_view(
-    old: Option<&NodeView>,
-    (at, of): (usize, usize),
-    member: &MemberStatus,
-    status: &NodeStatus,
-    leading: Option<&NodeStatus>,
-    polled_at: u64,
-) -> NodeView {
-    let node = &member.address.node;
-    let serving = *node == status.node;
-    let reported = match &member.status {
-        Some(reported) => Some(reported),
-        None => serving.then_some(status),
-    };
-    let progress = leading.and_then(|leader| {
-        let mut followers = leader.followers.iter();
-        followers.find(|follower| follower.node == *node)
-    });
-    let recent = |age: Option<u64>| age.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);
-    let has_contact =
-        recent(progress.and_then(|follower| follower.last_ack_ms)) || recent(member.last_heard_ms);
-    let seat = match reported {
-        Some(_) if serving => own_seat(status),
-        Some(reported) => match own_seat(reported) {
-            NodeRole::Leader if leading.is_some_and(|leader| leader.node != *node) => {
-                NodeRole::Unconfirmed
-            }
-            seat => seat,
-        },
-        None if has_contact && status.leader.as_ref() == Some(node) => NodeRole::Leader,
-        None if has_contact => NodeRole::Unknown,
-        None => NodeRole::Unreachable,
-    };
-    let last_contact = match reported {
-        Some(_) => Some(polled_at),
-        None => [
-            old.and_then(|old| old.last_contact),
-            member
-                .last_heard_ms
-                .map(|age| polled_at.saturating_sub(age)),
-            progress
-                .and_then(|follower| follower.last_ack_ms)
-                .map(|age| polled_at.saturating_sub(age)),
-        ]
-        .into_iter()
-        .flatten()
-        .max(),
-    };
-    let ack = leading.and_then(|leader| {
-        let age = progress?.last_ack_ms?;
-        Some(leader.now_ms.saturating_sub(age))
-    });
-    let last_ack = old.and_then(|old| old.ack);
-    let acked = matches!((ack, last_ack), (Some(ack), Some(last)) if ack > last + SAME_ACK_MS);
-    NodeView {
-        node: node.clone(),
-        http: member.address.http.clone(),
-        at,
-        of,
-        seat,
-        voter: member.address.voter,
-        serving,
-        log: log(
-            old.and_then(|old| old.log),
-            reported,
-            progress.map(|p| p.match_index),
-            leading.map_or(0, |leader| leader.commit_index),
-        ),
-        last_contact,
-        beats: old.map_or(0, |old| old.beats) + u32::from(acked),
-        lag: None,
-        behind: None,
-        ack: ack.or(last_ack),
-    }
-}
-
-/// Returns a member's log position: as reported, or else its last position advanced by the leader's
-/// match index. For an unreachable member, stored and committed entries count as applied, as they
-/// will be once it runs.
-fn log(
-    old: Option<LogSpan>,
-    reported: Option<&NodeStatus>,
-    matched: Option<u64>,
-    committed: u64,
-) -> Option<LogSpan> {
-    if let Some(reported) = reported {
-        return Some(LogSpan {
-            last: reported.last_log_index,
-            commit: reported.commit_index,
-            applied: reported.applied_index,
-            snapshot: reported.snapshot_index,
-        });
-    }
-    let matched = matched.unwrap_or_default();
-    if old.is_none() && matched == 0 {
-        return None;
-    }
-    let mut log = old.unwrap_or_default();
-    log.last = log.last.max(matched);
-    log.commit = log.commit.max(matched.min(committed));
-    log.applied = log.applied.max(matched.min(committed));
-    Some(log)
 }
 
 /// Returns how long the entry after `applied` has been committed, interpolated between two samples.
@@ -412,7 +251,7 @@ pub(crate) mod tests {
     use conclave_shared::api::cluster::{MemberState, QuorumStatus};
 
     use super::*;
-    use crate::model::seats::tests::status;
+    use crate::model::seats::{NodeRole, tests::status};
 
     /// Builds the cluster status that `node0` reports as leader.
     pub(crate) fn cluster(status: &NodeStatus) -> ClusterStatus {
@@ -485,11 +324,34 @@ pub(crate) mod tests {
         let names: Vec<_> = topology
             .nodes
             .iter()
-            .map(|node_view| node_view.node.as_str())
+            .map(|member| member.node.as_str())
             .collect();
         assert_eq!(names, ["node0", "node1", "node2"]);
         assert_eq!(topology.nodes[2].at, 2);
         assert_eq!(topology.nodes[0].seat, NodeRole::Leader);
+    }
+
+    #[test]
+    fn a_diverged_member_is_not_up_to_date() {
+        let (mut topology, mut status) = (Topology::default(), at(1_000, 41));
+        status.diverged = vec![2];
+        observe(&mut topology, &status);
+        let lags: Vec<_> = topology.nodes.iter().map(MemberView::lag_text).collect();
+        assert_eq!(lags, ["Up to date", "Data differs", "Up to date"]);
+    }
+
+    #[test]
+    fn a_stalled_disk_hides_the_time_of_its_last_sync() {
+        let text = |last_us, stalled_ms| {
+            let (mut topology, mut status) = (Topology::default(), at(1_000, 41));
+            (status.last_sync_us, status.disk_stalled_ms) = (last_us, stalled_ms);
+            observe(&mut topology, &status);
+            topology.nodes[1].sync_text()
+        };
+        assert_eq!(text(None, None), "Disk sync unknown");
+        assert_eq!(text(Some(40), None), "Disk sync <0.1 ms");
+        assert_eq!(text(Some(1_250), None), "Disk sync 1.2 ms");
+        assert_eq!(text(Some(1_250), Some(6_000)), "Disk stalled 6.0 s");
     }
 
     #[test]
@@ -518,12 +380,7 @@ pub(crate) mod tests {
         topology.observe(&newer, &cluster(&at(1_000, 41)), 1_900);
         assert_eq!(topology.commit, 60);
         assert_eq!(topology.head, 41, "the ribbon uses a single poll");
-        assert!(
-            topology
-                .nodes
-                .iter()
-                .all(|node_view| node_view.lag == Some(0))
-        );
+        assert!(topology.nodes.iter().all(|member| member.lag == Some(0)));
         assert_eq!(topology.nodes[1].last_contact, Some(1_000));
     }
 
@@ -551,7 +408,6 @@ pub(crate) mod tests {
                 at_least: false
             })
         );
-        assert_eq!(topology.voters_up(), (2, 3));
         assert!(topology.logs_differ());
     }
 

@@ -1,7 +1,6 @@
-//! Rows of the members table. Each is built independently, so a dead member never blocks another
-//! row.
+//! Compares the serving node's view of each member with this browser's probe.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use conclave_shared::{
     ClusterStatus, MemberAddress, MemberStatus, NodeStatus,
@@ -14,8 +13,9 @@ use super::{
     probe::{MISSES, millis, skews},
 };
 use crate::model::{
+    member::MemberView,
     seats::{NodeRole, own_seat},
-    text::{age, count, grouped},
+    text::{age, count},
 };
 
 /// Age above which a status is shown as old, milliseconds.
@@ -23,13 +23,13 @@ const OLD_MS: u64 = 4_000;
 /// Placeholder for an unknown value.
 pub const NOTHING: &str = "–";
 
-/// The data that the rows are built from.
+/// The data that is compared.
 #[derive(Debug, Clone, Copy)]
 pub struct Sources<'a> {
     /// The serving node's latest status.
     pub status: &'a NodeStatus,
     /// The serving node's latest view of the other members.
-    pub cluster: Option<&'a ClusterStatus>,
+    pub cluster: &'a ClusterStatus,
     /// The latest probe of each member.
     pub probes: &'a BTreeMap<String, Probe>,
     pub story: &'a ClusterHistory,
@@ -46,75 +46,35 @@ pub struct Evidence {
     pub more: String,
 }
 
-/// One member, formatted for display.
+/// Both views of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeRow {
-    pub name: String,
-    pub id: u64,
-    pub http: String,
-    pub raft: String,
-    /// Address of the etcd API; `None` if the member has none, or has not reported yet.
-    pub etcd: Option<String>,
-    pub voter: bool,
-    /// True for the node that serves this page.
-    pub serving: bool,
-    /// The member's state, combined from the serving node's and the browser's views.
-    pub seat: NodeRole,
+pub struct CrossCheck {
+    /// The member, with the role and the newest status that both views give together.
+    pub member: MemberView,
     /// The member's state according to the serving node.
     pub serving_view: Evidence,
     /// The member's state according to this browser's probe.
     pub browser: Evidence,
-    /// Time since the leader's last contact with the member.
-    pub leader_contact: String,
-    pub term: String,
-    pub last_log: String,
-    pub commit: String,
-    pub applied: String,
-    pub behind: String,
-    pub version: String,
-    pub uptime: String,
-    /// How far the member's multi-master keys have been exchanged with the others.
-    pub multi: String,
     /// The member's last status is older than `OLD_MS`.
     pub is_old: bool,
     /// Notes shown below the row.
     pub notes: Vec<String>,
 }
 
-/// Returns a row for each member, in the order of the names.
+/// Compares both views of a member.
 #[must_use]
-pub fn rows(sources: Sources<'_>) -> Vec<NodeRow> {
-    let mut newest: BTreeMap<&str, &MemberAddress> = BTreeMap::new();
-    for member in &sources.status.members {
-        let known = newest.entry(&member.node).or_insert(member);
-        if member.id > known.id {
-            *known = member;
-        }
-    }
-    let skews = skews(&sources.status.node, sources.probes);
-    let row = |member: &&MemberAddress| {
-        let mut row = row(sources, member);
-        if let Some(skew) = skews.get(&member.node) {
-            row.notes.push(skew_sentence(&member.node, *skew));
-        }
-        row
-    };
-    newest.values().map(row).collect()
-}
-
-fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
+pub fn cross_check(sources: Sources<'_>, member: &MemberView) -> CrossCheck {
     let Sources { status, story, .. } = sources;
     let name = &member.node;
     let view = serving_node_view(sources, member);
     let probe = sources.probes.get(name);
     let serving_view = serving_view(sources, member, view);
     let is_old = sources.now_ms.saturating_sub(status.now_ms) > OLD_MS;
-    let is_lost = match *name == status.node {
-        true => is_old,
-        false => {
-            serving_view.seat == NodeRole::Unreachable
-                && probe.is_some_and(|probe| probe.misses >= MISSES)
-        }
+    let is_lost = if member.serving {
+        is_old
+    } else {
+        serving_view.seat == NodeRole::Unreachable
+            && probe.is_some_and(|probe| probe.misses >= MISSES)
     };
     let browser = browser(sources, probe, is_lost);
     let seat = match (serving_view.seat, browser.seat) {
@@ -132,70 +92,35 @@ fn row(sources: Sources<'_>, member: &MemberAddress) -> NodeRow {
         (_, view) if is_old && probe.is_some() => view,
         (view, _) => view,
     };
-    let own = newer(view.and_then(|view| view.status.as_ref()), story.last(name));
-    let figure = |of: fn(&NodeStatus) -> u64| {
-        own.as_ref()
-            .map_or_else(|| NOTHING.to_owned(), |(own, _)| grouped(of(own)))
-    };
-    let text = |of: fn(&NodeStatus) -> String| {
-        own.as_ref()
-            .map_or_else(|| NOTHING.to_owned(), |(own, _)| of(own))
-    };
+    let own = story.last(name).cloned();
     let own_age = own
         .as_ref()
         .map(|(_, at)| sources.now_ms.saturating_sub(*at))
         .filter(|age| *age > OLD_MS);
     let mut notes = notes(sources, member, view, probe);
     notes.extend(own_age.map(|ms| format!("This status is {} old.", age(ms))));
-    NodeRow {
-        notes,
-        id: member.id,
-        http: member.http.clone(),
-        raft: member.raft.clone(),
-        etcd: own.as_ref().and_then(|(own, _)| own.etcd.clone()),
-        voter: member.voter,
-        serving: *name == status.node,
-        leader_contact: leader_contact(sources, member),
-        term: figure(|own| own.term),
-        last_log: figure(|own| own.last_log_index),
-        commit: figure(|own| own.commit_index),
-        applied: figure(|own| own.applied_index),
-        behind: own.as_ref().map_or_else(
-            || NOTHING.to_owned(),
-            |(own, _)| behind(story, own.applied_index, sources.now_ms),
-        ),
-        version: text(|own| own.version.clone()),
-        multi: text(multi),
-        uptime: text(|own| age(own.uptime_ms)),
-        is_old: own_age.is_some(),
-        name: name.clone(),
-        seat,
+    let skews = skews(&status.node, sources.probes);
+    notes.extend(skews.get(name).map(|skew| skew_sentence(name, *skew)));
+    let mut member = member.clone();
+    (member.seat, member.status) = (seat, own);
+    CrossCheck {
+        member,
         serving_view,
         browser,
+        is_old: own_age.is_some(),
+        notes,
     }
 }
 
-fn serving_node_view<'a>(sources: Sources<'a>, member: &MemberAddress) -> Option<&'a MemberStatus> {
-    let mut members = sources.cluster?.members.iter();
+fn serving_node_view<'a>(sources: Sources<'a>, member: &MemberView) -> Option<&'a MemberStatus> {
+    let mut members = sources.cluster.members.iter();
     members.find(|view| view.address.node == member.node && view.address.id == member.id)
-}
-
-/// Returns a member's latest recorded status, or else the one that the serving node relayed.
-fn newer(
-    passed_on: Option<&NodeStatus>,
-    last: Option<&(Arc<NodeStatus>, u64)>,
-) -> Option<(Arc<NodeStatus>, u64)> {
-    match (passed_on, last) {
-        (_, Some(last)) => Some(last.clone()),
-        (Some(status), None) => Some((Arc::new(status.clone()), status.now_ms)),
-        (None, None) => None,
-    }
 }
 
 /// Returns a node's self-reported state. Of two leaders, the one with the older term is
 /// unconfirmed.
 fn seat_of(sources: Sources<'_>, own: &NodeStatus) -> NodeRole {
-    let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
+    let passed_on = sources.cluster.members.iter();
     let passed_on = passed_on.filter_map(|member| member.status.as_ref());
     let probed = sources.probes.values().filter_map(Probe::status);
     let mut others = passed_on.chain(probed.map(|status| &**status));
@@ -215,7 +140,7 @@ fn word(seat: NodeRole, own: &NodeStatus) -> String {
 
 fn serving_view(
     sources: Sources<'_>,
-    member: &MemberAddress,
+    member: &MemberView,
     view: Option<&MemberStatus>,
 ) -> Evidence {
     let status_age = sources.now_ms.saturating_sub(sources.status.now_ms);
@@ -297,41 +222,9 @@ fn unknown(word: &str, more: String) -> Evidence {
     }
 }
 
-/// Returns the time since the leader's last contact with a member, as reported by the leader.
-fn leader_contact(sources: Sources<'_>, member: &MemberAddress) -> String {
-    let passed_on = sources.cluster.iter().flat_map(|cluster| &cluster.members);
-    let passed_on = passed_on.filter_map(|view| view.status.as_ref());
-    let probed = sources.probes.values().filter_map(Probe::status);
-    let statuses = passed_on.chain(probed.map(|status| &**status));
-    let leader = statuses
-        .filter(|status| status.role == Role::Leader)
-        .max_by_key(|status| (status.term, status.now_ms));
-    let Some(leader) = leader else {
-        return NOTHING.to_owned();
-    };
-    if leader.node == member.node {
-        return "(is the leader)".to_owned();
-    }
-    let mut followers = leader.followers.iter();
-    let follower = followers.find(|follower| follower.node == member.node);
-    follower
-        .and_then(|follower| follower.last_ack_ms)
-        .map_or_else(|| "never".to_owned(), |ms| format!("{} ago", age(ms)))
-}
-
-/// Describes how far a node is behind: `0`, `12 entries, 0.4 s`.
-fn behind(story: &ClusterHistory, applied: u64, now_ms: u64) -> String {
-    let entries = story.newest().saturating_sub(applied);
-    match (entries, story.behind_ms(applied, now_ms)) {
-        (0, _) => "0 behind".to_owned(),
-        (_, None) => format!("{} behind", grouped(entries)),
-        (_, Some(ms)) => format!("{} behind, {}", grouped(entries), age(ms)),
-    }
-}
-
 fn notes(
     sources: Sources<'_>,
-    member: &MemberAddress,
+    member: &MemberView,
     view: Option<&MemberStatus>,
     probe: Option<&Probe>,
 ) -> Vec<String> {
@@ -339,7 +232,7 @@ fn notes(
     notes.extend(difference(sources, member, view, probe));
     let stalled = view.and_then(|view| view.status.as_ref()?.disk_stalled_ms);
     notes.extend(stalled.map(|ms| format!("The disk has been stalled for {}.", age(ms))));
-    let views = sources.cluster.iter().flat_map(|cluster| &cluster.members);
+    let views = sources.cluster.members.iter();
     let mut statuses = views.filter_map(|view| view.status.as_ref());
     if statuses.any(|status| status.diverged.contains(&member.id)) {
         notes.push("The data differs from the majority's. Replace this node.".to_owned());
@@ -362,7 +255,7 @@ fn notes(
 /// Describes how the serving node's view and the browser's differ; none if they agree.
 fn difference(
     sources: Sources<'_>,
-    member: &MemberAddress,
+    member: &MemberView,
     view: Option<&MemberStatus>,
     probe: Option<&Probe>,
 ) -> Option<String> {
@@ -405,7 +298,9 @@ fn difference(
     }
 }
 
-fn multi(status: &NodeStatus) -> String {
+/// Describes how far a member's multi-master keys have been exchanged with the others.
+#[must_use]
+pub fn multi(status: &NodeStatus) -> String {
     let changes = |number| count(number, "change", "changes");
     match &status.multi {
         None => NOTHING.to_owned(),
@@ -428,38 +323,14 @@ fn skew_sentence(name: &str, skew: i64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::model::{nodes::probe::tests::answered, seats::tests::status};
+    use std::sync::Arc;
 
-    /// Builds the cluster status of `node0`, the leader of three healthy nodes.
-    fn cluster(status: &NodeStatus) -> ClusterStatus {
-        let member = |address: &MemberAddress| {
-            let mut own = status.clone();
-            if address.node != status.node {
-                (own.node, own.role) = (address.node.clone(), Role::Follower);
-                own.followers.clear();
-            }
-            MemberStatus {
-                address: address.clone(),
-                role: Some(own.role),
-                reachable: true,
-                state: MemberState::Ok,
-                status: Some(own),
-                error: None,
-                last_heard_ms: Some(10),
-            }
-        };
-        ClusterStatus {
-            leader: status.leader.clone(),
-            term: status.term,
-            quorum: conclave_shared::api::cluster::QuorumStatus {
-                voters: 3,
-                healthy: 3,
-                can_lose: 1,
-            },
-            members: status.members.iter().map(member).collect(),
-        }
-    }
+    use super::*;
+    use crate::model::{
+        nodes::probe::tests::answered,
+        seats::tests::status,
+        topology::{Topology, tests::cluster},
+    };
 
     struct RowFixture {
         status: NodeStatus,
@@ -513,21 +384,28 @@ mod tests {
             probe.misses = MISSES;
         }
 
-        fn rows(&self) -> Vec<NodeRow> {
-            rows(Sources {
+        fn rows(&self) -> Vec<CrossCheck> {
+            let mut topology = Topology::default();
+            topology.observe(&self.status, &self.cluster, self.now_ms);
+            let sources = Sources {
                 status: &self.status,
-                cluster: Some(&self.cluster),
+                cluster: &self.cluster,
                 probes: &self.probes,
                 story: &self.story,
                 now_ms: self.now_ms,
-            })
+            };
+            topology
+                .nodes
+                .iter()
+                .map(|it| cross_check(sources, it))
+                .collect()
         }
     }
 
     #[test]
     fn in_a_whole_cluster_both_observers_agree_and_say_nothing() {
         let rows = RowFixture::whole().rows();
-        let seats: Vec<_> = rows.iter().map(|row| row.seat).collect();
+        let seats: Vec<_> = rows.iter().map(|row| row.member.seat).collect();
         assert_eq!(
             seats,
             [NodeRole::Leader, NodeRole::Follower, NodeRole::Follower]
@@ -535,12 +413,7 @@ mod tests {
         assert!(rows.iter().all(|row| row.notes.is_empty()), "{rows:?}");
         assert_eq!(rows[1].serving_view.word, "Follower");
         assert_eq!(rows[1].browser.more, "1.2 ms, 0.2 s ago");
-        assert_eq!(rows[1].leader_contact, "<0.1 s ago");
-        assert_eq!(rows[1].behind, "0 behind");
-        assert_eq!(
-            (rows[1].applied.as_str(), rows[1].term.as_str()),
-            ("41", "8")
-        );
+        assert_eq!(rows[1].member.leader_contact_ms, Some(90));
     }
 
     #[test]
@@ -548,7 +421,7 @@ mod tests {
         let mut view = RowFixture::whole();
         view.kill("node2");
         let row = view.rows().remove(2);
-        assert_eq!(row.seat, NodeRole::Follower);
+        assert_eq!(row.member.seat, NodeRole::Follower);
         assert_eq!(row.serving_view.seat, NodeRole::Unreachable);
         assert_eq!(row.serving_view.more, "for 38 s");
         assert_eq!(row.notes, ["node0 cannot reach node2; your browser can."]);
@@ -559,7 +432,7 @@ mod tests {
         let mut view = RowFixture::whole();
         view.silence("node1");
         let row = view.rows().remove(1);
-        assert_eq!(row.seat, NodeRole::Follower);
+        assert_eq!(row.member.seat, NodeRole::Follower);
         assert_eq!(row.browser.seat, NodeRole::Unknown, "nobody else misses it");
         assert_eq!(
             row.notes,
@@ -585,10 +458,10 @@ mod tests {
         view.status.now_ms = 39_500;
         let rows = view.rows();
         assert_eq!(rows.len(), 3);
-        assert_eq!(rows[2].seat, NodeRole::Unreachable);
+        assert_eq!(rows[2].member.seat, NodeRole::Unreachable);
         assert_eq!(rows[2].browser.seat, NodeRole::Unreachable);
         assert!(rows[2].is_old);
-        assert_eq!(rows[2].applied, "41");
+        assert_eq!(rows[2].member.status.as_ref().unwrap().0.applied_index, 41);
         assert_eq!(rows[2].notes, ["This status is 39 s old."]);
     }
 
@@ -598,7 +471,7 @@ mod tests {
         view.silence("node0");
         view.now_ms = 15_000;
         let rows = view.rows();
-        assert_eq!(rows[0].seat, NodeRole::Unreachable);
+        assert_eq!(rows[0].member.seat, NodeRole::Unreachable);
         assert_eq!(
             rows[0].notes,
             [
@@ -607,7 +480,7 @@ mod tests {
             ]
         );
         assert_eq!(rows[1].serving_view.more, "14 s ago");
-        assert_eq!(rows[1].seat, NodeRole::Follower);
+        assert_eq!(rows[1].member.seat, NodeRole::Follower);
     }
 
     #[test]
@@ -621,7 +494,7 @@ mod tests {
         }
         view.probes.insert("node1".to_owned(), probe);
         let rows = view.rows();
-        assert_eq!(rows[0].seat, NodeRole::Unconfirmed);
+        assert_eq!(rows[0].member.seat, NodeRole::Unconfirmed);
         assert_eq!(rows[1].browser.seat, NodeRole::Leader);
     }
 
@@ -631,8 +504,9 @@ mod tests {
         let mut new = view.status.members[0].clone();
         (new.id, new.voter) = (9, false);
         view.status.members.push(new);
+        view.cluster = cluster(&view.status);
         let row = view.rows().remove(2);
-        assert_eq!((row.name.as_str(), row.id), ("node2", 9));
+        assert_eq!((row.member.node.as_str(), row.member.id), ("node2", 9));
         assert_eq!(row.notes, ["About to replace id 3."]);
 
         view.status.members.retain(|member| member.id != 3);
@@ -643,20 +517,5 @@ mod tests {
             rows[2].notes,
             ["Replaced id 3: same name, new data directory."]
         );
-    }
-
-    #[test]
-    fn before_the_first_answers_every_member_has_its_row() {
-        let view = RowFixture::whole();
-        let rows = rows(Sources {
-            status: &view.status,
-            cluster: None,
-            probes: &BTreeMap::new(),
-            story: &ClusterHistory::default(),
-            now_ms: 1_000,
-        });
-        assert_eq!(rows.len(), 3);
-        assert_eq!(rows[1].seat, NodeRole::Unknown);
-        assert_eq!(rows[1].applied, NOTHING);
     }
 }

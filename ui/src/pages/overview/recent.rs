@@ -1,0 +1,71 @@
+//! The newest changes.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+
+use super::{Card, OverviewState};
+use crate::{
+    model::{
+        address::{Address, Screen},
+        events::{log::FEWEST_ROWS, row::EventRow},
+        text::age,
+    },
+    parts::{Line, Rows, Span, href},
+};
+
+#[component]
+pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
+    let (changes, now) = (shared.changes, shared.now);
+    // A few large revisions can fill the first request.
+    Effect::new(move || {
+        let is_short = changes.log.read().rows.len() < FEWEST_ROWS;
+        if is_short && !changes.is_loading.get() && changes.failure.read().is_none() {
+            changes.load_older();
+        }
+    });
+    let newest = move || {
+        changes
+            .log
+            .read()
+            .rows
+            .iter()
+            .rev()
+            .take(FEWEST_ROWS)
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    let row = move |row: Memo<Arc<EventRow>>| {
+        let row = row.get();
+        let (name, by, time_ms) = (row.name(), row.by(), row.time_ms);
+        let what = match (name.is_empty(), row.events.len()) {
+            (true, _) => row.words(),
+            (false, 1) => name,
+            (false, _) => format!("{name} {}", row.words()),
+        };
+        view! {
+            <li data-testid="recent-row">
+                <a href=href(&row.target())>
+                    <Span class="ov-event-kind" text=row.kind() />
+                    <Span class="ov-event-what mono" text=what />
+                    <Span class="ov-event-by" text=by />
+                    <Span class="ov-event-age" text=move || format!("{} ago", age(now.get().saturating_sub(time_ms))) />
+                </a>
+            </li>
+        }
+    };
+    let note = move || match changes.failure.get() {
+        Some(why) => format!("Earlier changes are not shown. {why}"),
+        None if changes.log.read().covered.is_some() && changes.log.read().rows.is_empty() => {
+            "No changes are kept. New changes appear here.".to_owned()
+        }
+        None => String::new(),
+    };
+    let aside = view! { <a href=href(&Address::of(Screen::Events))>"All events"</a> };
+    view! {
+        <Card name="ov-recent" title="Recent changes" aside=aside.into_any()>
+            <ol><Rows each=newest key=|row| row.key() children=row /></ol>
+            <Line class="quiet" text=note />
+        </Card>
+    }
+}
