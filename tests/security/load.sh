@@ -90,7 +90,7 @@ finish_writers() {
   wait "${pids[http]}" "${pids[etcd]}"
   [ ! -e failed ] || fail "failed writes: $(<failed)"
   for n in 0 1 2; do
-    CONCLAVE_ADDR=$IP:1100$n conclave ls app/ -token token -cacert ca.pem | sort >stored
+    CONCLAVE_ADDR=$IP:1100$n conclave ls -r app/ -token token -cacert ca.pem | sort >stored
     [ -z "$(sort ./*.written | comm -23 - stored)" ] || fail "n$n lacks writes"
   done
 }
