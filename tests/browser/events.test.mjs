@@ -237,7 +237,7 @@ longTest(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page re
   await close();
 });
 
-test('EV-5 500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
+longTest('EV-5 500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
   const { page, allow, close } = await eventsPage('?prefix=whole/');
   allow(...FAULTS, /503/);
   await follow();

@@ -166,9 +166,10 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
   await shows('value-guess', 'JSON (application/octet-stream)');
   await find('web-0', '/registry/pods/default/web-0');
   await shows('value-guess', 'Kubernetes protobuf');
-  await shows('value-hex', '2: "Pod"');
+  await shows('value-object', 'Pod default/web-0 (v1)');
+  await shows('value-hex', 'kind: Pod metadata: name: "web-0"');
   await by('value-history').click();
-  await shows('diff', /nginx:1\.27.*nginx:1\.28/);
+  await shows('diff', /image: "nginx:1\.27.*nginx:1\.28/);
   await by('value-tab').click();
   await by('view-strings').click();
   await shows('value-hex', /[0-9a-f]{8} +web-0/);

@@ -7,9 +7,9 @@ import { eventually } from './node.mjs';
 import { IS_LONG, test } from './test.mjs';
 
 /** Hand-overs between two tabs. */
-const HAND_OVERS = IS_LONG ? 50 : 10;
+const HAND_OVERS = IS_LONG ? 50 : 3;
 /** How often the screen is left while news come. */
-const LEFT = 20;
+const LEFT = IS_LONG ? 20 : 7;
 /** TTL of a short claim that the form offers, milliseconds. */
 const SHORT_MS = 5_000;
 /** A claim ends this long after its TTL at the latest, when there is a leader. */

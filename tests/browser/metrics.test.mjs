@@ -4,7 +4,7 @@ import { after, before } from 'node:test';
 import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually } from './node.mjs';
-import { test } from './test.mjs';
+import { longTest, test } from './test.mjs';
 
 const CHARTS = ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'entries', 'watchers', 'term', 'keys', 'bytes', 'memory'];
 /**
@@ -227,7 +227,7 @@ async function manyFigures(route) {
   await route.fulfill({ response: answer, json: said });
 }
 
-test('ME-6 a tick of seven nodes\' figures costs some milliseconds of script', async () => {
+longTest('ME-6 a tick of seven nodes\' figures costs some milliseconds of script', async () => {
   const { page, complaints, close } = await open(browser, `${node.url}/ui/`, { allow: [LEFT] });
   await page.route('**/api/metrics/series?*', manyFigures);
   await live(page);

@@ -10,7 +10,7 @@ use super::{
     secret::SecretMask,
 };
 use crate::model::invisible::visible;
-use FieldShape::{Flag, Map, Message, Raw, Text, Time};
+use FieldShape::{Flag, Manager, Map, Message, Raw, Text, Time};
 
 /// The start of an object that Kubernetes stores as protobuf.
 pub const MAGIC: &[u8] = b"k8s\0";
@@ -27,6 +27,8 @@ enum FieldShape {
     Flag,
     Time,
     Map,
+    /// An entry of `managedFields`. Its long list of fields is left out, as in kubectl.
+    Manager,
     Message(FieldNames),
 }
 
@@ -48,7 +50,7 @@ const METADATA: FieldNames = &[
     (13, "ownerReferences", Message(OWNER)),
     (14, "finalizers", Text),
     (15, "clusterName", Text),
-    (17, "managedFields", Message(MANAGER)),
+    (17, "managedFields", Manager),
 ];
 const OWNER: FieldNames = &[
     (1, "kind", Text),
@@ -57,15 +59,6 @@ const OWNER: FieldNames = &[
     (5, "apiVersion", Text),
     (6, "controller", Flag),
     (7, "blockOwnerDeletion", Flag),
-];
-const MANAGER: FieldNames = &[
-    (1, "manager", Text),
-    (2, "operation", Text),
-    (3, "apiVersion", Text),
-    (4, "time", Time),
-    (6, "fieldsType", Text),
-    (7, "fieldsV1", Message(&[(1, "raw", Text)])),
-    (8, "subresource", Text),
 ];
 const HEAD: (u64, &str, FieldShape) = (1, "metadata", Message(METADATA));
 const STATUS: (u64, &str, FieldShape) = (3, "status", Raw);
@@ -239,6 +232,10 @@ fn scalar(shape: FieldShape, value: WireValue<'_>) -> String {
         WireValue::Fixed(bytes) => bytes
             .iter()
             .rfold("0x".to_owned(), |all, byte| format!("{all}{byte:02x}")),
+        WireValue::Bytes(bytes) if matches!(shape, Manager) => {
+            let [manager, operation] = [1, 2].map(|it| text_at(bytes, &[it]).unwrap_or_default());
+            format!("{operation} by {manager}")
+        }
         WireValue::Bytes(bytes) => {
             if matches!(shape, Time)
                 && let Some([(1, WireValue::Number(seconds)), ..]) = message(bytes).as_deref()
@@ -298,6 +295,7 @@ pub(super) mod tests {
             field(8, b"\x08\x3d"),
             entry(11, "a", "b"),
             entry(11, "c", ""),
+            b"\x8a\x01\x0d\x0a\x04helm\x12\x05Apply".to_vec(),
         ];
         let spec = field(2, b"\x08\xac\x02\x25\x01\0\0\0\x2a\x02\xff\xfe");
         let value = object("Deployment", &[field(1, &metadata.concat()), spec]);
@@ -310,6 +308,7 @@ metadata:
   labels:
     a: "b"
     c: ""
+  managedFields: Apply by helm
 spec:
   replicas: 300
   4: 0x00000001
