@@ -5,6 +5,7 @@
 //! the keys that a client has listed.
 
 mod key_sets;
+mod nested_json;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -16,6 +17,7 @@ pub use crate::api::folders::{Difference, PlanSummary};
 use crate::limits;
 
 pub use key_sets::{KeySet, Plan, PlanEntry, PlanValue};
+pub use nested_json::{JsonChildren, JsonSlice};
 pub use transactions::PlanPart;
 
 /// What a plan needs to know of a key's record.

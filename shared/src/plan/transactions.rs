@@ -94,6 +94,6 @@ fn bytes_field(name: &str, bytes: &[u8], text_bytes: usize) -> String {
     }
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     serde_json::to_string(text).unwrap_or_default()
 }

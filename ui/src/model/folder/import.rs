@@ -3,21 +3,18 @@
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use conclave_shared::{
     limits,
-    plan::{KeySet, PlanValue, is_reserved},
+    plan::{JsonChildren, JsonSlice, KeySet, PlanValue, is_reserved},
 };
 
-use super::{
-    json::{self, JsonChildren},
-    names,
-};
+use super::names;
 use crate::model::{key_id, plan::counted, text::count};
 
 /// Largest file, and most bytes of all its names and values.
 pub const FILE_BYTES: u32 = 64 << 20;
 const FILE_KEYS: usize = 200_000;
 const TOO_LARGE: &str =
-    "The dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply.";
-const OTHER_FORMAT: &str = "This is neither a Conclave export nor a JSON object. For TOML, .env files and exports of etcd or Consul, use the command conclave apply.";
+    "the dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply";
+const OTHER_FORMAT: &str = "it is neither a Conclave export nor a JSON object. For TOML, .env files and exports of etcd or Consul, use the command conclave apply";
 const EXPORT_FIELDS: &str = "key key_base64 value value_base64 value_bytes content_type ttl_ms lease flags origin create_revision mod_revision version";
 
 #[derive(Debug, Default)]
@@ -46,27 +43,32 @@ impl ImportFile {
     ///
     /// A message for the user if the file has another format, is damaged or has no keys.
     pub fn parse(bytes: &[u8]) -> Result<Self, String> {
+        Self::read(bytes).map_err(|why| format!("The file cannot be imported: {why}."))
+    }
+
+    fn read(bytes: &[u8]) -> Result<Self, String> {
         if bytes.len() > FILE_BYTES as usize {
             return Err(TOO_LARGE.to_owned());
         }
-        let text = json::decode(bytes)
-            .ok_or("This is not text in UTF-8 or UTF-16. Choose an export or a JSON file.")?;
+        let text = decode(bytes)
+            .ok_or("it is not text in UTF-8 or UTF-16. Choose an export or a JSON file")?;
         if text.trim_start().starts_with(|first| first != '{') {
             return Err(OTHER_FORMAT.to_owned());
         }
-        let (documents, mut file) = (json::documents(&text)?, Self::default());
-        if let Some(first) = documents.first() {
-            file.is_export = is_export(&json::children(first, 0)?, documents.len() > 1)?;
+        let (mut documents, mut file) = (JsonSlice::documents(&text), Self::default());
+        if let Some(first) = documents.next() {
+            file.is_export =
+                is_export(&first?.members()?, documents.next().transpose()?.is_some())?;
         }
-        for (at, document) in documents.into_iter().enumerate() {
+        for document in JsonSlice::documents(&text) {
             if file.is_export {
-                file.add(exported(document).map_err(|why| format!("Entry {}: {why}", at + 1))?)?;
+                file.add(exported(document?)?)?;
             } else {
-                file.add_object(document, "", 0)?;
+                file.add_object(document?)?;
             }
         }
         if file.keys.is_empty() {
-            return Err("The file has no keys.".to_owned());
+            return Err("it has no keys".to_owned());
         }
         Ok(file)
     }
@@ -80,32 +82,19 @@ impl ImportFile {
         Ok(())
     }
 
-    fn add_object(&mut self, object: &str, folder: &str, level: usize) -> Result<(), String> {
-        for (name, text) in json::children(object, level)? {
-            if name.is_empty() {
-                return Err(format!("A name in {:.100} is empty.", names::shown(folder)));
-            }
-            let name = format!("{folder}{name}");
-            let value = match text.as_bytes() {
-                [b'{', ..] => {
-                    self.add_object(text, &(name + "/"), level + 1)?;
-                    continue;
-                }
-                b"null" => {
-                    self.nulls += 1;
-                    continue;
-                }
-                [b'"', ..] => json::string(text)?,
-                _ => json::compact(text, level + 1)?,
+    fn add_object(&mut self, object: JsonSlice<'_>) -> Result<(), String> {
+        object.for_each_key("", &mut |name, value, json| {
+            let Some(value) = value else {
+                self.nulls += 1;
+                return Ok(());
             };
             self.add(FileKey {
                 name: name.into(),
                 bytes: value.into(),
-                is_list: text.starts_with('['),
+                is_list: json.text().starts_with('['),
                 ..FileKey::default()
-            })?;
-        }
-        Ok(())
+            })
+        })
     }
 
     /// Proposes the part of the file that belongs in `folder`. An export does not record its
@@ -132,13 +121,18 @@ impl ImportFile {
         shared.to_owned()
     }
 
+    /// Returns the keys below `source`, without those that would belong to Conclave itself.
+    fn used(&self, source: &str, folder: &str) -> impl Iterator<Item = &FileKey> {
+        self.keys.iter().filter(move |it| {
+            it.name.starts_with(source.as_bytes())
+                && !is_reserved(&names::moved(&it.name, source, folder))
+        })
+    }
+
     /// Says what becomes of the keys below `source`.
     #[must_use]
     pub fn summary(&self, source: &str, folder: &str) -> String {
-        let mut used = self
-            .keys
-            .iter()
-            .filter(|it| it.name.starts_with(source.as_bytes()));
+        let mut used = self.used(source, folder);
         let Some(first) = used.next() else {
             return String::new();
         };
@@ -147,9 +141,9 @@ impl ImportFile {
         let mut text = format!("{} to import, such as {example}.", counted(used as u64));
         if used < self.keys.len() {
             text += &format!(
-                " Left out: {} outside {}.",
+                " Left out: {} {}.",
                 counted((self.keys.len() - used) as u64),
-                names::shown(source)
+                unused_place(source)
             );
         }
         if self.nulls > 0 {
@@ -169,11 +163,7 @@ impl ImportFile {
     /// A message for the user if there is no such key, or one cannot be stored.
     pub fn wanted(&self, source: &str, folder: &str, current: &KeySet) -> Result<KeySet, String> {
         let mut wanted = KeySet::new();
-        for one in self
-            .keys
-            .iter()
-            .filter(|it| it.name.starts_with(source.as_bytes()))
-        {
+        for one in self.used(source, folder) {
             let key = names::moved(&one.name, source, folder);
             let twice = wanted
                 .contains_key(&key)
@@ -203,8 +193,8 @@ impl ImportFile {
         }
         if wanted.is_empty() {
             return Err(format!(
-                "The file has no keys below {}.",
-                names::shown(source)
+                "All keys of the file are {}.",
+                unused_place(source)
             ));
         }
         Ok(wanted)
@@ -229,18 +219,39 @@ impl FileKey {
         };
         Some(if key.is_empty() {
             "has an empty name"
-        } else if key.len() > limits::LONG_KEY_BYTES {
-            "is longer than 4,096 bytes"
-        } else if is_reserved(key) {
-            "belongs to Conclave itself. Remove it from the file"
-        } else if self.bytes.len() > limits::VALUE_BYTES && !self.is_temporary {
-            "has a value above the limit of 1 MiB"
         } else if !self.content_type.as_deref().is_none_or(is_type) {
             "has a content type that is not valid"
         } else {
-            return None;
+            return names::above_limit(key, self.bytes.len()).filter(|_| !self.is_temporary);
         })
     }
+}
+
+/// Says where the keys are that an import leaves out.
+fn unused_place(source: &str) -> String {
+    if source.is_empty() {
+        "below conclave/, which belongs to Conclave itself".to_owned()
+    } else {
+        format!("outside {}", names::shown(source))
+    }
+}
+
+/// Decodes UTF-8 or UTF-16, with or without a byte order mark.
+fn decode(bytes: &[u8]) -> Option<String> {
+    let wide = |unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+    };
+    let mut text = match bytes {
+        [0xff, 0xfe, ..] | [1..=127, 0, ..] => wide(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, 1..=127, ..] => wide(u16::from_be_bytes)?,
+        _ => str::from_utf8(bytes).ok()?.to_owned(),
+    };
+    if text.starts_with('\u{feff}') {
+        text.remove(0);
+    }
+    Some(text)
 }
 
 fn is_among(name: &str, names: &str) -> bool {
@@ -253,7 +264,7 @@ fn is_export(first: &JsonChildren<'_>, has_more: bool) -> Result<bool, &'static 
     let has_only = |names| first.iter().all(|(name, _)| is_among(name, names));
     let has_etcd_header = first
         .iter()
-        .any(|(name, text)| name == "header" && text.contains("\"revision\""));
+        .any(|(name, json)| name == "header" && json.text().contains("\"revision\""));
     let has_key = has_any("key key_base64");
     if has_key && (has_more || has_any("mod_revision")) {
         Ok(true)
@@ -262,7 +273,7 @@ fn is_export(first: &JsonChildren<'_>, has_more: bool) -> Result<bool, &'static 
         Err(OTHER_FORMAT)
     } else if has_key && has_only(EXPORT_FIELDS) && has_any("value value_base64") {
         Err(
-            "This may be an export of one key, or an object with the names key and value. Use the command conclave apply with --format.",
+            "it may be an export of one key, or an object with the names key and value. Use the command conclave apply with --format",
         )
     } else {
         Ok(false)
@@ -270,18 +281,18 @@ fn is_export(first: &JsonChildren<'_>, has_more: bool) -> Result<bool, &'static 
 }
 
 /// Reads one line of an export.
-fn exported(line: &str) -> Result<FileKey, String> {
-    let fields = json::children(line, 0)?;
+fn exported(line: JsonSlice<'_>) -> Result<FileKey, String> {
+    let fields = line.members()?;
     if let Some((name, _)) = fields
         .iter()
         .find(|(name, _)| !is_among(name, EXPORT_FIELDS))
     {
-        return Err(format!("An export has no field {name:.100}."));
+        return Err(line.at(&format!("an export has no field {name:.100}")));
     }
     let field = |name: &str| {
         fields
             .iter()
-            .find(|it| it.0 == name && it.1 != "null")
+            .find(|it| it.0 == name && it.1.text() != "null")
             .map(|it| it.1)
     };
     // Lines of etcd and Consul look similar, but are in Base64.
@@ -292,20 +303,21 @@ fn exported(line: &str) -> Result<FileKey, String> {
     }
     let bytes = |name: &str| match (field(&format!("{name}_base64")), field(name)) {
         (Some(_), Some(_)) if name == "value" => {
-            Err("There are two values. Remove value or value_base64.".to_owned())
+            Err(line.at("there are two values. Remove value or value_base64"))
         }
         (Some(encoded), _) => BASE64_STANDARD
-            .decode(json::string(encoded)?.as_str())
-            .or(Err(format!("The {name} is not valid Base64."))),
-        (None, Some(text)) => json::string(text).map(String::into_bytes),
-        (None, None) => Err(format!("The {name} is missing.")),
+            .decode(encoded.string()?.as_str())
+            .ok()
+            .ok_or_else(|| line.at(&format!("the {name} is not valid Base64"))),
+        (None, Some(text)) => text.string().map(String::into_bytes),
+        (None, None) => Err(line.at(&format!("the {name} is missing"))),
     };
     Ok(FileKey {
         name: bytes("key")?,
         bytes: bytes("value")?,
-        content_type: field("content_type").map(json::string).transpose()?,
+        content_type: field("content_type").map(JsonSlice::string).transpose()?,
         is_list: false,
         is_temporary: field("ttl_ms").is_some()
-            || field("lease").is_some_and(|it| !matches!(it, "0" | "\"0\"")),
+            || field("lease").is_some_and(|it| !matches!(it.text(), "0" | "\"0\"")),
     })
 }

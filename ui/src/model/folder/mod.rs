@@ -2,7 +2,6 @@
 
 pub mod compare;
 pub mod import;
-mod json;
 pub mod names;
 pub mod rows;
 pub mod timeline;

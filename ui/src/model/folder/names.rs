@@ -1,6 +1,6 @@
 //! Names and addresses of folders.
 
-use conclave_shared::plan::is_reserved;
+use conclave_shared::{limits, plan::is_reserved};
 
 use crate::model::{address::Address, invisible::visible, key_id};
 
@@ -50,8 +50,11 @@ pub fn parent(folder: &str) -> &str {
 /// another delimiter, the name may end in that delimiter instead.
 #[must_use]
 pub fn completed(typed: &str, beside: &str) -> String {
-    let is_complete =
-        typed.is_empty() || typed.ends_with(['/', beside.chars().last().unwrap_or('/')]);
+    let delimiter = beside
+        .chars()
+        .last()
+        .filter(|it| !it.is_ascii_alphanumeric());
+    let is_complete = typed.is_empty() || typed.ends_with(['/', delimiter.unwrap_or('/')]);
     format!("{typed}{}", if is_complete { "" } else { "/" })
 }
 
@@ -62,6 +65,16 @@ pub fn why_no_pair(folder: &str, other: &str) -> Option<&'static str> {
         Some("Choose two separate folders: one of these contains the other.")
     } else {
         (is_reserved(folder.as_bytes()) || is_reserved(other.as_bytes())).then_some(RESERVED)
+    }
+}
+
+/// Says why a transaction would refuse a key's name or value as too long; `None` if both fit.
+#[must_use]
+pub fn above_limit(key: &[u8], value_bytes: usize) -> Option<&'static str> {
+    if key.len() > limits::LONG_KEY_BYTES {
+        Some("is longer than 4,096 bytes")
+    } else {
+        (value_bytes > limits::VALUE_BYTES).then_some("has a value above the limit of 1 MiB")
     }
 }
 

@@ -6,8 +6,8 @@ use crate::model::{
     invisible::visible,
     key_id,
     plan::{counted, value_of},
-    search::is_secret,
     text::size,
+    value::{kubernetes, secret::is_secret},
 };
 
 /// Characters of a value that a row shows.
@@ -42,8 +42,13 @@ impl FolderKey {
 }
 
 pub(super) fn value_start(id: &str, value: &[u8]) -> Result<String, &'static str> {
+    if is_secret(id, value) {
+        return Err("secret");
+    }
+    if let Some(title) = kubernetes::title(value) {
+        return Ok(title);
+    }
     let text = match str::from_utf8(value) {
-        _ if is_secret(id, value) => return Err("secret"),
         Ok("") => return Err("empty"),
         Ok(text) if !text.contains('\0') => text,
         _ => return Err("binary"),

@@ -67,6 +67,17 @@ fn an_export_keeps_bytes_types_and_subfolders() {
 }
 
 #[test]
+fn an_export_of_all_keys_is_imported_without_those_of_conclave() {
+    let export = br#"{"key":"a","value":"1"} {"key":"conclave/b","value":"2"}"#;
+    assert_eq!(lines(&import(export, "").unwrap()), ["a=1 text/plain"]);
+    let summary = ImportFile::parse(export).unwrap().summary("", "");
+    assert!(
+        summary.contains("Left out: 1 key below conclave/"),
+        "{summary}"
+    );
+}
+
+#[test]
 fn other_files_are_refused_with_the_reason() {
     let deep = format!("{}1{}", "{\"a\":".repeat(70), "}".repeat(70));
     for (text, reason) in [
@@ -117,6 +128,7 @@ fn folders_are_compared_by_relative_names() {
         ]
     );
     assert!(names::why_no_pair("apple/", &names::completed("app", "apple/")).is_none());
+    assert_eq!(names::completed("tmp", "app"), "tmp/");
     for other in ["", "a/", "a/b/", "conclave/x/"] {
         assert!(names::why_no_pair("a/", other).is_some(), "{other}");
     }

@@ -6,7 +6,6 @@ mod collector;
 mod directory;
 mod dotenv;
 mod format;
-mod nested_json;
 mod nested_toml;
 
 use std::collections::BTreeMap;
@@ -14,7 +13,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use clap::Args;
-use conclave_shared::plan::{KeySet, PlanValue, is_reserved};
+use conclave_shared::plan::{JsonSlice, KeySet, PlanValue, is_reserved};
 
 use self::collector::{KeyCollector, SOURCE_BYTES};
 use self::format::SourceFormat;
@@ -142,7 +141,7 @@ fn read_file(
         return Ok(());
     }
     match format.map_or_else(|| SourceFormat::recognise(path, text), Ok)? {
-        SourceFormat::Json => nested_json::read(text, keys),
+        SourceFormat::Json => read_json(text, keys),
         SourceFormat::Toml => nested_toml::read(text, keys),
         SourceFormat::Env => dotenv::read(text, keys),
         SourceFormat::Export => read_export(text, None, keys),
@@ -164,6 +163,19 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
         None if text.contains('\n') => Ok(text.replace("\r\n", "\n")),
         None => Ok(text.replace('\r', "\n")),
     }
+}
+
+fn read_json(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    JsonSlice::parse(text)?.for_each_key("", &mut |name, value, json| match value {
+        Some(list) if json.text().starts_with('[') => {
+            keys.add(name.as_bytes(), SourceValue::list(list))
+        }
+        Some(value) => keys.add(name.as_bytes(), SourceValue::plain(value)),
+        None => {
+            keys.warn(|| json.at(&format!("`{name}` is null, and makes no key")));
+            Ok(())
+        }
+    })
 }
 
 fn read_export(
