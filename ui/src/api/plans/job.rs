@@ -16,6 +16,7 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
+        folder::names::above_limit,
         invisible::visible,
         key_id,
         plan::{PlanOutline, RollbackReply, RollbackScope, ValueSource, counted},
@@ -153,12 +154,20 @@ fn dry_run(
         .json()
 }
 
-/// Checks the token first, so that no later part is refused after the first is written.
+/// Checks the token and the limits first, so that no later part is refused after the first is written.
 fn add_permitted(outline: &mut PlanOutline, plan: Plan) -> Result<(), ApiError> {
-    for entry in &plan.entries {
-        if matches!(entry.action, PlanAction::Write(_))
-            && let Some(why) = Login::of_tab().lacks(Permission::Write(&key_id::of(&entry.key)))
-        {
+    for entry in plan
+        .entries
+        .iter()
+        .filter(|it| matches!(it.action, PlanAction::Write(_)))
+    {
+        let id = key_id::of(&entry.key);
+        let excess = above_limit(
+            &entry.key,
+            entry.after.as_ref().map_or(0, |it| it.bytes.len()),
+        );
+        let excess = excess.map(|why| format!("The key {:.100} {why}.", key_id::label(&id)));
+        if let Some(why) = Login::of_tab().lacks(Permission::Write(&id)).or(excess) {
             return Err(ApiError::NotAllowed(why));
         }
     }

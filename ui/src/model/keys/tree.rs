@@ -101,6 +101,14 @@ impl Tree {
         self.open.contains(folder)
     }
 
+    /// Returns true while an open folder waits for its first rows.
+    #[must_use]
+    pub fn is_opening(&self, folder: &str) -> bool {
+        self.levels
+            .get(folder)
+            .is_some_and(|it| it.count().is_none())
+    }
+
     /// Opens all ancestor folders of `name`, so that its row is listed.
     pub fn reveal(&mut self, name: &str) {
         let (mut level, mut depth) = (self.root.clone(), 0);

@@ -15,7 +15,7 @@ use leptos_use_media_query::use_media_query;
 pub(super) use value::start;
 
 use crate::{
-    browser::{after, focus},
+    browser::{after, focus, pause, spawn},
     model::{
         address::{Address, Screen},
         folder::names,
@@ -26,6 +26,9 @@ use state::Keys;
 
 /// The widths at which the pane replaces the list.
 const NARROW: &str = "(width < 900px)";
+/// The pane of a folder waits for the folder's first rows in at most this many steps of about two frames.
+const ROW_CHECKS: u32 = 10;
+const ROW_CHECK_MS: u32 = 32;
 
 #[component]
 pub(super) fn KeysPage() -> impl IntoView {
@@ -39,6 +42,7 @@ pub(super) fn KeysPage() -> impl IntoView {
 #[component]
 fn AgreedKeys() -> impl IntoView {
     let keys = Keys::start();
+    let folder = drawn_folder(keys);
     view! {
         <div class="screen keys" data-open=move || keys.selected.read().is_some() || keys.folder.read().is_some()>
             <head::Head keys />
@@ -50,12 +54,35 @@ fn AgreedKeys() -> impl IntoView {
                 </div>
                 <Pane hint="Select a key to see its value, or a folder to see its space and history." on_close=move || keys.focus()>
                     {move || keys.selected.get().map(|key| view! { <value::ValuePane key /> })}
-                    {move || keys.folder.get().map(|prefix| view! { <folder::FolderPane prefix /> })}
+                    {move || folder.get().map(|prefix| view! { <folder::FolderPane prefix /> })}
                 </Pane>
             </div>
             {move || keys.creating.get().map(|name| view! { <create::CreateDialog keys name /> })}
         </div>
     }
+}
+
+/// Follows the selected folder once its first rows are painted. The pane and its requests would delay them.
+fn drawn_folder(keys: Keys) -> RwSignal<Option<String>> {
+    let drawn = RwSignal::new(None);
+    let is_opening = move |folder: &str| untrack(|| keys.look(|tree| tree.is_opening(folder)));
+    Effect::new(move || match keys.folder.get() {
+        Some(folder) if is_opening(&folder) => {
+            drawn.set(None);
+            spawn(async move {
+                for _ in 0..ROW_CHECKS {
+                    let has_rows = !is_opening(&folder);
+                    pause(ROW_CHECK_MS).await;
+                    if has_rows {
+                        break;
+                    }
+                }
+                drawn.set(Some(folder));
+            });
+        }
+        folder => drawn.set(folder),
+    });
+    drawn
 }
 
 /// The choice between the two kinds of keys.

@@ -60,6 +60,8 @@ pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>) -> AnyView {
         Signal::derive(move || is_empty.get() || folder.prefix().is_empty()),
         folder.denied,
     );
+    let read_only =
+        || Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX");
     let shown = move || {
         let verb = open.get();
         untrack(|| match verb {
@@ -72,7 +74,7 @@ pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>) -> AnyView {
         <div class="toolbar">
             <Button icon="download" label=move || if is_exporting.get() { "Exporting…" } else { "Export" } testid="folder-export" hidden=is_empty on_click=export />
             <Button icon="upload" label="Import…" testid="folder-import" writes=true off on_click=move || open.set(IMPORT) />
-            <Button label="Copy…" testid="folder-copy" writes=true hidden on_click=move || open.set(COPY) />
+            <Button label="Copy…" testid="folder-copy" writes=true off=read_only hidden on_click=move || open.set(COPY) />
             <Button label="Rename…" testid="folder-rename" writes=true off hidden on_click=move || open.set(RENAME) />
             <Button class="danger-button" label="Delete…" testid="folder-erase" writes=true off hidden on_click=move || folder.plans.open(PlanJob::delete(&folder.prefix())) />
         </div>

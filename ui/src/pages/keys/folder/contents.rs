@@ -30,14 +30,21 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
             size(usage.bytes)
         ),
     };
-    vec![
-        actions::toolbar(folder, Signal::derive(move || usage.look(|it| it.keys == 0))),
-        usage.status(),
-        view! { <Line class="quiet" testid="folder-total" text=move || usage.look(total) /> }.into_any(),
-        view! { <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div> }.into_any(),
-        folder.by_param("start", move |start| table(folder, start.unwrap_or_default())).into_any(),
-    ]
-    .into_any()
+    let contents = folder.by_param("start", move |start| {
+        let start = start.unwrap_or_default();
+        let page = FolderResource::<FolderPage>::new(vec![folder.prefix()], async move |prefix, known| {
+            folders::page(prefix, &start, known).await
+        });
+        vec![
+            usage.status_with(page),
+            view! { <Line class="quiet" testid="folder-total" text=move || usage.look(total) /> }.into_any(),
+            view! { <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div> }.into_any(),
+            table(folder, page),
+        ]
+        .into_any()
+    });
+    let is_empty = Signal::derive(move || usage.look(|it| it.keys == 0));
+    vec![actions::toolbar(folder, is_empty), contents.into_any()].into_any()
 }
 
 /// A link to a subfolder or a key.
@@ -84,16 +91,11 @@ fn chart(folder: OpenFolder, usage: FolderResource<Usage>, of_folders: bool) -> 
     .into_any()
 }
 
-fn table(folder: OpenFolder, start: String) -> AnyView {
-    let is_first = start.is_empty();
-    let page =
-        FolderResource::<FolderPage>::new(vec![folder.prefix()], async move |prefix, known| {
-            folders::page(prefix, &start, known).await
-        });
+fn table(folder: OpenFolder, page: FolderResource<FolderPage>) -> AnyView {
+    let is_first = folder.route.address.read().get("start").is_none();
     let next = move || page.look(|it| it.next.clone());
     let turn = move |start: Option<String>| folder.show("start", start.as_deref(), "#folder-keys");
     view! {
-        {page.status()}
         <table class="folder-table" aria-label="Keys of the folder" hidden=move || page.look(|it| it.keys.len()) == 0>
             <thead><tr><th>"Name"</th><th>"Value"</th><th>"Size"</th><th>"Last change"</th></tr></thead>
             <tbody><Rows each=move || page.look(|it| it.keys.clone()) key=|key| key.id.clone() children=move |key| row(folder, key) /></tbody>

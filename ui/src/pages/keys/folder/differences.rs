@@ -6,10 +6,7 @@ use leptos::prelude::*;
 
 use super::OpenFolder;
 use crate::{
-    model::{
-        folder::{compare::ComparedValues, names},
-        search::is_secret,
-    },
+    model::folder::{compare::ComparedValues, names},
     parts::{Check, Icon, Rows, Span, ValueDiff, aria},
 };
 
@@ -29,12 +26,7 @@ pub(super) fn list(
     let each = Arc::clone(&keys);
     let row = move |key: Memo<Arc<ComparedValues>>| {
         let first = key.get();
-        let has_secret = first
-            .old
-            .iter()
-            .chain(&first.new)
-            .any(|it| is_secret(&first.id, &it.bytes));
-        let is_open = RwSignal::new(keys().len() <= OPEN_ROWS && !has_secret);
+        let is_open = RwSignal::new(keys().len() <= OPEN_ROWS);
         let name = names::relative(&folder.prefix(), &first.id);
         let check = chosen.map(|chosen| checkbox(chosen, first.id.clone(), name.clone()));
         let word = move || {
@@ -52,7 +44,8 @@ pub(super) fn list(
         let diff = move || {
             is_open.get().then(|| {
                 let key = key.get();
-                view! { <ValueDiff old=key.old.clone() new=key.new.clone() /> }.into_any()
+                view! { <ValueDiff id=key.id.clone() old=key.old.clone() new=key.new.clone() /> }
+                    .into_any()
             })
         };
         view! {

@@ -62,7 +62,12 @@ impl<T: Send + Sync + 'static> FolderResource<T> {
 
     /// Shows that the data is being loaded, or why it could not be.
     pub(super) fn status(self) -> AnyView {
-        status(self.0)
+        status(self.0, self.0)
+    }
+
+    /// As [`Self::status`], with one message for two resources.
+    pub(super) fn status_with<U>(self, other: FolderResource<U>) -> AnyView {
+        status(self.0, other.0)
     }
 }
 
@@ -100,6 +105,9 @@ fn follow(
             ) = error
             {
                 is_outdated.set_value(true);
+            } else if error.is_some() {
+                // The data is no longer valid: the history is gone, or the token may not read it.
+                last.set_value(None);
             }
             (
                 last.try_get_value().flatten(),
@@ -134,14 +142,18 @@ fn sentence(error: &ApiError) -> String {
     }
 }
 
-fn status(resource: ErasedResource) -> AnyView {
-    let problem = move || match resource.get().unwrap_or_default() {
-        (Some(_), why) if !why.is_empty() => format!("This may be out of date. {why}"),
-        (_, why) => why,
+fn status(first: ErasedResource, second: ErasedResource) -> AnyView {
+    let failure = |resource: ErasedResource| resource.get().filter(|(_, why)| !why.is_empty());
+    let problem = move || match failure(first)
+        .or_else(|| failure(second))
+        .unwrap_or_default()
+    {
+        (Some(_), why) => format!("This may be out of date. {why}"),
+        (None, why) => why,
     };
     view! {
-        <Line class="waiting" text=move || if resource.get().is_none() { "Loading…" } else { "" } />
-        <ProblemBox testid="folder-problem" text=problem retry=move || resource.refetch() />
+        <Line class="waiting" text=move || if first.get().is_none() { "Loading…" } else { "" } />
+        <ProblemBox testid="folder-problem" text=problem retry=move || { first.refetch(); second.refetch(); } />
     }
     .into_any()
 }

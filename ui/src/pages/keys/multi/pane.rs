@@ -18,6 +18,7 @@ use crate::{
         value::{
             line_ends,
             record::{KeyRecord, RecordStamps},
+            secret,
         },
     },
     pages::keys::value::{
@@ -25,7 +26,7 @@ use crate::{
         forms::{FormDrafts, MultiDraft},
         questions::{json_warning, warning},
     },
-    parts::{Age, Button, Dialog, Line, ProblemBox, toast},
+    parts::{Age, Button, Dialog, Line, ProblemBox, SecretGate, toast},
 };
 
 /// The state of the pane.
@@ -109,6 +110,7 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
         (None, base64) => from_base64(&base64.unwrap_or_default()),
     };
     let facts = format!("{}, {content_type}, written ", size(bytes.len() as u64));
+    let masked = Signal::stored(secret::masked(&editor.key.read_value(), &bytes));
     let content = (bytes, content_type.clone());
     let (is_binary, original) = (text.is_none(), text.clone().unwrap_or_default());
     let note = invisible::note(&original);
@@ -128,7 +130,9 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
     };
     view! {
         <div class="multi-value" data-testid="multi-value">
-            <pre class="value-hex" tabindex="0" role="group" aria-label="Value">{text.unwrap_or("(binary)".to_owned())}</pre>
+            <SecretGate masked>
+                <pre class="value-hex" tabindex="0" role="group" aria-label="Value">{text.clone().unwrap_or("(binary)".to_owned())}</pre>
+            </SecretGate>
             <p class="hint">{facts} <Age moment_ms=written_ms /> ". " {note}</p>
             <div class="value-actions">
                 <Button label="Keep this" testid="multi-keep" hidden=is_only off on_click=move || editor.write(Some(content.clone())) />
