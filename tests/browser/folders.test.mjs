@@ -5,7 +5,8 @@ import { readFileSync } from 'node:fs';
 import { after, afterEach, before } from 'node:test';
 import { inspect, launch, live, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
-import { press } from './keyboard.mjs';
+import { FOLDER_JOBS, keysOf, openKeys } from './folder-jobs.mjs';
+import { siteOf } from './jobs.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
@@ -17,9 +18,8 @@ let complaints;
 before(async () => {
   node = await startNode('node0');
   browser = await launch();
-  const options = { allow: [/status of 409/], bypassCSP: true, viewport: { width: 1440, height: 900 } };
-  ({ page, complaints } = await open(browser, `${node.url}/ui/keys`, options));
-  await live(page);
+  const options = { allow: [/status of (409|503)/], bypassCSP: true, viewport: { width: 1440, height: 900 } };
+  ({ page, complaints } = await open(browser, 'about:blank', options));
 });
 
 afterEach(() => assert.deepEqual(complaints.splice(0), []));
@@ -29,160 +29,117 @@ after(async () => {
   await node?.stop();
 });
 
-const by = (testid) => page.getByTestId(testid);
-const having = (testid, hasText) => by(testid).filter({ hasText }).first();
-const shows = (testid, text) => having(testid, text).waitFor();
-const row = (prefix) => page.locator(`[data-prefix="${prefix}"]`);
-const choose = (buffer) => by('import-file').setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer });
-const conclave = (args, input) =>
-  execFileSync(process.env.CONCLAVE_BIN, [...args, '--addr', `localhost:${node.port}`], { input, stdio: 'pipe' });
-
-/** Writes keys as one revision. `null` deletes. */
-async function write(prefix, values, client = 'ada') {
-  const operations = Object.entries(values).map(([name, value]) =>
-    value === null ? { op: 'delete', key: prefix + name } : { op: 'put', key: prefix + name, value });
-  const body = `{"then":${JSON.stringify(operations)}}`;
-  const answer = await fetch(`${node.url}/api/txn`, { method: 'POST', headers: { 'conclave-client': client }, body });
-  assert.ok(answer.ok, await answer.text());
-}
-
-async function read(prefix, field = 'value') {
-  const { keys } = await call(node, 'GET', `/api/keys?prefix=${prefix}`);
-  return Object.fromEntries(keys.map((record) => [record.key.slice(prefix.length), record[field]]));
-}
-
-async function select(prefix, tab) {
-  await row(prefix).click();
-  await shows('folder-name', prefix);
-  await by(tab).click();
-}
-
-async function confirm(counts) {
-  await shows('plan-counts', counts);
-  await press(by('confirm'));
-  await by('dialog').waitFor({ state: 'detached' });
-}
-
-const GOOD = { host: 'db1', pool: '10', tls: 'on' };
-
-test('a bad change of three keys is found and rolled back by keyboard, while somebody edits one', async () => {
-  await write('prod/', GOOD);
-  await write('prod/', { debug: 'on', pool: '99', tls: null }, 'deploy');
-  await press(row('prod/').getByTestId('folder-open'));
-  await shows('folder-revision', /deploy.*3 keys changed: debug, pool, tls/);
-  await shows('folder-reach', /reaches back to \d{4}-/);
-  await press(having('folder-point', 'ada'));
-  await shows('changes-summary', '3 keys differ. Changed by deploy.');
-  await page.reload();
-  await shows('folder-difference', /pool.*10.*99/);
-  await inspect(page, 'history');
-
-  await press(by('folder-rollback'));
-  await shows('plan-counts', '1 to add, 1 to change, 1 to delete');
-  await write('prod/', { pool: '50' }, 'bob');
-  await press(by('confirm'));
-  await shows('plan-conflict', 'prod/pool');
-  assert.deepEqual(await read('prod/'), { debug: 'on', host: 'db1', pool: '50' });
-  await shows('changes-summary', 'Changed by bob, deploy.');
-  await confirm('3 keys');
-  assert.deepEqual(await read('prod/'), GOOD);
-  await shows('changes-summary', 'The folder is the same');
-
-  await by('folder-time').fill('2020-01-01T12:00');
-  await page.keyboard.press('Enter');
-  await shows('folder-changes', 'Changes after 2020-01-01 12:00:00');
-  await shows('folder-difference', /host.*added/);
+/** Returns the site of a node. All tests share one page. */
+const siteAt = (t, { url } = node) => ({
+  ...siteOf(t, url),
+  inspect,
+  async visit(path) {
+    await page.goto(`${url}/ui/${path}`);
+    await live(page);
+    return page;
+  },
 });
 
-test('a folder is renamed, and the rename is undone', async () => {
-  await write('old/', GOOD);
-  await select('old/', 'folder-keys');
-  await shows('folder-key', /host.*db1.*3 B.*ago by ada/);
-  await by('folder-rename').click();
-  await by('folder-target').fill('old/inner');
-  await shows('form-problem', 'contains the other');
-  await by('folder-target').fill('new');
-  await press(by('folder-preview'));
-  await confirm('3 to add, 3 to delete');
-  await shows('folder-name', 'new/');
-  assert.deepEqual([await read('old/'), await read('new/')], [{}, GOOD]);
-  await having('toast', 'Rename old/ to new/').getByTestId('toast-undo').click();
-  await confirm('6 keys');
-  assert.deepEqual([await read('old/'), await read('new/')], [GOOD, {}]);
-  await shows('folder-total', 'no keys');
-});
+for (const [title, job] of FOLDER_JOBS) test(title, (t) => job(siteAt(t)));
 
-test('one difference is copied from staging/ to prod/', async () => {
-  await write('prod/', GOOD);
-  await write('staging/', { cache: 'on', host: 'db1', pool: '20' });
-  await select('prod/', 'folder-compare');
-  await having('compare-offer', 'staging/').click();
-  await shows('compare-summary', '3 keys differ');
-  assert.equal(new URL(page.url()).searchParams.get('with'), 'staging/');
-  await page.getByRole('checkbox', { name: 'pool' }).check();
-  await write('staging/', { host: 'db2' });
-  await shows('compare-summary', '4 keys differ');
-  await inspect(page, 'compare');
-  await by('compare-copy').click();
-  await confirm('1 key: 1 to change');
-  assert.deepEqual(await read('prod/'), { ...GOOD, pool: '20' });
-  await shows('compare-copy', 'Copy 0 keys');
-  await by('compare-all').check();
-  await shows('compare-copy', 'Copy 3 keys');
-});
-
-test('import and export give what the commands give, after a preview', async () => {
-  const text = '\ufeff{\r\n"db": {"id": 9007199254740993, "name": "Zoë"},\r\n"no": null, "list": [1.50, {"b": "\\u0041", "a": true}]}\r\n';
-  const file = Buffer.from(text, 'utf16le');
-  conclave(['apply', '-', 'applied/'], file);
-  await write('', { 'in/extra': '1', 'twin/list': '1' });
-  await select('in/', 'folder-keys');
-  await by('folder-import').click();
-  await choose(Buffer.from('db:\n  id: 1\n'));
-  await shows('form-problem', 'neither a Conclave export nor a JSON object');
-  await choose(file);
-  await shows('import-summary', '3 keys to import, such as in/db/id. 1 null value');
-  await by('import-prune').check();
-  await by('folder-preview').click();
-  await shows('plan-key', 'in/db/id');
-  assert.deepEqual(await read('in/'), { extra: '1' });
-  await confirm('3 to add, 1 to delete');
-
+test('an export is that of the command, and is imported into another folder with its types', async (t) => {
+  const conclave = (args, input) =>
+    execFileSync(process.env.CONCLAVE_BIN, [...args, '--addr', `localhost:${node.port}`], { input, stdio: 'pipe' });
+  conclave(['apply', '-', 'applied/'], '{"db": {"id": 1}, "list": [1.50]}');
+  const { by, select, choose, confirm, write, read } = await openKeys(siteAt(t), '?folder=applied/');
   const [download] = await Promise.all([page.waitForEvent('download'), by('folder-export').click()]);
   const exported = readFileSync(await download.path());
-  assert.equal(String(exported), String(conclave(['export', 'in/'])));
-  await select('twin/', 'folder-keys');
+  assert.equal(String(exported), String(conclave(['export', 'applied/'])));
+  await write('twin/', { list: '1' });
+  await select('twin/');
   await by('folder-import').click();
   await choose(exported);
   await by('folder-preview').click();
-  await confirm('2 to add, 1 to change');
-  for (const field of ['value', 'content_type']) {
-    for (const prefix of ['in/', 'twin/']) assert.deepEqual(await read(prefix, field), await read('applied/', field));
-  }
+  await confirm('1 to add, 1 to change');
+  for (const field of ['value', 'content_type']) assert.deepEqual(await read('twin/', field), await read('applied/', field));
 });
 
-test('the folder that fills the memory is found, and follows many writes with few requests', async () => {
-  await write('var/', { 'a/small': '1', 'logs/huge': 'x'.repeat(500_000) });
-  await by('folder-top').click();
-  await shows('space-key', 'var/logs/huge');
-  await inspect(page, 'keys');
-  for (const prefix of ['var/', 'var/logs/']) {
-    await by('space-folder').first().getByRole('link').click();
-    await shows('folder-name', prefix);
-  }
-  await shows('folder-key', /huge.*488\.2 KiB/);
-
+test('a busy folder is followed with few requests, and its keys and revisions come in pages', async (t) => {
+  const { by, having, shows, confirm, write, list } = await openKeys(siteAt(t), '?folder=busy/');
   const began = Date.now();
   let scans = 0;
   page.on('request', (request) => {
     if (request.url().includes('/api/usage')) scans += 1;
   });
-  for (let at = 100; at < 160; at += 1) await write('var/logs/', { [at]: 'line' });
-  await shows('folder-total', '61 keys');
+  for (let at = 100; at < 203; at += 1) await write('busy/', { [at]: 'line' });
+  await shows('folder-total', '103 keys');
   assert.ok(scans <= 2 + (Date.now() - began) / 1_000, `${scans} scans`);
+  await shows('space-key', '12 B');
   await by('folder-next').click();
-  await having('folder-key', 'huge').getByRole('link').click();
+  await having('folder-key', /^\s*199/).getByRole('link').click();
   await by('value-pane').waitFor();
+  await page.goBack();
+
+  await by('folder-history').click();
+  await by('folder-older').click();
+  await having('folder-revision', 'added: 101').getByTestId('revision-undo').click();
+  assert.equal(await by('folder-revision').count(), 3);
+  await confirm('1 key: 1 to delete');
+  assert.equal((await list('busy/101')).count, 0);
+  await by('folder-time').fill('2020-01-01T12:00');
+  await page.keyboard.press('Enter');
+  await shows('folder-changes', 'Changes after 2020-01-01 12:00:00');
+  await page.reload();
+  await shows('changes-summary', 'At least 100 keys differ');
+});
+
+test('in data format 4, a folder is copied, and the top folder rolled back, in parts', async (t) => {
+  const old = await startNode('old', ['-initial-format', '4']);
+  t.after(() => page.goto('about:blank').then(old.stop));
+  const { write, list } = keysOf(siteAt(t, old));
+  await write('a/', Array(128).fill('v'));
+  await write('a/', { last: 'v' });
+  const { by, having, shows, confirm } = await openKeys(siteAt(t, old), '?folder=a/');
+  await by('folder-copy').click();
+  await by('folder-target').fill('b');
+  await by('folder-preview').click();
+  await shows('confirm', 'Copy in 2 parts');
+  await confirm('129 keys: 129 to add');
+  assert.equal((await list('b/')).count, 129);
+
+  await by('folder-up').click();
+  await shows('folder-name', 'Top folder');
+  await by('folder-history').click();
+  await having('folder-point', 'a/last').click();
+  await by('folder-rollback').click();
+  await confirm('129 keys: 129 to delete');
+  assert.deepEqual([(await list('a/')).count, (await list('b/')).count], [129, 0]);
+  assert.equal((await call(old, 'GET', '/api/status')).format, 4);
+});
+
+test('a rename keeps the bytes of a binary key, and is refused in the preview if a name gets too long', async (t) => {
+  const name = '\xff'.repeat(4_090);
+  await call(node, 'POST', '/api/txn', `{"then":[{"op":"put","key_base64":"${btoa(`bin/${name}`)}","value":"v"}]}`);
+  const { by, shows, confirm, list } = await openKeys(siteAt(t), '?folder=bin/');
+  const preview = async (target) => {
+    await by('folder-rename').click();
+    await by('folder-target').fill(target);
+    await by('folder-preview').click();
+  };
+  await preview('too-long');
+  await shows('dialog', /too-long\/.*is longer than 4,096 bytes/);
+  await by('plan-close').click();
+  await preview('raw');
+  await confirm('1 to add, 1 to delete');
+  assert.equal((await list('raw/')).keys[0].key_base64, btoa(`raw/${name}`));
+});
+
+test('the Keys tab shows a failure once, and recovers', async (t) => {
+  const reads = /\/api\/(usage|keys)\?.*prefix=failing/;
+  await keysOf(siteAt(t)).write('failing/', { a: '1' });
+  let refusals = 0;
+  await page.route(reads, (route) => route.fulfill({ status: 503, body: `refusal ${++refusals}` }));
+  const { by, shows } = await openKeys(siteAt(t), '?folder=failing/');
+  await eventually('both reads are repeated', () => refusals >= 4);
+  assert.equal(await by('folder-problem').filter({ hasText: '503' }).count(), 1);
+  await page.unroute(reads);
+  await shows('folder-key', '1 B');
+  await shows('folder-total', '1 key');
 });
 
 test('a listing from a node that is behind the stream is not shown', async (t) => {

@@ -15,7 +15,7 @@ export const at = (key) => `/api/keys?key=${encodeURIComponent(key)}`;
 export const shows = (page, testid, hasText) => page.getByTestId(testid).filter({ hasText }).first().waitFor();
 
 /** Sends a request that must succeed. */
-async function must(site, ...request) {
+export async function must(site, ...request) {
   const answer = await site.send(...request);
   const text = await answer.text();
   assert.ok(answer.ok, `${request[0]} ${request[1]}: ${answer.status} ${text}`);

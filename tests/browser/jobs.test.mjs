@@ -14,7 +14,7 @@ import { press, type } from './keyboard.mjs';
 import { startNginx } from './nginx.mjs';
 import { eventually, makeNode } from './node.mjs';
 import { freePorts } from './ports.mjs';
-import { test } from './test.mjs';
+import { longTest, test } from './test.mjs';
 
 const OPTIONS = { allow: [...FAULTS, /status of (404|409|412)/], permissions: ['clipboard-read', 'clipboard-write'] };
 
@@ -48,9 +48,10 @@ test('job 1: after restarts and a leader change, a new tab shows who changed wha
     await cluster.waitForLeader();
   }));
 
-test('job 2: a word of its name opens a key', (t) => find(siteAt(t, cluster.nodes[1].url)));
+// In CI, jobs 2 and 3 run behind nginx only.
+longTest('job 2: a word of its name opens a key', (t) => find(siteAt(t, cluster.nodes[1].url)));
 
-test('job 3: a value is saved, merged and deleted', (t) => edit(siteAt(t, cluster.nodes[2].url)));
+longTest('job 3: a value is saved, merged and deleted', (t) => edit(siteAt(t, cluster.nodes[2].url)));
 
 test('behind nginx under a path, values are edited, copies keep the path, and no node has a warning', async (t) => {
   const proxy = await startNginx(cluster.nodes, { isUnderPath: true });
@@ -141,6 +142,33 @@ test('job 7: the holder of a stuck lock is found and released by force', async (
   const { token } = await cluster.api('GET', '/api/locks/import');
   await shows(page, 'force-result', `Token ${token.toLocaleString('en')} is current`);
   assert.equal(await page.getByTestId('force-name').isVisible(), false, 'the question is gone');
+});
+
+longTest('the addresses of release 0.3.0 still open', async (t) => {
+  const { id } = await cluster.api('POST', '/api/leases', { ttl_ms: 600_000 });
+  await cluster.api('POST', '/api/locks/released', { owner: 'job', ttl_ms: 600_000 });
+  await cluster.api('PUT', at('users/1'), 'second');
+  await cluster.api('PUT', '/api/multi/keys/released', 'apples');
+  const page = await siteAt(t, cluster.nodes[0].url).visit('');
+  for (const [path, selector] of [
+    ['?view=table', 'main table'],
+    ['nodes?node=node1', '[data-testid=node-detail]'],
+    ['nodes?add=true', '[data-testid=join-command]'],
+    ['keys?open=config%2F', '[data-prefix="config/prod/"]'],
+    ['keys?prefix=config%2F&view=flat', '[data-key="config/prod/payments/database"]'],
+    ['keys?prefix=config%2F&delimiter=y', '[data-prefix="config/prod/pay"]'],
+    ['keys?key=users%2F1&level=stale', '[aria-pressed=true]:has-text("stale")'],
+    ['keys?key=users%2F1&past=open', '[data-testid=history-restore]'],
+    ['keys?space=multi&key=released', '[data-testid=multi-value]'],
+    ['locks?lock=released', '[data-testid=lock-queue]'],
+    [`leases?lease=${id}`, '[data-testid=lease-revoke]'],
+    ['events?prefix=config%2F&types=put&by=setup', '[data-testid=event-row]:has-text("payments")'],
+    ['lab?key=users%2F1', '[data-testid=lab-value]:has-text("second")'],
+    ['metrics?range=15m&table=keys', '[data-testid=table]'],
+  ]) {
+    await page.goto(`${cluster.nodes[0].url}/ui/${path}`);
+    await page.locator(`${selector}:visible`).first().waitFor();
+  }
 });
 
 test('job 9: commands copied from the page turn one node into three', async (t) => {

@@ -21,6 +21,17 @@ export async function tabTo(control) {
   throw new Error(`Tab does not reach ${control}`);
 }
 
+/** Enters a list with Tab, and goes down to a row with the arrow key. */
+export async function arrowTo(row) {
+  const page = row.page();
+  const last = Number(await row.getAttribute('aria-rowindex'));
+  await tabTo(page.locator('[role=row][tabindex="0"]'));
+  for (let index = 1; index <= last; index += 1) {
+    await page.keyboard.press(index === 1 ? 'Home' : 'ArrowDown');
+    await page.locator(`[aria-rowindex="${index}"]:focus`).waitFor();
+  }
+}
+
 /** Activates a control once it is enabled. */
 export async function press(control, key = 'Enter') {
   await control.and(control.page().locator(':not(:disabled)')).waitFor();

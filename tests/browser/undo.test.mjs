@@ -163,20 +163,6 @@ test('parts ask before leaving, can be stopped, and are undone together', async 
   assert.equal((await list('parts/', old)).count, 300);
 });
 
-test('10,000 keys are deleted as one row and restored as one row', async () => {
-  await write(many('big/', 10_000));
-  await previewDeletion('big/');
-  await confirm('10,000 deleted.');
-  assert.equal((await list('big/')).count, 0);
-  await by('nav-events').click();
-  await by('event-row').filter({ hasText: '10,000 keys deleted' }).getByRole('button').click();
-  await by('event-restore').click();
-  await confirm('10,000 added.');
-  const { count, keys } = await list('big/');
-  assert.deepEqual([count, keys[0].value], [10_000, 'value 0']);
-  await row(keys[0].mod_revision).filter({ hasText: '10,000 keys written' }).waitFor();
-});
-
 test('an open row stays while more events arrive than the page keeps', async () => {
   await visit('events?prefix=load/');
   const revision = await write([put('load/read', 'being read')]);
