@@ -6,17 +6,22 @@ import { chromium } from 'playwright-core';
 import { serveFrom } from './dist.mjs';
 import { browsers, IS_LONG } from './test.mjs';
 
-// The sandbox needs rights that a container's root has not; the rest keeps the browser off the
-// network.
+// The sandbox needs rights that a container's root lacks. The next three flags save the processor time
+// of an emulated GPU, and the rest keeps the browser off the network.
 const FLAGS = [
   '--no-sandbox',
   '--disable-gpu',
+  '--disable-software-rasterizer',
+  '--in-process-gpu',
   '--disable-quic',
   '--no-first-run',
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
 ];
+
+/** Without a GPU, each frame of an animation takes much processor time. The long tier has them all. */
+const MOTION = IS_LONG ? 'no-preference' : 'reduce';
 
 /** A name that the browser takes for a host elsewhere. It is this machine. */
 export const ELSEWHERE = 'conclave.test';
@@ -51,7 +56,7 @@ export async function launch(flags = []) {
  * those that match a pattern of `allow`. The other options are those of a context.
  */
 export async function open(browser, url, { allow = [], ...options } = {}) {
-  const context = await browser.newContext(options);
+  const context = await browser.newContext({ reducedMotion: MOTION, ...options });
   const page = await context.newPage();
   const allowed = [...allow];
   const complaints = [];

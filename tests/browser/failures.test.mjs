@@ -6,10 +6,13 @@ import { after, afterEach, before } from 'node:test';
 import { ELSEWHERE, FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
-import { test } from './test.mjs';
+import { IS_LONG, longTest, test } from './test.mjs';
 
 /** Longest wait for what a page is to show, on a busy machine. */
 const SHOWN_WITHIN_MS = 20_000;
+/** Streams that are lost, and the writes meanwhile. */
+const DROPS = IS_LONG ? 3 : 1;
+const WRITES = (DROPS + 1) * 125;
 
 let cluster;
 let browser;
@@ -110,7 +113,8 @@ test('F-2 without a majority anywhere the page says that no node can commit, and
   assert.deepEqual(complaints, []);
 });
 
-test('F-3 when the partition heals, the page says once what was caught up, without a reload', async () => {
+// In CI, `walk.test.mjs` heals a partition.
+longTest('F-3 when the partition heals, the page says once what was caught up, without a reload', async () => {
   const { follower, other } = await aFollower();
   const { page, complaints } = await openAt(follower);
   const { page: elsewhere } = await openAt(other);
@@ -241,7 +245,7 @@ test('F-6 a browser without a network says so, and is back as soon as it has one
   assert.deepEqual(complaints, []);
 });
 
-test('F-7 five hundred writes over three lost streams are there once each and in order', async () => {
+test(`F-7 ${WRITES} writes are there once each and in order, although the page's node is killed`, async () => {
   const { follower, other } = await aFollower();
   const { page, allow, complaints } = await openAt(follower, '/ui/events?prefix=f7%2F');
   allow(...FAULTS);
@@ -252,7 +256,7 @@ test('F-7 five hundred writes over three lost streams are there once each and in
       written.push(revision);
     }
   };
-  for (let drop = 1; drop <= 3; drop += 1) {
+  for (let drop = 1; drop <= DROPS; drop += 1) {
     const writing = write(drop * 125);
     await cluster.kill(follower);
     await writing;
@@ -260,7 +264,7 @@ test('F-7 five hundred writes over three lost streams are there once each and in
     await cluster.start(follower);
     await live(page);
   }
-  await write(500);
+  await write(WRITES);
   await page.waitForFunction((revision) => Number(document.body.dataset.revision) >= revision, written.at(-1));
   const read = async () => {
     const [file] = await Promise.all([page.waitForEvent('download'), page.getByTestId('events-export').click()]);
@@ -389,7 +393,8 @@ test('F-14 without JavaScript or WebAssembly the page says what it needs', async
   await page.getByText('The dashboard needs JavaScript and WebAssembly').waitFor({ timeout: SHOWN_WITHIN_MS });
 });
 
-test('the bar breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+// In CI, `outage.test.mjs` inspects the bar.
+longTest('the bar breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const { follower } = await aFollower();
   const { page } = await openAt(follower, '/ui/', { bypassCSP: true });
   cluster.cut(follower);

@@ -18,6 +18,8 @@ const FIRST_ROWS_MS = 400;
 const BLANK_MS = 100;
 /** From Enter to a key among many. The long tier has an optimised server and an idle machine. */
 const FOUND_MS = IS_LONG ? 1_000 : 3_000;
+/** Leaps in which the list is scrolled to its end. */
+const LEAPS = IS_LONG ? 100 : 10;
 /** Most elements for rows; one more may hold the focus. */
 const MOST_ROWS = 80;
 
@@ -322,12 +324,12 @@ test(`KV-2 a list of ${MANY} keys`, async () => {
   assert.ok(Number(rowCount) > MANY, rowCount);
 
   // To the end and back, a screen at a time and in leaps, looking at every frame.
-  const scrolled = await page.evaluate((most) => new Promise((resolve) => {
+  const scrolled = await page.evaluate((leaps) => new Promise((resolve) => {
     const list = document.querySelector('[data-testid="key-list"]');
     const end = list.scrollHeight - list.clientHeight;
     const steps = [];
-    for (let step = 1; step <= 20; step += 1) steps.push(step * list.clientHeight);
-    for (let step = 1; step <= 100; step += 1) steps.push((end * step) / 100);
+    for (let step = 1; step <= leaps / 5; step += 1) steps.push(step * list.clientHeight);
+    for (let step = 1; step <= leaps; step += 1) steps.push((end * step) / leaps);
     const all = [...steps, ...steps.toReversed(), 0];
     let [blankSince, blank, rows, last, slowest] = [undefined, 0, 0, performance.now(), 0];
     const look = () => {
@@ -349,7 +351,7 @@ test(`KV-2 a list of ${MANY} keys`, async () => {
       requestAnimationFrame(look);
     };
     requestAnimationFrame(look);
-  }), MOST_ROWS);
+  }), LEAPS);
 
   // The keyboard: one row is in the order of the Tab key, and it moves.
   const active = () => page.evaluate(() => document.activeElement?.dataset.key ?? document.activeElement?.dataset.prefix);

@@ -18,7 +18,8 @@ use crate::{
 };
 
 /// Number of test files run concurrently. Each has its own browser and up to three nodes.
-const FILES_AT_ONCE: &str = "--test-concurrency=2";
+/// A file often waits for timers, so two files leave two cores partly idle.
+const FILES_AT_ONCE: &str = "--test-concurrency=3";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
 /// Runs all browser tests against the test server's embedded dashboard.
