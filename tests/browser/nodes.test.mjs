@@ -79,7 +79,7 @@ test('ND-1 every member has a row with its part, log, addresses and its own dash
     await eventually('its log', async () => {
       // An election adds an entry at any time.
       const { applied_index: applied } = await cluster.status(id);
-      return (await row(page, id).getByTestId('node-applied').textContent()).startsWith(`${applied}0 behind`);
+      return (await row(page, id).getByTestId('node-applied').textContent()).startsWith(`${applied}Up to date`);
     }, SEEN_WITHIN_MS);
     await says(row(page, id), /\d(\.\d)? ms, <?\d/);
     const link = row(page, id).getByTestId('node-dashboard');
