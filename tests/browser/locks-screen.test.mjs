@@ -254,7 +254,8 @@ test('LK-5 a lock is given back by the button, by leaving the page, and by its T
   await close();
 
   await ended;
-  await crashed.close();
+  // The routes of a crashed page cannot be removed first.
+  await crashed.page.context().close();
 });
 
 test('LK-6 a lock is broken with its name typed, and the answer has the old and the new token', async () => {
