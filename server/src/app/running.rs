@@ -24,7 +24,7 @@ use crate::network::{
 use crate::node::{
     BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
 };
-use crate::raft::{Member, NodeId, openraft_config};
+use crate::raft::{Fatal, Member, NodeId, fatal_reason, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
     DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
@@ -236,12 +236,11 @@ async fn write_founding_log(
 /// Loads the snapshot and replays the log on a consensus thread instead of the main thread. The
 /// allocator reuses memory best on the thread that allocated it.
 async fn recover(
-    build: impl Future<Output = Result<Raft, impl Into<anyhow::Error> + Send + 'static>>
-    + Send
-    + 'static,
+    build: impl Future<Output = Result<Raft, Fatal>> + Send + 'static,
 ) -> anyhow::Result<Raft> {
     let built = AbortOnDropHandle::new(tokio::spawn(build)).await?;
-    built.map_err(|error| error.into().context("cannot recover the data directory"))
+    built
+        .map_err(|error| anyhow!(fatal_reason(&error)).context("cannot recover the data directory"))
 }
 
 /// Waits out any leader lease that this node may have granted before its restart. Such a lease is

@@ -88,6 +88,7 @@ impl Damage {
             said.lines().any(|line| line.contains(&name)),
             "{self}:\n{said}"
         );
+        assert!(!said.contains("data directory: when "), "{self}:\n{said}");
     }
 }
 
