@@ -32,9 +32,9 @@ const STEPS: [Step; 12] = [
         check_dashboard,
     ),
     ("build", "compile and lint the server and the tests", build),
-    ("test", "cargo test", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
+    ("test", "cargo test", quick_tests),
     ("browser", "browser tests", browser::test),
     (SIMULATED, "deterministic simulation", simulation),
     (
@@ -47,7 +47,7 @@ const STEPS: [Step; 12] = [
 /// The step that starts the work for later steps in the background.
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
-/// This step and the later ones need cargo's lock, which the background builds hold, so they come last.
+/// A step that calls cargo waits until the background build releases cargo's lock.
 const SIMULATED: &str = "simulation";
 
 /// Runs the steps named in `only`, or all.
@@ -100,24 +100,24 @@ pub const OPTIMISED_SERVER: &str = "profile.dev.package.conclave-server.opt-leve
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
 fn build(workspace: &Workspace) -> Result<Tally> {
-    test_server(workspace)?;
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
     cargo.args(["--bins", "--tests"]);
-    compile(cargo)?;
+    let lints = compile(cargo);
+    test_server(workspace)?;
+    lints?;
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
     cargo.args(WITH_NODES);
     compile(cargo).map(|()| Tally::PASS)
 }
 
-/// Builds the server that the tests start. It is optimised, because its nodes
-/// would take most of the tests' processor time. Debug assertions stay on.
+/// Builds the server that the tests start.
 ///
 /// # Errors
 ///
 /// When the server does not compile, or cannot be copied.
 pub(crate) fn test_server(workspace: &Workspace) -> Result<()> {
     let mut cargo = linting_cargo(workspace, &["build", "--locked", "--workspace"]);
-    cargo.args(["--bin", "conclave", "--config", OPTIMISED_SERVER]);
+    cargo.args(["--bin", "conclave"]);
     run_it(cargo)?;
     // The next build replaces cargo's file. A rename also works while the earlier copy runs.
     let (server, copy) = (

@@ -7,6 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::dashboard;
+use crate::gates::OPTIMISED_SERVER;
 use crate::process::read_lines;
 use crate::workspace::Workspace;
 
@@ -15,7 +16,11 @@ use crate::workspace::Workspace;
 pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Command {
     let mut cargo = workspace.cargo(arguments);
     let driver = Path::new(cargo.get_program()).with_file_name("clippy-driver");
-    cargo.env("RUSTC_WORKSPACE_WRAPPER", driver);
+    let wrapper = workspace.root().join("tests/xtask/compile.sh");
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper);
+    cargo.env("CONCLAVE_CLIPPY_DRIVER", driver);
+    // Unoptimised nodes would take most of the tests' processor time. Debug assertions stay on.
+    cargo.args(["--config", OPTIMISED_SERVER]);
     // Normally set by `cargo clippy`; without this variable the driver does not lint.
     cargo.env("CLIPPY_ARGS", "");
     // The committed dashboard is the one that users get.

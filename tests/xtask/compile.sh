@@ -1,0 +1,9 @@
+#!/bin/sh
+# The compiler of workspace crates in `cargo xtask test`: clippy's driver, which also lints.
+#
+# Unit tests stay unoptimised, because optimising them takes longer than running them.
+# A cargo profile cannot give a library and its unit tests different levels.
+case " $* " in
+*/src/lib.rs\ *\ --test\ *) set -- "$@" -Copt-level=0 ;;
+esac
+exec "$CONCLAVE_CLIPPY_DRIVER" "$@"
