@@ -175,6 +175,23 @@ test('an open row stays while more events arrive than the page keeps', async () 
   assert.deepEqual(await row(revision).boundingBox(), place);
 });
 
+test('a row cannot be opened before the history has replaced it, or has failed', async () => {
+  for (const answer of ['late', 'broken']) {
+    let release;
+    const released = new Promise((resolve) => { release = resolve; });
+    await page.route('**/api/history?*', (route) => released.then(() => (answer === 'late' ? route.continue() : route.abort('connectionreset'))));
+    await visit(`events?prefix=${answer}/`);
+    await shows('events-kept', 'loading');
+    const revision = await write([put(`${answer}/key`, 'early')]);
+    await shows('events-kept', '1 event; loading');
+    assert.equal(await row(revision).count(), 0);
+    release();
+    await expand(revision);
+    await by('event-restore').waitFor();
+    await page.unrouteAll({ behavior: 'wait' });
+  }
+});
+
 test('the filter By finds what the rows show', async () => {
   await write([put('by/short', 'v', { ttl_ms: 1_000 })]);
   await eventually('the expiry', async () => (await list('by/')).count === 0);

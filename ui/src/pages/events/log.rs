@@ -206,7 +206,9 @@ impl LogState {
         if left_at != self.left_at.get_untracked() {
             self.left_at.set(left_at);
         }
-        let first = log.rows_until(cleared);
+        // The history's first page replaces the rows of the stream, which would close an open one.
+        let is_waiting = log.covered.is_none() && choice.feed.failure.read().is_none();
+        let first = log.rows_until(if is_waiting { u64::MAX } else { cleared });
         let index = |id: u64| log.rows_until(id.saturating_sub(1)).saturating_sub(first);
         let rows = log
             .rows_until(paused.unwrap_or(u64::MAX))

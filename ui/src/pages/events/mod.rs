@@ -72,8 +72,8 @@ pub(super) fn EventsPage() -> impl IntoView {
         if !is_loaded.get() {
             choice.paused.set(None);
             choice.cleared.set(0);
-            choice.open.set(None);
         }
+        choice.open.set(None);
     });
     let kept = move || match feed.oldest_ms.get() {
         Some(oldest) => format!(
