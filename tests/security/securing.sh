@@ -10,7 +10,6 @@ other=$(conclave token create other write:other/ -secret secret)
 api=$IP:11000/api etcd=$IP:13000/v3
 
 form -insecure
-start_writers
 for id in 1 2; do
   answers 201 '' "$api/leases" -d "{\"id\": \"$id\", \"ttl_ms\": 600000}"
   answers 201 '' -X PUT "$api/keys/app/leased$id?lease=$id" -d x
@@ -19,13 +18,16 @@ session=$(curl --silent "$api/locks/app" -d '{"ttl_ms": 180000}' | jq -r .sessio
 once=(-X PUT -H 'Idempotency-Key: once' -d x)
 answers 201 '' "${once[@]}" "$api/keys/app/once"
 
-# A forgotten -securing cuts the node off. The flag alone does not open a secured node.
+# A forgotten -securing cuts the node off and refuses its clients, so the writers start later.
+# The flag alone does not open a secured node.
 restart 0 -secret secret
 logs n0 'no secret'
 stop n0
 exits 78 'already secured' conclave -id n0 -securing n0
 rm n0/certificate
 
+eventually conclave put ready x
+start_writers
 with_node start 0 -secret secret -securing
 ready "$IP:11000"
 writes_go_on

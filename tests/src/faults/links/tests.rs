@@ -47,6 +47,14 @@ impl Pair {
     async fn dial(&self) -> TcpStream {
         TcpStream::connect(("127.0.0.1", self.proxy)).await.unwrap()
     }
+
+    /// Checks that a new connection ends. The proxy's reset can arrive before `connect` returns.
+    async fn expect_refusal(&self) {
+        match TcpStream::connect(("127.0.0.1", self.proxy)).await {
+            Ok(mut stream) => expect_end(&mut stream).await,
+            Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
+        }
+    }
 }
 
 async fn expect(stream: &mut TcpStream, wanted: &[u8]) {
@@ -190,8 +198,7 @@ async fn a_dialler_that_is_no_node_is_hung_up_on() {
     let pair = Pair::start().await;
     let other = ProcessId::default();
     pair.links.0.shared.nodes.lock().unwrap()[0] = other.clone();
-    let mut stream = pair.dial().await;
-    expect_end(&mut stream).await;
+    pair.expect_refusal().await;
     other.set(std::process::id());
     let mut stream = pair.dial().await;
     stream.write_all(b"a").await.unwrap();
@@ -336,7 +343,7 @@ async fn a_port_that_cannot_be_dialled_keeps_the_connections_that_it_has() {
     first.write_all(b"a").await.unwrap();
     expect(&mut first, b"a").await;
     pair.links.dials(0, 1, DialRule::Refused);
-    expect_end(&mut pair.dial().await).await;
+    pair.expect_refusal().await;
     pair.links.dials(0, 1, DialRule::Dropped);
     let mut waiting = pair.dial().await;
     waiting.write_all(b"b").await.unwrap();
