@@ -239,7 +239,7 @@ test('F-6 a browser without a network says so, and is back as soon as it has one
   // A node on this machine needs no network.
   await bar(local, 'lost');
   await cluster.start(follower);
-  // Until its stream is back, the page probes the other members. They refuse it, because its host name is not theirs.
+  // While reconnecting, the page probes the other members. CORS blocks these requests, because the page's origin is not a member's address.
   allow(/api\/status' from origin .* blocked by CORS policy/, /(api\/status|load resource): net::ERR_FAILED/);
   await page.context().setOffline(false);
   await live(page);
