@@ -39,6 +39,7 @@ pub(super) struct ClusterFlags {
     pub(super) level: ReadLevel,
     /// The name that events and history show for this client [default: USER@HOST].
     #[arg(long, value_name = "TEXT")]
+    #[cfg_attr(doc, expect(rustdoc::broken_intra_doc_links, reason = "help text"))]
     pub(super) client: Option<String>,
     #[command(flatten)]
     pub(super) credentials: CredentialFlags,
