@@ -14,6 +14,7 @@ use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
+use tokio::sync::Semaphore;
 
 use super::error::Failure;
 use super::json_text;
@@ -23,7 +24,7 @@ use super::waiting::WaitPolicy;
 use crate::events::{Rendering, RingEntry, Selection};
 use crate::gateway::Need;
 use crate::mutants::{self, Mutant};
-use crate::node::watch::{Watch, WatchEvent, WatchRequest};
+use crate::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use crate::serving::{BudgetShare, Edge, RequestBudget};
 use crate::state::{Change, ChangeSet};
 
@@ -37,10 +38,13 @@ const PIECE_BYTES: usize = 4 << 10;
 /// delete can be arbitrarily large.
 const LARGE_BYTES: usize = 4 << 20;
 
-/// Changes above this size need a share of the budget, unless other streams share them.
+/// Values above this size need a share of the budget, and are rendered off the connection's thread.
+/// Neither applies to changes that other streams share.
 const UNRESERVED_BYTES: usize = 64 << 10;
 /// They are held as read and as rendered, and base64 adds a third.
 const CHANGE_COPIES: usize = 3;
+/// Limits the threads that render such values, so that many streams cannot starve consensus.
+static RENDER_TURNS: Semaphore = Semaphore::const_new(4);
 
 /// Tells a client how long to wait before it reconnects, milliseconds.
 pub(crate) const RETRY: &[u8] = b"retry: 1000\n\n";
@@ -130,7 +134,7 @@ pub(crate) async fn open(
 fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
     let writer = SseWriter {
         watch,
-        shape,
+        shape: Arc::new(shape),
         pieces: [].into(),
         next: 0,
         large: None,
@@ -156,7 +160,7 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
 /// Turns watch events into body chunks.
 struct SseWriter<S> {
     watch: Watch,
-    shape: S,
+    shape: Arc<S>,
     /// The chunks being sent, shared with watchers of the same changes. `next` is the index of the
     /// first unsent chunk.
     pieces: Arc<[Bytes]>,
@@ -171,7 +175,7 @@ struct SseWriter<S> {
 
 /// A revision that is sent in several chunks.
 struct LargeRevision {
-    selection: Arc<Selection>,
+    entry: Arc<RingEntry>,
     /// Number of changes already written.
     written: usize,
 }
@@ -182,22 +186,24 @@ impl<S: EventFormat> SseWriter<S> {
             if let Some(piece) = self.piece() {
                 return Some(piece);
             }
+            if let Some(large) = self.large.take() {
+                return Box::pin(self.next_part(large)).await;
+            }
             match self.watch.next().await {
                 // A stream that catches up never has to wait. Without yielding, it would hold up the
                 // other connections of its thread.
                 Ok(Some(WatchEvent::Changes(selection))) => {
                     let is_all = selection.is_all();
-                    self.begin(selection, budget).await;
+                    self.begin(selection, budget).await?;
                     if !is_all {
                         tokio::task::yield_now().await;
                     }
                 }
-                Ok(Some(event)) => {
-                    if matches!(event, WatchEvent::State(_)) {
-                        tokio::task::yield_now().await;
-                    }
-                    self.shape.write_event(&mut self.out, &event);
+                Ok(Some(WatchEvent::State(part))) => {
+                    Box::pin(self.begin_state(part, budget)).await?;
+                    tokio::task::yield_now().await;
                 }
+                Ok(Some(event)) => self.shape.write_event(&mut self.out, &event),
                 Ok(None) => return None,
                 Err(error) => {
                     tracing::error!(%error, "a change stream ended: {error}");
@@ -207,7 +213,7 @@ impl<S: EventFormat> SseWriter<S> {
         }
     }
 
-    async fn begin(&mut self, selection: Arc<Selection>, budget: &RequestBudget) {
+    async fn begin(&mut self, selection: Arc<Selection>, budget: &RequestBudget) -> Option<()> {
         // Checking the first entry is enough: a large revision is never batched with others.
         let large = selection
             .entries()
@@ -224,33 +230,40 @@ impl<S: EventFormat> SseWriter<S> {
                 self.watch.put_back(&selection);
                 drop(selection);
                 self.share = Some(Box::pin(budget.reserve_for_stream(CHANGE_COPIES * bytes)).await);
-                return;
+                return Some(());
             }
         }
-        if largest_part.is_some() {
-            let written = 0;
-            self.large = Some(LargeRevision { selection, written });
+        if let Some(entry) = large.cloned() {
+            self.large = Some(LargeRevision { entry, written: 0 });
         } else {
-            let make = |selection: &Selection| pieces(selection, &self.shape);
-            self.pieces = selection.form(self.shape.form(), make);
+            let make = move |shape: &S| selection.form(shape.form(), |it| pieces(it, shape));
+            self.pieces = run_rendering(&self.shape, bytes, make).await?;
             self.next = 0;
         }
+        Some(())
+    }
+
+    async fn begin_state(&mut self, part: StatePart, budget: &RequestBudget) -> Option<()> {
+        let bytes = part.keys.iter().map(|(_, record)| record.value.len()).sum();
+        self.share = None;
+        if bytes > UNRESERVED_BYTES {
+            self.share = Some(budget.reserve_for_stream(CHANGE_COPIES * bytes).await);
+        }
+        let make = move |shape: &S| {
+            let mut out = BytesMut::new();
+            shape.write_event(&mut out, &WatchEvent::State(part));
+            out.freeze()
+        };
+        let piece = run_rendering(&self.shape, bytes, make).await?;
+        if !piece.is_empty() {
+            (self.pieces, self.next) = ([piece].into(), 0);
+        }
+        Some(())
     }
 
     fn piece(&mut self) -> Option<Bytes> {
         if !self.out.is_empty() {
             return Some(std::mem::take(&mut self.out).freeze());
-        }
-        if let Some(large) = &self.large {
-            let (part, written) = self.part(large);
-            self.large = (written > 0).then(|| LargeRevision {
-                selection: large.selection.clone(),
-                written,
-            });
-            return Some(match self.share.take_if(|_| written == 0) {
-                Some(share) => share.hold(part),
-                None => part,
-            });
         }
         let piece = self.pieces.get(self.next)?.clone();
         self.next += 1;
@@ -263,23 +276,55 @@ impl<S: EventFormat> SseWriter<S> {
         Some(piece)
     }
 
-    /// Returns the next chunk of a large revision and the number of changes written so far, or 0
-    /// when done. Only the last message has the id, so a client that disconnects midway gets the
-    /// whole revision again.
-    fn part(&self, large: &LargeRevision) -> (Bytes, usize) {
-        let Some(entry) = large.selection.entries().first() else {
-            return (Bytes::new(), 0);
-        };
-        let set = entry.set();
-        let mut out = BytesMut::new();
-        for at in large.written..set.changes.len() {
-            write_change(&mut out, set, at, &self.shape);
-            if out.len() >= PIECE_BYTES && at + 1 < set.changes.len() {
-                return (out.freeze(), at + 1);
-            }
-        }
-        (out.freeze(), 0)
+    async fn next_part(&mut self, mut large: LargeRevision) -> Option<Bytes> {
+        let bytes = large.next_bytes().unwrap_or(0);
+        let make = move |shape: &S| (large.write_part(shape), large);
+        let (part, large) = run_rendering(&self.shape, bytes, make).await?;
+        self.large = large.next_bytes().map(|_| large);
+        Some(match self.share.take_if(|_| self.large.is_none()) {
+            Some(share) => share.hold(part),
+            None => part,
+        })
     }
+}
+
+impl LargeRevision {
+    /// Returns the size of the next change's values; `None` when all changes are written.
+    fn next_bytes(&self) -> Option<usize> {
+        self.entry.set().changes.get(self.written).map(value_bytes)
+    }
+
+    /// Renders the next chunk. A large value always begins a chunk. Only the last message has the
+    /// id, so a client that disconnects midway gets the whole revision again.
+    fn write_part(&mut self, shape: &impl EventFormat) -> Bytes {
+        let mut out = BytesMut::new();
+        while let Some(bytes) = self.next_bytes()
+            && (out.is_empty() || (out.len() < PIECE_BYTES && bytes <= UNRESERVED_BYTES))
+        {
+            write_change(&mut out, self.entry.set(), self.written, shape);
+            self.written += 1;
+        }
+        out.freeze()
+    }
+}
+
+/// Runs `make`, which renders values of `bytes`. Returns `None` if it panics on another thread.
+///
+/// Yielding is not enough for large values: tokio runs up to 61 tasks before it polls the sockets.
+async fn run_rendering<S: EventFormat, T: Send + 'static>(
+    shape: &Arc<S>,
+    bytes: usize,
+    make: impl FnOnce(&S) -> T + Send + 'static,
+) -> Option<T> {
+    if bytes <= UNRESERVED_BYTES {
+        return Some(make(shape));
+    }
+    let (turn, shape) = (RENDER_TURNS.acquire().await, shape.clone());
+    let made = tokio::task::spawn_blocking(move || {
+        let _turn = turn;
+        make(&shape)
+    });
+    made.await.ok()
 }
 
 fn value_bytes(change: &Change) -> usize {

@@ -5,6 +5,7 @@ mod fleets;
 mod forgotten_connections;
 mod half_open;
 mod idle_streams;
+mod large_events;
 mod large_folders;
 mod large_messages;
 mod large_transactions;

@@ -1,5 +1,6 @@
 //! With little memory, clients wait for each other but do not fail. Only a slow client is ended.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use conclave_tests::cluster::usage::peak_resident_bytes;
@@ -10,10 +11,12 @@ use conclave_tests::etcd::messages::{
 use conclave_tests::etcd::{GrpcClient, GrpcStream, ServedCluster};
 use conclave_tests::{Cluster, Request, wait_for};
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
 const MIB: usize = 1 << 20;
+/// With loopback's larger segments, the kernel takes megabytes for each client before it stalls.
+const ETHERNET_SEGMENT_BYTES: u32 = 1_460;
 
 async fn small_node() -> (ServedCluster, GrpcClient) {
     let builder = Cluster::builder()
@@ -107,11 +110,23 @@ async fn watchers_that_do_not_read_are_ended_and_the_others_go_on() {
 
 #[tokio::test]
 async fn unread_sse_streams_of_large_old_values_stay_within_the_limit() {
+    // These changes overfill the ring, so each stream must read the first ones from disk.
+    stall_sse_streams(&vec!["k".to_owned(); 40], "/api/events?since=0").await;
+}
+
+#[tokio::test]
+async fn unread_sse_streams_of_a_large_state_stay_within_the_limit() {
+    let keys = Vec::from_iter((0..12).map(|n| n.to_string()));
+    stall_sse_streams(&keys, "/api/events?since=1000000&on_compacted=snapshot").await;
+}
+
+async fn stall_sse_streams(keys: &[String], target: &str) {
     let (served, client) = small_node().await;
-    client.load(&vec!["k".to_owned(); 12], 1, MIB).await;
+    client.load(keys, 1, MIB).await;
     let mut stalled = Vec::new();
-    for _ in 0..conclave_tests::settings::by_tier(24, 300) {
-        stalled.push(sent(&served, &Request::get("/api/events?since=0"), usize::MAX).await);
+    // Each holds 1 MiB. A stream is ended only when they need more than their 32 MiB.
+    for _ in 0..conclave_tests::settings::by_tier(48, 300) {
+        stalled.push(sent(&served, &Request::get(target), usize::MAX).await);
     }
     assert_eq!(client.begin("KV/Put", &put(MIB)).status().await, "0");
     assert_ended(&served, "not_reading", "does not read").await;
@@ -145,10 +160,14 @@ async fn unread_responses_give_way_on_both_ports() {
 /// Sends the first `bytes` of a native request, and reads nothing.
 async fn sent(served: &ServedCluster, request: &Request, bytes: usize) -> TcpStream {
     let address = served.cluster[0].http_address();
-    let (mut socket, request) = (
-        TcpStream::connect(&address).await.expect("a connection"),
-        request.render(&address),
-    );
+    let mut servers = lookup_host(&address).await.expect("an address");
+    let server = servers.find(SocketAddr::is_ipv4).expect("an IPv4 address");
+    let socket = TcpSocket::new_v4().expect("a socket");
+    socket2::SockRef::from(&socket)
+        .set_tcp_mss(ETHERNET_SEGMENT_BYTES)
+        .expect("a segment size");
+    let mut socket = socket.connect(server).await.expect("a connection");
+    let request = request.render(&address);
     socket
         .write_all(&request[..bytes.min(request.len())])
         .await
