@@ -14,7 +14,7 @@ use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue};
 use serde::Serialize;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::Failure;
 use super::json_text;
@@ -33,6 +33,8 @@ const ACCEL: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Size of one chunk passed to the connection, which buffers 16 chunks for a stalled client.
 const PIECE_BYTES: usize = 4 << 10;
+/// Batches of one stream that the connection may buffer. With two, a client that reads never waits.
+const BUFFERED_BATCHES: usize = 2;
 
 /// Revisions of at least this size are rendered in chunks, separately for each watcher. A prefix
 /// delete can be arbitrarily large.
@@ -139,6 +141,8 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
         next: 0,
         large: None,
         share: None,
+        batch_slots: Arc::new(Semaphore::new(BUFFERED_BATCHES)),
+        batch_slot: None,
         out: BytesMut::from(RETRY),
     };
     response(stream::unfold(
@@ -169,8 +173,23 @@ struct SseWriter<S> {
     large: Option<LargeRevision>,
     /// The memory of the changes being sent, or of those that were put back.
     share: Option<BudgetShare>,
+    batch_slots: Arc<Semaphore>,
+    /// The slot of the present or next batch.
+    batch_slot: Option<OwnedSemaphorePermit>,
     /// Pending output other than changes, such as heartbeats. It is sent first.
     out: BytesMut,
+}
+
+/// The last chunk of a batch. The connection drops it once it is written, which frees the slot.
+struct LastPiece {
+    piece: Bytes,
+    _slot: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for LastPiece {
+    fn as_ref(&self) -> &[u8] {
+        &self.piece
+    }
 }
 
 /// A revision that is sent in several chunks.
@@ -188,6 +207,9 @@ impl<S: EventFormat> SseWriter<S> {
             }
             if let Some(large) = self.large.take() {
                 return Box::pin(self.next_part(large)).await;
+            }
+            if self.batch_slot.is_none() {
+                self.batch_slot = self.batch_slots.clone().acquire_owned().await.ok();
             }
             match self.watch.next().await {
                 // A stream that catches up never has to wait. Without yielding, it would hold up the
@@ -265,10 +287,12 @@ impl<S: EventFormat> SseWriter<S> {
         if !self.out.is_empty() {
             return Some(std::mem::take(&mut self.out).freeze());
         }
-        let piece = self.pieces.get(self.next)?.clone();
+        let mut piece = self.pieces.get(self.next)?.clone();
         self.next += 1;
         if self.next == self.pieces.len() {
             self.pieces = [].into();
+            let _slot = self.batch_slot.take();
+            piece = Bytes::from_owner(LastPiece { piece, _slot });
             if let Some(share) = self.share.take() {
                 return Some(share.hold(piece));
             }
