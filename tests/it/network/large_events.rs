@@ -1,4 +1,4 @@
-//! Streams with large values must not hold up the other connections of their thread.
+//! SSE streams render large values on separate threads, so other clients are not delayed.
 
 use std::time::Duration;
 
