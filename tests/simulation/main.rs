@@ -41,6 +41,7 @@ mod story;
 mod trace;
 mod transactors;
 mod visibility;
+mod watch_batches;
 mod watch_checks;
 mod watchers;
 mod workload;

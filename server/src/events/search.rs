@@ -116,13 +116,12 @@ impl Events {
         }
         let is_far = self.is_archive_faster(ring, search.after, search.upto);
         let mut entries = ring.since(search.after);
-        for entry in entries.by_ref().take(if is_far {
-            PROBED_ENTRIES
-        } else {
-            SCANNED_ENTRIES
-        }) {
+        for (examined, entry) in (1..=SCANNED_ENTRIES).zip(entries.by_ref()) {
             if !search.examine(entry)? {
                 return Ok(true);
+            }
+            if is_far && examined >= PROBED_ENTRIES * (search.found.len() + 1) {
+                break;
             }
         }
         if entries.len() == 0 {

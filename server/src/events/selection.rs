@@ -47,13 +47,14 @@ impl Selection {
         self.after
     }
 
-    /// Returns the size of the entries that are in memory only for this selection.
+    /// Returns the size of the entries that take memory only for this selection. Of several entries
+    /// all count, because a rendering may copy them.
     #[must_use]
     pub fn own_bytes(&self) -> usize {
         let own = self
             .entries()
             .iter()
-            .filter(|entry| Arc::strong_count(entry) == 1);
+            .filter(|entry| self.entries().len() > 1 || Arc::strong_count(entry) == 1);
         own.map(|entry| entry.bytes()).sum()
     }
 

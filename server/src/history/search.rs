@@ -98,8 +98,8 @@ impl HistoryInner {
                 return Ok(false);
             }
         }
-        // The next page would rarely fit into the batch, and would be decoded twice.
-        Ok(search.found.is_empty())
+        // A next page that does not fit into the batch would be decoded twice.
+        Ok(search.has_room(entries.iter().map(|entry| entry.bytes()).sum()))
     }
 
     /// See [`crate::events::Archive::find_replaced`].

@@ -249,7 +249,9 @@ impl<S: EventFormat> SseWriter<S> {
         if bytes > UNRESERVED_BYTES {
             self.share = budget.try_reserve_for_stream(CHANGE_COPIES * bytes, spare);
             if self.share.is_none() {
-                self.watch.put_back(&selection);
+                if self.watch.put_back(&selection) {
+                    return Some(());
+                }
                 drop(selection);
                 self.share = Some(Box::pin(budget.reserve_for_stream(CHANGE_COPIES * bytes)).await);
                 return Some(());

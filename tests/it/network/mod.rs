@@ -9,6 +9,7 @@ mod large_events;
 mod large_folders;
 mod large_messages;
 mod large_transactions;
+mod many_writers;
 mod one_link;
 mod proxies;
 mod slow_clients;

@@ -2,11 +2,12 @@
 //!
 //! Each watcher tracks the last revision that it has sent, its resume point. It reads later changes
 //! from `events` and sends them as fast as its client reads. It never blocks writes and buffers
-//! only one small batch (`TAKE_BYTES`). Its guarantees are etcd's: ordered, unique, reliable,
+//! only one batch (see `batch_size`). Its guarantees are etcd's: ordered, unique, reliable,
 //! atomic, resumable, bookmarkable (etcd, "API guarantees", watch APIs). [`WatchEvent::Reset`] or
 //! [`WatchEvent::Lagged`] reports every gap.
 
 mod archive_reads;
+mod batch_size;
 pub mod heartbeat;
 mod leader_contact;
 mod resume;
@@ -25,21 +26,17 @@ use smol_str::SmolStr;
 
 use super::{Node, ServiceError};
 use crate::clock;
-use crate::events::{
-    ChangeSearch, Events, Filter, MissingChanges, Selection, Subscription, WokenWatches,
-};
+use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::state::StateView;
+use batch_size::{BatchSize, WatchesBehind};
 use heartbeat::ClusterSample;
 pub(super) use leader_contact::follow_leader_contact;
 use state_parts::StateCursor;
 pub use state_parts::StatePart;
 
-/// Changes per batch. Small, because the batch of a stalled client stays in memory.
-const TAKE: usize = 64;
-const TAKE_BYTES: usize = 16 << 10;
 /// Time limit for sending the full state after a `Reset`, because the view being sent keeps old
 /// data in memory. A slower client gets `Lagged`.
 const STATE_LIMIT: Duration = Duration::from_secs(120);
@@ -109,6 +106,7 @@ pub struct Watch {
     /// Every change up to this revision was sent or filtered out.
     sent_upto: u64,
     subscription: Subscription,
+    batch_size: BatchSize,
     woken: Arc<WokenWatches>,
     /// When the client was last sent an event id.
     id_given: Instant,
@@ -146,6 +144,7 @@ pub(super) struct WatchState {
     has_started: AtomicBool,
     /// Number of watches in all streams of `spans`.
     span_watches: AtomicUsize,
+    behind: WatchesBehind,
 }
 
 impl WatchState {
@@ -209,6 +208,7 @@ impl Node {
         let woken = Arc::default();
         Ok(Watch {
             subscription: events.subscribe(&request.filter, sent_upto, &woken, 0),
+            batch_size: BatchSize::default(),
             woken,
             node: self.clone(),
             events,
@@ -258,9 +258,11 @@ impl Watch {
         }
     }
 
-    /// Takes back the changes that were just returned. They come again.
-    pub fn put_back(&mut self, changes: &Selection) {
+    /// Takes back the changes that were just returned. They come again. Returns true if they may
+    /// come in smaller batches.
+    pub fn put_back(&mut self, changes: &Selection) -> bool {
         self.subscription.rewind(changes.after());
+        self.batch_size.shrink()
     }
 
     fn reset(&mut self) -> WatchEvent {
@@ -326,15 +328,14 @@ impl Watch {
             };
             let slots = self.node.slots();
             let before = slots.map(|slots| slots.began(clock::now()));
-            let search = ChangeSearch::new(
-                &self.request.filter,
-                (self.sent_upto, upto),
-                TAKE,
-                TAKE_BYTES,
-            );
+            let search = self
+                .batch_size
+                .search(&self.request.filter, (self.sent_upto, upto));
             match self.events.select(search, before).await {
                 Ok(selection) => {
                     self.subscription.advance(selection.resume_point());
+                    self.batch_size
+                        .set_behind(!selection.is_all(), &self.node.0.watches.behind);
                     if selection.is_all() {
                         self.gathers_until = slots.map(|slots| slots.end(clock::now()));
                     }

@@ -3,7 +3,7 @@
 //! Each watch has its own resume point. The stream works in rounds: it fixes a target revision, and
 //! gives each woken watch one batch of changes up to it. A watch that needs the archive reads in a
 //! task of its own, so the others go on. Progress is sent only at the end of a round, for watches
-//! that have reached the target. The stream holds a few small batches, however slowly its client
+//! that have reached the target. The stream holds a few batches, however slowly its client
 //! reads (invariant 17).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -11,8 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use super::PROGRESS;
 use super::archive_reads::{ArchiveRead, ArchiveReads};
-use super::{PROGRESS, TAKE, TAKE_BYTES};
+use super::batch_size::BatchSize;
 use crate::events::{
     ChangeKind, ChangeSearch, Events, Filter, MissingChanges, Subscription, WokenWatches,
 };
@@ -69,6 +70,7 @@ pub enum SpanEvent {
 struct OpenWatch {
     filter: Filter,
     subscription: Subscription,
+    batch_size: BatchSize,
     /// The watch began after this revision, which may be in the future.
     after: u64,
     has_previous: bool,
@@ -187,6 +189,7 @@ impl SpanStream {
         let filter = Filter::span(ChangeKind::OF_KEYS.into_iter().filter(has), selects.span);
         let watch = OpenWatch {
             subscription: self.events.subscribe(&filter, after, &self.woken, id),
+            batch_size: BatchSize::default(),
             filter,
             after,
             has_previous: selects.has_previous,
@@ -226,7 +229,8 @@ impl SpanStream {
     }
 
     /// Drops the changes that were just returned, and reads them again after `wait`. Fewer may come
-    /// back; the others follow later. Not cancel safe.
+    /// back; the others follow later. A grown batch does not wait: it returns `None`, and a small one
+    /// follows. Not cancel safe.
     pub async fn read_again_after<T>(
         &mut self,
         event: SpanEvent,
@@ -237,6 +241,12 @@ impl SpanStream {
         };
         let revisions = (changes.first()?.0 - 1, changes.last()?.0);
         drop(changes);
+        let watch = self.watches.get_mut(&id)?;
+        if watch.batch_size.shrink() {
+            watch.subscription.rewind(revisions.0);
+            self.unfinished.insert(id);
+            return None;
+        }
         // The reads of other watches would keep their results in memory too, and all turns.
         for other in &self.catching_up {
             if self
@@ -250,7 +260,7 @@ impl SpanStream {
         }
         let waited = wait.await;
         let watch = self.watches.get_mut(&id)?;
-        let mut search = ChangeSearch::new(&watch.filter, revisions, TAKE, TAKE_BYTES);
+        let mut search = watch.batch_size.search(&watch.filter, revisions);
         let searched = match self.events.search_recent(&mut search) {
             Ok(false) => {
                 self.archive_reads
@@ -393,7 +403,7 @@ impl SpanStream {
                 .unwrap_or(0)
                 .min(self.target);
             let revisions = (watch.subscription.resume_point(), upto);
-            let mut search = ChangeSearch::new(&watch.filter, revisions, TAKE, TAKE_BYTES);
+            let mut search = watch.batch_size.search(&watch.filter, revisions);
             match self.events.search_recent(&mut search) {
                 Ok(false) => {
                     watch.archive_read =
@@ -428,7 +438,11 @@ impl SpanStream {
     fn deliver(&mut self, id: i64, search: &ChangeSearch) -> Option<SpanEvent> {
         let watch = self.watches.get_mut(&id)?;
         let has_unread = watch.subscription.advance(search.after).is_some();
-        if has_unread && watch.subscription.resume_point() < self.target {
+        let is_behind = has_unread && watch.subscription.resume_point() < self.target;
+        watch
+            .batch_size
+            .set_behind(is_behind, &self.node.0.watches.behind);
+        if is_behind {
             self.unfinished.insert(id);
         } else {
             self.catching_up.remove(&id);

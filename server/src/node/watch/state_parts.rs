@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::TAKE_BYTES;
+use super::batch_size::SMALL_BYTES;
 use crate::events::{ChangeKind, Filter};
 use crate::state::{Key, Lock, LockName, Record, StateView};
 
@@ -51,7 +51,7 @@ impl StateCursor {
                 .iter()
                 .flat_map(|range| state.span(&range.rest(from.as_bytes())));
             for (walked, (key, record)) in keys.enumerate() {
-                if walked == WALKED_KEYS || part.keys.len() == PART_ENTRIES || bytes > TAKE_BYTES {
+                if walked == WALKED_KEYS || part.keys.len() == PART_ENTRIES || bytes > SMALL_BYTES {
                     self.keys_from = Some(key.clone());
                     break;
                 }
