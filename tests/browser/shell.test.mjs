@@ -122,11 +122,20 @@ test('G-8 eight tabs at once all load, and the one that is looked at listens', a
     await page.getByTestId('node-name').getByText('node0').waitFor();
     return [page, Date.now() - began];
   };
-  const [, alone] = await load();
+  const timeAlone = async () => {
+    const [page, took] = await load();
+    await page.close();
+    return took;
+  };
+  const streams = [];
+  context.on('request', (request) => request.url().includes('/api/events') && streams.push(request.url()));
   let tabs;
   // The machine may be busy with another file: the quickest time counts.
   for (let tries = 1; tries <= TRIES; tries += 1) {
+    // Other files start and end meanwhile, so the reference time is taken around each try.
+    const earlier = await timeAlone();
     tabs = await Promise.all(Array.from({ length: TABS }, load));
+    const alone = (earlier + (await timeAlone())) / 2;
     const slowest = Math.max(...tabs.map(([, took]) => took));
     const said = `the slowest of ${TABS} tabs took ${slowest} ms, one alone ${alone} ms`;
     console.log(said);
@@ -137,6 +146,7 @@ test('G-8 eight tabs at once all load, and the one that is looked at listens', a
   }
   const states = await Promise.all(tabs.map(([page]) => page.getAttribute('body', 'data-stream')));
   assert.deepEqual([...new Set(states)], ['paused']);
+  assert.deepEqual(streams, []);
   for (const [page] of [tabs[0], tabs.at(-1)]) {
     await page.evaluate(() => {
       Object.defineProperty(document, 'hidden', { value: false });

@@ -13,7 +13,7 @@ use crate::{
     dashboard, needs,
     process::{run, run_reading},
     report::Tally,
-    timings,
+    suites, timings,
     workspace::Workspace,
 };
 
@@ -22,6 +22,9 @@ use crate::{
 const FILES_AT_ONCE: &str = "--test-concurrency=3";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
+/// Lines of Node's list of failures that are repeated at the end of the output.
+const FAILURE_LINES: usize = 12;
+
 /// Runs all browser tests against the test server's embedded dashboard.
 ///
 /// # Errors
@@ -127,7 +130,14 @@ fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Resu
     node.args(["--test", TIMEOUT, "--test-reporter=spec"]);
     node.args(files);
     let mut tally = Tally::default();
+    let mut lines_to_repeat = 0;
     let ended = run_reading(node, |line| {
+        if line.contains("✖ failing tests:") {
+            lines_to_repeat = FAILURE_LINES;
+        } else if lines_to_repeat > 0 && !line.trim().is_empty() {
+            lines_to_repeat -= 1;
+            suites::repeat_at_end(line);
+        }
         tally.read_node(line);
         timings::read(line);
     });

@@ -19,6 +19,14 @@ pub(crate) fn panics() -> String {
     PANICS.lock().expect("no panic").clone()
 }
 
+/// Adds a line to [`panics`].
+pub(crate) fn repeat_at_end(line: &str) {
+    PANICS
+        .lock()
+        .expect("no panic")
+        .extend(line.chars().take(300).chain(['\n']));
+}
+
 fn panics_in(lines: &[String]) -> String {
     let failed = lines
         .iter()
