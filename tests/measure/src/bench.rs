@@ -88,8 +88,7 @@ fn existing(path: &str) -> io::Result<PathBuf> {
 /// When a build, install or measurement fails, or the report cannot be written.
 pub(crate) fn measure(workspace: &Workspace, flags: &BenchFlags) -> Result<()> {
     let mut build = workspace.cargo(&["build", "--locked", "--release"]);
-    build.args(["--package", "conclave-server", "--bin", "conclave"]);
-    build.args(["--package", "conclave-measure", "--bin", "conclave-bench"]);
+    build.args(["--bin", "conclave", "--bin", "conclave-bench"]);
     run(build)?;
     let mut text = format!(
         "# Benchmarks\n\nWritten by `cargo xtask bench --report FILE`. Three nodes, three nodes of \
