@@ -7,22 +7,25 @@ use std::io;
 use std::ops::Bound;
 use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use parking_lot::RwLock;
 
+use super::flusher::{self, IndexFlusher};
 use crate::clock;
 
 /// Size of sled's cache, bytes.
 const CACHE_BYTES: u64 = 8 << 20;
-/// sled's flush interval.
-const FLUSH_MS: u64 = 500;
 
 /// An ordered map of byte strings. Its keys are called names, to tell them from clients' keys.
 #[derive(Debug)]
 pub(super) enum Index {
-    Sled { db: sled::Db, path: PathBuf },
+    Sled {
+        _flusher: IndexFlusher,
+        db: Arc<sled::Db>,
+        path: PathBuf,
+    },
     Memory(RwLock<BTreeMap<Vec<u8>, Vec<u8>>>),
 }
 
@@ -97,7 +100,7 @@ impl Index {
         let config = sled::Config::default()
             .path(path)
             .cache_capacity(CACHE_BYTES)
-            .flush_every_ms(Some(FLUSH_MS));
+            .flush_every_ms(None);
         let deadline = clock::now() + LOCKED_FOR;
         let db = loop {
             match config.open() {
@@ -109,11 +112,14 @@ impl Index {
                     }
                     std::thread::sleep(LOCKED_FOR / 100);
                 }
-                opened => break opened.map_err(failed)?,
+                opened => break Arc::new(opened.map_err(failed)?),
             }
         };
-        let path = path.to_owned();
-        Ok(Self::Sled { db, path })
+        Ok(Self::Sled {
+            _flusher: IndexFlusher::start(db.clone(), File::open(path.join("db"))?)?,
+            db,
+            path: path.to_owned(),
+        })
     }
 
     pub(super) fn in_memory() -> Self {
@@ -191,8 +197,8 @@ impl Index {
 
     /// Makes the index durable. sled's own flush syncs neither file metadata nor the drive's cache.
     pub(super) fn sync(&self) -> io::Result<()> {
-        if let Self::Sled { db, path } = self {
-            db.flush().map_err(failed)?;
+        if let Self::Sled { db, path, .. } = self {
+            flusher::flush(db).map_err(failed)?;
             File::open(path.join("db"))?.sync_all()?;
         }
         Ok(())

@@ -16,6 +16,7 @@
 //! revision's change holds the previous record. Only deletions and expiries, called *ends*, have
 //! entries in sled per key. Reads by range use the name index (`names`).
 
+mod flusher;
 mod index;
 mod names;
 mod page;

@@ -6,6 +6,7 @@ mod damage;
 mod disk_full;
 mod failed_sync;
 mod health_reports;
+mod history_flush;
 mod history_limits;
 mod hung_leaders;
 mod large_snapshots;

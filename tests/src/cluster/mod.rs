@@ -458,8 +458,11 @@ impl Drop for Cluster {
         if std::thread::panicking() {
             self.root.disable_cleanup(true);
             eprintln!("the nodes' files stay in {}", self.root.path().display());
-            for node in &self.nodes {
+            for node in &mut self.nodes {
                 eprint!("{}", node.log_tail());
+                if let Some(status) = node.exited() {
+                    eprintln!("--- {} ended with {status}", node.name());
+                }
             }
         }
         // Kill the nodes before their directories are removed.
