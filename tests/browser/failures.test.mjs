@@ -7,6 +7,7 @@ import { ELSEWHERE, FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open,
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 import { IS_LONG, longTest, test } from './test.mjs';
+import { timeAppearance } from './timing.mjs';
 
 /** Longest wait for what a page is to show, on a busy machine. */
 const SHOWN_WITHIN_MS = 20_000;
@@ -185,8 +186,10 @@ test('F-6 a node that is killed is said to be lost, tried again, and is live wit
   const { page, complaints, allow } = await openAt(follower);
   allow(...FAULTS);
   await cluster.kill(follower);
+  let liveAt;
   try {
     await bar(page, 'lost');
+    liveAt = await timeAppearance(page, 'body[data-stream="live"]');
     assert.match(await barText(page), new RegExp(`^${follower} is unreachable\\. .*The data shown is .+ old\\.$`));
     await eventually('attempts are counted', async () =>
       /^Reconnecting \([3-9]\)/.test(await page.getByTestId('connection').textContent()));
@@ -197,9 +200,9 @@ test('F-6 a node that is killed is said to be lost, tried again, and is live wit
   } finally {
     await cluster.start(follower);
   }
-  const asked = Date.now();
-  await live(page);
-  assert.ok(Date.now() - asked < 3_000, `back after ${Date.now() - asked} ms`);
+  const startedAt = Date.now();
+  const took = (await liveAt()) - startedAt;
+  assert.ok(took < 3_000, `back after ${took} ms`);
   await noBar(page);
   assert.deepEqual(complaints, []);
 });

@@ -6,6 +6,7 @@ import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './b
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 import { test } from './test.mjs';
+import { timeAppearance } from './timing.mjs';
 
 const SEEN_WITHIN_MS = 15_000;
 const LEVELS = ['stale', 'default', 'consistent'];
@@ -178,12 +179,15 @@ test('LAB-6 a node that the browser cannot reach says so within two seconds', as
   allow(...FAULTS);
   cluster.freeze(frozen);
   try {
-    const begun = Date.now();
-    await page.getByTestId('lab-read').click();
+    const failedAt = await timeAppearance(page, `[data-node="${frozen}"] [data-testid="lab-failed"]`, LEVELS.length);
+    const begun = await page.getByTestId('lab-read').evaluate((button) => {
+      button.click();
+      return Date.now();
+    });
     for (const level of LEVELS) {
       await says(cell(page, frozen, level).getByTestId('lab-failed'), /^Not reachable from this browser$/);
     }
-    const took = Date.now() - begun;
+    const took = (await failedAt()) - begun;
     assert.ok(took < 4_000, `${took} ms for a limit of 2 s`);
     await says(page.getByTestId('lab-verdict'), new RegExp(`This browser cannot reach ${frozen}\\.$`));
   } finally {

@@ -5,6 +5,7 @@ import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './b
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 import { IS_LONG, test } from './test.mjs';
+import { timeAppearance } from './timing.mjs';
 
 /** Hand-overs between two tabs. */
 const HAND_OVERS = IS_LONG ? 50 : 3;
@@ -198,12 +199,13 @@ test('LK-4 a tab that is cut off says loudly that it no longer holds its lock, a
     await api('POST', '/api/cluster/transfer', {});
     return false;
   });
+  const lostAt = await timeAppearance(page, '[data-testid="lock-lost"]');
   cluster.cut(node.id);
   const cutAt = Date.now();
   try {
     await page.getByTestId('lock-lost').waitFor();
     assert.equal(await mine(page, 'lost', 'held').count(), 0);
-    assert.ok(Date.now() - cutAt <= SHORT_MS + 1_000, 'not held longer than its TTL');
+    assert.ok((await lostAt()) - cutAt <= SHORT_MS + 1_000, 'not held longer than its TTL');
     assert.match(await page.title(), /Locks · Conclave$/);
     assert.match(await page.getByTestId('lock-lost').textContent(), /You no longer hold lost \(expired .* ago\)/);
     const newer = await eventually('the lock is free for others', () => claim('lost', 'other').catch(() => {}));

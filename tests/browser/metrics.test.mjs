@@ -305,8 +305,12 @@ test('G-6 charts without an answer keep what they have, say why, and try again',
   await problem.waitFor();
   assert.match(await problem.textContent(), /503|starting/);
   assert.ok((await lines(page, 'keys')).some(Boolean));
-  await page.unroute('**/api/metrics/series?*');
+  // Answers wait for the click: the page also retries by itself, and a success removes the button.
+  let release;
+  const clicked = new Promise((resolve) => (release = resolve));
+  await page.route('**/api/metrics/series?*', (route) => clicked.then(() => route.continue()));
   await page.getByTestId('retry').click();
+  release();
   await problem.waitFor({ state: 'detached' });
   await close();
 });

@@ -7,6 +7,7 @@ import { FAULTS, launch, live, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 import { test } from './test.mjs';
+import { timeAppearance } from './timing.mjs';
 
 const WRITES = 500;
 const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
@@ -69,20 +70,6 @@ function startWriter(via) {
   };
 }
 
-/** Waits until the page says that this node leads; returns how long after its node knew, milliseconds. */
-async function showsLeader(page, node, leader) {
-  const knows = (async () => {
-    await eventually(`${node.id} knows ${leader}`, async () => (await cluster.status(node.id)).leader === leader);
-    return performance.now();
-  })();
-  const shows = (async () => {
-    await live(page, leader);
-    return performance.now();
-  })();
-  const [known, shown] = await Promise.all([knows, shows]);
-  return shown - known;
-}
-
 /** Goes through all screens by the navigation; none may be blank. */
 async function everyScreen(page) {
   for (const screen of SCREENS) {
@@ -107,11 +94,15 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
     await writer.upTo(50);
 
     // The leader is killed.
+    const shownAt = await timeAppearance(page, `body[data-stream="live"]:not([data-leader=""], [data-leader="${first}"])`);
     down = first;
     writer.begin(150);
     await cluster.kill(first);
     const second = await cluster.waitForLeader({ not: first });
-    const late = await showsLeader(page, node, second);
+    // The page's node is part of the new leader's majority, so it knows that leader.
+    const knownAt = Date.now();
+    await live(page, second);
+    const late = Math.max(0, (await shownAt()) - knownAt);
     console.log(`the new leader was shown ${late.toFixed(0)} ms after the node knew it`);
     assert.ok(late <= SHOWN_WITHIN_MS, `shown ${late} ms after it was known`);
     await writer.upTo(150);
