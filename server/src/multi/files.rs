@@ -271,7 +271,14 @@ fn replay(path: &Path, is_last: bool, keeper: &mut ViewWriter) -> io::Result<u64
     let bytes = fs::read(path).map_err(|error| named(path, &error))?;
     let mut at = 0;
     while at < bytes.len() {
-        match decode::<Vec<Arc<MultiChange>>>(&bytes[at..]) {
+        // A power cut can keep a file's new length without the bytes that were added to its last
+        // block. They read as zeros, not as a hole. A file's first record has no such block.
+        let decoded = if at > 0 && bytes[at..].iter().all(|byte| *byte == 0) {
+            Ok(Decoded::CutOff)
+        } else {
+            decode::<Vec<Arc<MultiChange>>>(&bytes[at..])
+        };
+        match decoded {
             Ok(Decoded::Record(changes, length)) => {
                 for change in &changes {
                     keeper
@@ -385,6 +392,41 @@ mod tests {
             let error = load(folder.path()).map(|state| state.last(7)).unwrap_err();
             assert!(error.to_string().contains("1.wal` is damaged"), "{error}");
         }
+    }
+
+    #[test]
+    fn zeros_that_a_power_cut_left_after_the_last_record_are_cut_off() {
+        let folder = TempDir::new().unwrap();
+        let (_, keeper) = fill(folder.path(), 7, 5);
+        let log = file(folder.path(), 1, LOG);
+        let whole = fs::read(&log).unwrap();
+        for zeros in [1, 12, 68, 4_000] {
+            fs::write(&log, [whole.clone(), vec![0; zeros]].concat()).unwrap();
+            assert_same(&load(folder.path()).unwrap(), &keeper.view.state);
+            assert_eq!(fs::read(&log).unwrap(), whole);
+        }
+    }
+
+    #[test]
+    fn zeros_elsewhere_are_damage() {
+        let folder = TempDir::new().unwrap();
+        let (mut files, _) = fill(folder.path(), 7, 5);
+        let log = file(folder.path(), 1, LOG);
+        let (whole, zeros) = (fs::read(&log).unwrap(), [0; 68]);
+        let assert_refused = |parts: &[&[u8]]| {
+            fs::write(&log, parts.concat()).unwrap();
+            let error = load(folder.path()).map(|state| state.last(7)).unwrap_err();
+            assert!(error.to_string().contains("1.wal` is damaged"), "{error}");
+            assert_eq!(fs::read(&log).unwrap(), parts.concat());
+        };
+        assert_refused(&[&zeros]);
+        assert_refused(&[&whole, &zeros, &whole]);
+        assert_refused(&[&whole[..whole.len() - 3], &zeros]);
+
+        fs::write(&log, &whole).unwrap();
+        drop(files.next_log().unwrap());
+        drop(fill(folder.path(), 8, 1));
+        assert_refused(&[&whole, &zeros]);
     }
 
     #[test]
