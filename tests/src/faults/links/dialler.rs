@@ -4,7 +4,8 @@
 //! table in `/proc/net`, which is much slower because it also lists recently closed connections.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::sync::LazyLock;
 
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket};
 
@@ -12,11 +13,25 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv
 /// close.
 const LOOKS: usize = 3;
 
+/// Whether `sock_diag` finds a socket that is known to exist. If so, a miss is final. Searching the
+/// table for diallers that have given up would delay the next ones until they give up too.
+static HAS_SOCK_DIAG: LazyLock<bool> = LazyLock::new(|| {
+    let probe = || {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
+        let stream = TcpStream::connect(listener.local_addr().ok()?).ok()?;
+        asked_inode(stream.local_addr().ok()?, stream.peer_addr().ok()?)
+    };
+    probe().is_some()
+});
+
 /// Returns the index of the node that connected from `client` to `proxy`, or `None` if no process
 /// in `pids` owns that socket. A pid of 0 means the node is down. Reads files, so it may block.
 pub(super) fn dialler(client: SocketAddr, proxy: SocketAddr, pids: &[u32]) -> Option<usize> {
-    let listed = || (0..LOOKS).find_map(|_| listed_inode(client, proxy.port()));
-    let inode = asked_inode(client, proxy).or_else(listed)?;
+    let inode = if *HAS_SOCK_DIAG {
+        asked_inode(client, proxy)?
+    } else {
+        (0..LOOKS).find_map(|_| listed_inode(client, proxy.port()))?
+    };
     let link = format!("socket:[{inode}]");
     pids.iter().position(|&pid| pid != 0 && holds(pid, &link))
 }
@@ -109,7 +124,6 @@ fn holds(pid: u32, link: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::net::{TcpListener, TcpStream};
     use std::process::{Command, Stdio};
 
     use super::*;
@@ -133,7 +147,7 @@ mod tests {
             let listed = listed_inode(client, address.port());
             assert!(listed.is_some(), "{host}");
             let asked = asked_inode(client, address);
-            assert!(asked.is_none_or(|inode| Some(inode) == listed), "{asked:?}");
+            assert_eq!(asked, listed.filter(|_| *HAS_SOCK_DIAG), "{host}");
             assert_eq!(found(&[0, other.id(), own]), Some(2), "{host}");
             assert_eq!(found(&[own, other.id()]), Some(0), "{host}");
             assert_eq!(found(&[other.id(), 0]), None, "{host}");
