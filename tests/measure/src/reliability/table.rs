@@ -167,7 +167,8 @@ pub(crate) const ROWS: [PromiseRow; 19] = [
         figures: &[("stalled", &["stalled", "lost to", "| 0 |", "| 200 |"])],
         bars: &[
             Bar::Most(0.0, "watchers that read: {}", "{} changes lost"),
-            Bar::Most(32.0, "at most {} MiB under load", "{} MiB"),
+            Bar::Most(32.0, "{} MiB without load", "{} MiB for the watchers alone"),
+            Bar::Most(32.0, "at most {} MiB under load", "{} MiB with the load"),
             Bar::Least(200.0, "| {} after", "{} disconnects, since each reconnects"),
             Bar::Most(35.0, "to {} s |", "after at most {} s"),
             Bar::Most(2.0, "rose {} times", "p99 times {}"),
