@@ -361,6 +361,19 @@ async fn a_log_with_a_hole_opens_up_to_it() {
     }
 }
 
+/// A power cut may keep a file's new length without the bytes that were added to its last block.
+#[tokio::test]
+async fn zeros_after_the_last_record_are_cut_off() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, file) = closed_log(directory.path(), entries(1, 0..60, 700)).await;
+    let whole = fs::read(&file).unwrap();
+    fs::write(&file, [&whole[..], &[0; 68]].concat()).unwrap();
+    let mut log = reopen(&path).unwrap();
+    let last = log.get_log_state().await.unwrap().last_log_id;
+    assert_eq!(last, Some(id(1, 59)));
+    assert_eq!(fs::read(&file).unwrap(), whole);
+}
+
 /// Zeros that were actually written are corruption, not a hole left by a power cut.
 #[tokio::test]
 async fn a_damaged_log_without_a_hole_is_refused() {
