@@ -58,10 +58,11 @@ kill $holder; ends 0 $holder
 
 # An interactive shell.
 mkfifo keyboard; exec 8<>keyboard
-on_terminal 'HISTFILE= PS1= bash --norc --noediting -i' <keyboard >terminal.log &
+on_terminal 'HISTFILE= PS1= bash --norc --noediting -i' <keyboard >terminal.log & terminal=$!
 enter() { echo "$1" >&8; }
 is_stopped() { [[ $(ps -o stat= -p "$(<reader)") == T* ]]; }
-enter "conclave lock read --ttl 60s -- sh -c 'echo \$\$ >reader; head -n 1 >typed'"
+# The reader uses only built-in commands: a shell that gets Ctrl-Z during `vfork` never shows as stopped.
+enter "conclave lock read --ttl 60s -- sh -c 'echo \$\$ >reader; read -r line; echo \$line >typed'"
 eventually test -s reader; printf '\032' >&8; eventually is_stopped
 enter 'fg; echo "read: $?"'; enter hello
 logs terminal 'read: 0'; prints hello cat typed
@@ -82,4 +83,4 @@ enter 'conclave lock suspended --ttl 6s -- sh tree'; eventually has_workers; pri
 conclave lock suspended -- true; are_gone
 enter 'fg; echo "suspended: $?"'; logs terminal 'suspended: 79'
 is_held background
-enter 'kill %1; wait; exit'
+enter 'kill %1; wait; exit'; eventually is_gone $terminal

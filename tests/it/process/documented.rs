@@ -152,22 +152,23 @@ async fn run(name: &str) {
         free.extend([(11_000 + node, ports.http), (12_000 + node, ports.raft)]);
     }
     let script = with_ports(&script, &free);
+    // A process that the script has left behind would keep a pipe open.
+    let files = ["stdout", "stderr"].map(|name| reserved.folder().join(name));
+    let create = |path: &Path| fs::File::create(path).expect("a file for the output");
     // `timeout` kills the whole process group.
     let mut timeout = Command::new("timeout");
     timeout
-        .args([LIMIT, "bash", "-c", &script])
+        .args(["--kill-after=5", LIMIT, "bash", "-c", &script])
         .env("HOME", &home)
         .env("CONCLAVE", conclave())
         .current_dir(&home)
+        .stdout(create(&files[0]))
+        .stderr(create(&files[1]))
         .kill_on_drop(true);
-    let output = timeout.output().await.expect("bash and timeout");
-    let [out, errors] =
-        [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
-    assert!(
-        output.status.success(),
-        "{}:\n{out}\n{errors}",
-        output.status
-    );
+    let status = timeout.status().await.expect("bash and timeout");
+    let [out, errors] = files
+        .map(|path| String::from_utf8_lossy(&fs::read(path).expect("the output")).into_owned());
+    assert!(status.success(), "{status}:\n{out}\n{errors}");
     assert_shown_answers(name, &out);
 }
 

@@ -90,7 +90,8 @@ fn isolated(script: &str) -> String {
     let folder = TempDir::new().expect("a temporary folder");
     let script = format!("ip link set lo up || exit; {script}");
     let mut unshare = Command::new("unshare");
-    unshare.args(["-rn", "timeout", "100", "bash", "-c", &script]);
+    unshare.args(["-rnpf", "--mount-proc"]);
+    unshare.args(["timeout", "-k5", "100", "bash", "-c", &script]);
     let output = unshare
         .env("C", conclave())
         .current_dir(folder.path())
