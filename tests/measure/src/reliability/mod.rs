@@ -343,6 +343,7 @@ fn judge(check: &Check, ended: ExitKind, said: &str) -> CheckResult {
         lines,
         seeds,
         origin: Provenance::default(),
+        explanation: None,
     }
 }
 

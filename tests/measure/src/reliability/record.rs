@@ -16,6 +16,9 @@ pub(super) struct CheckResult {
     pub(super) lines: Vec<String>,
     pub(super) seeds: Vec<String>,
     pub(super) origin: Provenance,
+    /// The cause of a failure or a missed target. It is added by hand, and the next run removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) explanation: Option<String>,
 }
 
 /// How, when and where a check ran.

@@ -32,7 +32,8 @@ impl<'a> ReliabilityReport<'a> {
         let elsewhere = ELSEWHERE.map(|(promise, place)| format!("- {promise}: {place}\n"));
         let (summary, elsewhere) = (self.summary(), elsewhere.concat());
         format!(
-            "{OPENING}{summary}\n## Tested elsewhere\n\n{elsewhere}{}",
+            "{OPENING}{summary}{}\n## Tested elsewhere\n\n{elsewhere}{}",
+            self.explanations(),
             self.mutants()
         )
     }
@@ -58,6 +59,15 @@ impl<'a> ReliabilityReport<'a> {
         let head = "| N | Guarantee | Target | Measured | Result | Oldest run, commit |\n\
             |---|---|---|---|---|---|\n";
         head.to_owned() + &ROWS.iter().map(line).collect::<String>()
+    }
+
+    /// Returns a paragraph for each check with an explanation.
+    fn explanations(&self) -> String {
+        let of_row = |row: &'static PromiseRow| {
+            let texts = self.measured(row).filter_map(|it| it.explanation.as_ref());
+            texts.map(|text| format!("\n**Row {}.** {text}\n", row.id))
+        };
+        ROWS.iter().flat_map(of_row).collect()
     }
 
     pub(super) fn verdict(&self, row: &PromiseRow) -> CheckVerdict {
@@ -140,6 +150,7 @@ mod tests {
                 server: "debug 456789".to_owned(),
                 machine: "two cores".to_owned(),
             },
+            explanation: None,
         }
     }
 
@@ -194,6 +205,18 @@ mod tests {
             ("chaos", measured(CheckVerdict::Met, "-")),
         ]);
         assert_eq!(verdict(&both), CheckVerdict::Met);
+    }
+
+    #[test]
+    fn an_explanation_follows_the_table_and_leaves_the_result() {
+        let mut failed = measured(CheckVerdict::Failed, "not ready");
+        failed.explanation = Some("A restart was slow.".to_owned());
+        let text = ReliabilityReport::of(&record([("kills", failed)])).text();
+        assert!(
+            text.contains("|\n\n**Row 1.** A restart was slow.\n"),
+            "{text}"
+        );
+        assert!(text.contains("| FAILED |"), "{text}");
     }
 
     #[test]
