@@ -14,10 +14,11 @@ use conclave_tests::campaign::chaos::Chaos;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{self, CHAOS_SECONDS};
 
-const ONCE_FAILED: [u64; 7] = [
+const ONCE_FAILED: [u64; 8] = [
     4,
     9_763_194_230_265,
     31_065_604_948_252,
+    48_632_482_474_265,
     50_531_237_066_466,
     60_211_612_955_629,
     60_713_695_678_442,

@@ -163,7 +163,7 @@ impl ChaosRig<'_> {
 
     /// Returns whether a node is a voter, and restarts it if it gave up joining. Readiness is not
     /// enough: a ready node may still be a learner that is replacing a wiped member. Until the
-    /// learner is promoted, the wiped member counts as an unreachable voter.
+    /// promotion is committed, the wiped member counts as an unreachable voter.
     async fn is_voter(&self, node: usize) -> bool {
         let exited = self.cluster_mut()[node].exited();
         if let Some(status) = exited {
@@ -184,11 +184,13 @@ impl ChaosRig<'_> {
         if !ready.is_ok_and(|response| response.status == 200) {
             return false;
         }
-        let Ok(status) = get("/api/status").await else {
-            return false;
+        let status = async || match get("/api/status").await {
+            Ok(response) => serde_json::from_slice(&response.body).unwrap_or_default(),
+            Err(_) => Value::Null,
         };
-        let status: Value = serde_json::from_slice(&status.body).unwrap_or_default();
-        matches!(status["role"].as_str(), Some("leader" | "follower"))
+        let earlier = status().await;
+        before_retry().await;
+        is_promotion_committed(&earlier, &status().await)
     }
 
     /// Sends a request to a random member. Returns the status (0 for no response) and the body.
@@ -203,10 +205,52 @@ impl ChaosRig<'_> {
     }
 }
 
+/// Returns true if two statuses of a node show that it votes in a committed, final membership.
+/// A joint configuration still needs a majority of the old voters, which do not include the node.
+fn is_promotion_committed(earlier: &Value, later: &Value) -> bool {
+    matches!(earlier["role"].as_str(), Some("leader" | "follower"))
+        && earlier["joint"] == false
+        && later["joint"] == false
+        && later["term"] == earlier["term"]
+        && later["commit_index"].as_u64() >= earlier["last_log_index"].as_u64()
+}
+
 fn assert_in_time(began: Instant, what: &str, seen: impl FnOnce() -> String) {
     assert!(
         began.elapsed() < CHANGED_WITHIN,
         "{what}: not within {CHANGED_WITHIN:?}; last seen: {}",
         seen()
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_promotion_counts_once_the_final_membership_is_committed() {
+        let status = |role, joint, term, commit| {
+            json!({
+                "role": role, "joint": joint, "term": term,
+                "last_log_index": 9, "commit_index": commit,
+            })
+        };
+        let appended = status("follower", false, 2, 8);
+        let committed = status("follower", false, 2, 9);
+        let joint = status("follower", true, 2, 9);
+        assert!(is_promotion_committed(&appended, &committed));
+        for (earlier, later) in [
+            (&joint, &joint),
+            (&joint, &committed),
+            (&appended, &appended),
+            (&appended, &joint),
+            (&appended, &status("follower", false, 3, 9)),
+            (&appended, &Value::Null),
+            (&status("learner", false, 2, 9), &committed),
+        ] {
+            assert!(!is_promotion_committed(earlier, later), "{earlier} {later}");
+        }
+    }
 }
