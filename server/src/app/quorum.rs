@@ -46,18 +46,25 @@ pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
             gateway.set_waiting(None);
             continue;
         }
-        let text = format!(
-            "{} of {voters} voters are reachable, {} are needed; waiting for {}",
-            voters - away.len(),
-            voters / 2 + 1,
-            away.join("; ")
-        );
+        let text = describe(voters, &away, status.joint);
         if text != last {
             tracing::warn!("no leader: {text}");
             last.clone_from(&text);
         }
         gateway.set_waiting(Some(text));
     }
+}
+
+/// Says which majority is needed, and which voters are missing. A joint configuration has two
+/// majorities, so a count of all voters would mislead.
+fn describe(voters: usize, away: &[String], is_joint: bool) -> String {
+    let needed = if is_joint {
+        "an unfinished membership change needs majorities of both the old and the new voters".into()
+    } else {
+        let (reachable, majority) = (voters - away.len(), voters / 2 + 1);
+        format!("{reachable} of {voters} voters are reachable, {majority} are needed")
+    };
+    format!("{needed}; waiting for {}", away.join("; "))
 }
 
 /// Returns why a member is unavailable, or `None` if it is available.
@@ -76,5 +83,24 @@ async fn ask(config: &Config, name: &str, raft: &str, cluster: &str) -> Option<S
             )),
             FormationState::Elsewhere(what) => Some(format!("`{name}` at {raft} ({what})")),
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn voters_are_not_counted_in_a_joint_configuration() {
+        let away = ["`a`".to_owned(), "`b`".to_owned()];
+        assert_eq!(
+            describe(3, &away, false),
+            "1 of 3 voters are reachable, 2 are needed; waiting for `a`; `b`"
+        );
+        assert_eq!(
+            describe(6, &away, true),
+            "an unfinished membership change needs majorities of both the old and the new voters; \
+             waiting for `a`; `b`"
+        );
     }
 }
