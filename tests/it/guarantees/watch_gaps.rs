@@ -17,15 +17,8 @@ const WRITERS: usize = 4;
 const PACE: Duration = Duration::from_millis(20);
 /// Large enough that the history soon exceeds what a node keeps in memory.
 const VALUE_BYTES: usize = 48 << 10;
-/// Flags for a short history and early log compaction.
-const KEEPS_LITTLE: [&str; 6] = [
-    "-history-revisions",
-    "50",
-    "-snapshot-log-bytes",
-    "2000000",
-    "-snapshot-log-keep",
-    "10",
-];
+/// Flags for early log compaction.
+const SHORT_LOG: [&str; 4] = ["-snapshot-log-bytes", "2000000", "-snapshot-log-keep", "10"];
 /// Number of large writes between two faults. Exceeds the retained history.
 const BETWEEN: u64 = 100;
 /// Number of clients that write at full speed while a node is down.
@@ -59,14 +52,24 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     WatcherPlan::each(asked, start, seed)
 }
 
+/// Starts three nodes, of which only node 0 keeps its whole history. That node serves the reference
+/// watcher alone, which must have no gap however far it falls behind.
+async fn cluster_with_short_histories() -> Cluster {
+    let mut cluster = Cluster::builder().args(&SHORT_LOG).prepare().await;
+    for node in 1..3 {
+        cluster[node].add_args(["-history-revisions", "50"]);
+    }
+    cluster.form_of(3).await;
+    cluster
+}
+
 #[tokio::test]
 async fn a_gap_is_always_announced() {
     let seed = seed();
-    let mut cluster = Cluster::builder().args(&KEEPS_LITTLE).start().await;
+    let mut cluster = cluster_with_short_histories().await;
     let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
-    let victim = cluster.followers().await[0];
-    let witness = cluster.leader().await;
-    let start = cluster[witness].status_number("revision").await;
+    let victim = if cluster.leader().await == 1 { 2 } else { 1 };
+    let start = cluster[0].status_number("revision").await;
     let witnesses = WatcherPlan {
         name: "witness".to_owned(),
         subscription: Subscription::all(),
@@ -74,13 +77,13 @@ async fn a_gap_is_always_announced() {
         breaks: Break::Never,
         seed,
     };
-    let witness = Watcher::start(&addresses[witness..=witness], witnesses);
+    let witness = Watcher::start(&addresses[..1], witnesses);
     let watchers: Vec<_> = plans(start, seed)
         .into_iter()
         .map(|plan| match plan.breaks {
             // This watcher's stream stays open while the node installs a snapshot.
             Break::Never => Watcher::start(&addresses[victim..=victim], plan),
-            _ => Watcher::start(&addresses, plan),
+            _ => Watcher::start(&addresses[1..], plan),
         })
         .collect();
     let writers = WatchedWrites::start_with_values(&addresses, WRITERS, PACE, seed, VALUE_BYTES);
