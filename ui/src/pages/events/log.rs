@@ -195,6 +195,10 @@ impl LogState {
 
     /// Chooses the visible rows and sets the scroll offset, tracking what they depend on.
     fn draw(self, frame: &Element, row: f64, last: DrawnRows) -> Option<DrawnRows> {
+        // A scroll event comes with the next animation frame, so new rows can overtake it.
+        if (f64::from(frame.scroll_top()) - self.top.get_untracked()).abs() >= 1.0 {
+            self.scrolled(frame);
+        }
         let (choice, log) = (self.choice, self.choice.feed.log.read());
         let (paused, cleared, open) =
             (choice.paused.get(), choice.cleared.get(), choice.open.get());

@@ -239,7 +239,16 @@ impl KeysInner {
             Some(position) if self.viewport.top > 0.0 => self.viewport.px(position) + above,
             _ => self.viewport.top,
         };
+        let shift = top - self.viewport.top;
+        // A scroll event comes with the next animation frame, so new rows can overtake it.
+        let scrolled = (self.list.as_ref())
+            .filter(|_| shift.abs() >= 0.5)
+            .map(scroll_top)
+            .filter(|offset| (offset - self.viewport.top).abs() >= 1.0);
         self.scroll(top);
+        if let (Some(list), Some(offset)) = (&self.list, scrolled) {
+            set_scroll_top(list, if offset > 0.0 { offset + shift } else { 0.0 });
+        }
     }
 
     fn keep_anchor(&mut self) {
