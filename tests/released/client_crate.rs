@@ -27,6 +27,8 @@ macro_rules! implement {
     };
 }
 
+mod v0_4;
+
 implement!([Clone + Eq + Sync]: Change, Lease, Page, Queued, Record, State, Update, Written);
 implement!([Copy + Eq + Sync]: ChangeKind, ErrorKind, ReadLevel);
 implement!([Clone + Sync]: Conclave, Error, Request);

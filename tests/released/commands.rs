@@ -149,7 +149,7 @@ impl<'a> Shell<'a> {
     fn skip(&mut self, lines: &[&str], missing: &str) {
         assert!(recording::target().is_none(), "{lines:?}: {missing}");
         report::skipped(&format!("exit codes of {lines:?}: {missing}"));
-        let released = recording::read(recording::NEWEST, "commands");
+        let released = recording::read(recording::newest(), "commands");
         for line in lines {
             let at = format!("conclave {line}");
             self.facts.insert(at.clone(), released["facts"][at].clone());

@@ -114,7 +114,7 @@ async fn wait_expired(node: &TestNode) {
 }
 
 /// Returns a node's full contents, without time-dependent values.
-async fn contents(node: &TestNode) -> Value {
+pub(crate) async fn contents(node: &TestNode) -> Value {
     let get = async |target: &str| node.get(target).await.expect_status(200).json();
     let listing = get("/api/keys?limit=1000&level=stale").await;
     let keys = named(&listing["keys"], "key");
@@ -143,7 +143,7 @@ async fn contents(node: &TestNode) -> Value {
 }
 
 /// Returns an array's elements as an object whose keys are the values of `field`.
-fn named(items: &Value, field: &str) -> Value {
+pub(crate) fn named(items: &Value, field: &str) -> Value {
     let items = items.as_array().expect("an array").iter();
     let items = items.map(|item| {
         let name = &item[field];
@@ -180,7 +180,7 @@ fn lasting(value: &Value) -> Value {
 }
 
 /// Restores the backup into a new cluster and returns its keys and locks.
-async fn restored(backup: &Path) -> Value {
+pub(crate) async fn restored(backup: &Path) -> Value {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let node = &mut cluster[0];
     let (from, to) = (path(backup), path(&node.data_dir()));

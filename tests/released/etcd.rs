@@ -12,7 +12,8 @@ use crate::metrics;
 use crate::recording::RecordedFacts;
 
 /// Endings of the names of fields whose digits differ between runs or versions.
-const VARYING: [&str; 12] = [
+const VARYING: [&str; 13] = [
+    ".rev",
     "revision",
     "cluster_id",
     "raft_term",
@@ -72,6 +73,18 @@ const LEASES: &[&str] = &[
     r#"POST /v3/kv/lease/revoke {"ID":7}"#,
 ];
 
+/// `bA==` is the name `l`, and `bC85` is its key under the lease 9.
+const LOCKS: &[&str] = &[
+    r#"POST /v3/lease/grant {"TTL":600,"ID":9}"#,
+    r#"POST /v3/lock/lock {"name":"bA==","lease":9}"#,
+    r#"POST /v3/lock/unlock {"key":"bC85"}"#,
+    r#"POST /v3/election/campaign {"name":"bA==","lease":9,"value":"MQ=="}"#,
+    r#"POST /v3/election/leader {"name":"bA=="}"#,
+    r#"POST /v3/election/leader {"name":"eg=="}"#,
+    r#"POST /v3/election/proclaim {"leader":{"name":"bA==","key":"bC85","rev":1,"lease":9}}"#,
+    r#"POST /v3/election/resign {"leader":{"name":"bA==","key":"bC85","rev":1,"lease":9}}"#,
+];
+
 const MAINTENANCE: &[&str] = &[
     "GET /version",
     "GET /health",
@@ -80,6 +93,8 @@ const MAINTENANCE: &[&str] = &[
     "POST /v3/maintenance/alarm {}",
     "POST /v3/maintenance/defragment {}",
     r#"POST /v3/auth/authenticate {"name":"a","password":"b"}"#,
+    "POST /v3/auth/status {}",
+    r#"POST /v3/maintenance/transfer-leadership {"targetID":99}"#,
     "POST /v3/absent {}",
     r#"POST /v3/kv/compaction {"revision":{second}}"#,
     r#"POST /v3/kv/compaction {"revision":{first}}"#,
@@ -107,15 +122,18 @@ pub(crate) async fn facts() -> RecordedFacts {
     let fill = |text: &str| text.replace("{first}", &first).replace("{second}", &second);
     let mut facts = RecordedFacts::new();
     let mut client = Client::new(&served.addresses[0]);
-    for call in [KEYS, LEASES, MAINTENANCE].concat() {
-        let (method, rest) = call.split_once(' ').expect("a method");
-        let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
-        let request = Request::new(method, path).body(fill(body));
-        let response = client.send(&request).await.expect("a response");
-        let mut fields = Map::from_iter([("status".to_owned(), response.status.into())]);
-        flatten("body", &response.json(), &mut fields);
-        facts.insert(call.to_owned(), fields.into());
-    }
+    let mut call_all = async |calls: &[&str], facts: &mut RecordedFacts| {
+        for &call in calls {
+            let (method, rest) = call.split_once(' ').expect("a method");
+            let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
+            let request = Request::new(method, path).body(fill(body));
+            let response = client.send(&request).await.expect("a response");
+            let mut fields = Map::from_iter([("status".to_owned(), response.status.into())]);
+            flatten("body", &response.json(), &mut fields);
+            facts.insert(call.to_owned(), fields.into());
+        }
+    };
+    call_all(&[KEYS, LEASES, MAINTENANCE].concat(), &mut facts).await;
     for watch in WATCHES {
         let requests: Vec<Value> = serde_json::from_str(&fill(watch)).expect("JSON");
         let mut stream = served.client(0).stream("watch", &requests).await;
@@ -124,6 +142,7 @@ pub(crate) async fn facts() -> RecordedFacts {
         flatten("responses", &responses, &mut fields);
         facts.insert(format!("POST /v3/watch {watch}"), fields.into());
     }
+    call_all(LOCKS, &mut facts).await;
     let metrics = metrics::of(&[&served.cluster[0]]).await;
     facts.insert("metrics with the etcd API".to_owned(), metrics);
     facts

@@ -6,12 +6,12 @@
 //! headers. Additions are allowed, and human-readable text is not compared.
 //! `changes.toml` lists the intended differences.
 //!
-//! After a release, add its commit to `recording::RELEASES` and record its server. Do the same for
+//! After a release, add its commit to `releases.txt` and record its server. Do the same for
 //! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=68ab591 \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/68ab591 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=b4c6f4b \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/b4c6f4b cargo test --test released
 //! ```
 
 mod answers;
@@ -21,8 +21,10 @@ mod commands;
 mod difference;
 mod directories;
 mod etcd;
+mod folder_commands;
 mod format4;
 mod format5;
+mod killed;
 mod members;
 mod metrics;
 mod names;
@@ -52,6 +54,11 @@ async fn every_client_command_prints_and_ends_as_released() {
 }
 
 #[tokio::test]
+async fn every_folder_command_prints_and_ends_as_released() {
+    recording::check("folder-commands", &folder_commands::facts().await);
+}
+
+#[tokio::test]
 async fn the_etcd_api_answers_as_released() {
     recording::check("etcd", &etcd::facts().await);
 }
@@ -64,10 +71,19 @@ async fn flags_variables_settings_and_error_codes_have_their_released_names() {
 #[tokio::test]
 async fn released_directories_and_backups_are_opened_whole() {
     let mut opened = Vec::new();
-    for (release, folder) in recording::folders() {
+    for (release, folder) in recording::folders("directories") {
         opened.push((release, directories::facts(&folder).await));
     }
     recording::check_each("directories", &opened);
+}
+
+#[tokio::test]
+async fn the_directory_of_a_killed_release_is_opened_whole() {
+    let mut opened = Vec::new();
+    for (release, folder) in recording::folders("killed") {
+        opened.push((release, killed::facts(&folder).await));
+    }
+    recording::check_each("killed", &opened);
 }
 
 #[tokio::test]

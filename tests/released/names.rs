@@ -37,6 +37,13 @@ const COMMANDS: &[&str] = &[
     "leases",
     "export",
     "import",
+    "apply",
+    "diff",
+    "rollback",
+    "cp",
+    "mv",
+    "mirror",
+    "env",
     "status",
     "members",
     "format",
@@ -48,7 +55,7 @@ const COMMANDS: &[&str] = &[
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 34] = [
+const SETTINGS: [(&str, &str); 42] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
@@ -67,7 +74,15 @@ const SETTINGS: [(&str, &str); 34] = [
     ("inmem", "true"),
     ("secure", "true"),
     ("secret", r#""cluster.secret""#),
+    ("securing", "true"),
     ("insecure", "true"),
+    ("etcd-client-ca", r#""ca.pem""#),
+    ("etcd-client-allow", r#"["a=admin", "b=read:"]"#),
+    ("ownerless-lease-users", r#"["a", "b"]"#),
+    ("initial-format", "4"),
+    ("backup-dir", r#""backups""#),
+    ("backup-every", r#""2h""#),
+    ("backup-keep", "3"),
     ("hosts", r#"["a.example", "b.example"]"#),
     ("round-trip", r#""100ms""#),
     ("env", r#""test""#),
@@ -194,6 +209,12 @@ async fn settings(folder: &Path) -> Value {
 fn needed_by(key: &str) -> &'static [(&'static str, &'static str)] {
     match key {
         "etcd-listen" => &[("CONCLAVE_ETCD_ADDR", "e:7")],
+        "etcd-client-ca" | "ownerless-lease-users" => &[("CONCLAVE_SECURE", "true")],
+        "etcd-client-allow" => &[
+            ("CONCLAVE_SECURE", "true"),
+            ("CONCLAVE_ETCD_CLIENT_CA", "ca.pem"),
+        ],
+        "backup-every" | "backup-keep" => &[("CONCLAVE_BACKUP_DIR", "backups")],
         "tls-cert" => &[("CONCLAVE_SECURE", "true"), ("CONCLAVE_TLS_KEY", "key.pem")],
         "tls-key" => &[
             ("CONCLAVE_SECURE", "true"),

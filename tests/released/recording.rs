@@ -13,27 +13,19 @@ const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 /// Environment variable that names the commit of the server being recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
 /// The commits of all releases, oldest first. Each has a folder of recordings.
-const RELEASES: [&str; 3] = ["f80cfe8", "725153f", "68ab591"];
-/// The release that has every recording, and every request that the tests send.
-pub(crate) const NEWEST: &str = RELEASES[RELEASES.len() - 1];
-/// The recording names. Each has a file, and a list in `changes.toml`.
-const RECORDINGS: [&str; 8] = [
-    "routes",
-    "members",
-    "commands",
-    "client-commands",
-    "etcd",
-    "names",
-    "directories",
-    "secured",
-];
-/// Recordings that a release lacks, because the feature came later.
-const NOT_RECORDED: [(&str, &str); 5] = [
-    ("f80cfe8", "secured"),
-    ("f80cfe8", "client-commands"),
-    ("f80cfe8", "etcd"),
-    ("725153f", "client-commands"),
-    ("725153f", "etcd"),
+const RELEASES: &str = include_str!("releases.txt");
+/// Each recording, with the first release that has it. Each has a file, and a list in `changes.toml`.
+const RECORDINGS: [(&str, &str); 10] = [
+    ("routes", "f80cfe8"),
+    ("members", "f80cfe8"),
+    ("commands", "f80cfe8"),
+    ("names", "f80cfe8"),
+    ("directories", "f80cfe8"),
+    ("secured", "725153f"),
+    ("client-commands", "68ab591"),
+    ("etcd", "68ab591"),
+    ("folder-commands", "b4c6f4b"),
+    ("killed", "b4c6f4b"),
 ];
 const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.
@@ -48,14 +40,24 @@ fn folder(release: &str) -> PathBuf {
         .join(release)
 }
 
-/// Returns each release with its folder. In recording mode, returns only the output folder.
-pub(crate) fn folders() -> Vec<(String, PathBuf)> {
-    match target() {
-        Some((folder, commit)) => vec![(commit, folder)],
-        None => RELEASES
-            .map(|release| (release.to_owned(), folder(release)))
-            .into(),
+/// Returns the release that has every recording, and every request that the tests send.
+pub(crate) fn newest() -> &'static str {
+    RELEASES.lines().next_back().expect("a release")
+}
+
+/// Returns each release that has a recording, with its folder. In recording mode, returns only the
+/// output folder.
+pub(crate) fn folders(recording: &str) -> Vec<(String, PathBuf)> {
+    if let Some((folder, commit)) = target() {
+        return vec![(commit, folder)];
     }
+    let folders: Vec<_> = RELEASES
+        .lines()
+        .skip_while(|release| !RECORDINGS.contains(&(recording, release)))
+        .map(|release| (release.to_owned(), folder(release)))
+        .collect();
+    assert!(!folders.is_empty(), "no release has `{recording}`");
+    folders
 }
 
 /// Returns the output folder and the recorded commit, or `None` in comparison mode.
@@ -89,9 +91,8 @@ pub(crate) fn read(release: &str, recording: &str) -> Value {
 ///
 /// A difference is not allowed by `changes.toml`.
 pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
-    let releases = folders().into_iter();
-    let releases = releases.filter(|(release, _)| !NOT_RECORDED.contains(&(release, recording)));
-    let each: Vec<_> = releases
+    let each: Vec<_> = folders(recording)
+        .into_iter()
         .map(|(release, _)| (release, facts.clone()))
         .collect();
     check_each(recording, &each);
@@ -112,11 +113,11 @@ pub(crate) fn check_each(recording: &str, each: &[(String, RecordedFacts)]) {
         let released = read(release, recording);
         let released = released["facts"].as_object().expect("recorded facts");
         differences.extend(compare(release, released, facts));
-        if release == NEWEST {
+        if release == newest() {
             differences.extend(unrecorded(release, released, facts));
         }
     }
-    let wanted = AllowedChange::read(CHANGES, recording, &RECORDINGS)
+    let wanted = AllowedChange::read(CHANGES, recording, &RECORDINGS.map(|it| it.0))
         .unwrap_or_else(|error| panic!("tests/released/changes.toml: {error}"));
     if let Err(verdict) = judge(recording, &differences, &wanted) {
         panic!("{verdict}");

@@ -31,6 +31,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     multi_master(node, &mut answers).await;
     answers.ask_all(node, HISTORY).await;
     answers.ask_all(node, LEASES).await;
+    answers.ask_all(node, FOLDERS).await;
     answers.ask_all(node, WRONG_METHODS).await;
     answers.ask_all(node, REFUSED_CHANGES).await;
     let series = ("GET /api/metrics/series?range=15m&step=1s", "", "");
@@ -423,6 +424,39 @@ const LEASES: &[RequestSpec] = &[
     ("POST /api/cluster/format", "", r#"{"format":99}"#),
 ];
 
+const FOLDERS: &[RequestSpec] = &[
+    ("GET /api/keys?prefix=a&revision={first}", "", ""),
+    ("GET /api/keys?value_contains=first", "", ""),
+    ("PUT /api/keys?key_base64=gA==", "", "never"),
+    (
+        "POST /api/txn",
+        "",
+        r#"{"then":[{"op":"put","key_base64":"gA==","value":"1"}]}"#,
+    ),
+    ("GET /api/keys?key_base64=gA==&format=json", "", ""),
+    ("GET /api/diff?prefix=&from={second}", "", ""),
+    ("GET /api/diff?prefix=a&from=yesterday", "", ""),
+    (
+        "POST /api/rollback?dry_run=true",
+        "",
+        r#"{"prefix":"dir/","to":{second}}"#,
+    ),
+    (
+        "POST /api/rollback",
+        "",
+        r#"{"prefix":"dir/","to":{second}}"#,
+    ),
+    ("GET /api/usage?prefix=", "", ""),
+    ("GET /api/usage?limit=0", "", ""),
+    (
+        "POST /api/rollback",
+        "",
+        r#"{"prefix":"dir/","to":{first}}"#,
+    ),
+    ("POST /api/rollback", "", r#"{"revision":{second}}"#),
+    ("POST /api/rollback", "", "{}"),
+];
+
 /// Each response lists the supported methods in `Allow`.
 const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /", "", ""),
@@ -442,6 +476,9 @@ const WRONG_METHODS: &[RequestSpec] = &[
     ("PATCH /api/cluster/snapshot", "", ""),
     ("PATCH /api/cluster/format", "", ""),
     ("PATCH /api/history", "", ""),
+    ("PATCH /api/diff", "", ""),
+    ("PATCH /api/rollback", "", ""),
+    ("PATCH /api/usage", "", ""),
     ("PATCH /api/leases", "", ""),
     ("PATCH /api/leases/7", "", ""),
     ("PATCH /api/leases/7/renew", "", ""),
