@@ -31,7 +31,7 @@ jobs:
           && fromJSON('["bash .ci/run"]')
           || fromJSON('["cargo xtask long", "cargo xtask advisories"]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 360
     # The tests install Debian's packages, and need root for loop devices and network namespaces.
     container:
       image: rust:1.95.0-bookworm
@@ -40,6 +40,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The long tier builds earlier releases.
+          fetch-depth: 0
+      - if: matrix.command == 'cargo xtask long'
+        uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-node@v5
         with:
           node-version: 20

@@ -19,7 +19,8 @@ usage: cargo xtask run [-- SERVER_ARGUMENTS]
            `N passed, N failed, N skipped`.
        cargo xtask long [--only STEP]...
            Run what CI leaves out: all tests with faults and new random seeds, strict browser
-           limits, mutants and other builds. Run it before a release.
+           limits, upgrades, etcd and its clients, OpenAPI, packages, mutants and other builds.
+           Run it before a release. It installs and then purges the .deb.
        cargo xtask package [tar] [deb] [image] [--target TARGET] [--check]
            Build packages (default: all) in target/package, for this machine or for a
            Rust target. --check smoke-tests them; it needs Debian and root, and installs

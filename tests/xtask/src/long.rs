@@ -1,21 +1,29 @@
 //! The steps of `cargo xtask long`: what CI leaves out or shortens. Each step has the machine alone.
 
+use std::process::Command;
+
 use anyhow::Result;
 
 use crate::{
     browser, cross, dashboard,
     gates::{self, pass},
+    needs::{self, VENV},
+    process::path_with,
     report::{StepReport, Tally},
     steps::{self, Step},
-    suites,
+    suites, tools,
     workspace::Workspace,
 };
 
 /// Environment variable that gives Rust tests and browser tests more rounds and more data.
 pub(crate) const VARIABLE: &str = "CONCLAVE_TEST_LONG";
 const SIMULATED_CLUSTERS: &str = "2000";
+/// The commits of all releases, oldest first.
+const RELEASES: &str = include_str!("../../released/releases.txt");
+const UPGRADED_RELEASES: usize = 2;
+const SCHEMATHESIS: &str = "schemathesis==4.32.5";
 
-const STEPS: [Step; 9] = [
+const STEPS: [Step; 14] = [
     ("doc", "documentation", gates::doc),
     ("rebuild", "the dashboard still builds", rebuild),
     ("units", "unit tests with more rounds", units),
@@ -26,6 +34,11 @@ const STEPS: [Step; 9] = [
         "all browser tests, with strict limits",
         browser::test_long,
     ),
+    ("rolling", "upgrades from the last two releases", rolling),
+    ("clients", "real etcd clients", clients),
+    ("etcd", "the same tests against etcd", etcd),
+    ("openapi", "generated requests and clients", openapi),
+    ("package", "the packages install and run", package),
     ("mutants", "CI's tests catch every mutant", mutants),
     ("fuzz", "the fuzz targets compile", fuzz),
     (
@@ -69,6 +82,51 @@ fn simulation(workspace: &Workspace) -> Result<Tally> {
     let mut tests = gates::simulation_run(workspace);
     suites::draw_seeds(tests.env("CONCLAVE_SIM_SEEDS", SIMULATED_CLUSTERS));
     Ok(suites::run(tests))
+}
+
+fn rolling(workspace: &Workspace) -> Result<Tally> {
+    let releases = RELEASES.lines().rev().take(UPGRADED_RELEASES);
+    Ok(count(
+        releases.map(|it| workspace.cargo(&["xtask", "rolling", it])),
+    ))
+}
+
+fn clients(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&["micromamba"], || {
+        pass(workspace.cargo(&["xtask", "clients"]))
+    })
+}
+
+fn etcd(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&["xtask", "etcd"]))
+}
+
+fn openapi(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&["curl", "ip", VENV, "node", "npm"], || {
+        gates::test_server(workspace)?;
+        let path = path_with(&[tools::ensure_python(workspace, SCHEMATHESIS)?])?;
+        Ok(count(["check", "clients"].map(|name| {
+            let mut script = workspace.command(workspace.root().join("tests/openapi").join(name));
+            script.arg(workspace.test_server()).env("PATH", &path);
+            script
+        })))
+    })
+}
+
+fn package(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&["xtask", "package", "--check"]))
+}
+
+/// Runs every command, also after a failure, and counts each as one test.
+fn count(commands: impl IntoIterator<Item = Command>) -> Tally {
+    let mut tally = Tally::default();
+    for command in commands {
+        tally.add(pass(command).unwrap_or_else(|error| {
+            println!("    {error:#}");
+            Tally::FAIL
+        }));
+    }
+    tally
 }
 
 fn mutants(workspace: &Workspace) -> Result<Tally> {

@@ -18,9 +18,9 @@ const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
 const NEEDS: [(&str, &str, &[&str]); 21] = [
-    ("curl", "curl", &["test", "faults", "clients"]),
+    ("curl", "curl", &["test", "faults", "clients", "openapi"]),
     ("etcdctl", "etcd-client", &["clients"]),
-    ("ip", "iproute2", &["test", "faults", "clients"]),
+    ("ip", "iproute2", &["test", "faults", "clients", "openapi"]),
     (FAKETIME, "libfaketime", &["faults"]),
     ("docker-compose", "docker-compose", &["faults"]),
     ("haproxy", "haproxy", &["faults"]),
@@ -33,11 +33,15 @@ const NEEDS: [(&str, &str, &[&str]); 21] = [
     ("mandoc", "mandoc", &["packaging"]),
     ("promtool", "prometheus", &["faults", "packaging"]),
     ("systemd-analyze", "systemd", &["faults", "packaging"]),
-    (VENV, "python3-venv", &["packaging", "scripts"]),
-    ("git", "git", &["scripts"]),
+    (VENV, "python3-venv", &["packaging", "scripts", "openapi"]),
+    ("git", "git", &["scripts", "rolling"]),
     ("shellcheck", "shellcheck", &["scripts"]),
-    ("node", "nodejs", &["rebuild", "browser", "scripts"]),
-    ("npm", "npm", &["rebuild", "browser", "scripts"]),
+    (
+        "node",
+        "nodejs",
+        &["rebuild", "browser", "scripts", "openapi"],
+    ),
+    ("npm", "npm", &["rebuild", "browser", "scripts", "openapi"]),
     (CHROMIUM, CHROMIUM, &["browser"]),
 ];
 
