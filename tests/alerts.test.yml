@@ -81,3 +81,11 @@ tests:
     alert_rule_test:
       - {eval_time: 23h, alertname: ConclaveStillSecuring, exp_alerts: []}
       - {eval_time: 25h, alertname: ConclaveStillSecuring, exp_alerts: [{exp_labels: {severity: warning, instance: forgotten}}]}
+  - name: one node runs with its stored secret until a restart
+    interval: 1m
+    input_series:
+      - {series: 'conclave_secret_fallback{instance="well"}', values: 0x5}
+      - {series: 'conclave_secret_fallback{instance="stored"}', values: 1 1 1 0 0 0}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: ConclaveSecretFallback, exp_alerts: [{exp_labels: {severity: critical, instance: stored}}]}
+      - {eval_time: 4m, alertname: ConclaveSecretFallback, exp_alerts: []}

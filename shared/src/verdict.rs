@@ -4,6 +4,7 @@
 //! caller also reaches the other members directly.
 
 mod divergence;
+mod secrets;
 mod settings;
 mod stalled_disks;
 
@@ -88,7 +89,16 @@ impl HealthVerdict {
             );
         }
         let members = MemberViews { status, cluster };
-        members.with_divergence(members.availability(direct))
+        let mut verdict = members.availability(direct);
+        members.report_distrust(&mut verdict);
+        members.warn_of_stored_secrets(&mut verdict);
+        members.with_divergence(verdict)
+    }
+
+    fn withdraw_healthy(&mut self) {
+        if let Some(rest) = self.headline.strip_prefix("Healthy: ") {
+            self.headline = rest.to_owned();
+        }
     }
 
     /// Appends a problem that does not stop writes.

@@ -80,6 +80,18 @@ for name in pinned-server by-plain by-plain-plain forged forged-plain foreign fo
 done
 logs a 'its authority is not in -etcd-client-ca'; logs a 'it has expired'; logs a 'lacks clientAuth'
 
+# etcd accepts these. A reason is logged once for each address, so each client has its own.
+issue sha512 middle web $client -md sha512; cat middle.pem >>sha512.pem
+issue sha512-plain plain-root web '' -md sha512
+issue any-usage old web extendedKeyUsage=anyExtendedKeyUsage
+issue policy old web certificatePolicies=critical,1.2.3.4
+host=1
+for refusal in sha512:SHA-512 sha512-plain:SHA-512 'any-usage:any usage' 'policy:critical extension'; do
+  host=$((host + 1)) name=${refusal%:*}
+  if curl --silent --interface 127.0.0.$host --cert "$name.pem" --key client.key "$etcd/version"; then fail "$name was accepted"; fi
+  eventually grep "certificate of 127.0.0.$host: .*${refusal#*:}" a.log
+done
+
 # Neither the HTTP port nor the Raft port accepts the authority, even with the name of a node.
 answers 401 unauthenticated --cert root.pem --key client.key "https://$IP:11000/api/keys"
 exits 1 'unknown ca' openssl s_client -quiet -connect "$IP:12000" -alpn conclave -cert server.pem -key client.key

@@ -12,14 +12,17 @@ form() {
   for n in 0 1 2; do with_node start $n "$@"; done
   for n in 0 1 2; do eventually curl --fail "http://$IP:1300$n/health"; done
 }
+# status_is CODE TEXT FLAGS...: a condition for `eventually`.
+status_is() { (exits "$1" "$2" conclave status "${@:3}"); }
 put() { echo "{\"key\": \"$(printf %s "$1" | base64)\"}"; }
 
 # The writers use the credentials in the files `token`, `client.pem` and `ca.pem` once `token` exists.
-write_http() {
+as_client() {
   local login=()
   if [ -e token ]; then login=(-token token -cacert ca.pem); fi
-  conclave put "$1" x "${login[@]}"
+  conclave "$@" "${login[@]}"
 }
+write_http() { as_client put "$1" x; }
 
 # As etcd's clients do, this tries the next node after an outage. A refusal is a failure.
 write_etcd() {
@@ -73,6 +76,7 @@ step() {
   restart "$@"
   ready "$IP:1100$1"
   writes_go_on
+  eventually as_client status
 }
 
 # move_clients SECRET: gives the writers credentials without `admin`.

@@ -32,6 +32,7 @@ exits 0 "does not trust the secret $new" with_node examine 0 -secret new-old
 restart 0 -secret new-old
 logs n0 'a round was skipped'
 logs n0 'does not trust the first secret'
+for n in 0 1; do eventually status_is 1 'their secrets differ' -a "$IP:1100$n" -secret old-new; done
 restart 0 -secret old-new
 ready "$IP:11000"
 

@@ -22,6 +22,8 @@ answers 201 '' "${once[@]}" "$api/keys/app/once"
 # The flag alone does not open a secured node.
 restart 0 -secret secret
 logs n0 'no secret'
+eventually status_is 1 'their secrets differ' -a "$IP:11001"
+eventually status_is 1 'their secrets differ' -a "$IP:11000" -secret secret
 stop n0
 exits 78 'already secured' conclave -id n0 -securing n0
 rm n0/certificate
@@ -32,6 +34,7 @@ with_node start 0 -secret secret -securing
 ready "$IP:11000"
 writes_go_on
 logs n0 '-securing is set'
+eventually status_is 0 Healthy -secret secret
 exits 0 'has no secret yet' with_node examine 0 -securing
 answers 200 '"security":"securing"' "$api/status"
 answers 200 '' "$IP:11000/ui/" --compressed --head

@@ -344,6 +344,7 @@ fn node_options(member: Member, raft: RaftOptions) -> NodeOptions {
         raft,
         ui_build: "",
         secret_ids: Vec::new(),
+        secret_error: None,
         is_securing: false,
         is_exposed: false,
         read_only: false,

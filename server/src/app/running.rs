@@ -277,6 +277,7 @@ fn node_options(
             .iter()
             .flat_map(|it| it.secret_ids.clone())
             .collect(),
+        secret_error: config.secret_error(),
         is_securing: config.is_securing(),
         is_exposed: config.security.is_none() && config.open_warning().is_some(),
         metrics: metrics.clone(),
@@ -414,6 +415,7 @@ mod tests {
             raft: options,
             ui_build: "",
             secret_ids: Vec::new(),
+            secret_error: None,
             is_securing: false,
             is_exposed: false,
             read_only: false,

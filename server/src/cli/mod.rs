@@ -184,8 +184,8 @@ pub fn main() -> ExitCode {
                 }
             }
             match error.downcast_ref() {
-                Some(SecretError::Missing | SecretError::Insecure(_)) => ExitCode::from(CONFIG),
-                Some(SecretError::Unreadable(_)) | None => ExitCode::FAILURE,
+                Some(error) if SecretError::is_configuration(error) => ExitCode::from(CONFIG),
+                _ => ExitCode::FAILURE,
             }
         }
     }

@@ -84,7 +84,7 @@ pub(super) fn node_command() -> Command {
     Flags::command().after_help(format!(
         "{OVERVIEW}\n\n\
          Exit codes of a node: 0 clean stop, 1 cannot start or continue, 64 invalid command line,\n\
-         78 invalid configuration file, or a secret is missing or contradicts -insecure."
+         78 invalid configuration file, or a secret is missing, unreadable or contradicts -insecure."
     ))
 }
 

@@ -6,7 +6,7 @@
 use conclave_shared::api::access::SecurityMode;
 
 use super::{Config, FormationMode};
-use crate::security::{SECRET_FILE, Secret, was_secured};
+use crate::security::{SECRET_FILE, Secret, SecretFileError, was_secured};
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
@@ -29,7 +29,15 @@ pub enum SecretError {
     #[error("{0}")]
     Insecure(String),
     #[error("{0}")]
-    Unreadable(String),
+    Unreadable(SecretFileError),
+}
+
+impl SecretError {
+    /// Returns true if only the operator can help. A missing file may still arrive before the next start.
+    #[must_use]
+    pub const fn is_configuration(&self) -> bool {
+        !matches!(self, Self::Unreadable(SecretFileError::Unusable(_)))
+    }
 }
 
 impl Config {
@@ -44,6 +52,12 @@ impl Config {
     #[must_use]
     pub fn is_securing(&self) -> bool {
         self.security.as_ref().is_some_and(|it| it.is_securing)
+    }
+
+    /// Returns why the running node uses its stored secret instead of the file of `-secret`.
+    #[must_use]
+    pub fn secret_error(&self) -> Option<String> {
+        self.security.as_ref()?.secret_error.clone()
     }
 
     /// Returns the mode in which the node runs if it has a secret.

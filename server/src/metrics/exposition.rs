@@ -55,6 +55,8 @@ families! {
         "Requests that a secured node refused for lack of TLS, a valid token or a permission";
     SECURING = Gauge "conclave_securing", "",
         "1 if this node has a secret, but still admits everybody because of -securing.";
+    SECRET_FALLBACK = Gauge "conclave_secret_fallback", "",
+        "1 if this node runs with its stored secret, because the file of -secret was missing or damaged.";
     OPEN_REQUESTS = Counter "conclave_open_requests", "",
         "Requests without credentials that a node with -securing has admitted.";
     OPEN_CLIENTS = Gauge "conclave_open_clients", "",
@@ -321,6 +323,8 @@ impl Scrape {
         let mode = self.status.as_ref().and_then(|it| it.security);
         let securing = mode.map(|it| u64::from(it == SecurityMode::Securing));
         page.gauge(&SECURING, securing)?;
+        let fallback = self.status.as_ref().map(|it| it.secret_error.is_some());
+        page.gauge(&SECRET_FALLBACK, fallback.map(u64::from))?;
         page.counter(&OPEN_REQUESTS, inner.open_requests.load(Ordering::Relaxed))?;
         let clients = inner.open_clients.load(Ordering::Relaxed);
         page.gauge(&OPEN_CLIENTS, Some(clients))

@@ -377,6 +377,7 @@ mod tests {
             security: None,
             secret_id: None,
             secret_ids: Vec::new(),
+            secret_error: None,
             exposed: false,
             format: None,
             highest_format: None,

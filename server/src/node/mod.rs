@@ -73,6 +73,8 @@ pub struct NodeOptions {
     pub read_only: bool,
     /// The IDs of the secrets; empty on an open node.
     pub secret_ids: Vec<String>,
+    /// Shown in the status: why the stored secret is used instead of `-secret`.
+    pub secret_error: Option<String>,
     /// Shown in the status: the node has a secret, and still admits everybody.
     pub is_securing: bool,
     /// Shown in the status: the node is open, and other machines can reach it.

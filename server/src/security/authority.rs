@@ -120,15 +120,22 @@ impl AuthorityVerifier {
     /// Checks that a trusted certificate without name constraints has signed `shown` directly.
     fn check_issuer(&self, shown: &[u8], fields: &CertificateFields) -> Result<(), Error> {
         let (signed, signature) = split_signature(shown).ok_or(CertificateError::BadEncoding)?;
+        let algorithms = self.algorithms.all.iter();
+        let named = algorithms.filter(|it| *it.signature_alg_id() == *fields.algorithm.value());
+        if named.clone().next().is_none() {
+            return Err(CertificateError::UnsupportedSignatureAlgorithmContext {
+                signature_algorithm_id: fields.algorithm.value().to_vec(),
+                supported_algorithms: Vec::new(),
+            }
+            .into());
+        }
         let is_signed = self.client_issuers.iter().any(|issuer| {
             let may_sign = webpki::anchor_from_trusted_cert(issuer).is_ok_and(|it| {
                 *it.subject == *fields.issuer.value() && it.name_constraints.is_none()
             });
-            let algorithms = self.algorithms.all.iter();
-            let named = algorithms.filter(|it| *it.signature_alg_id() == *fields.algorithm.value());
             may_sign
                 && CertificateFields::of(issuer)
-                    .is_some_and(|it| has_signed(&it, named, &signed, &signature))
+                    .is_some_and(|it| has_signed(&it, named.clone(), &signed, &signature))
         });
         Ok(is_signed
             .then_some(())

@@ -14,6 +14,7 @@ mod custom;
 mod etcd_tls;
 mod files;
 mod listed_clients;
+mod refusal;
 mod secret;
 #[cfg(test)]
 mod tests;
@@ -27,7 +28,7 @@ pub use custom::CustomCertificate;
 pub use etcd_tls::EtcdTls;
 pub use files::{keep_new_files_private, read_text};
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
-pub use secret::{SECRET_FILE, Secret};
+pub use secret::{SECRET_FILE, Secret, SecretFileError};
 pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
     name_refused_secret, socket_of, starts_with_tls,

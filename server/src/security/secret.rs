@@ -30,6 +30,19 @@ pub struct Secret {
     others: Vec<Self>,
     /// The ID of a secret that the file has more than once.
     repeated: Option<String>,
+    /// Why the file of `-secret` was not used, if this is the stored secret in its place.
+    pub(super) file_error: Option<String>,
+}
+
+/// Why a node that needs a secret has none.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SecretFileError {
+    /// The system refuses to read the file of `-secret`.
+    #[error("{0}; -secret must name a file that the node's user can read")]
+    Inaccessible(String),
+    /// The files are missing or damaged.
+    #[error("{0}")]
+    Unusable(String),
 }
 
 impl fmt::Debug for Secret {
@@ -102,6 +115,7 @@ impl Secret {
             pair,
             others: Vec::new(),
             repeated: None,
+            file_error: None,
         };
         // Signing and verifying one certificate proves that the key and the CA certificate belong
         // together.
@@ -118,12 +132,13 @@ impl Secret {
     /// # Errors
     ///
     /// A secret is configured or was used before, but none can be read. The node must then refuse
-    /// to start, instead of running unsecured.
+    /// to start, instead of running unsecured. The stored secret stands in only for a missing or
+    /// damaged `file`: an unreadable one may hold the replacement of a leaked secret.
     pub fn find(
         file: Option<&Path>,
         directory: Option<&Path>,
         warnings: &mut Vec<String>,
-    ) -> Result<Option<Self>, String> {
+    ) -> Result<Option<Self>, SecretFileError> {
         let stored = directory.map(|directory| directory.join(SECRET_FILE));
         let is_absent = |error: io::Error| {
             matches!(
@@ -148,7 +163,7 @@ impl Secret {
                 Ok(secret) if !problems.is_empty() && !secret.others.is_empty() => {
                     problems.push(format!("the secret is being changed, so repair that file, or start without -secret to use `{shown}`"));
                 }
-                Ok(secret) => {
+                Ok(mut secret) => {
                     warnings.extend(
                         problems
                             .iter()
@@ -159,9 +174,17 @@ impl Secret {
                     if let Some(Ok(previous)) = previous.map(Self::read) {
                         warnings.extend(secret.change_warning(&previous, path));
                     }
+                    secret.file_error = problems.pop();
                     return Ok(Some(secret));
                 }
-                Err(error) => problems.push(format!("cannot read the secret `{shown}`: {error}")),
+                Err(error) => {
+                    let problem = format!("cannot read the secret `{shown}`: {error}");
+                    let missing_or_damaged = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
+                    if file == Some(path) && !missing_or_damaged.contains(&error.kind()) {
+                        return Err(SecretFileError::Inaccessible(problem));
+                    }
+                    problems.push(problem);
+                }
             }
         }
         // Only secured nodes have a certificate, so a certificate without a secret means that the
@@ -177,7 +200,7 @@ impl Secret {
         }
         match problems.is_empty() {
             true => Ok(None),
-            false => Err(problems.join("; ")),
+            false => Err(SecretFileError::Unusable(problems.join("; "))),
         }
     }
 

@@ -122,6 +122,8 @@ fn a_directory_with_a_secret_never_counts_as_open() {
     let id = Some(new.id().to_owned());
     assert_eq!(find(None), Ok((id.clone(), 0)));
     assert_eq!(find(Some(&gone)), Ok((id.clone(), 1)));
+    let unreadable = find(Some(directory));
+    assert!(matches!(unreadable, Err(SecretFileError::Inaccessible(_))));
     fs::set_permissions(&stored, fs::Permissions::from_mode(0o644)).unwrap();
     assert_eq!(find(None), Ok((id, 1)));
 

@@ -15,8 +15,7 @@ use rustls::server::{Acceptor, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
 use rustls::version::TLS13;
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, ConfigBuilder, InvalidMessage, RootCertStore,
-    ServerConfig,
+    AlertDescription, ClientConfig, ConfigBuilder, InvalidMessage, RootCertStore, ServerConfig,
 };
 use rustls_pki_types::{CertificateDer, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -72,6 +71,8 @@ pub async fn starts_with_tls(stream: &TcpStream) -> io::Result<bool> {
 pub struct NodeSecurity {
     /// The first one signs.
     pub secret_ids: Vec<String>,
+    /// Why the stored secret is used instead of the file of `-secret`.
+    pub secret_error: Option<String>,
     /// The node also admits peers and clients without credentials.
     pub is_securing: bool,
     pub token_key: TokenKey,
@@ -145,6 +146,7 @@ impl NodeSecurity {
 
         Ok(Self {
             secret_ids: secret.ids(),
+            secret_error: secret.file_error.clone(),
             is_securing: mode == SecurityMode::Securing,
             token_key: secret.token_key(),
             credentials: Credentials::root(secret),
@@ -279,26 +281,7 @@ impl NodeSecurity {
         if let Err(Some(rustls::Error::InvalidCertificate(reason))) =
             accepted.as_ref().map_err(tls_error)
         {
-            let reason = match reason {
-                CertificateError::UnknownIssuer => {
-                    "its authority is not in -etcd-client-ca".to_owned()
-                }
-                CertificateError::BadSignature
-                | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
-                    "it is of another authority with the same name, or its key is wrong".to_owned()
-                }
-                // These texts of rustls have the current time, so each would count as a new warning.
-                CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                    "it has expired".to_owned()
-                }
-                CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                    "it is not valid yet".to_owned()
-                }
-                CertificateError::InvalidPurpose => {
-                    "its extended key usage lacks clientAuth".to_owned()
-                }
-                other => other.to_string(),
-            };
+            let reason = super::refusal::reason(reason);
             self.refused_clients.warn(format!(
                 "refused the client certificate of {from}: {reason}"
             ));
@@ -378,6 +361,7 @@ pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsC
         .with_root_certificates(roots)
 }
 
+/// The health verdict recognises these texts, and [`NEEDS_SECRET`].
 #[derive(Debug, thiserror::Error)]
 enum SecretMismatch {
     #[error("{0} has another secret than {1}")]

@@ -270,6 +270,10 @@ pub struct NodeStatus {
     /// `-insecure`.
     #[serde(default)]
     pub exposed: bool,
+    /// Why the file of `-secret` was not used at the start. The node then runs with the secret in
+    /// its data directory. Null otherwise, and for versions before 0.5.0.
+    #[serde(default)]
+    pub secret_error: Option<String>,
     /// This node's wall clock, milliseconds since 1970.
     pub now_ms: u64,
 }

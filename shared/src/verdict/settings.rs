@@ -19,7 +19,7 @@ impl MemberViews<'_> {
     }
 
     /// Lists the members whose status meets a condition.
-    fn reporting(self, condition: &dyn Fn(&NodeStatus) -> bool) -> String {
+    pub(super) fn reporting(self, condition: &dyn Fn(&NodeStatus) -> bool) -> String {
         let names = self.names(&|member| self.status_of(member).is_some_and(condition));
         listed(&names, "and")
     }
@@ -41,9 +41,7 @@ impl MemberViews<'_> {
         if groups.len() < 2 {
             return;
         }
-        if let Some(rest) = verdict.headline.strip_prefix("Healthy: ") {
-            verdict.headline = rest.to_owned();
-        }
+        verdict.withdraw_healthy();
         let problem = format!("The setting {flag} is {}.", groups.join(", but "));
         let advice = format!("Give all nodes the same {flag}, one restart at a time.");
         verdict.warn("Settings differ", &problem, &advice);

@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::*;
+use crate::api::access::SecurityMode;
 use crate::api::cluster::{DiskStatus, MemoryStatus, StateComparison};
 
 /// The status of node `at` in a healthy cluster that `node0` leads.
@@ -251,4 +252,48 @@ fn different_settings_are_named_and_are_no_danger() {
     let found = verdict(&nodes[..2], &[]);
     assert_eq!(found.label, "node2 is down");
     assert!(found.headline.contains("-env is prod on node1"));
+}
+
+/// Three members, whose secrets are the letters of their text.
+fn with_secrets(mode: SecurityMode, secrets: [&str; 3]) -> Vec<NodeStatus> {
+    let mut nodes = first(3, 3);
+    for (node, ids) in nodes.iter_mut().zip(secrets) {
+        node.secret_ids = ids.chars().map(String::from).collect();
+        node.secret_id = node.secret_ids.first().cloned();
+        node.security = node.secret_id.as_ref().map(|_| mode);
+    }
+    nodes
+}
+
+#[test]
+fn only_an_untrusted_signing_secret_is_a_danger() {
+    use SecurityMode::{Secured, Securing};
+    for (mode, secrets, tone) in [
+        (Securing, ["", "a", "a"], Tone::Calm),
+        (Secured, ["ab", "a", "a"], Tone::Calm),
+        (Secured, ["ba", "ab", "ab"], Tone::Calm),
+        (Secured, ["b", "ba", "ba"], Tone::Calm),
+        (Securing, ["", "a", "b"], Tone::Danger),
+        (Secured, ["a", "a", ""], Tone::Danger),
+        (Secured, ["ab", "ba", "a"], Tone::Danger),
+        (Secured, ["ba", "ab", "b"], Tone::Danger),
+    ] {
+        let found = verdict(&with_secrets(mode, secrets), &[]);
+        assert_eq!(found.tone, tone, "{secrets:?}: {found:?}");
+    }
+    let mut older = with_secrets(Secured, ["a"; 3]);
+    older[1].secret_ids.clear();
+    assert_eq!(verdict(&older, &[]).kind, "healthy");
+}
+
+#[test]
+fn a_stored_secret_in_force_is_named_with_and_without_a_majority() {
+    let mut nodes = first(3, 3);
+    nodes[0].secret_error = Some("no such file".to_owned());
+    for (up, tone) in [(3, Tone::Warn), (1, Tone::Danger)] {
+        let found = verdict(&nodes[..up], &[]);
+        assert_eq!(found.tone, tone);
+        assert!(found.headline.contains("damaged on node0"), "{found:?}");
+        assert!(!found.headline.contains("Healthy"), "{found:?}");
+    }
 }

@@ -46,3 +46,8 @@ async fn containers_that_lose_all_volumes_come_back_as_the_manual_says() {
 async fn the_etcd_port_takes_certificates_and_reports_a_restore() {
     run("security/etcd.sh").await;
 }
+
+#[tokio::test]
+async fn slips_with_secrets_and_addresses_are_reported() {
+    run("security/mistakes.sh").await;
+}

@@ -145,6 +145,7 @@ pub(crate) mod tests {
             security: None,
             secret_id: None,
             secret_ids: Vec::new(),
+            secret_error: None,
             exposed: false,
             format: None,
             highest_format: None,

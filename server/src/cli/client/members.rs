@@ -1,14 +1,11 @@
-//! `conclave status`, `members` and `ready`.
+//! `conclave members` and `ready`.
 
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use conclave_client::{Conclave, ErrorKind};
-use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::{MemberPlan, MemberState, TransferResult};
-use conclave_shared::verdict::{HealthVerdict, Tone, is_cut_off};
-use conclave_shared::{ClusterStatus, MemberStatus, NodeStatus};
-use futures::StreamExt as _;
+use conclave_shared::{ClusterStatus, MemberStatus};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -19,80 +16,11 @@ use crate::cli::tool::{Status, ToolError};
 use crate::clock;
 use crate::config::values::duration;
 use crate::util::text::escape_controls;
-use crate::util::units::rough_duration;
 
 /// Pause between two probes of `ready --wait`.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Args)]
-pub(in crate::cli) struct StatusFlags {
-    /// Print the JSON of /api/cluster.
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    connection: ClusterFlags,
-}
-
-/// Exits with 1 if the cluster takes no writes, or its replicas differ.
-pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
-    let _copies = flags.connection.credentials.copy_pipes()?;
-    let cluster = flags.connection.open()?;
-    let (own, response) = loop {
-        let before = cluster.addresses().swap_remove(0);
-        let own: NodeStatus = cluster.request("GET", "/api/status").send().await?.json()?;
-        let response = cluster.request("GET", "/api/cluster").send().await?;
-        // Both responses must be of one node.
-        if cluster.addresses()[0] == before {
-            break (own, response);
-        }
-    };
-    let mut others = Vec::new();
-    if is_cut_off(&own) {
-        others = statuses(&flags.connection, &cluster.addresses()[1..]).await;
-    }
-    let view: ClusterStatus = response.json()?;
-    let verdict = HealthVerdict::of(&own, &view, &others.iter().collect::<Vec<_>>());
-    if flags.json {
-        print_line(&String::from_utf8_lossy(response.body()))?;
-    } else {
-        let sentences = [verdict.headline, verdict.works, verdict.advice].join(" ");
-        print_line(&escape_controls(sentences.trim_end()))?;
-        print_members(&view)?;
-        print_backups(&view)?;
-        print_security(&view)?;
-    }
-    Ok(
-        if verdict.tone == Tone::Danger || verdict.kind == "electing" {
-            NO
-        } else {
-            0
-        },
-    )
-}
-
-/// Returns the statuses of those nodes that respond.
-async fn statuses(connection: &ClusterFlags, addresses: &[String]) -> Vec<NodeStatus> {
-    let status = async |address: &String| {
-        let builder = connection.credentials.builder(address).ok()?;
-        let node = builder
-            .direct()
-            .timeout(Duration::from_secs(1))
-            .build()
-            .ok()?;
-        node.request("GET", "/api/status")
-            .send()
-            .await
-            .ok()?
-            .json()
-            .ok()
-    };
-    futures::stream::iter(addresses)
-        .filter_map(status)
-        .collect()
-        .await
-}
-
-fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
+pub(super) fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
     let applied = |member: &MemberStatus| Some(member.status.as_ref()?.applied_index);
     let newest = view.members.iter().filter_map(applied).max().unwrap_or(0);
     let row = |member: &MemberStatus| {
@@ -115,56 +43,6 @@ fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
         ]
     };
     Table::new(["NAME", "ROLE", "STATE", "LAG", "HTTP", "RAFT"]).print(view.members.iter().map(row))
-}
-
-/// Prints the members' progress while the cluster is being secured, or gets a new secret.
-fn print_security(view: &ClusterStatus) -> Result<(), ToolError> {
-    let statuses = || view.members.iter().filter_map(|it| it.status.as_ref());
-    if statuses().any(|it| it.secret_ids.len() > 1) {
-        for status in statuses() {
-            let Some(signing) = &status.secret_id else {
-                continue;
-            };
-            let mut ids = vec![format!("{signing} (signs)")];
-            ids.extend(status.secret_ids.iter().skip(1).cloned());
-            let line = format!("Secrets of {}: {}.", status.node, ids.join(", "));
-            print_line(&escape_controls(&line))?;
-        }
-    }
-    if statuses().any(|it| it.security == Some(SecurityMode::Securing)) {
-        let open = statuses().filter(|it| it.security != Some(SecurityMode::Secured));
-        let names: Vec<_> = open.map(|it| escape_controls(&it.node)).collect();
-        let verb = if names.len() == 1 { "admits" } else { "admit" };
-        let names = names.join(", ");
-        print_line(&format!(
-            "Not secured yet: {names} still {verb} everybody (-securing)."
-        ))?;
-    }
-    Ok(())
-}
-
-/// Prints the newest scheduled backup and each member's problem, if any member makes backups.
-fn print_backups(view: &ClusterStatus) -> Result<(), ToolError> {
-    let statuses = view.members.iter().filter_map(|it| it.status.as_ref());
-    let backups: Vec<_> = statuses
-        .filter_map(|it| Some((&it.node, it.backup.as_ref()?)))
-        .collect();
-    let ages = backups
-        .iter()
-        .filter_map(|(node, it)| Some((it.age_ms?, node)));
-    print_line(&escape_controls(&match ages.min() {
-        Some((age, node)) => format!("Last backup: {} ago, by {node}.", rough_duration(age)),
-        None if backups.is_empty() => return Ok(()),
-        None => "Last backup: none was made or found yet.".to_owned(),
-    }))?;
-    for (node, backup) in backups {
-        print_line(&escape_controls(&match &backup.error {
-            Some(error) => format!("The backups of {node} are failing: {error}."),
-            None if backup.overdue => format!("The backup of {node} is overdue."),
-            None => continue,
-        }))?;
-    }
-    Ok(())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

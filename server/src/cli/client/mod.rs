@@ -27,6 +27,7 @@ mod mirror;
 mod multi;
 mod notices;
 mod source;
+mod status;
 mod supervise;
 mod terminal;
 mod watch;
@@ -128,7 +129,7 @@ pub(super) enum ClientCommand {
     Import(import::ImportFlags),
     /// Shows the cluster's health and its members.
     #[command(after_help = EXIT_CODES)]
-    Status(members::StatusFlags),
+    Status(status::StatusFlags),
     /// Lists or changes the members.
     #[command(after_help = EXIT_CODES)]
     Members(members::MembersFlags),
@@ -169,7 +170,7 @@ impl ClientCommand {
             Self::Leases(flags) => leases::run(flags).await,
             Self::Export(flags) => export::run(flags).await,
             Self::Import(flags) => import::run(flags).await,
-            Self::Status(flags) => members::status(flags).await,
+            Self::Status(flags) => status::status(flags).await,
             Self::Members(flags) => members::members(flags).await,
             Self::Format(flags) => data_format::run(flags).await,
             Self::Ready(flags) => members::ready(flags).await,

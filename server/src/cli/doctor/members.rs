@@ -8,12 +8,13 @@ use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::directory::DirectoryInfo;
-use super::network::targets;
+use super::network::{targets, targets_flag};
 use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
 use crate::clock;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
+use crate::security::{SECRET_FILE, Secret};
 
 /// Longest wait for a connection to a member. A request gets as much again.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -71,10 +72,17 @@ async fn ask(client: &MemberProbe, node: &HostPort) -> Result<MemberSample, Prob
 
 /// Returns the status of the node running at the configured HTTP address, if any.
 pub(super) async fn running_here(client: &MemberProbe, config: &Config) -> Option<NodeStatus> {
-    ask(client, &config.http)
-        .await
-        .ok()
-        .map(|asked| asked.status)
+    let mut asked = ask(client, &config.http).await;
+    // A node runs with its stored secret, whatever the file of `-secret` has by now.
+    if matches!(asked, Err(ProbeFailure::Secret(_))) {
+        let stored = Secret::read(&config.data_dir.as_ref()?.join(SECRET_FILE)).ok()?;
+        let client = MemberProbe {
+            secret: Some(Box::new(stored)),
+            is_securing: false,
+        };
+        asked = ask(&client, &config.http).await;
+    }
+    Some(asked.ok()?.status)
 }
 
 /// Checks every member listed in the flags, the running node's status or the last snapshot.
@@ -117,11 +125,7 @@ pub(super) async fn examine(
                     own.as_deref(),
                     config.raft_options.round_trip,
                 ));
-                findings.extend(super::disk::of_node(&asked.status));
-                findings.extend(super::memory::of_node(&asked.status));
-                findings.extend(super::replicas::of_node(&asked.status));
-                findings.extend(super::backups::of_node(&asked.status));
-                findings.extend(super::security::of_node(client, &asked.status));
+                findings.extend(of_status(client, &asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
             Err(ProbeFailure::Secret(reason)) => {
@@ -147,10 +151,24 @@ pub(super) async fn examine(
         }
     }
     if needs_one && !answered {
-        let text = "no -join address responds over HTTP; this node needs at least one to start";
+        let flag = targets_flag(config);
+        let text =
+            format!("no {flag} address responds over HTTP; this node needs at least one to start");
         findings.push(Finding::warn("members", text));
     }
     findings
+}
+
+fn of_status(client: &MemberProbe, status: &NodeStatus) -> impl Iterator<Item = Finding> {
+    let findings = [
+        super::disk::of_node(status),
+        super::memory::of_node(status),
+        super::replicas::of_node(status),
+        super::backups::of_node(status),
+        super::security::of_node(client, status),
+        super::security::fallback(status),
+    ];
+    findings.into_iter().flatten()
 }
 
 fn judge(what: String, asked: &MemberSample, own: Option<&str>, round_trip: Duration) -> Finding {

@@ -171,6 +171,7 @@ pub(super) async fn examine(config: &Config) -> Findings {
     checks.extend(security::custom_certificate(config));
     checks.extend(security::client_authority(config));
     let running = members::running_here(&client, config).await;
+    checks.extend(running.as_ref().and_then(security::fallback));
     checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(running.as_ref().and_then(memory::of_node));
     checks.extend(running.as_ref().and_then(replicas::of_node));

@@ -12,7 +12,6 @@ use crate::config::{Config, FormationMode, HostPort};
 /// Resolves every name of the configuration.
 pub(super) async fn names(config: &Config) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut raft_is_local = false;
     let always = [
         ("-haddr", &config.http),
         ("-raddr", &config.raft),
@@ -31,35 +30,53 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
         }
         let what = format!("name {flag} {address}");
         match address.resolve().await {
-            Ok(found) => {
-                if flag == "-raddr" {
-                    raft_is_local = found.iter().all(|one| one.ip().is_loopback());
-                }
-                findings.push(Finding::ok(what, list(&found)));
-            }
+            Ok(found) => findings.push(Finding::ok(what, list(&found))),
             Err(error) => findings.push(Finding::fail(
                 what,
                 format!("cannot be resolved: {error}; a node cannot start with it"),
             )),
         }
     }
+    let remedy = loopback_remedy(config).await;
     for target in targets(config) {
-        let what = format!("name -join {target}");
-        findings.push(match target.resolve().await {
-            Err(error) => Finding::warn(what, format!("cannot be resolved: {error}")),
-            Ok(found) if raft_is_local && found.iter().any(|one| !one.ip().is_loopback()) => {
-                let raft = &config.raft;
+        let what = format!("name {} {target}", targets_flag(config));
+        findings.push(match (target.resolve().await, remedy) {
+            (Err(error), _) => Finding::warn(what, format!("cannot be resolved: {error}")),
+            (Ok(found), Some(remedy)) if !is_local(&found) => {
+                let (found, raft) = (list(&found), &config.raft);
                 let text = format!(
-                    "{}: this is another machine, which cannot reach {raft}; set -raddr and \
-                     -haddr to addresses that it can reach",
-                    list(&found)
+                    "{found}: this is another machine, which cannot reach {raft}; {remedy}"
                 );
                 Finding::warn(what, text)
             }
-            Ok(found) => Finding::ok(what, list(&found)),
+            (Ok(found), _) => Finding::ok(what, list(&found)),
         });
     }
     findings
+}
+
+fn is_local(found: &[SocketAddr]) -> bool {
+    found.iter().all(|one| one.ip().is_loopback())
+}
+
+/// Returns what to do if other machines cannot reach the Raft port. They resolve a name by
+/// themselves: Debian gives a machine's own name a loopback address only on that machine.
+async fn loopback_remedy(config: &Config) -> Option<&'static str> {
+    if config.raft.is_loopback() {
+        return Some("set -raddr and -haddr to addresses that it can reach");
+    }
+    let advertised = config.raft.resolve().await.ok()?;
+    let bound = config.raft_listen.resolve().await.ok()?;
+    (is_local(&advertised) && is_local(&bound))
+        .then_some("that name is a loopback address here, so set -rlisten and -hlisten")
+}
+
+/// Returns the flag that [`targets`] come from.
+pub(super) const fn targets_flag(config: &Config) -> &'static str {
+    match config.forming {
+        FormationMode::List(_) => "-cluster",
+        FormationMode::Alone | FormationMode::Discover { .. } => "-join",
+    }
 }
 
 /// Returns the configured addresses of other nodes.

@@ -43,6 +43,16 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe
     (probe, finding.into_iter().chain(warnings).collect())
 }
 
+/// Reports a node that could not use the file of `-secret` at its start.
+pub(super) fn fallback(status: &NodeStatus) -> Option<Finding> {
+    let (id, error) = (status.secret_id.as_ref()?, status.secret_error.as_ref()?);
+    let text = format!(
+        "node `{}` still runs with its stored secret {id} (at its start: {error}); repair the file, and restart the node",
+        status.node
+    );
+    Some(Finding::warn(WHAT, text))
+}
+
 /// Reports a member at which a change of security is not finished.
 pub(super) fn of_node(probe: &MemberProbe, status: &NodeStatus) -> Option<Finding> {
     let ids = if status.secret_ids.is_empty() {

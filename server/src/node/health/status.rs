@@ -124,6 +124,7 @@ impl Node {
             security: Some(self.security_mode()),
             secret_id: inner.options.secret_ids.first().cloned(),
             secret_ids: inner.options.secret_ids.clone(),
+            secret_error: inner.options.secret_error.clone(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
             format: Some(view.format),
