@@ -22,6 +22,7 @@ mod difference;
 mod directories;
 mod etcd;
 mod folder_commands;
+mod folder_routes;
 mod format4;
 mod format5;
 mod killed;

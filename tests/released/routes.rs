@@ -3,6 +3,7 @@
 use conclave_tests::{Cluster, Response, TestNode};
 
 use crate::answers::{Answers, RequestSpec};
+use crate::folder_routes::FOLDERS;
 use crate::metrics;
 use crate::recording::RecordedFacts;
 
@@ -422,39 +423,6 @@ const LEASES: &[RequestSpec] = &[
     ("POST /api/cluster/format", "", r#"{"format":4}"#),
     ("POST /api/cluster/format", "", r#"{"format":3}"#),
     ("POST /api/cluster/format", "", r#"{"format":99}"#),
-];
-
-const FOLDERS: &[RequestSpec] = &[
-    ("GET /api/keys?prefix=a&revision={first}", "", ""),
-    ("GET /api/keys?value_contains=first", "", ""),
-    ("PUT /api/keys?key_base64=gA==", "", "never"),
-    (
-        "POST /api/txn",
-        "",
-        r#"{"then":[{"op":"put","key_base64":"gA==","value":"1"}]}"#,
-    ),
-    ("GET /api/keys?key_base64=gA==&format=json", "", ""),
-    ("GET /api/diff?prefix=&from={second}", "", ""),
-    ("GET /api/diff?prefix=a&from=yesterday", "", ""),
-    (
-        "POST /api/rollback?dry_run=true",
-        "",
-        r#"{"prefix":"dir/","to":{second}}"#,
-    ),
-    (
-        "POST /api/rollback",
-        "",
-        r#"{"prefix":"dir/","to":{second}}"#,
-    ),
-    ("GET /api/usage?prefix=", "", ""),
-    ("GET /api/usage?limit=0", "", ""),
-    (
-        "POST /api/rollback",
-        "",
-        r#"{"prefix":"dir/","to":{first}}"#,
-    ),
-    ("POST /api/rollback", "", r#"{"revision":{second}}"#),
-    ("POST /api/rollback", "", "{}"),
 ];
 
 /// Each response lists the supported methods in `Allow`.
