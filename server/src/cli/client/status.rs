@@ -108,9 +108,12 @@ async fn suspension(connection: &ClusterFlags, address: &str) -> Option<HealthVe
         .send()
         .await
         .err()?;
-    let headline = format!("Not ready: {error}.");
-    (error.status() == Some(503))
-        .then(|| HealthVerdict::new("not-ready", Tone::Danger, "Not ready", headline))
+    // A probe answers in plain text, so the error has its status only in the message.
+    error.to_string().contains("returned 503").then(|| {
+        let headline = format!("The node at {address} serves no keys or locks.");
+        HealthVerdict::new("not-ready", Tone::Danger, "Not ready", headline)
+            .advising("", "Its log and its /readyz say why, and what to do.")
+    })
 }
 
 async fn probe<'a>(
