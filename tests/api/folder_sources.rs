@@ -3,6 +3,10 @@
 mod directories;
 mod exports;
 mod files;
+mod ini;
+mod properties;
+mod sizes;
+mod yaml;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,6 +20,30 @@ use serde_json::Value;
 async fn conclave(cluster: &Cluster, line: &str, status: i32) -> Exit {
     let line = format!("{line} --addr {}", cluster[0].http_address());
     run(cluster.folder(), &Vec::from_iter(line.split(' ')), status).await
+}
+
+/// Applies a file to a folder of the same name, checks its keys, and returns the warnings.
+async fn assert_keys(
+    cluster: &Cluster,
+    name: &str,
+    content: impl AsRef<[u8]>,
+    expected: &[(&str, &str)],
+) -> String {
+    save(cluster, name, content);
+    let exit = conclave(cluster, &format!("apply {name} {name} --prune"), 0).await;
+    assert_folder(cluster, &format!("{name}/"), "value", expected).await;
+    exit.stderr
+}
+
+/// Checks that each content is refused for its cause in line 2.
+async fn assert_refusals(name: &str, cases: &[(&str, &str)]) {
+    let cluster = Cluster::single().await;
+    for (content, cause) in cases {
+        save(&cluster, name, content);
+        let exit = conclave(&cluster, &format!("apply {name} app"), 65).await;
+        exit.assert_refused(&[name, "line 2", cause]);
+    }
+    assert_folder(&cluster, "app/", "value", &[]).await;
 }
 
 fn save(cluster: &Cluster, name: &str, content: impl AsRef<[u8]>) {

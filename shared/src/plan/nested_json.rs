@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::Deserializer as _;
-use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
@@ -14,9 +14,14 @@ use super::transactions::quoted;
 
 /// Deepest nesting. Each level parses its content again.
 const LEVELS: usize = 64;
+/// Most names of an object and the objects around it. They are kept to find repeated ones.
+const MAX_OPEN_NAMES: usize = 2_000_000;
 
-/// The names and values of an object's members, in their order. A list's items have empty names.
+/// The names and values of an object's members, in their order.
 pub type JsonChildren<'a> = Vec<(String, JsonSlice<'a>)>;
+
+/// Takes a member of an object, or an item of a list with an empty name.
+type ChildSink<'s, 'a> = &'s mut dyn FnMut(String, JsonSlice<'a>) -> Result<(), String>;
 
 /// One valid JSON value within a file. Each error is a message that starts with a line number.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +29,8 @@ pub struct JsonSlice<'a> {
     file: &'a str,
     text: &'a str,
     level: usize,
+    /// Number of earlier names in the objects around this value.
+    open_names: usize,
 }
 
 impl<'a> JsonSlice<'a> {
@@ -48,6 +55,7 @@ impl<'a> JsonSlice<'a> {
             file,
             text,
             level: 0,
+            open_names: 0,
         })
     }
 
@@ -81,20 +89,33 @@ impl<'a> JsonSlice<'a> {
     ///
     /// # Errors
     ///
-    /// If the value is not an object, is nested too deeply, or repeats a name.
+    /// If the value is not an object, is too large or too deep, or repeats a name.
     pub fn members(self) -> Result<JsonChildren<'a>, String> {
+        let mut members = Vec::new();
+        self.for_each_member(&mut |name, json| {
+            members.push((name, json));
+            Ok(())
+        })?;
+        Ok(members)
+    }
+
+    fn for_each_member(self, take: ChildSink<'_, 'a>) -> Result<(), String> {
         if !self.text.starts_with('{') {
             return Err(self.at("expected a JSON object"));
         }
-        let (members, mut names) = (self.children()?, BTreeSet::new());
-        for (name, json) in &members {
+        let mut names = BTreeSet::new();
+        self.for_each_child(&mut |name, mut json| {
             if !names.insert(name.clone()) {
                 return Err(json.at(&format!(
                     "the name `{name:.100}` is given twice; remove one"
                 )));
             }
-        }
-        Ok(members)
+            json.open_names += names.len();
+            if json.open_names > MAX_OPEN_NAMES {
+                return Err(json.at("an object is above the limit of 2,000,000 names"));
+            }
+            take(name, json)
+        })
     }
 
     /// Calls `add` for each value below an object, with its name in `folder` and its bytes as a
@@ -108,32 +129,41 @@ impl<'a> JsonSlice<'a> {
         folder: &str,
         add: &mut impl FnMut(String, Option<String>, Self) -> Result<(), String>,
     ) -> Result<(), String> {
-        for (name, json) in self.members()? {
+        self.for_each_member(&mut |name, json| {
             if name.is_empty() {
                 return Err(json.at("a name is empty"));
             }
             let name = format!("{folder}{name}");
             let value = match json.text.as_bytes() {
-                [b'{', ..] => {
-                    json.for_each_key(&(name + "/"), add)?;
-                    continue;
-                }
+                [b'{', ..] => return json.for_each_key(&(name + "/"), add),
                 b"null" => None,
                 [b'"', ..] => Some(json.string()?),
-                _ => Some(json.compact()?),
+                _ => {
+                    let mut compact = String::with_capacity(json.text.len());
+                    json.write_compact(&mut compact)?;
+                    Some(compact)
+                }
             };
-            add(name, value, json).map_err(|reason| json.at(&reason))?;
-        }
-        Ok(())
+            add(name, value, json).map_err(|reason| json.at(&reason))
+        })
     }
 
-    fn children(self) -> Result<JsonChildren<'a>, String> {
+    fn for_each_child(self, take: ChildSink<'_, 'a>) -> Result<(), String> {
         if self.level > LEVELS {
             return Err(self.at(&format!("the nesting is deeper than {LEVELS} levels")));
         }
+        let mut visitor = ChildVisitor {
+            parent: self,
+            take,
+            refusal: None,
+        };
         Deserializer::from_slice(self.text.as_bytes())
-            .deserialize_any(ChildVisitor(self))
-            .map_err(|error| self.at(&without_position(&error)))
+            .deserialize_any(&mut visitor)
+            .map_err(|error| {
+                visitor
+                    .refusal
+                    .unwrap_or_else(|| self.at(&without_position(&error)))
+            })
     }
 
     fn child(self, json: &'a RawValue) -> Self {
@@ -145,23 +175,30 @@ impl<'a> JsonSlice<'a> {
     }
 
     /// Writes a value without spaces, and with one spelling of each string.
-    fn compact(self) -> Result<String, String> {
-        let (open, children, close) = match self.text.as_bytes() {
-            [b'{', ..] => ('{', self.members()?, '}'),
-            [b'[', ..] => ('[', self.children()?, ']'),
-            [b'"', ..] => return Ok(quoted(&self.string()?)),
-            _ => return Ok(self.text.to_owned()),
-        };
-        let mut parts = Vec::new();
-        for (name, child) in children {
-            let name = if open == '{' {
-                quoted(&name) + ":"
-            } else {
-                name
-            };
-            parts.push(name + &child.compact()?);
+    fn write_compact(self, compact: &mut String) -> Result<(), String> {
+        let mut separator = None;
+        match self.text.as_bytes() {
+            [b'{', ..] => {
+                compact.push('{');
+                self.for_each_member(&mut |name, json| {
+                    compact.extend(separator.replace(','));
+                    compact.push_str(&(quoted(&name) + ":"));
+                    json.write_compact(compact)
+                })?;
+                compact.push('}');
+            }
+            [b'[', ..] => {
+                compact.push('[');
+                self.for_each_child(&mut |_, json| {
+                    compact.extend(separator.replace(','));
+                    json.write_compact(compact)
+                })?;
+                compact.push(']');
+            }
+            [b'"', ..] => compact.push_str(&quoted(&self.string()?)),
+            _ => compact.push_str(self.text),
         }
-        Ok(format!("{open}{}{close}", parts.join(",")))
+        Ok(())
     }
 }
 
@@ -191,29 +228,34 @@ fn without_position(error: &serde_json::Error) -> String {
     message
 }
 
-/// Keeps the order of members, and repeated names, which a map would hide.
-struct ChildVisitor<'a>(JsonSlice<'a>);
+/// Passes on each child at once, so that a long list takes no memory. A map would hide repeated names.
+struct ChildVisitor<'s, 'a> {
+    parent: JsonSlice<'a>,
+    take: ChildSink<'s, 'a>,
+    /// The error of `take`, which has its line already.
+    refusal: Option<String>,
+}
 
-impl<'de> Visitor<'de> for ChildVisitor<'de> {
-    type Value = JsonChildren<'de>;
+impl<'de> Visitor<'de> for &mut ChildVisitor<'_, 'de> {
+    type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object or a list")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Self::Value, A::Error> {
-        let mut all = Vec::new();
         while let Some((name, json)) = members.next_entry::<String, &RawValue>()? {
-            all.push((name, self.0.child(json)));
+            (self.take)(name, self.parent.child(json))
+                .map_err(|reason| A::Error::custom(self.refusal.insert(reason)))?;
         }
-        Ok(all)
+        Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self::Value, A::Error> {
-        let mut all = Vec::new();
         while let Some(json) = items.next_element::<&RawValue>()? {
-            all.push((String::new(), self.0.child(json)));
+            (self.take)(String::new(), self.parent.child(json))
+                .map_err(|reason| A::Error::custom(self.refusal.insert(reason)))?;
         }
-        Ok(all)
+        Ok(())
     }
 }

@@ -13,13 +13,18 @@ fn link(cluster: &Cluster, name: &str, target: &str) {
 }
 
 #[tokio::test]
-async fn files_are_stored_byte_for_byte_without_git() {
+async fn files_are_stored_byte_for_byte_without_git_and_system_files() {
     let cluster = Cluster::single().await;
     for name in [
         "d/text/.hidden",
         "d/text/sub/a b",
         "d/text/.git/config",
         "d/text/sub/.git",
+        "d/text/.DS_Store",
+        "d/text/sub/._a b",
+        "d/text/sub/Thumbs.db",
+        "d/text/Desktop.ini",
+        "d/text/__MACOSX/a",
     ] {
         save(&cluster, name, "\u{feff}a\r\n");
     }

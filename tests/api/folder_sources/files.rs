@@ -31,7 +31,7 @@ city = "Zürich"
 version = 1.10
 [db.empty]
 "#;
-const NESTED_KEYS: [(&str, &str); 8] = [
+pub(super) const NESTED_KEYS: [(&str, &str); 8] = [
     ("big", "123456789012345678901234567890"),
     ("day", "2026-01-31"),
     ("db/city", "Zürich"),
@@ -54,12 +54,23 @@ TEXT="one
 \"two\"\n"
 "#;
 
-async fn assert_every_form(name: &str, clean: &str, expected: &[(&str, &str)], warning: &str) {
+pub(super) async fn assert_every_form(
+    name: &str,
+    clean: &str,
+    expected: &[(&str, &str)],
+    warning: &str,
+) {
     let cluster = Cluster::single().await;
     save(&cluster, name, clean);
     let applied = conclave(&cluster, &format!("apply {name} app"), 0).await;
     assert!(applied.stderr.contains(warning), "{applied:?}");
     assert_folder(&cluster, "app/", "value", expected).await;
+    // Its content does not tell such a file from a `.env` file.
+    let format_flag = if name.ends_with(".properties") {
+        " --format properties"
+    } else {
+        ""
+    };
     for text in [
         clean.trim_end().to_owned(),
         format!("\u{feff}{}", clean.replace('\n', "\r\n")),
@@ -68,9 +79,9 @@ async fn assert_every_form(name: &str, clean: &str, expected: &[(&str, &str)], w
         let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         for bytes in [little, big, text.into_bytes()] {
             // The second name says nothing about the format, like that of a pipe.
-            for name in [name, "63"] {
+            for (name, flag) in [(name, ""), ("63", format_flag)] {
                 save(&cluster, name, &bytes);
-                conclave(&cluster, &format!("diff app --source {name}"), 0).await;
+                conclave(&cluster, &format!("diff app --source {name}{flag}"), 0).await;
             }
         }
     }
@@ -79,6 +90,13 @@ async fn assert_every_form(name: &str, clean: &str, expected: &[(&str, &str)], w
 #[tokio::test]
 async fn json_is_read_however_it_was_saved() {
     assert_every_form("app.json", JSON, &NESTED_KEYS, "line 2: `db/none` is null").await;
+}
+
+#[tokio::test]
+async fn json_may_have_comments_and_trailing_commas() {
+    let text = "// Ä \"note\n{/* one\ntwo */ \"url\": \"a://b/*c*/,}\", \"none\": null,\n\"list\": [1.10, /**/ 2, // last\n],} // end\n";
+    let expected = [("url", "a://b/*c*/,}"), ("list", "[1.10,2]")];
+    assert_every_form("app.jsonc", text, &expected, "line 3: `none` is null").await;
 }
 
 #[tokio::test]
@@ -123,7 +141,9 @@ async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
         ("a.json", b"{\"a\":{\"b\":1},\n\"a/b\":2}", "twice"),
         ("a.json", b"{\"a\":1,\n\"\":2}", "empty"),
         ("a.json", b"{\"a\":1,\n\"b\":", "cut off"),
-        ("a.json", b"{\"a\":1,\n// note\n\"b\":2}", "comments"),
+        ("a.json", b"{\"a\":1,\n# note\n\"b\":2}", "comments"),
+        ("a.json", b"{\"a\":1}\n/* open", "comments"),
+        ("a.json", b"/* one\ntwo */ {\"a\":[,]}", "not valid JSON"),
         ("a.json", b"{\"a\":1}\n{\"b\":2}", "not valid JSON"),
         ("a.json", b"\nnull", "expected a JSON object"),
         ("a.json", deep.as_bytes(), "deeper"),
@@ -136,17 +156,14 @@ async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
         (".env", b"A=1\nB=Z\xfcrich", "UTF-8"),
         (".env", large.as_bytes(), "1 MiB"),
         ("piped", b"a = 1\nb = two words", "TOML"),
-        ("piped", b"# note\ndb:\n  host: a", "YAML"),
+        ("piped", b"\n404: Not Found", "--format yaml"),
+        ("a.conf", b"[a]\nb = slip\nc = \"d\"", "--format"),
         ("nginx.conf", b"\nevents {}", "directory"),
     ] {
         save(&cluster, name, content);
         let exit = conclave(&cluster, &format!("apply {name} app --prune"), 65).await;
         exit.assert_refused(&[name, "line 2", cause]);
     }
-    save(&cluster, "a.yml", "a: 1");
-    conclave(&cluster, "apply a.yml app", 65)
-        .await
-        .assert_refused(&["YAML"]);
     conclave(&cluster, "apply absent app", 66).await;
     assert_folder(&cluster, "app/", "value", &[("old", "1")]).await;
 }

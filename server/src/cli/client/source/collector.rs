@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use conclave_shared::limits;
 
-use super::{SourceKeys, SourceValue};
+use super::{SourceKeys, SourceValue, memory};
 use crate::cli::client::{import, key_name};
 
 /// Largest source file, and most bytes of all names and values. A plan is made in memory.
 pub(super) const SOURCE_BYTES: usize = 512 << 20;
 /// Most keys of a source, and most entries of a directory.
 pub(super) const SOURCE_KEYS: usize = 1_000_000;
+/// The free memory is checked each time that the names and values have grown by this much.
+const MEMORY_STEP_BYTES: usize = 8 << 20;
 /// Further warnings are only counted.
 const SHOWN_WARNINGS: usize = 10;
 
@@ -18,7 +20,7 @@ pub(super) fn too_large() -> String {
     "a source may have 512 MiB and 1,000,000 keys; split it by folder".to_owned()
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct KeyCollector<'a> {
     folder: &'a str,
     source_folder: Option<String>,
@@ -49,6 +51,34 @@ impl<'a> KeyCollector<'a> {
             .map_or(Ok(()), |rest| self.insert(rest, value))
     }
 
+    /// Takes back [`Self::add`]. Returns false if there is no such key.
+    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+        let source_folder = self.source_folder.as_deref().unwrap_or_default();
+        let rest = name.strip_prefix(source_folder.as_bytes());
+        let key = rest.map(|rest| [self.folder.as_bytes(), rest].concat());
+        let Some((key, value)) = key.and_then(|key| self.keys.remove_entry(&key)) else {
+            return false;
+        };
+        self.bytes -= key.len() + value.bytes.len();
+        self.doubled_names -=
+            usize::from(self.takes_all() && name.starts_with(self.folder.as_bytes()));
+        true
+    }
+
+    /// Returns false if only one folder of the source counts, also for the limits.
+    pub(super) const fn takes_all(&self) -> bool {
+        self.source_folder.is_none()
+    }
+
+    /// Names a key that only one side has, or that has two values.
+    pub(super) fn first_difference(&self, other: &Self) -> Option<String> {
+        let mut names = self.keys.keys().chain(other.keys.keys());
+        let differs = |key: &&Vec<u8>| {
+            self.keys.get(*key).map(|it| &it.bytes) != other.keys.get(*key).map(|it| &it.bytes)
+        };
+        names.find(differs).map(|key| key_name::shown(key))
+    }
+
     /// Adds a key that has its whole name. An export does not record which folder was exported, so
     /// only the user can say what a key outside the target means.
     pub(super) fn add_exported(&mut self, key: &[u8], value: SourceValue) -> Result<(), String> {
@@ -67,7 +97,11 @@ impl<'a> KeyCollector<'a> {
 
     fn insert(&mut self, name: &[u8], value: SourceValue) -> Result<(), String> {
         let key = [self.folder.as_bytes(), name].concat();
+        let steps = self.bytes / MEMORY_STEP_BYTES;
         self.bytes += key.len() + value.bytes.len();
+        if self.bytes / MEMORY_STEP_BYTES > steps {
+            memory::check_room(8 * MEMORY_STEP_BYTES)?;
+        }
         let problem = if key.is_empty() {
             "has an empty name"
         } else if key.len() > limits::LONG_KEY_BYTES {
@@ -97,6 +131,11 @@ impl<'a> KeyCollector<'a> {
         } else {
             self.further_warnings += 1;
         }
+    }
+
+    /// Adds a warning about the whole source, which is always shown.
+    pub(super) fn warn_first(&mut self, warning: String) {
+        self.warnings.insert(0, warning);
     }
 
     /// Returns the keys and the warnings.

@@ -13,6 +13,27 @@ use super::{SourceValue, invalid};
 use crate::cli::tool::{Status, ToolError};
 
 const GIT: &str = ".git";
+/// What operating systems and file managers add to a directory. Windows varies the case.
+const SYSTEM_NAMES: [&str; 18] = [
+    ".DS_Store",
+    ".AppleDouble",
+    ".DocumentRevisions-V100",
+    ".fseventsd",
+    ".localized",
+    ".Spotlight-V100",
+    ".TemporaryItems",
+    ".Trashes",
+    "__MACOSX",
+    "Icon\r",
+    "Thumbs.db",
+    "ehthumbs.db",
+    "desktop.ini",
+    "$RECYCLE.BIN",
+    "System Volume Information",
+    ".directory",
+    "@eaDir",
+    "lost+found",
+];
 /// In a Kubernetes volume, the visible names lead through this link into a directory `..DATE`.
 const VOLUME_LINK: &str = "..data";
 
@@ -65,6 +86,10 @@ pub(super) fn read(path: &Path, keys: &mut KeyCollector<'_>) -> Result<(), ToolE
 fn is_left_out(entry: &DirEntry) -> bool {
     let name = entry.file_name();
     name == GIT
+        || SYSTEM_NAMES.iter().any(|it| name.eq_ignore_ascii_case(it))
+        // The attributes of a file from macOS or Windows, on a file system that has none.
+        || name.as_bytes().starts_with(b"._")
+        || name.as_bytes().ends_with(b":Zone.Identifier")
         || (name.as_bytes().starts_with(b"..")
             && entry.path().with_file_name(VOLUME_LINK).is_symlink())
 }

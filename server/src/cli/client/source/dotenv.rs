@@ -2,10 +2,14 @@
 
 use adotenv::{DiagnosticCode, Severity};
 
-use super::SourceValue;
 use super::collector::KeyCollector;
+use super::{SourceValue, memory};
+
+/// An estimate of the memory that the parser and the keys take for a line.
+const LINE_MEMORY_BYTES: usize = 600;
 
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    memory::check_room(text.lines().count() * LINE_MEMORY_BYTES + 2 * text.len())?;
     let (document, diagnostics) = adotenv::parse(text);
     for diagnostic in diagnostics {
         let line = diagnostic.line();
@@ -43,6 +47,11 @@ fn foreign_syntax(written: &str) -> Option<&'static str> {
         Some("quotation marks")
     } else if !written.starts_with('"') && written.contains('\u{a0}') {
         Some("no-break space (U+00A0)")
+    } else if !written.starts_with('"')
+        && (written.ends_with(" \\")
+            || [r"\:", r"\=", r"\u0"].iter().any(|it| written.contains(it)))
+    {
+        Some("backslash, which --format properties would read as an escape")
     } else {
         let unescaped = written.replace("\\$", "");
         let has_reference = unescaped

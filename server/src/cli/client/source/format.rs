@@ -4,16 +4,36 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::ValueEnum;
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::ini_overlap::{self, ENV, INI, NamedReader, TOML};
 use crate::cli::client::import;
 
-const NO_YAML: &str = "YAML is not supported; convert it to JSON, such as with `yq -o json`";
+/// Endings that say more than any other part of a file's name.
+const ENDINGS: [&str; 9] = [
+    "json",
+    "jsonc",
+    "jsonl",
+    "ndjson",
+    "toml",
+    "yaml",
+    "yml",
+    "properties",
+    "env",
+];
+/// Endings that count anywhere in a name, as in `.env.prod` or `app.ini.example`.
+const INNER_ENDINGS: [&str; 3] = ["env", "properties", "ini"];
 
-#[derive(Debug, Clone, Copy, ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum SourceFormat {
+    #[value(alias = "jsonc")]
     Json,
+    #[value(alias = "yml")]
+    Yaml,
     Toml,
+    Ini,
+    Properties,
     Env,
     // Any of the following three.
     Export,
@@ -22,28 +42,87 @@ pub(super) enum SourceFormat {
     Consul,
 }
 
-impl SourceFormat {
-    pub(super) fn recognise(path: &Path, text: &str) -> Result<Self, String> {
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .to_lowercase();
-        match name.rsplit_once('.').unwrap_or_default().1 {
-            "json" => Self::of_json(text),
-            "jsonl" | "ndjson" => Ok(Self::Export),
-            "toml" => Ok(Self::Toml),
-            "yaml" | "yml" => Err(NO_YAML.to_owned()),
-            _ if name.split('.').skip(1).any(|part| part == "env") => Ok(Self::Env),
-            _ => Self::of_first_line(text),
-        }
+/// Returns the part of a file's name that states its format, in lower case.
+pub(super) fn ending(path: &Path) -> String {
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let last = name.rsplit_once('.').unwrap_or_default().1;
+    let inner = INNER_ENDINGS
+        .into_iter()
+        .find(|it| name.split('.').skip(1).any(|part| part == *it));
+    match inner {
+        Some("env") if last == "ini" => "env.ini",
+        Some(inner) if !ENDINGS.contains(&last) => inner,
+        _ => last,
+    }
+    .to_owned()
+}
+
+/// How a file is read.
+pub(super) enum Reading {
+    Named(SourceFormat),
+    Guessed(SourceFormat),
+    Either([NamedReader; 2]),
+    JsonOrExport,
+}
+
+impl Reading {
+    pub(super) fn recognise(ending: &str, text: &str) -> Result<Self, String> {
+        Ok(match ending {
+            "json" | "jsonc" => Self::JsonOrExport,
+            "jsonl" | "ndjson" => Self::Named(SourceFormat::Export),
+            "toml" => Self::Named(SourceFormat::Toml),
+            "yaml" | "yml" => Self::Named(SourceFormat::Yaml),
+            "properties" => Self::Named(SourceFormat::Properties),
+            "env" => Self::Named(SourceFormat::Env),
+            "env.ini" => Self::Either([ENV, INI]),
+            "ini" | "cnf" | "cfg" => Self::of_ini_name(ending, text),
+            _ => match SourceFormat::of_first_line(text)? {
+                SourceFormat::Json => Self::JsonOrExport,
+                format => Self::Guessed(format),
+            },
+        })
     }
 
+    fn of_ini_name(ending: &str, text: &str) -> Self {
+        // Programs use `.cfg` for any format.
+        let is_vague = ending == "cfg";
+        let other = match SourceFormat::of_first_line(text) {
+            Ok(SourceFormat::Json) => return Self::JsonOrExport,
+            Ok(SourceFormat::Yaml) if is_vague => return Self::Guessed(SourceFormat::Yaml),
+            Ok(SourceFormat::Toml) => TOML,
+            Ok(SourceFormat::Env) => ENV,
+            _ => return Self::Named(SourceFormat::Ini),
+        };
+        if is_vague || ini_overlap::has_other_syntax(text) {
+            Self::Either([other, INI])
+        } else {
+            Self::Either([INI, other])
+        }
+    }
+}
+
+/// The name of an export's field. All other names are empty, so a huge object takes no memory.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "String")]
+struct FieldName(String);
+
+impl From<String> for FieldName {
+    fn from(name: String) -> Self {
+        let is_known = import::FIELDS.contains(&&*name) || import::ETCD_FIELDS.contains(&&*name);
+        Self(if is_known { name } else { String::new() })
+    }
+}
+
+impl SourceFormat {
     fn of_first_line(text: &str) -> Result<Self, String> {
-        let mut lines = (1..).zip(text.lines().map(str::trim));
-        let Some((number, line)) =
-            lines.find(|(_, line)| !line.is_empty() && !line.starts_with('#'))
-        else {
+        let mut lines = (1..)
+            .zip(text.lines().map(str::trim))
+            .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let Some((number, line)) = lines.next() else {
             return Ok(Self::Env);
         };
         let is_json_list = line
@@ -51,32 +130,43 @@ impl SourceFormat {
             .is_some_and(|rest| matches!(rest.trim_start().chars().next(), None | Some('{' | ']')));
         let (name, rest) = line.split_at(line.find(['=', ':']).unwrap_or(line.len()));
         let is_spaced = name.ends_with([' ', '\t']) && !name.starts_with("export ");
-        if line.starts_with('{') || is_json_list {
-            Self::of_json(text)
+        let starts_with_any = |starts: &[&str]| starts.iter().any(|it| line.starts_with(it));
+        if starts_with_any(&["{", "//", "/*"]) || is_json_list {
+            Ok(Self::Json)
+        } else if line.starts_with(';')
+            || (line.starts_with('[') && ini_overlap::has_only_bare_text(text))
+        {
+            Ok(Self::Ini)
         } else if line.starts_with('[') || (rest.starts_with('=') && is_spaced) {
             Ok(Self::Toml)
         } else if rest.starts_with('=') {
             Ok(Self::Env)
-        } else if line == "---" || line.starts_with("- ") || rest == ":" || rest.starts_with(": ") {
-            Err(format!("line {number}: {NO_YAML}"))
+        } else if starts_with_any(&["---", "%YAML", "- "]) || rest == ":" || rest.starts_with(": ")
+        {
+            // A failed download leaves a line such as `404: Not Found`, which must not prune a folder.
+            lines.next().map(|_| Self::Yaml).ok_or_else(|| format!("line {number}: this single line may be YAML or an error message; add --format yaml if it is YAML"))
         } else {
             Err(format!(
-                "line {number}: this is not an export, JSON, TOML or a .env file; to store files as they are, name their directory"
+                "line {number}: the format is not recognised; add --format, or to store files as they are, name their directory"
             ))
         }
     }
 
     /// Tells an export from a nested object.
-    fn of_json(text: &str) -> Result<Self, String> {
+    pub(super) fn of_json(text: &str) -> Result<Self, String> {
         if text.trim_start().starts_with('[') {
             return Ok(Self::Export);
         }
         let mut objects =
-            serde_json::Deserializer::from_str(text).into_iter::<BTreeMap<String, &RawValue>>();
+            serde_json::Deserializer::from_str(text).into_iter::<BTreeMap<FieldName, &RawValue>>();
         let Some(Ok(first)) = objects.next() else {
             // The reader reports the error.
             return Ok(Self::Json);
         };
+        let first: BTreeMap<_, _> = first
+            .into_iter()
+            .map(|(name, json)| (name.0, json))
+            .collect();
         let has_any = |names: &[&str]| names.iter().any(|name| first.contains_key(*name));
         let has_only = |names: &[&str]| first.keys().all(|name| names.contains(&name.as_str()));
         let has_etcd_header = first

@@ -1,4 +1,4 @@
-//! The sources of `apply` and `diff --source`: a directory, an export, JSON, TOML or a `.env` file.
+//! The sources of `apply` and `diff --source`: a directory, an export or a file of settings.
 //!
 //! A source is read and checked as a whole before the cluster is changed.
 
@@ -6,17 +6,26 @@ mod collector;
 mod directory;
 mod dotenv;
 mod format;
+mod ini;
+mod ini_overlap;
+mod json;
+mod memory;
 mod nested_toml;
+mod properties;
+mod yaml;
+mod yaml_tree;
 
 use std::collections::BTreeMap;
-use std::io::Read as _;
+use std::io::{ErrorKind, Read as _};
 use std::path::Path;
 
 use clap::Args;
-use conclave_shared::plan::{JsonSlice, KeySet, PlanValue, is_reserved};
+use conclave_shared::plan::{KeySet, PlanValue, is_reserved};
+use encoding_rs::Encoding;
+use encoding_rs::mem::decode_latin1;
 
 use self::collector::{KeyCollector, SOURCE_BYTES};
-use self::format::SourceFormat;
+use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
 use super::import::{self, ExportFormat};
 use super::keys::open_input;
@@ -34,7 +43,7 @@ pub(super) struct SourceFlags {
     source_folder: Option<String>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct SourceValue {
     bytes: Vec<u8>,
     /// Only an export of Conclave has types.
@@ -109,9 +118,11 @@ pub(super) fn read(
         let read = open_input(path)?
             .take(SOURCE_BYTES as u64 + 1)
             .read_to_end(&mut bytes);
-        read.map_err(|error| ToolError::reading(path, &error))?;
-        read_file(path, &bytes, flags.format, &mut keys)
-            .map_err(|reason| invalid(path, &reason))?;
+        read.map_err(|error| match error.kind() {
+            ErrorKind::OutOfMemory => invalid(path, memory::NO_MEMORY),
+            _ => ToolError::reading(path, &error),
+        })?;
+        read_file(path, bytes, flags.format, &mut keys).map_err(|reason| invalid(path, &reason))?;
     } else if flags.format.is_some() {
         return Err(ToolError::new(
             Status::Usage,
@@ -129,19 +140,58 @@ pub(super) fn read(
 
 fn read_file(
     path: &Path,
-    bytes: &[u8],
+    bytes: Vec<u8>,
     format: Option<SourceFormat>,
     keys: &mut KeyCollector<'_>,
 ) -> Result<(), String> {
     if bytes.len() > SOURCE_BYTES {
         return Err(collector::too_large());
     }
-    let text = &decode(bytes)?;
+    // For the decoded text, and for a reader's copy of one huge value.
+    memory::check_room(2 * bytes.len())?;
+    let ending = format::ending(path);
+    let is_properties = format.map_or(ending == "properties", |it| it == SourceFormat::Properties);
+    let text = &match decode(&bytes) {
+        // Java's resource bundles fall back to ISO 8859-1 too.
+        Err(_) if is_properties && !bytes.contains(&0) && Encoding::for_bom(&bytes).is_none() => {
+            keys.warn(|| "this is not UTF-8, and is read as ISO 8859-1".to_owned());
+            decode(decode_latin1(&bytes).as_bytes())?
+        }
+        decoded => decoded?,
+    };
+    drop(bytes);
     if text.trim().is_empty() {
         return Ok(());
     }
-    match format.map_or_else(|| SourceFormat::recognise(path, text), Ok)? {
-        SourceFormat::Json => read_json(text, keys),
+    match format.map_or_else(
+        || Reading::recognise(&ending, text),
+        |it| Ok(Reading::Named(it)),
+    )? {
+        Reading::Named(format) => read_as(format, text, keys),
+        Reading::Guessed(format) => read_as(format, text, keys).map_err(|reason| {
+            if reason.contains(": not ") {
+                reason + "; if the format is another, such as ini or properties, add --format"
+            } else {
+                reason
+            }
+        }),
+        Reading::Either(readers) => ini_overlap::read(text, readers, keys),
+        Reading::JsonOrExport => {
+            let text = &json::without_comments(text)?;
+            match SourceFormat::of_json(text)? {
+                SourceFormat::Json => json::read(text, keys),
+                export => read_as(export, text, keys),
+            }
+        }
+    }
+}
+
+fn read_as(format: SourceFormat, text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    match format {
+        SourceFormat::Json => json::read(&json::without_comments(text)?, keys),
+        SourceFormat::Yaml => yaml::read(text, keys),
+        SourceFormat::Ini => ini::read(text, keys),
+        SourceFormat::Properties => properties::read(text, keys),
         SourceFormat::Toml => nested_toml::read(text, keys),
         SourceFormat::Env => dotenv::read(text, keys),
         SourceFormat::Export => read_export(text, None, keys),
@@ -163,19 +213,6 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
         None if text.contains('\n') => Ok(text.replace("\r\n", "\n")),
         None => Ok(text.replace('\r', "\n")),
     }
-}
-
-fn read_json(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
-    JsonSlice::parse(text)?.for_each_key("", &mut |name, value, json| match value {
-        Some(list) if json.text().starts_with('[') => {
-            keys.add(name.as_bytes(), SourceValue::list(list))
-        }
-        Some(value) => keys.add(name.as_bytes(), SourceValue::plain(value)),
-        None => {
-            keys.warn(|| json.at(&format!("`{name}` is null, and makes no key")));
-            Ok(())
-        }
-    })
 }
 
 fn read_export(
@@ -206,6 +243,10 @@ fn at_offset(text: &str, offset: usize, message: &str) -> String {
         .take(offset)
         .filter(|byte| *byte == b'\n')
         .count();
+    at_line(line, message)
+}
+
+fn at_line(line: usize, message: &str) -> String {
     format!("line {line}: {message}")
 }
 

@@ -1,13 +1,23 @@
 //! A TOML file as a source: tables are folders, and other values are keys.
 
+use conclave_shared::limits;
 use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 use super::collector::KeyCollector;
-use super::{SourceValue, at_offset};
+use super::{SourceValue, at_offset, memory};
+
+// Estimates of the parser's memory for a byte of the file, a token, a value and a table.
+const BYTE_MEMORY_BYTES: usize = 7;
+const TOKEN_MEMORY_BYTES: usize = 72;
+const VALUE_MEMORY_BYTES: usize = 200;
+const TABLE_MEMORY_BYTES: usize = 1_300;
 
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    check_size(text, keys)?;
     let root = DeTable::parse(text).map_err(|error| {
         let reason = format!("not valid TOML: {}", error.message());
         match error.span() {
@@ -16,6 +26,39 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
         }
     })?;
     add_table(text, root.get_ref(), "", keys)
+}
+
+/// The parser builds the whole tree first, which can take a hundred times the file's size.
+fn check_size(text: &str, keys: &KeyCollector<'_>) -> Result<(), String> {
+    let mut memory_bytes = text.len() * BYTE_MEMORY_BYTES;
+    let (mut open_lists, mut commas, mut dots) = (0_usize, 0, 0);
+    for token in Source::new(text).lex() {
+        memory_bytes += TOKEN_MEMORY_BYTES;
+        match token.kind() {
+            TokenKind::LeftSquareBracket => open_lists += 1,
+            TokenKind::RightSquareBracket => {
+                open_lists = open_lists.saturating_sub(1);
+                memory_bytes += (1 + dots) * TABLE_MEMORY_BYTES;
+            }
+            TokenKind::LeftCurlyBracket => memory_bytes += TABLE_MEMORY_BYTES,
+            TokenKind::Dot => dots += 1,
+            TokenKind::Equals => memory_bytes += VALUE_MEMORY_BYTES + dots * TABLE_MEMORY_BYTES,
+            TokenKind::Comma => {
+                commas += 1;
+                dots = 0;
+                memory_bytes += VALUE_MEMORY_BYTES;
+            }
+            TokenKind::Newline => dots = 0,
+            _ => {}
+        }
+        if open_lists == 0 {
+            commas = 0;
+        } else if 2 * commas > limits::VALUE_BYTES && keys.takes_all() {
+            let reason = "a list is one value, and this one is above the limit of 1 MiB";
+            return Err(at_offset(text, token.span().start(), reason));
+        }
+    }
+    memory::check_room(memory_bytes)
 }
 
 fn add_table(

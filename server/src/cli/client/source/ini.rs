@@ -1,0 +1,107 @@
+//! An INI file as a source: sections are folders. The rules are those of Python's `configparser`,
+//! but quotes around a value are removed, and nothing is inherited or substituted.
+
+use configparser::ini::Ini;
+
+use super::collector::KeyCollector;
+use super::{SourceValue, at_line};
+
+const COMMENT_MARKS: [char; 2] = ['#', ';'];
+
+enum IniLine {
+    Section(String),
+    Entry(String, Option<String>),
+}
+
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    let mut parser = Ini::new_cs();
+    parser.set_inline_comment_symbols(Some(&[]));
+    let mut lines = (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim_start().starts_with(COMMENT_MARKS))
+        .peekable();
+    let mut folder = String::new();
+    while let Some((number, line)) = lines.find(|(_, line)| !line.trim().is_empty()) {
+        if line.starts_with("!include") {
+            keys.warn(|| at_line(number, "included files are not read"));
+            continue;
+        }
+        let (name, value) = match parse_line(&mut parser, line.trim()) {
+            Some(IniLine::Section(name)) => {
+                folder = name + "/";
+                continue;
+            }
+            Some(IniLine::Entry(name, Some(mut value))) => {
+                let continues = |next: &str| next.trim().is_empty() || indent(next) > indent(line);
+                while let Some((_, next)) = lines.next_if(|(_, next)| continues(next)) {
+                    value.extend(["\n", next.trim()]);
+                }
+                (name, value)
+            }
+            Some(IniLine::Entry(name, None)) if !folder.is_empty() && is_switch(&name) => {
+                keys.warn(|| format!("line {number}: `{name}` has no value, and becomes empty"));
+                (name, String::new())
+            }
+            _ => {
+                return Err(at_line(
+                    number,
+                    "not valid INI: expected [section] or name = value; to store files as they are, name their directory",
+                ));
+            }
+        };
+        let (name, written) = (format!("{folder}{name}"), value.trim_end());
+        let quoted = within_quotes(written);
+        if quoted.is_none() && has_comment(written) {
+            keys.warn(|| format!("line {number}: the value of `{name}` is stored with its `#` or `;`; give a comment its own line, or put the value in quotes"));
+        }
+        keys.add(
+            name.as_bytes(),
+            SourceValue::plain(quoted.unwrap_or(written)),
+        )
+        .map_err(|reason| at_line(number, &reason))?;
+    }
+    Ok(())
+}
+
+/// The library gets single lines. In a whole file, it would hide repeated names, and take a
+/// value's further line for a section if it starts with `[`.
+fn parse_line(parser: &mut Ini, mut line: &str) -> Option<IniLine> {
+    if line.starts_with('[') {
+        let mut splits = line
+            .match_indices(']')
+            .map(|(end, _)| line.split_at(end + 1));
+        line = splits.find(|(_, rest)| is_line_end(rest))?.0;
+    }
+    let (section, entries) = parser.read(line.to_owned()).ok()?.into_iter().next()?;
+    match entries.into_iter().next() {
+        Some((name, value)) => Some(IniLine::Entry(name, value)),
+        None if section.is_empty() || section.starts_with('[') => None,
+        None => Some(IniLine::Section(section)),
+    }
+}
+
+fn indent(line: &str) -> usize {
+    line.chars().take_while(|it| it.is_whitespace()).count()
+}
+
+/// Returns true for a name that may stand alone, such as `skip-networking` in `my.cnf`.
+fn is_switch(name: &str) -> bool {
+    name.chars()
+        .all(|it| it.is_alphanumeric() || "-_.".contains(it))
+}
+
+fn is_line_end(rest: &str) -> bool {
+    rest.is_empty() || (rest.trim_start().starts_with(COMMENT_MARKS) && !rest.contains('\n'))
+}
+
+pub(super) fn has_comment(value: &str) -> bool {
+    let mut words = value.split_whitespace().skip(1);
+    words.any(|word| word.starts_with(COMMENT_MARKS))
+}
+
+/// Returns the content of a value that is one quoted string. `"a";"b"` is not.
+fn within_quotes(value: &str) -> Option<&str> {
+    let quote = value.chars().next().filter(|it| matches!(it, '"' | '\''))?;
+    let (content, rest) = value[1..].split_once(quote)?;
+    (is_line_end(rest) && !rest.starts_with(COMMENT_MARKS)).then_some(content)
+}

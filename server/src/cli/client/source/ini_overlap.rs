@@ -1,0 +1,90 @@
+//! Chooses the rules for a file that may be INI as well as TOML or `.env`.
+//!
+//! Version 0.4.0 had no INI reader. Files that use the syntax of the other two must keep their keys.
+
+use super::collector::KeyCollector;
+use super::memory::NO_MEMORY;
+use super::{dotenv, ini, nested_toml};
+
+/// A format's name for `--format`, and its reader.
+pub(super) type NamedReader = (
+    &'static str,
+    fn(&str, &mut KeyCollector<'_>) -> Result<(), String>,
+);
+
+pub(super) const INI: NamedReader = ("ini", ini::read);
+pub(super) const TOML: NamedReader = ("toml", nested_toml::read);
+pub(super) const ENV: NamedReader = ("env", dotenv::read);
+
+/// Uses the first reader that accepts the file, and warns if the second gives other keys.
+/// If both refuse it, the error is that of the INI reader.
+pub(super) fn read(
+    text: &str,
+    [(first, read_first), (second, read_second)]: [NamedReader; 2],
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), String> {
+    let mut second_keys = keys.clone();
+    match read_first(text, keys) {
+        Ok(()) => {
+            if read_second(text, &mut second_keys).is_ok()
+                && let Some(key) = keys.first_difference(&second_keys)
+            {
+                keys.warn_first(format!("this is read as with --format {first}, but `{key}` would differ with --format {second}; add the one that is meant"));
+            }
+            Ok(())
+        }
+        // The keys must not depend on the free memory.
+        Err(reason) if reason.ends_with(NO_MEMORY) => Err(reason),
+        Err(reason) => {
+            *keys = second_keys;
+            read_second(text, keys).map_err(|other| if first == INI.0 { reason } else { other })
+        }
+    }
+}
+
+/// Returns true if a file has quotes, lists, `export` or comments after values, and no value that
+/// only INI keeps intact.
+pub(super) fn has_other_syntax(text: &str) -> bool {
+    let is_other = |(name, value): (&str, &str)| {
+        name.starts_with("export ")
+            || is_enclosed(name)
+            || is_enclosed(value)
+            || ini::has_comment(value)
+    };
+    assignments(text).any(is_other) && !assignments(text).any(|(_, value)| needs_ini(value))
+}
+
+/// Returns true if a file has text without quotes, and none with them. TOML with a slip has both.
+pub(super) fn has_only_bare_text(text: &str) -> bool {
+    let is_text = |value: &str| {
+        value.starts_with(|first: char| first.is_alphabetic() || first == '/')
+            && !["true", "false", "inf", "nan"]
+                .contains(&value.split([' ', '\t', '#']).next().unwrap_or(value))
+    };
+    assignments(text).any(|(_, value)| is_text(value))
+        && !assignments(text)
+            .any(|(name, value)| name.contains(['"', '\'', '#']) || is_enclosed(value))
+}
+
+fn assignments(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with(['#', ';', '[']))
+        .filter_map(|line| line.split_once('='))
+        .map(|(name, value)| (name, value.trim_start()))
+}
+
+fn is_enclosed(text: &str) -> bool {
+    text.starts_with(['"', '\'', '[', '{'])
+}
+
+/// Returns true for values such as `+4930123`, `2026_01` and `"C:\temp"`.
+fn needs_ini(value: &str) -> bool {
+    match value.as_bytes() {
+        [b'"', _, b':', b'\\', next, ..] => *next != b'\\',
+        [b'+', ..] => true,
+        digits => {
+            digits.contains(&b'_') && digits.iter().all(|it| matches!(it, b'0'..=b'9' | b'_'))
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! A YAML file as a source. It gives the keys of its JSON twin, and scalars stay as they are written.
+
+use conclave_shared::limits;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+
+use super::collector::KeyCollector;
+use super::yaml_tree::{self, YamlContent, YamlMember, YamlNode};
+use super::{SourceValue, at_line};
+
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+    let Some((line, root)) = yaml_tree::parse(text)? else {
+        return Ok(());
+    };
+    match &root.content {
+        YamlContent::Map(members) => add_map(members, "", keys),
+        YamlContent::Null(_) => Ok(()),
+        _ => Err(at_line(
+            line,
+            "expected a YAML mapping, such as `name: value`; to store files as they are, name their directory",
+        )),
+    }
+}
+
+fn add_map(
+    members: &[YamlMember<'_>],
+    folder: &str,
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), String> {
+    for member in members {
+        let line = member.line;
+        if member.name.is_empty() {
+            return Err(at_line(line, "a name is empty"));
+        }
+        let name = format!("{folder}{}", member.name);
+        if name.len() > limits::LONG_KEY_BYTES {
+            return Err(format!(
+                "line {line}: the name `{name:.100}…` is longer than 4,096 bytes"
+            ));
+        }
+        let value = match &member.value.content {
+            YamlContent::Map(inner) => {
+                add_map(inner, &(name + "/"), keys)?;
+                continue;
+            }
+            YamlContent::Null(_) => {
+                keys.warn(|| format!("line {line}: `{name}` is null, and makes no key"));
+                continue;
+            }
+            YamlContent::List(_) => {
+                let mut json = String::new();
+                write_json(&member.value, &mut json);
+                json.shrink_to_fit();
+                SourceValue::list(json)
+            }
+            YamlContent::Plain(text) | YamlContent::Text(text) => {
+                SourceValue::plain(text.as_bytes())
+            }
+        };
+        keys.add(name.as_bytes(), value)
+            .map_err(|reason| at_line(line, &reason))?;
+    }
+    Ok(())
+}
+
+fn write_json(node: &YamlNode<'_>, json: &mut String) {
+    let quoted = |text: &str| Value::from(text).to_string();
+    match &node.content {
+        YamlContent::Null(_) => json.push_str("null"),
+        YamlContent::Plain(text) if is_json_literal(text) => json.push_str(text),
+        YamlContent::Plain(text) | YamlContent::Text(text) => json.push_str(&quoted(text)),
+        YamlContent::List(items) => {
+            json.push('[');
+            for (index, item) in items.iter().enumerate() {
+                json.extend((index > 0).then_some(','));
+                write_json(item, json);
+            }
+            json.push(']');
+        }
+        YamlContent::Map(members) => {
+            json.push('{');
+            for (index, member) in members.iter().enumerate() {
+                json.extend((index > 0).then_some(','));
+                json.push_str(&(quoted(&member.name) + ":"));
+                write_json(&member.value, json);
+            }
+            json.push('}');
+        }
+    }
+}
+
+/// Returns true if JSON has a number or boolean with this spelling. `no` and `0755` become strings.
+fn is_json_literal(text: &str) -> bool {
+    text.starts_with(|first| matches!(first, '-' | '0'..='9' | 't' | 'f'))
+        && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}

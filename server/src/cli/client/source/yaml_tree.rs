@@ -1,0 +1,277 @@
+//! Builds the tree of one YAML document, with aliases and merge keys resolved.
+//!
+//! An alias shares its anchor's node, but counts as a copy. So the limits also bound any walk of the tree.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
+
+use conclave_shared::limits;
+use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
+
+use super::at_line;
+use super::collector::SOURCE_BYTES;
+
+/// Most names and values of a file, also within lists.
+const MAX_NODES: usize = 3_000_000;
+const MAX_LEVELS: usize = 64;
+const TOO_DEEP: &str = "the nesting is deeper than 64 levels";
+const SCALAR_TAGS: [&str; 7] = ["str", "merge", "int", "float", "bool", "null", "timestamp"];
+
+pub(super) struct YamlNode<'a> {
+    pub(super) content: YamlContent<'a>,
+    size: ExpandedSize,
+}
+
+pub(super) enum YamlContent<'a> {
+    /// Keeps its spelling, because it may be a name.
+    Null(Cow<'a, str>),
+    /// May be a number or a boolean.
+    Plain(Cow<'a, str>),
+    Text(Cow<'a, str>),
+    List(Box<[Rc<YamlNode<'a>>]>),
+    Map(Box<[YamlMember<'a>]>),
+}
+
+#[derive(Clone)]
+pub(super) struct YamlMember<'a> {
+    pub(super) line: usize,
+    pub(super) name: Rc<str>,
+    pub(super) value: Rc<YamlNode<'a>>,
+}
+
+/// A size with all aliases replaced by copies.
+struct ExpandedSize {
+    nodes: usize,
+    bytes: usize,
+    levels: usize,
+}
+
+/// A node with its line, or `None` at the end of a list, a mapping or the file.
+type NextNode<'a> = Result<Option<(usize, Rc<YamlNode<'a>>)>, String>;
+
+pub(super) fn parse(text: &str) -> NextNode<'_> {
+    // As in libyaml, which most other readers use.
+    let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
+    let mut builder = TreeBuilder {
+        parser: Parser::new_from_str_with_options(text, options),
+        anchors: HashMap::new(),
+        nodes: 0,
+        bytes: 0,
+    };
+    let root = builder.node(0)?;
+    // Finds a second document, or an error after the first.
+    builder.event()?;
+    Ok(root)
+}
+
+struct TreeBuilder<'a> {
+    parser: Parser<'a, StrInput<'a>>,
+    anchors: HashMap<usize, Rc<YamlNode<'a>>>,
+    nodes: usize,
+    bytes: usize,
+}
+
+impl<'a> TreeBuilder<'a> {
+    /// Returns the event that starts the next node, and its line.
+    fn event(&mut self) -> Result<Option<(usize, Event<'a>)>, String> {
+        for parsed in &mut self.parser {
+            let (event, span) = parsed.map_err(|error| {
+                at_line(
+                    error.marker().line(),
+                    &format!("not valid YAML: {}", error.info()),
+                )
+            })?;
+            let line = span.tag_start().unwrap_or(span.start).line();
+            match event {
+                Event::DocumentStart { .. } if self.nodes > 0 => {
+                    return Err(at_line(
+                        line,
+                        "a second YAML document starts here; give each document its own file",
+                    ));
+                }
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => break,
+                _ if event.is_node() => return Ok(Some((line, event))),
+                _ => {}
+            }
+        }
+        Ok(None)
+    }
+
+    fn node(&mut self, level: usize) -> NextNode<'a> {
+        let Some((line, event)) = self.event()? else {
+            return Ok(None);
+        };
+        if level > MAX_LEVELS {
+            return Err(at_line(line, TOO_DEEP));
+        }
+        let (anchor, nodes_before, bytes_before) = (event.anchor_id(), self.nodes, self.bytes);
+        let tag = tag_name(&event).map_err(|reason| at_line(line, &reason))?;
+        let content = match event {
+            Event::Alias { anchor_id, .. } => return self.alias(anchor_id, line, level),
+            Event::Scalar { value, style, .. } => {
+                self.bytes += value.len();
+                scalar(value, style, tag)
+            }
+            Event::SequenceStart { .. } => self.list(line, level)?,
+            _ => self.map(level)?,
+        };
+        self.count(1, 0, line)?;
+        let levels = match &content {
+            YamlContent::List(items) => items.iter().map(|it| it.size.levels + 1).max(),
+            YamlContent::Map(members) => members.iter().map(|it| it.value.size.levels + 1).max(),
+            _ => None,
+        };
+        let size = ExpandedSize {
+            nodes: self.nodes - nodes_before,
+            bytes: self.bytes - bytes_before,
+            levels: levels.unwrap_or(0),
+        };
+        let node = Rc::new(YamlNode { content, size });
+        if let Some(anchor) = anchor {
+            self.anchors.insert(anchor, Rc::clone(&node));
+        }
+        Ok(Some((line, node)))
+    }
+
+    fn alias(&mut self, anchor: usize, line: usize, level: usize) -> NextNode<'a> {
+        let Some(node) = self.anchors.get(&anchor).cloned() else {
+            return Err(at_line(line, "an alias stands inside its own anchor"));
+        };
+        if level + node.size.levels > MAX_LEVELS {
+            return Err(at_line(line, TOO_DEEP));
+        }
+        self.count(node.size.nodes, node.size.bytes, line)?;
+        Ok(Some((line, node)))
+    }
+
+    fn count(&mut self, nodes: usize, bytes: usize, line: usize) -> Result<(), String> {
+        self.nodes += nodes;
+        self.bytes += bytes;
+        if self.nodes > MAX_NODES || self.bytes > SOURCE_BYTES {
+            return Err(at_line(
+                line,
+                "the file is above the limit of 512 MiB or 3,000,000 names and values; each alias counts as a copy",
+            ));
+        }
+        Ok(())
+    }
+
+    fn list(&mut self, line: usize, level: usize) -> Result<YamlContent<'a>, String> {
+        let (mut items, mut least_json_bytes) = (Vec::new(), 0);
+        while let Some((_, item)) = self.node(level + 1)? {
+            least_json_bytes += item.size.bytes + item.size.nodes;
+            if least_json_bytes > limits::VALUE_BYTES {
+                return Err(at_line(
+                    line,
+                    "a list is one value, and this one is above the limit of 1 MiB; each alias counts as a copy",
+                ));
+            }
+            items.push(item);
+        }
+        Ok(YamlContent::List(items.into()))
+    }
+
+    fn map(&mut self, level: usize) -> Result<YamlContent<'a>, String> {
+        let (mut members, mut names, mut merge_key) = (Vec::new(), HashSet::new(), None);
+        while let Some((line, key)) = self.node(level + 1)?
+            && let Some((_, value)) = self.node(level + 1)?
+        {
+            let (YamlContent::Null(name) | YamlContent::Plain(name) | YamlContent::Text(name)) =
+                &key.content
+            else {
+                return Err(at_line(
+                    line,
+                    "a name must be text, not a list or a mapping; put a template's `{{ … }}` in quotes",
+                ));
+            };
+            let member = YamlMember {
+                line,
+                name: Rc::from(&**name),
+                value,
+            };
+            if !names.insert(Rc::clone(&member.name)) {
+                return Err(format!(
+                    "line {line}: the name `{name:.100}` is given twice; remove one"
+                ));
+            }
+            if name == "<<" && matches!(key.content, YamlContent::Plain(_)) {
+                merge_key = Some(member);
+            } else {
+                members.push(member);
+            }
+        }
+        if let Some(merge_key) = merge_key {
+            members = merge(&merge_key, members)?;
+        }
+        Ok(YamlContent::Map(members.into()))
+    }
+}
+
+/// Puts the merged members first. A mapping's own value wins, and then that of the earliest source.
+fn merge<'a>(
+    merge_key: &YamlMember<'a>,
+    own: Vec<YamlMember<'a>>,
+) -> Result<Vec<YamlMember<'a>>, String> {
+    let sources = match &merge_key.value.content {
+        YamlContent::List(items) => items,
+        _ => std::slice::from_ref(&merge_key.value),
+    };
+    let (mut all, mut positions) = (Vec::new(), HashMap::new());
+    for source in sources {
+        let YamlContent::Map(members) = &source.content else {
+            return Err(at_line(
+                merge_key.line,
+                "the merge key `<<` needs a mapping, or a list of mappings",
+            ));
+        };
+        for member in members {
+            if *positions.entry(&member.name).or_insert(all.len()) == all.len() {
+                all.push(member.clone());
+            }
+        }
+    }
+    for member in own {
+        match positions.get(&member.name).copied() {
+            Some(position) => all[position] = member,
+            None => all.push(member),
+        }
+    }
+    Ok(all)
+}
+
+/// Returns the name of a node's standard tag, such as `str` for `!!str`.
+fn tag_name(event: &Event<'_>) -> Result<Option<&'static str>, String> {
+    let known: &[&str] = match event {
+        Event::SequenceStart { .. } => &["seq"],
+        Event::MappingStart { .. } => &["map"],
+        _ => &SCALAR_TAGS,
+    };
+    let name_of = |tag: &Tag| {
+        let (written, name) = (
+            tag.original(),
+            tag.suffix_in_namespace("tag:yaml.org,2002:"),
+        );
+        let mut known = known.iter().copied();
+        known
+            .find(|it| written == "!" || name.as_deref() == Some(it))
+            .ok_or_else(|| format!("the tag `{written}` is not supported here; remove it, or put the value in quotes"))
+    };
+    event.tag().map(name_of).transpose()
+}
+
+fn scalar<'a>(text: Cow<'a, str>, style: ScalarStyle, tag: Option<&str>) -> YamlContent<'a> {
+    let (is_plain, text) = match style {
+        // The parser spells an omitted value as `~`.
+        ScalarStyle::Plain { implicit: true, .. } => (true, "".into()),
+        ScalarStyle::Plain { .. } => (true, text),
+        _ => (false, text),
+    };
+    match tag {
+        Some("null") => YamlContent::Null(text),
+        Some("str") => YamlContent::Text(text),
+        None if !is_plain => YamlContent::Text(text),
+        None if matches!(&*text, "" | "~" | "null" | "Null" | "NULL") => YamlContent::Null(text),
+        _ => YamlContent::Plain(text),
+    }
+}

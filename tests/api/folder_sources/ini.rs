@@ -1,0 +1,83 @@
+//! INI files, also those that are valid TOML or `.env` files.
+
+use conclave_tests::Cluster;
+
+use super::files::assert_every_form;
+use super::{assert_keys, assert_refusals};
+
+#[tokio::test]
+async fn ini_is_read_however_it_was_saved() {
+    let text = r#"; A comment
+top = 1
+[DEFAULT]
+City: Zürich = %(a)s
+[Db.main] ; See [DEFAULT]
+  password = abc #1
+  path = "C:\new" ; A comment
+  both = "a";"b"
+  skip-networking
+lines = one
+
+  # A comment
+  [two]
+empty =
+"#;
+    let expected = [
+        ("top", "1"),
+        ("DEFAULT/City", "Zürich = %(a)s"),
+        ("Db.main/password", "abc #1"),
+        ("Db.main/path", r"C:\new"),
+        ("Db.main/both", r#""a";"b""#),
+        ("Db.main/skip-networking", ""),
+        ("Db.main/lines", "one\n\n[two]"),
+        ("Db.main/empty", ""),
+    ];
+    assert_every_form(
+        "app.ini",
+        text,
+        &expected,
+        "line 6: the value of `Db.main/password`",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn the_syntax_of_toml_and_env_keeps_its_meaning_and_a_doubt_gets_a_warning() {
+    let cluster = Cluster::single().await;
+    for (name, content, key, is_doubtful) in [
+        ("a.ini", "[a]\nb = \"c\" # note", ("a/b", "c"), false),
+        ("a.ini", "[a]\nb = \"c\\\"d\"", ("a/b", "c\"d"), true),
+        ("a.ini", "[a]\nb = 1 # note", ("a/b", "1"), true),
+        ("a.ini", "[a]\nb = [\n1,\n]", ("a/b", "[1]"), false),
+        ("a.ini", "[[a]]\nb = 1", ("a", r#"[{"b":1}]"#), false),
+        ("a.ini", "export A=b", ("A", "b"), true),
+        ("a.cfg", "[a.b]\nc = 1_000", ("a/b/c", "1000"), true),
+        ("a.cfg", r#"{"a": 1}"#, ("a", "1"), false),
+        ("a.conf", "[a.b]\nc = true", ("a/b/c", "true"), false),
+        ("a.ini", "[a]\nb = +4930", ("a/b", "+4930"), true),
+        ("a.ini", "[a]\nb = \"C:\\temp\"", ("a/b", r"C:\temp"), true),
+        ("a.ini", "[a]\nb.c = 1", ("a/b.c", "1"), true),
+        ("a.cfg", "[a]\nb = 1.2.3", ("a/b", "1.2.3"), false),
+        ("a.conf", "[a]\nb = c d", ("a/b", "c d"), false),
+    ] {
+        let warnings = assert_keys(&cluster, name, content, &[key]).await;
+        assert_eq!(
+            warnings.contains("--format ini"),
+            is_doubtful,
+            "{content}: {warnings}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn bad_ini_is_refused_with_its_line() {
+    let cases = [
+        ("a = b\na = c", "twice"),
+        ("[a]\n[b", "INI"),
+        ("[a]\n[b] c = 1", "INI"),
+        ("[a]\n= 1", "INI"),
+        ("[a]\ntwo words", "INI"),
+        ("\nglobal\n  daemon", "directory"),
+    ];
+    assert_refusals("a.cfg", &cases).await;
+}

@@ -1,0 +1,78 @@
+//! A YAML file gives the keys of its JSON twin.
+
+use conclave_tests::Cluster;
+
+use super::files::{NESTED_KEYS, assert_every_form};
+use super::{assert_keys, assert_refusals};
+
+#[tokio::test]
+async fn yaml_is_read_however_it_was_saved() {
+    let text = "--- # A comment
+db: {city: Zürich, version: 1.10, none: ~, empty: {}}
+big: 123456789012345678901234567890
+rate: 1e3 # Another one
+on: true
+day: 2026-01-31
+text: |-
+  one
+  two
+list:
+- 1.10
+- 255
+- a ü
+- z: 1000
+  a: []
+";
+    assert_every_form("app.yml", text, &NESTED_KEYS, "line 2: `db/none` is null").await;
+}
+
+#[tokio::test]
+async fn scalars_keep_their_spelling_and_aliases_are_resolved() {
+    let text = "a: &a {country: no, mode: &mode 0755}
+b: &b {mode: 1, null: 'null'}
+c:
+  country: se
+  <<: [*a, *b]
+'<<': !!str
+list: [no, *mode, '1', !!str 2, ! 3, true, ~, {<<: *a, country: -1}]
+";
+    let expected = [
+        ("a/country", "no"),
+        ("a/mode", "0755"),
+        ("b/mode", "1"),
+        ("b/null", "null"),
+        ("c/country", "se"),
+        ("c/mode", "0755"),
+        ("c/null", "null"),
+        ("<<", ""),
+        (
+            "list",
+            r#"["no","0755","1","2","3",true,null,{"country":-1,"mode":"0755"}]"#,
+        ),
+    ];
+    assert_keys(&Cluster::single().await, "a.yaml", text, &expected).await;
+}
+
+#[tokio::test]
+async fn bad_yaml_is_refused_with_its_line() {
+    let (open, close) = ("[".repeat(40), "]".repeat(40));
+    let cases = [
+        ("a: 1\n---\nb: 2", "second YAML document"),
+        ("a: {b: 1}\n'a': {c: 1}", "twice"),
+        ("a:\n- {b: 1, b: 2}", "twice"),
+        ("a: 1\nb: !vault |\n  text", "`!vault`"),
+        ("a: 1\nb: !If\n- c", "`!If`"),
+        ("a: 1\nb: *c", "anchor"),
+        ("a: &a\n  b: *a", "its own anchor"),
+        ("a: &a 1\n<<: *a", "merge key"),
+        ("a: 1\nb: {{ c }}", "template"),
+        ("a: 1\nb: c: d", "not valid YAML"),
+        ("\n- a", "mapping"),
+        (&format!("a:\n{}1", "- ".repeat(20_000)), "deeper"),
+        (
+            &format!("a: &a {open}{close}\nb: {open}*a{close}"),
+            "deeper",
+        ),
+    ];
+    assert_refusals("a.yaml", &cases).await;
+}
