@@ -54,6 +54,12 @@ async fn the_syntax_of_toml_and_env_keeps_its_meaning_and_a_doubt_gets_a_warning
         ("a.cfg", "[a.b]\nc = 1_000", ("a/b/c", "1000"), true),
         ("a.cfg", r#"{"a": 1}"#, ("a", "1"), false),
         ("a.conf", "[a.b]\nc = true", ("a/b/c", "true"), false),
+        (
+            "a.conf",
+            "[a]\nb = \"\"\"\nc=d\ne=f\ng=h\"\"\"",
+            ("a/b", "c=d\ne=f\ng=h"),
+            false,
+        ),
         ("a.ini", "[a]\nb = +4930", ("a/b", "+4930"), true),
         ("a.ini", "[a]\nb = \"C:\\temp\"", ("a/b", r"C:\temp"), true),
         ("a.ini", "[a]\nb.c = 1", ("a/b.c", "1"), true),

@@ -57,4 +57,5 @@ fn a_file_whose_tree_does_not_fit_is_refused() {
     let line = |number| format!("n{number}{} = 1\n", ".a".repeat(50));
     let text: String = (0..20_000).map(line).collect();
     assert_refused_within_1_gb("a.toml", &text, "memory");
+    assert_refused_within_1_gb("a.env", &"A=\n".repeat(3_000_000), "memory");
 }

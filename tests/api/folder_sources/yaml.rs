@@ -67,6 +67,8 @@ async fn bad_yaml_is_refused_with_its_line() {
         ("a: &a 1\n<<: *a", "merge key"),
         ("a: 1\nb: {{ c }}", "template"),
         ("a: 1\nb: c: d", "not valid YAML"),
+        ("a:\u{a0}1\nb: 2", "no-break space"),
+        (&format!("\na: {}", "[".repeat(20_000)), "deeper"),
         ("\n- a", "mapping"),
         (&format!("a:\n{}1", "- ".repeat(20_000)), "deeper"),
         (

@@ -7,9 +7,12 @@ use super::{SourceValue, memory};
 
 /// An estimate of the memory that the parser and the keys take for a line.
 const LINE_MEMORY_BYTES: usize = 600;
+/// The same for a backslash, which may get a diagnostic.
+const ESCAPE_MEMORY_BYTES: usize = 200;
 
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
-    memory::check_room(text.lines().count() * LINE_MEMORY_BYTES + 2 * text.len())?;
+    let escape_bytes = text.matches('\\').count() * ESCAPE_MEMORY_BYTES;
+    memory::check_room(text.lines().count() * LINE_MEMORY_BYTES + escape_bytes + 2 * text.len())?;
     let (document, diagnostics) = adotenv::parse(text);
     for diagnostic in diagnostics {
         let line = diagnostic.line();

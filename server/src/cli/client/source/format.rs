@@ -134,7 +134,7 @@ impl SourceFormat {
         if starts_with_any(&["{", "//", "/*"]) || is_json_list {
             Ok(Self::Json)
         } else if line.starts_with(';')
-            || (line.starts_with('[') && ini_overlap::has_only_bare_text(text))
+            || (line.starts_with('[') && ini_overlap::has_mostly_bare_text(text))
         {
             Ok(Self::Ini)
         } else if line.starts_with('[') || (rest.starts_with('=') && is_spaced) {

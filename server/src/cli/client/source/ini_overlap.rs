@@ -54,16 +54,19 @@ pub(super) fn has_other_syntax(text: &str) -> bool {
     assignments(text).any(is_other) && !assignments(text).any(|(_, value)| needs_ini(value))
 }
 
-/// Returns true if a file has text without quotes, and none with them. TOML with a slip has both.
-pub(super) fn has_only_bare_text(text: &str) -> bool {
-    let is_text = |value: &str| {
-        value.starts_with(|first: char| first.is_alphabetic() || first == '/')
-            && !["true", "false", "inf", "nan"]
-                .contains(&value.split([' ', '\t', '#']).next().unwrap_or(value))
+/// Returns true if most of a file's text values lack quotes. TOML with a slip has few such values.
+pub(super) fn has_mostly_bare_text(text: &str) -> bool {
+    let is_bare = |(name, value): &(&str, &str)| {
+        let word = value.split(|it: char| !it.is_alphabetic()).next();
+        !name.contains(['"', '\'', '#'])
+            && (value.starts_with('/')
+                || !matches!(word, Some("" | "true" | "false" | "inf" | "nan")))
     };
-    assignments(text).any(|(_, value)| is_text(value))
-        && !assignments(text)
-            .any(|(name, value)| name.contains(['"', '\'', '#']) || is_enclosed(value))
+    let enclosed = assignments(text).filter(|(_, value)| is_enclosed(value));
+    // A TOML string of several lines may hold anything.
+    !text.contains("\"\"\"")
+        && !text.contains("'''")
+        && assignments(text).filter(is_bare).count() > 2 * enclosed.count()
 }
 
 fn assignments(text: &str) -> impl Iterator<Item = (&str, &str)> {

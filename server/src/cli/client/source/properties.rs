@@ -4,7 +4,7 @@ use conclave_shared::limits;
 use encoding_rs::UTF_8;
 use java_properties::{LineContent, PropertiesIter};
 
-use super::collector::KeyCollector;
+use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
 use super::{SourceValue, at_line};
 
 /// The length of `\uXXXX`.
@@ -43,10 +43,14 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
 /// pairs, and drops an entry whose backslash ends the file. Lines keep their numbers.
 fn prepare(text: &str) -> Result<String, String> {
     let mut prepared = String::with_capacity(text.len() + 1);
-    let mut entry_bytes = 0;
+    let (mut entries, mut entry_bytes) = (0, 0);
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.trim_ascii_start();
         if entry_bytes > 0 || !line.starts_with(['#', '!']) {
+            entries += usize::from(entry_bytes == 0 && !line.is_empty());
+            if entries > SOURCE_KEYS {
+                return Err(at_line(number, &too_large()));
+            }
             entry_bytes += line.len();
             if entry_bytes > ENTRY_BYTES {
                 return Err(at_line(number, "a value is above the limit of 1 MiB"));

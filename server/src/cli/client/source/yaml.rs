@@ -38,6 +38,14 @@ fn add_map(
                 "line {line}: the name `{name:.100}…` is longer than 4,096 bytes"
             ));
         }
+        if member.name.starts_with('\u{a0}') {
+            keys.warn(|| {
+                at_line(
+                    line,
+                    "a name starts with a no-break space (U+00A0), which does not indent",
+                )
+            });
+        }
         let value = match &member.value.content {
             YamlContent::Map(inner) => {
                 add_map(inner, &(name + "/"), keys)?;

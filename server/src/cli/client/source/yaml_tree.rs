@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 use conclave_shared::limits;
-use granit_parser::{Event, Parser, ScalarStyle, StrInput, Tag};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 
 use super::at_line;
 use super::collector::SOURCE_BYTES;
@@ -55,6 +55,7 @@ pub(super) fn parse(text: &str) -> NextNode<'_> {
     let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
     let mut builder = TreeBuilder {
         parser: Parser::new_from_str_with_options(text, options),
+        text,
         anchors: HashMap::new(),
         nodes: 0,
         bytes: 0,
@@ -67,6 +68,7 @@ pub(super) fn parse(text: &str) -> NextNode<'_> {
 
 struct TreeBuilder<'a> {
     parser: Parser<'a, StrInput<'a>>,
+    text: &'a str,
     anchors: HashMap<usize, Rc<YamlNode<'a>>>,
     nodes: usize,
     bytes: usize,
@@ -76,12 +78,7 @@ impl<'a> TreeBuilder<'a> {
     /// Returns the event that starts the next node, and its line.
     fn event(&mut self) -> Result<Option<(usize, Event<'a>)>, String> {
         for parsed in &mut self.parser {
-            let (event, span) = parsed.map_err(|error| {
-                at_line(
-                    error.marker().line(),
-                    &format!("not valid YAML: {}", error.info()),
-                )
-            })?;
+            let (event, span) = parsed.map_err(|error| syntax_error(self.text, &error))?;
             let line = span.tag_start().unwrap_or(span.start).line();
             match event {
                 Event::DocumentStart { .. } if self.nodes > 0 => {
@@ -206,6 +203,22 @@ impl<'a> TreeBuilder<'a> {
         }
         Ok(YamlContent::Map(members.into()))
     }
+}
+
+fn syntax_error(text: &str, error: &ScanError) -> String {
+    let line = error.marker().line();
+    if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) {
+        return at_line(line, TOO_DEEP);
+    }
+    let mut near = (1..=line).zip(text.lines()).skip(line.saturating_sub(2));
+    let hint = near
+        .find(|(_, it)| it.contains('\u{a0}'))
+        .map(|(line, _)| format!("; line {line} has a no-break space (U+00A0)"));
+    format!(
+        "line {line}: not valid YAML: {}{}",
+        error.info(),
+        hint.unwrap_or_default()
+    )
 }
 
 /// Puts the merged members first. A mapping's own value wins, and then that of the earliest source.
