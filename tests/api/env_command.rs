@@ -164,3 +164,40 @@ async fn after_an_error_nothing_is_printed_or_started() {
         "1\n"
     );
 }
+
+#[tokio::test]
+async fn all_protected_names_are_reported_at_once_in_any_case() {
+    let cluster = Cluster::single().await;
+    for key in ["a/ENV", "a/GIT_SHA", "b/http_proxy"] {
+        put(&cluster[0], key, "1").await;
+    }
+    for (line, allow) in [
+        ("a b", "--allow ENV,GIT_SHA,HTTP_PROXY"),
+        ("a b --keep-case", "--allow ENV,GIT_SHA,http_proxy"),
+    ] {
+        env(&cluster, line, "").await.assert_refused(&[allow]);
+        let allowed = env(&cluster, &format!("{line} {allow} --override"), "").await;
+        assert_eq!(allowed.stdout.lines().count(), 3, "{allowed:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_changed_case_and_a_line_end_get_warnings_that_name_their_flags() {
+    let cluster = Cluster::single().await;
+    for (key, value) in [("a/TF_x", "1\r\n"), ("a/one", "1\n"), ("a/two", "1\n2\n")] {
+        put(&cluster[0], key, value).await;
+    }
+    let plain = env(&cluster, "a", "").await;
+    assert_eq!(
+        plain.stdout,
+        "export ONE='1\n'\nexport TF_X='1\r\n'\nexport TWO='1\n2\n'\n"
+    );
+    for warning in ["--keep-case: TF_x becomes TF_X\n", "--trim: ONE, TF_X\n"] {
+        assert!(plain.stderr.contains(warning), "{plain:?}");
+    }
+    let exact = env(&cluster, "a --keep-case --trim", "").await;
+    assert_eq!(
+        (&*exact.stdout, &*exact.stderr),
+        ("export TF_x='1'\nexport one='1'\nexport two='1\n2\n'\n", "")
+    );
+}

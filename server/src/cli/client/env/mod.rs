@@ -2,7 +2,7 @@
 
 mod names;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
@@ -49,6 +49,12 @@ pub(in crate::cli) struct EnvFlags {
     /// Accept a folder without keys.
     #[arg(long)]
     allow_empty: bool,
+    /// Do not turn names into upper case.
+    #[arg(long)]
+    keep_case: bool,
+    /// Remove the final line end of each value that has one line.
+    #[arg(long)]
+    trim: bool,
     /// The command and its arguments.
     #[arg(last = true)]
     command: Vec<OsString>,
@@ -58,9 +64,61 @@ pub(in crate::cli) struct EnvFlags {
 
 type VariableValues = BTreeMap<String, Vec<u8>>;
 
+/// The names that need a flag. They are collected from all folders, so that one message has them all.
+#[derive(Default)]
+struct NameProblems {
+    /// Keys by the protected names that they would set.
+    protected: BTreeMap<String, String>,
+    /// Names that have lost their mixed case.
+    recased: BTreeSet<String>,
+}
+
+impl NameProblems {
+    fn report(self) -> Result<(), ToolError> {
+        let (names, keys): (Vec<_>, Vec<_>) = self.protected.into_iter().unzip();
+        if !names.is_empty() {
+            let (list, keys) = (names.join(","), keys.join("`, `"));
+            let problem = if names.len() == 1 {
+                format!(
+                    "the key `{keys}` cannot be a variable: {list} changes how programs run; rename the key"
+                )
+            } else {
+                format!(
+                    "the keys `{keys}` cannot be variables: their names change how programs run; rename the keys"
+                )
+            };
+            return Err(ToolError::new(
+                Status::Data,
+                format!("{problem}, or add --allow {list}"),
+            ));
+        }
+        let changes = self
+            .recased
+            .iter()
+            .map(|name| format!("{name} becomes {}", name.to_ascii_uppercase()));
+        say_list("warning: these names change without --keep-case", changes);
+        Ok(())
+    }
+}
+
+fn say_list(text: &str, items: impl Iterator<Item = String>) {
+    let list = Vec::from_iter(items).join(", ");
+    if !list.is_empty() {
+        say(&format!("{text}: {list}"));
+    }
+}
+
+/// Returns the line of a value that is one line with a line end.
+fn single_line(value: &[u8]) -> Option<&[u8]> {
+    let line = value
+        .strip_suffix(b"\n")
+        .filter(|line| !line.contains(&b'\n'))?;
+    Some(line.strip_suffix(b"\r").unwrap_or(line))
+}
+
 pub(super) async fn run(flags: EnvFlags) -> CommandResult {
     let (cluster, mut variables) = (flags.connection.open()?, VariableValues::new());
-    let mut first_revision = None;
+    let (mut first_revision, mut problems) = (None, NameProblems::default());
     for folder in &flags.folders {
         let folder = folder_name(folder);
         let (revision, mut keys) = read_folder(&cluster, &folder).await?;
@@ -69,7 +127,7 @@ pub(super) async fn run(flags: EnvFlags) -> CommandResult {
         if first != revision {
             keys = read_folder_at(&cluster, &folder, first).await?;
         }
-        let of_folder = variables_of(&folder, keys, &flags.allow)?;
+        let of_folder = variables_of(&folder, keys, &flags, &mut problems)?;
         if of_folder.is_empty() && !flags.allow_empty {
             let text = format!(
                 "the folder `{folder}` has no keys; check its name, or add --allow-empty (a command needs -- before it)"
@@ -78,9 +136,17 @@ pub(super) async fn run(flags: EnvFlags) -> CommandResult {
         }
         variables.extend(of_folder);
     }
+    problems.report()?;
     if !flags.overrides {
         leave_out_set_variables(&mut variables);
     }
+    let with_line_end = variables
+        .iter()
+        .filter(|(_, value)| single_line(value).is_some());
+    say_list(
+        "warning: these variables keep a final line end without --trim",
+        with_line_end.map(|(name, _)| name.clone()),
+    );
     let [program, arguments @ ..] = &flags.command[..] else {
         print_value(&shell_script(&variables))?;
         return Ok(0);
@@ -104,22 +170,37 @@ pub(super) async fn run(flags: EnvFlags) -> CommandResult {
 fn variables_of(
     folder: &str,
     keys: KeySet,
-    allowed: &[String],
+    flags: &EnvFlags,
+    problems: &mut NameProblems,
 ) -> Result<VariableValues, ToolError> {
     let (mut variables, mut keys_by_name) = (VariableValues::new(), BTreeMap::new());
-    for (key, value) in keys {
+    for (key, mut value) in keys {
         // Consul marks a folder with such a key, and an import keeps it.
         if key.ends_with(b"/") && value.bytes.is_empty() {
             continue;
         }
-        let name = names::of_key(key.strip_prefix(folder.as_bytes()).unwrap_or(&key));
+        let mut name = names::of_key(key.strip_prefix(folder.as_bytes()).unwrap_or(&key));
         let key = key_name::shown(&key);
+        if !flags.keep_case {
+            if names::has_both_cases(&name) {
+                problems.recased.insert(name.clone());
+            }
+            name.make_ascii_uppercase();
+        }
+        if names::is_protected(&name)
+            && !flags.allow.iter().any(|it| it.eq_ignore_ascii_case(&name))
+        {
+            problems.protected.insert(name.clone(), key.clone());
+        }
+        if flags.trim
+            && let Some(line) = single_line(&value.bytes)
+        {
+            value.bytes.truncate(line.len());
+        }
         let problem = if let Err(rule) = names::parse(&name) {
             format!("{rule}; rename the key")
         } else if let Some(other) = keys_by_name.get(&name) {
             format!("the key `{other}` becomes {name} too; rename one")
-        } else if names::is_protected(&name) && !allowed.contains(&name) {
-            format!("{name} changes how programs run; rename the key, or add --allow {name}")
         } else if value.bytes.contains(&0) {
             "its value has a NUL byte; use `conclave mirror` for such values".to_owned()
         } else if name.len() + value.bytes.len() + "=\0".len() > VARIABLE_BYTES {
@@ -146,13 +227,10 @@ fn leave_out_set_variables(variables: &mut VariableValues) {
     let differing = variables.extract_if(.., |name, value| {
         std::env::var_os(name).is_some_and(|set| set.as_bytes() != value.as_slice())
     });
-    let names: Vec<_> = differing.map(|(name, _)| name).collect();
-    if !names.is_empty() {
-        say(&format!(
-            "these variables are set already, and keep their values without --override: {}",
-            names.join(", ")
-        ));
-    }
+    say_list(
+        "these variables are set already, and keep their values without --override",
+        differing.map(|(name, _)| name),
+    );
 }
 
 fn shell_script(variables: &VariableValues) -> Vec<u8> {

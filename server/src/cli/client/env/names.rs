@@ -35,15 +35,13 @@ const PROTECTED: [&str; 8] = [
      AWS_CA_BUNDLE NODE_EXTRA_CA_CERTS NODE_TLS_REJECT_UNAUTHORIZED KRB5_CONFIG",
 ];
 
-/// Turns `db/host` into `DB_HOST`. The result may be invalid.
+/// Turns `db/host` into `db_host`. The result may be invalid.
 pub(super) fn of_key(relative_key: &[u8]) -> String {
-    String::from_utf8_lossy(relative_key)
-        .to_ascii_uppercase()
-        .replace(['/', '-', '.'], "_")
+    String::from_utf8_lossy(relative_key).replace(['/', '-', '.'], "_")
 }
 
 pub(super) fn parse(name: &str) -> Result<String, &'static str> {
-    let may_start = |c: char| c.is_ascii_uppercase() || c == '_';
+    let may_start = |c: char| c.is_ascii_alphabetic() || c == '_';
     if name.starts_with(may_start) && name.chars().all(|c| may_start(c) || c.is_ascii_digit()) {
         Ok(name.to_owned())
     } else {
@@ -51,7 +49,13 @@ pub(super) fn parse(name: &str) -> Result<String, &'static str> {
     }
 }
 
+pub(super) fn has_both_cases(name: &str) -> bool {
+    name.bytes().any(|it| it.is_ascii_uppercase()) && name.bytes().any(|it| it.is_ascii_lowercase())
+}
+
+/// Ignores case, because programs also obey names such as `http_proxy` and zsh's `path`.
 pub(super) fn is_protected(name: &str) -> bool {
+    let name = name.to_ascii_uppercase();
     let mut patterns = PROTECTED.iter().flat_map(|group| group.split(' '));
     patterns.any(|pattern| {
         pattern
