@@ -284,3 +284,54 @@ async fn no_reader_sees_half_a_transaction_or_an_earlier_one() {
         _ = async { tokio::join!(keep_writing("a"), keep_writing("b")) } => {}
     }
 }
+
+#[tokio::test]
+async fn only_the_folder_that_the_files_are_from_may_empty_them() {
+    let (cluster, other) = tokio::join!(Cluster::single(), Cluster::single());
+    let files = || contents(&current(&cluster)).len();
+    assert!(once(&cluster, &[], 0).await.contains("0 files"));
+    put(&cluster[0], "app/a", "1").await;
+    put(&cluster[0], "marker/", "").await;
+    once(&cluster, &[], 0).await;
+    for (folder, node) in [
+        ("typo", &cluster[0]),
+        ("marker", &cluster[0]),
+        ("app", &other[0]),
+    ] {
+        let line = [
+            "mirror",
+            folder,
+            "out",
+            "--once",
+            "-a",
+            &node.http_address(),
+            "--",
+            "./absent",
+        ];
+        let exit = run(cluster.folder(), &line, 1).await;
+        assert!(exit.stderr.contains("--allow-empty"), "{exit:?}");
+        assert_eq!(files(), 1);
+    }
+    cluster[0].delete("/api/keys/app/a").await;
+    once(&cluster, &[], 0).await;
+    assert_eq!(files(), 0);
+}
+
+#[tokio::test]
+async fn files_without_a_record_stay_until_the_mirror_has_seen_keys() {
+    let cluster = Cluster::single().await;
+    let record = cluster.folder().join("out/.conclave-mirror/origin");
+    for sees_keys in [false, true] {
+        put(&cluster[0], "app/a", "1").await;
+        once(&cluster, &[], 0).await;
+        fs::remove_file(&record).unwrap();
+        if sees_keys {
+            assert!(once(&cluster, &[], 0).await.contains("up to date"));
+        }
+        cluster[0].delete("/api/keys/app/a").await;
+        once(&cluster, &["--mode", "400"], i32::from(!sees_keys)).await;
+        assert_eq!(contents(&current(&cluster)).is_empty(), sees_keys);
+        once(&cluster, &["--allow-empty"], 0).await;
+        assert!(contents(&current(&cluster)).is_empty());
+    }
+}

@@ -36,6 +36,8 @@ eventually has a three; prints a ls disk/current/
 
 # The new cluster's revisions are lower than those that the mirror has seen.
 stop n0; start new
+logs mirror 'they stay until it has keys'; has a three
 conclave put app/b new; eventually has b new
 conclave put app/b newer; eventually has b newer
 prints b ls disk/current/
+conclave del app/b; eventually test ! -e disk/current/b

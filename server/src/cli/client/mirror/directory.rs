@@ -3,7 +3,7 @@
 //! A tree is on the disk before the link names it, and does not change afterwards.
 
 use std::fs::{self, File, TryLockError};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -19,6 +19,8 @@ use crate::clock;
 const TREES: &str = ".conclave-mirror";
 /// A link to the tree for which the command has succeeded.
 const HANDLED: &str = "handled";
+/// A file that names the cluster and the folder that the present files are from.
+const ORIGIN: &str = "origin";
 /// A replaced tree stays this long for its readers, while it is among the newest [`KEPT_TREES`].
 const KEPT_FOR: Duration = Duration::from_secs(60);
 const KEPT_TREES: usize = 100;
@@ -29,6 +31,7 @@ pub(super) struct MirrorDirectory {
     mode: u32,
     /// The tree that `current` names, if its files are known.
     published: Option<(FileTree, MirrorFiles)>,
+    origin: Option<String>,
     /// The running sweep, if any.
     removal: JoinSet<()>,
     /// Number of trees that were written since that sweep began.
@@ -67,6 +70,7 @@ impl MirrorDirectory {
         let published = current.and_then(|tree| tree.read(mode).map(|files| (tree, files)));
         Ok(Self {
             root: root.to_owned(),
+            origin: fs::read_to_string(trees.join(ORIGIN)).ok(),
             trees,
             mode,
             published,
@@ -76,8 +80,44 @@ impl MirrorDirectory {
         })
     }
 
+    /// Returns true if `current` has files that are not known to be from `origin`.
+    pub(super) fn has_foreign_files(&self, origin: &str) -> bool {
+        self.origin.as_deref() != Some(origin)
+            && match fs::read_dir(self.root.join("current")) {
+                Ok(mut entries) => entries.next().is_some(),
+                Err(error) => error.kind() != ErrorKind::NotFound,
+            }
+    }
+
     /// Makes `current` show these files. Returns false if it does so already.
-    pub(super) fn publish(&mut self, revision: u64, files: MirrorFiles) -> io::Result<bool> {
+    pub(super) fn publish(
+        &mut self,
+        origin: &str,
+        revision: u64,
+        files: MirrorFiles,
+    ) -> io::Result<bool> {
+        if files.is_empty() || self.origin.as_deref() == Some(origin) {
+            return self.swap(revision, files);
+        }
+        // After a crash, the old record must not stand beside the new files.
+        let path = self.trees.join(ORIGIN);
+        self.origin = None;
+        drop(fs::remove_file(&path));
+        let has_changed = self.swap(revision, files)?;
+        self.origin = Some(origin.to_owned());
+        let file = File::options()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path);
+        if let Err(error) = file.and_then(|mut it| it.write_all(origin.as_bytes())) {
+            // A missing or cut record only makes the next start keep the files.
+            say(&format!("warning: {}", ToolError::writing(&path, &error)));
+        }
+        Ok(has_changed)
+    }
+
+    fn swap(&mut self, revision: u64, files: MirrorFiles) -> io::Result<bool> {
         if let Some((_, shown)) = self.published.as_mut().filter(|it| it.1 == files) {
             // These values share their memory with the feed's.
             *shown = files;

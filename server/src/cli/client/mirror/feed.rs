@@ -3,7 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use conclave_client::{Conclave, Update, Watch};
+use conclave_client::{Conclave, ErrorCause, Update, Watch};
+use conclave_shared::NodeStatus;
 use futures::StreamExt as _;
 use tokio::sync::watch::{Receiver, Ref, Sender, channel};
 use tokio::task::JoinHandle;
@@ -15,26 +16,48 @@ use crate::cli::client::notices::Notices;
 use crate::cli::client::say;
 use crate::cli::client::watch::BURST;
 use crate::cli::tool::{Status, ToolError};
+use crate::clock;
 
 /// Pause before a failed read of the folder is repeated.
 const READ_PAUSE: Duration = Duration::from_secs(1);
+/// Time for which a proxy is asked for a status that it does not pass on.
+const PROXY_WAIT: Duration = Duration::from_secs(1);
+/// Most reads of a folder while the cluster's id changes.
+const MAX_READS: usize = 3;
 
 #[derive(Default)]
 pub(super) struct MirroredFolder {
+    /// The cluster's id and the folder's name, each on a line.
+    pub(super) origin: String,
     pub(super) revision: u64,
     pub(super) keys: MirrorFiles,
 }
 
 impl MirroredFolder {
     pub(super) async fn read(cluster: &Conclave, folder: &str) -> Result<Self, ToolError> {
-        let (revision, keys) = read_folder(cluster, folder).await?;
-        let keys = keys
-            .into_iter()
-            .filter_map(|(key, value)| Some((name_in(folder, &key)?, value.bytes.into())));
-        Ok(Self {
-            revision,
-            keys: keys.collect(),
-        })
+        // A listing does not name its cluster, so the id must be the same before and after it.
+        let mut id = cluster_id(cluster).await?;
+        for _ in 0..MAX_READS {
+            let (revision, keys) = read_folder(cluster, folder).await?;
+            let before = std::mem::replace(&mut id, cluster_id(cluster).await?);
+            if before != id {
+                continue;
+            }
+            // Without an id, only the changes that follow this listing count as the same cluster's.
+            let id = id.unwrap_or_else(|| format!("unknown-{}", clock::wall_ms()));
+            let keys = keys
+                .into_iter()
+                .filter_map(|(key, value)| Some((name_in(folder, &key)?, value.bytes.into())));
+            return Ok(Self {
+                origin: format!("{id}\n{folder}\n"),
+                revision,
+                keys: keys.collect(),
+            });
+        }
+        Err(ToolError::new(
+            Status::Unavailable,
+            "the addresses lead to several clusters; check --addr",
+        ))
     }
 
     async fn read_when_available(cluster: &Conclave, folder: &str) -> Result<Self, ToolError> {
@@ -51,6 +74,17 @@ impl MirroredFolder {
             }
         }
     }
+}
+
+/// Returns `None` behind a proxy that does not pass on the status.
+async fn cluster_id(cluster: &Conclave) -> Result<Option<String>, ToolError> {
+    let request = cluster.request("GET", "/api/status");
+    let response = match request.clone().timeout(PROXY_WAIT).send().await {
+        Ok(response) => response,
+        Err(error) if error.known_cause() == Some(ErrorCause::NotANode) => return Ok(None),
+        Err(_) => request.send().await?,
+    };
+    Ok(response.json::<NodeStatus>().ok().map(|it| it.cluster_id))
 }
 
 fn name_in(folder: &str, key: &[u8]) -> Option<Vec<u8>> {

@@ -21,7 +21,7 @@ use rustix::process::umask;
 use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
 use super::folders::{folder_name, warn_of_empty};
-use super::{CommandResult, say};
+use super::{CommandResult, NO, say};
 use crate::cli::tool::{ToolError, cannot_make};
 use crate::clock;
 use directory::MirrorDirectory;
@@ -31,6 +31,7 @@ use file_names::FileNameFilter;
 pub(super) const HELP: &str = "\
 DIR/current is a link to the files of one whole revision. While the cluster is away, the files stay.
 Replaced files stay for a minute, or for 100 further changes. Reads are always consistent.
+An empty folder replaces files only if they came from that folder of the same cluster.
 
 COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
 come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless
@@ -40,8 +41,9 @@ Examples:
   conclave mirror nginx/ /etc/nginx/live -- nginx -s reload
   conclave mirror app/ config --once
 
-Exit codes: 0 done, 64 invalid command line, 69 no node or no leader (with --once), 73 DIR cannot be
-used, 74 disk error, 75 another mirror uses DIR, 77 refused; with --once or --stop that of COMMAND.";
+Exit codes: 0 done, 1 an empty folder was not published (with --once), 64 invalid command line,
+69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error, 75 another mirror uses
+DIR, 77 refused; with --once or --stop that of COMMAND.";
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
@@ -60,6 +62,9 @@ pub(in crate::cli) struct MirrorFlags {
     /// Write the present state, and end.
     #[arg(long)]
     once: bool,
+    /// Let an empty folder replace files that came from another folder or cluster.
+    #[arg(long)]
+    allow_empty: bool,
     /// The files' permissions, such as 640 [default: 600 from a secured cluster, else 644 less the umask].
     #[arg(long, value_name = "OCTAL", value_parser = file_mode)]
     mode: Option<u32>,
@@ -107,6 +112,7 @@ pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
         signals: Signals::listen()?,
         revision: None,
         next_run: None,
+        is_waiting_for_keys: false,
         cluster,
         flags,
     };
@@ -127,6 +133,7 @@ struct FolderMirror {
     revision: Option<u64>,
     /// The command is due this long after this instant.
     next_run: Option<(Instant, Duration)>,
+    is_waiting_for_keys: bool,
 }
 
 impl FolderMirror {
@@ -141,7 +148,8 @@ impl FolderMirror {
         // Also after a failure: a full disk needs the space.
         let interrupted = self.finish_sweep().await;
         written.map_err(|error| self.write_error(&error))?;
-        Ok(code.or(interrupted).unwrap_or(0))
+        let refused = self.is_waiting_for_keys.then_some(NO);
+        Ok(code.or(interrupted).or(refused).unwrap_or(0))
     }
 
     /// Returns an exit code if a signal ends the wait.
@@ -197,9 +205,19 @@ impl FolderMirror {
     fn write(&mut self, state: &MirroredFolder) -> io::Result<()> {
         let files = self.filter.usable(&state.keys);
         let (count, revision) = (files.len(), state.revision);
-        let has_changed = self.directory.publish(revision, files)?;
+        let must_wait = count == 0
+            && !self.flags.allow_empty
+            && self.directory.has_foreign_files(&state.origin);
+        let has_waited = std::mem::replace(&mut self.is_waiting_for_keys, must_wait);
+        if must_wait {
+            if !has_waited {
+                self.say_kept();
+            }
+            return Ok(());
+        }
+        let has_changed = self.directory.publish(&state.origin, revision, files)?;
         let is_first = self.revision.replace(revision).is_none();
-        if has_changed || is_first {
+        if has_changed || is_first || has_waited {
             if state.keys.is_empty() {
                 warn_of_empty(&folder_name(&self.flags.prefix));
             }
@@ -221,6 +239,20 @@ impl FolderMirror {
             }
         }
         Ok(())
+    }
+
+    fn say_kept(&self) {
+        say(&format!(
+            "the folder `{}` has no keys to mirror, and the files in `{}` may be from another folder or cluster, \
+             so they stay{}; check the name and the cluster, or add --allow-empty",
+            folder_name(&self.flags.prefix),
+            self.flags.directory.join("current").display(),
+            if self.flags.once {
+                ""
+            } else {
+                " until it has keys"
+            }
+        ));
     }
 
     fn write_error(&self, error: &io::Error) -> ToolError {
