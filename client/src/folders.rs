@@ -221,7 +221,9 @@ impl Rollback {
     ///
     /// # Errors
     ///
-    /// Nothing was changed, unless the kind is [`ErrorKind::OutcomeUnknown`].
+    /// Nothing was changed, unless the kind is [`ErrorKind::OutcomeUnknown`], or another client
+    /// changed further keys of the prefix during the write. That is `condition_failed`, with a
+    /// message that names the written revision.
     pub async fn send(self) -> Result<RollbackResult> {
         let mut write = WriteRequest::of(self.request());
         if let Some(id) = &self.id {

@@ -12,6 +12,9 @@ use crate::state::{Batch, Key, Op, Release, Span, Step, TxnCommand, TxnCondition
 /// Compaction needs the right to write this key, in which Kubernetes records its compactions.
 const COMPACTION_KEY: &str = "compact_rev_key";
 
+/// Follows `read:` or `write:` in a refusal, if a permission for any prefix would do.
+const ANY_PREFIX: &str = " for at least one prefix";
+
 /// The action that a handler needs permission for. Each string is a key, a lock name, or the prefix
 /// of a listing. For a binary key it is the [leading text](crate::state::leading_text).
 #[derive(Debug, Clone, Copy)]
@@ -103,7 +106,7 @@ impl<'a> PermissionCheck<'a> {
             Need::Write(key) => self.write(key),
             Need::Lock(name) => self.require(Permission::Lock(name)),
             Need::AnyData if self.claims.allow.iter().all(|it| *it == Permission::Status) => {
-                Err(Permission::Read("PREFIX"))
+                Err(Permission::Read(ANY_PREFIX))
             }
             Need::AnyData => Ok(()),
             Need::AnyWrite
@@ -117,7 +120,7 @@ impl<'a> PermissionCheck<'a> {
             }
             Need::AnyWrite => self
                 .require(Permission::Admin)
-                .or(Err(Permission::Write("PREFIX"))),
+                .or(Err(Permission::Write(ANY_PREFIX))),
             Need::Request(request) => {
                 self.operation(&request.op)?;
                 request

@@ -171,7 +171,14 @@ impl From<ServiceError> for Failure {
             | ServiceError::RevisionSkipped {
                 oldest, current, ..
             } => {
-                let mut failure = Self::new(code, error.to_string());
+                let detail = match error {
+                    // The request has named a time, or no point at all.
+                    ServiceError::RevisionGone { requested: 0, .. } => format!(
+                        "the history does not reach back to that time; the oldest available revision is {oldest}"
+                    ),
+                    _ => error.to_string(),
+                };
+                let mut failure = Self::new(code, detail);
                 failure.more().oldest = Some(oldest);
                 failure.more().revision = Some(current);
                 failure

@@ -237,3 +237,59 @@ async fn every_lock_guards_a_rollback() {
         assert_eq!(stored(node).await.is_empty(), status == 200);
     }
 }
+
+#[tokio::test]
+async fn two_rollbacks_at_once_never_both_succeed_with_a_mixture() {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    let targets = ["a/1=1 a/2=0", "a/1=0 a/2=2"];
+    let revisions = [write(node, targets[0]).await, write(node, targets[1]).await];
+    for round in 0..20 {
+        write(node, "a/1=0 a/2=0").await;
+        let requests = revisions.map(|to| {
+            request(&json!({"prefix": "a/", "to": to}))
+                .header("Idempotency-Key", &format!("{round}-{to}"))
+        });
+        let (one, two) = tokio::join!(node.send(&requests[0]), node.send(&requests[1]));
+        let (keys, statuses) = (stored(node).await, [one.status, two.status]);
+        if !targets.contains(&&*keys) {
+            let failed = statuses.iter().position(|it| *it == 409).expect(&keys);
+            node.send(&requests[failed]).await.expect_status(409);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_change_behind_the_cursor_fails_a_rollback_in_parts() {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    let to = write(node, "a/1=1 a/2=1").await;
+    write(node, "a/2=2").await;
+    let mut body = json!({"prefix": "a/", "to": to, "parts": true});
+    body["cursor"] = roll_back(node, body.clone()).await.json()["next"].clone();
+    write(node, "a/0=1~").await;
+    roll_back(node, body.clone()).await.expect_status(200);
+    write(node, "a/1=2").await;
+    assert_conflict(&roll_back(node, body).await, &["a/1"]);
+}
+
+#[tokio::test]
+async fn a_token_that_only_reads_is_told_the_missing_permission() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let token = secret_at(&cluster[0].http_address())
+        .unwrap()
+        .token("create app read:a/");
+    for (body, missing) in [
+        (json!({"prefix": "a/", "to": 0}), "needs write:a/"),
+        (
+            json!({"revision": 1}),
+            "needs write: for at least one prefix",
+        ),
+    ] {
+        let refused = cluster[0]
+            .send(&request(&body).token(&token))
+            .await
+            .expect_status(403);
+        assert!(refused.text().contains(missing), "{refused:?}");
+    }
+}

@@ -75,9 +75,9 @@ impl DiffQuery {
     async fn respond(self, edge: &Edge, node: &DataReader) -> Result<Response, Failure> {
         let Answer { value: view, meta } =
             points::view_with(node, &self.options, &[Some(self.from), self.to]).await?;
-        let from = points::resolve(node, &view, self.from).await?;
+        let from = points::resolve(edge, node, &view, self.from).await?;
         let to = match self.to {
-            Some(point) => points::resolve(node, &view, point).await?,
+            Some(point) => points::resolve(edge, node, &view, point).await?,
             None => view.state.revision(),
         };
         let comparison = RevisionComparison {

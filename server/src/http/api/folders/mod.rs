@@ -4,6 +4,7 @@ mod diff;
 mod planning;
 mod points;
 mod rollback;
+mod rollback_check;
 mod rollback_input;
 mod usage;
 

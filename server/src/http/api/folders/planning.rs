@@ -26,7 +26,7 @@ const NAMED_KEYS: usize = 10;
 
 type MaybeRecord<'a> = Option<&'a Arc<Record>>;
 
-fn action(key: &Key, current: MaybeRecord<'_>, wanted: MaybeRecord<'_>) -> PlanAction {
+pub(super) fn action(key: &Key, current: MaybeRecord<'_>, wanted: MaybeRecord<'_>) -> PlanAction {
     PlanAction::of(key, current.map(Arc::as_ref), wanted.map(Arc::as_ref))
 }
 
@@ -39,12 +39,17 @@ fn key_changes(entry: &RingEntry) -> impl Iterator<Item = KeyChange<'_>> {
     changes.filter(|change| !plan::is_reserved(change.key))
 }
 
-/// Returns the error for `count` keys that have changed, of which `keys` are the first.
-pub(super) fn conflict(keys: Vec<String>, count: usize, since: u64) -> Failure {
+pub(super) fn named_keys(keys: &[String], count: usize) -> String {
     let mut names = format!("`{}`", keys[..keys.len().min(NAMED_KEYS)].join("`, `"));
     if count > NAMED_KEYS {
         names += &format!(" and {} more keys", count - NAMED_KEYS);
     }
+    names
+}
+
+/// Returns the error for `count` keys that have changed, of which `keys` are the first.
+pub(super) fn conflict(keys: Vec<String>, count: usize, since: u64) -> Failure {
+    let names = named_keys(&keys, count);
     let detail = format!("{names} changed after revision {since}, so the rollback was refused");
     Failure::new(ErrorCode::ConditionFailed, detail)
         .with_count(count as u64)
@@ -59,7 +64,7 @@ pub(super) struct RollbackPlan {
     room: PartRoom,
     is_in_parts: bool,
     /// The part is full, and later keys are not counted.
-    is_closed: bool,
+    pub(super) is_closed: bool,
     /// The number of skipped keys before the last write. The next part reports the later ones.
     skipped_in_part: u64,
     conflicts: Vec<String>,
@@ -115,7 +120,7 @@ impl RollbackPlan {
         );
         let (mut plan, to, unchanged_since) = match &input.target {
             RollbackTarget::Prefix { prefix, to } => {
-                let to = points::resolve(node, &view, *to).await?;
+                let to = points::resolve(edge, node, &view, *to).await?;
                 let (prefix, start) = (
                     prefix.clone(),
                     Key::bound(&[input.after.as_bytes(), &[0]].concat()),

@@ -13,7 +13,8 @@ use crate::http::api::history;
 use crate::http::error::Failure;
 use crate::http::request::params::{bounded, number};
 use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
-use crate::node::{Answer, ReadOptions, StateView};
+use crate::node::{Answer, ReadOptions, ServiceError, StateView};
+use crate::serving::Edge;
 use crate::state::Span;
 use crate::util::units;
 
@@ -84,14 +85,23 @@ pub(super) async fn view_with(
 
 /// Returns the revision of a point that `view` includes.
 pub(super) async fn resolve(
+    edge: &Edge,
     node: &DataReader,
     view: &StateView,
     point: HistoryPoint,
 ) -> Result<u64, Failure> {
-    let (_, revision) = node
+    let mut found = node
         .view_after(&ReadOptions::level(ReadLevel::Stale), point)
-        .await?;
-    Ok(revision.min(view.state.revision()))
+        .await;
+    if let Err(ServiceError::RevisionGone { oldest, .. }) = &mut found {
+        // Times are looked up on disk, but the changes in memory may reach further back.
+        *oldest = edge
+            .status_view()?
+            .status()
+            .oldest_revision
+            .unwrap_or(*oldest);
+    }
+    Ok(found?.1.min(view.state.revision()))
 }
 
 /// Adds the time at which the history begins to an error about missing history.

@@ -9,6 +9,7 @@ use http::request::Parts;
 
 use super::planning::{RollbackPlan, conflict, permitted_changes};
 use super::points;
+use super::rollback_check::find_clash;
 use super::rollback_input::{RollbackInput, RollbackTarget};
 use crate::gateway::{DataReader, Need, ReadNeed};
 use crate::http::error::Failure;
@@ -18,9 +19,13 @@ use crate::http::request::params::Params;
 use crate::http::request::{body, conditions};
 use crate::node::read::history::HistoryPoint;
 use crate::node::{Answer, ReadOptions, WriteRequest};
-use crate::serving::Edge;
+use crate::serving::{BudgetShare, Edge, RequestBudget};
 use crate::state::{Key, Op, Outcome, Rejection, SettledRequest, StoredOutcome, TxnCondition};
 
+/// The history stores no larger revision.
+const REVISION_BYTES: usize = 256 << 20;
+
+/// In its result, `more` means that the plan may have further keys.
 type RollbackAnswer = Answer<RollbackResult>;
 
 struct RollbackCall {
@@ -41,6 +46,14 @@ pub(crate) async fn roll_back(
         value: mut result,
         meta,
     } = points::dated(&call.node, Box::pin(call.run()).await).await?;
+    if !result.more {
+        match Box::pin(find_clash(&call.edge, &call.node, &call.input, &result)).await {
+            Ok(Some(clash)) => return Err(clash.with_meta(meta)),
+            Ok(None) => {}
+            // This error would tell the client that nothing was written.
+            Err(failure) => tracing::debug!(?failure, "a rollback's result cannot be checked"),
+        }
+    }
     result.more = call.input.is_in_parts && result.written;
     let bytes = result.keys.iter().map(|it| it.key.len()).sum();
     // The rollback has been applied, so its result is sent even without a share.
@@ -59,11 +72,17 @@ impl RollbackCall {
         conditions::refuse(&headers, &mut params)?;
         extract::no_ttl(&headers)?;
         params.finish()?;
-        edge.refuse_early(Need::AnyWrite)?;
-        let input = RollbackInput::parse(&body::read(&edge, &headers, body).await?.0, is_dry_run)?;
-        if let RollbackTarget::Prefix { prefix, .. } = &input.target {
-            edge.authorize(Need::Write(prefix))?;
+        // The body of a token that may only read is parsed too, so that the refusal names the prefix.
+        edge.refuse_early(Need::AnyData)
+            .or_else(|_| edge.refuse_early(Need::AnyWrite))?;
+        let input = body::read(&edge, &headers, body)
+            .await
+            .and_then(|body| RollbackInput::parse(&body.0, is_dry_run));
+        match input.as_ref().map(|it| &it.target) {
+            Ok(RollbackTarget::Prefix { prefix, .. }) => edge.authorize(Need::Write(prefix))?,
+            _ => edge.refuse_early(Need::AnyWrite)?,
         }
+        let input = input?;
         if !is_dry_run {
             edge.check_changes()?;
         }
@@ -114,12 +133,19 @@ impl RollbackCall {
             &[Some(point), input.seen.map(HistoryPoint::Revision)],
         )
         .await?;
-        let turn = edge.budget().page_turn().await?;
+        let (turn, share) = match input.target {
+            RollbackTarget::Prefix { .. } => (Some(edge.budget().page_turn().await?), None),
+            RollbackTarget::Revision(_) => (None, Some(reserve_revision(edge.budget()).await?)),
+        };
         let plan = RollbackPlan::make(edge, node, view.value, input).await?;
         if plan.result.parts > 1 && !input.is_dry_run {
             return Err(too_large(&plan));
         }
-        let _share = edge.budget().reserve(plan.result.bytes as usize).await?;
+        let mut share = match share {
+            Some(share) => share,
+            None => edge.budget().reserve(plan.result.bytes as usize).await?,
+        };
+        share.shrink_to(plan.result.bytes as usize);
         drop(turn);
         // An empty plan is written too. That records its id, so that a retry cannot undo newer writes.
         let request = WriteRequest {
@@ -132,6 +158,7 @@ impl RollbackCall {
             edge.write(request, None).await?
         };
         let mut result = plan.result;
+        result.more = plan.is_closed;
         if let Outcome::Rejected(Rejection::ConditionFailed { at }) = answer.value {
             if !input.is_dry_run || (at as usize) < input.conditions.len() {
                 return Err(self
@@ -201,6 +228,7 @@ impl RollbackCall {
                     let value = RollbackResult {
                         revision,
                         written: revision == first.index,
+                        more: self.input.is_in_parts && revision == first.index,
                         replayed: true,
                         ..result
                     };
@@ -228,7 +256,7 @@ impl RollbackCall {
         first: &SettledRequest,
         revision: u64,
     ) -> Result<Option<RollbackResult>, Failure> {
-        let _turn = self.edge.budget().page_turn().await?;
+        let _share = reserve_revision(self.edge.budget()).await?;
         let mut changes = None;
         if revision == first.index {
             match permitted_changes(&self.edge, &self.node, revision, revision).await {
@@ -249,6 +277,15 @@ impl RollbackCall {
     }
 }
 
+/// Reserves memory for reading one revision, whose size is known only afterwards. Of a small budget
+/// it takes just over half: revisions are then read one at a time, and other requests go on.
+async fn reserve_revision(budget: &RequestBudget) -> Result<BudgetShare, Failure> {
+    let over_half = budget.bytes().map_or(0, |all| all / 2 + 1024);
+    Ok(budget
+        .reserve_exactly(over_half.min(REVISION_BYTES))
+        .await?)
+}
+
 fn too_large(plan: &RollbackPlan) -> Failure {
     let (keys, bytes, room) = (
         plan.result.summary.writes(),
@@ -266,4 +303,21 @@ fn too_large(plan: &RollbackPlan) -> Failure {
         (bytes, room.bytes)
     };
     Failure::too_large(detail, limit).with_count(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_small_budget_admits_one_revision_beside_other_requests() {
+        let budget = RequestBudget::new(Some(64 << 20));
+        let first = reserve_revision(&budget).await.unwrap();
+        assert!(reserve_revision(&budget).now_or_never().is_none());
+        assert!(budget.reserve(1 << 20).now_or_never().is_some());
+        drop(first);
+        assert!(reserve_revision(&budget).now_or_never().is_some());
+    }
 }

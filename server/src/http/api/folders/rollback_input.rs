@@ -20,6 +20,8 @@ pub(super) enum RollbackTarget {
 
 pub(super) struct RollbackInput {
     pub(super) target: RollbackTarget,
+    /// `to` is an age, so it means another time for each request.
+    pub(super) is_relative: bool,
     pub(super) seen: Option<u64>,
     pub(super) is_in_parts: bool,
     pub(super) is_dry_run: bool,
@@ -62,6 +64,7 @@ impl RollbackInput {
         }
         Ok(Self {
             target,
+            is_relative: age.is_some(),
             seen: body.seen,
             is_in_parts: body.parts,
             is_dry_run,

@@ -1,0 +1,91 @@
+//! Checks that a rollback has left its whole prefix as it was. The transaction has conditions only
+//! on the keys that it writes, and earlier parts are not protected at all.
+
+use conclave_shared::api::folders::RollbackResult;
+use conclave_shared::plan::PlanAction;
+use conclave_shared::{ErrorCode, ReadLevel, limits};
+
+use super::planning::{action, named_keys};
+use super::rollback_input::{RollbackInput, RollbackTarget};
+use super::{off_connection, points};
+use crate::gateway::DataReader;
+use crate::http::error::Failure;
+use crate::node::ReadOptions;
+use crate::node::read::differences::{ComparedKey, RevisionComparison};
+use crate::node::read::history::HistoryPoint;
+use crate::serving::Edge;
+use crate::state::Key;
+
+/// Returns the error for a finished rollback whose prefix has changes of other clients.
+pub(super) async fn find_clash(
+    edge: &Edge,
+    node: &DataReader,
+    input: &RollbackInput,
+    result: &RollbackResult,
+) -> Result<Option<Failure>, Failure> {
+    let (RollbackTarget::Prefix { prefix, to }, revision) = (&input.target, result.revision) else {
+        return Ok(None);
+    };
+    let was_alone = !result.written || result.seen.is_some_and(|seen| seen + 1 == revision);
+    // A retry does not know the revision that an age meant at first.
+    let is_target_lost = result.to.is_none() && input.is_relative;
+    if input.is_dry_run || is_target_lost || (was_alone && input.after.is_empty()) {
+        return Ok(None);
+    }
+    let written = [Some(HistoryPoint::Revision(revision))];
+    let view = points::view_with(node, &ReadOptions::level(ReadLevel::Stale), &written)
+        .await?
+        .value;
+    let to = points::resolve(
+        edge,
+        node,
+        &view,
+        result.to.map_or(*to, HistoryPoint::Revision),
+    )
+    .await?;
+    let mut query = RevisionComparison {
+        prefix: prefix.clone(),
+        start: Key::LEAST,
+        from: revision,
+        to: to.min(revision),
+        seen: input.seen.or(result.seen),
+        max_keys: limits::PLAN_KEYS,
+    };
+    let _turn = edge.budget().page_turn().await?;
+    let (mut keys, mut count) = (Vec::new(), 0);
+    loop {
+        let page = node.compare(view.clone(), query.clone()).await?;
+        let found =
+            off_connection(move || Vec::from_iter(page.keys.iter().filter_map(clashing_name)))
+                .await?;
+        count += found.len();
+        keys.extend(found);
+        keys.truncate(limits::PAGE_ENTRIES);
+        let Some(start) = page.next else { break };
+        query.start = start;
+    }
+    Ok((count > 0).then(|| {
+        let detail = format!(
+            "the rollback was written at revision {revision}, but another client changed {} meanwhile, \
+             so `{prefix}` needs another rollback to match revision {to}",
+            named_keys(&keys, count)
+        );
+        Failure::new(ErrorCode::ConditionFailed, detail).with_count(count as u64).with_keys(keys)
+    }))
+}
+
+fn clashing_name(
+    ComparedKey {
+        key,
+        from,
+        to,
+        seen,
+    }: &ComparedKey,
+) -> Option<String> {
+    let differs = matches!(
+        action(key, from.as_ref(), to.as_ref()),
+        PlanAction::Write(_)
+    );
+    let was_skipped = matches!(action(key, seen.as_ref(), to.as_ref()), PlanAction::Skip(_));
+    (differs && !was_skipped).then(|| key.to_string())
+}
