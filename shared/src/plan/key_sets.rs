@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{PlanAction, PlanRecord, PlanSummary, is_reserved, join_by_key};
 
+/// Limits what the guards add to the log entry of a small change.
+const MAX_GUARDS: usize = 1_000;
+/// A guard compares a value up to this size, so that writing it again is no conflict.
+const GUARD_VALUE_BYTES: usize = 256;
+
 /// A stored or wanted value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PlanValue {
@@ -32,12 +37,14 @@ pub type KeySet = BTreeMap<Vec<u8>, PlanValue>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlanEntry {
     pub key: Vec<u8>,
-    /// `Keep` only for the target of a move that has the value already.
+    /// `Keep` only for a guard, and for the target of a move that has the value already.
     pub action: PlanAction,
     pub before: Option<PlanValue>,
     pub after: Option<PlanValue>,
     /// The entry deletes the source of a move, and shares a transaction with the entry before it.
     pub(super) ends_move: bool,
+    /// The condition is on the value of `before`, instead of its revision.
+    pub(super) compares_value: bool,
 }
 
 impl PlanEntry {
@@ -49,7 +56,33 @@ impl PlanEntry {
             before,
             after,
             ends_move: false,
+            compares_value: false,
         }
+    }
+
+    /// Returns guards for the first keys that have their wanted values already. A guard writes
+    /// nothing, but fails its transaction if the key has changed.
+    #[must_use]
+    pub fn guards(current: &KeySet, wanted: &KeySet) -> Vec<Self> {
+        let equal = current.iter().filter(|(key, value)| {
+            !value.is_temporary
+                && !is_reserved(key)
+                && PlanAction::of(key, Some(*value), wanted.get(*key)) == PlanAction::Keep
+        });
+        let guards = equal.take(MAX_GUARDS).map(|(key, value)| {
+            let small = Some(&value.bytes).filter(|it| it.len() <= GUARD_VALUE_BYTES);
+            let before = PlanValue {
+                bytes: small.cloned().unwrap_or_default(),
+                revision: value.revision,
+                ..PlanValue::default()
+            };
+            Self {
+                action: PlanAction::Keep,
+                compares_value: small.is_some(),
+                ..Self::new(key.clone(), Some(before), None)
+            }
+        });
+        guards.collect()
     }
 }
 

@@ -16,7 +16,16 @@ pub struct PlanPart<'a> {
     pub entries: Vec<&'a PlanEntry>,
 }
 
-impl PlanPart<'_> {
+impl<'a> PlanPart<'a> {
+    /// Adds as many [guards](PlanEntry::guards) as fit. `room` is that of an empty transaction.
+    pub fn add_guards(&mut self, guards: &'a [PlanEntry], mut room: PartRoom) {
+        room.bytes = room.bytes.saturating_sub(FRAME_BYTES);
+        let mut fits = |entry: &&PlanEntry| room.take(1, entry.json_bytes());
+        if !guards.is_empty() && self.entries.iter().all(&mut fits) {
+            self.entries.extend(guards.iter().take_while(fits));
+        }
+    }
+
     /// Returns the body for `POST /api/txn`.
     #[must_use]
     pub fn json(&self) -> String {
@@ -67,6 +76,10 @@ impl PlanEntry {
     }
 
     fn condition(&self) -> String {
+        if let Some(before) = self.before.as_ref().filter(|_| self.compares_value) {
+            let value = bytes_field("value", &before.bytes, usize::MAX);
+            return format!("{{{},{value}}}", self.key_field());
+        }
         let revision = self.before.as_ref().map_or(0, |value| value.revision);
         format!(r#"{{{},"revision":{revision}}}"#, self.key_field())
     }

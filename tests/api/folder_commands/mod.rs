@@ -1,6 +1,8 @@
 //! The commands `history --prefix`, `diff`, `apply`, `rollback`, `cp` and `mv`.
 
+mod clashes;
 mod comparing;
+mod ids;
 mod names;
 mod parts;
 mod writing;

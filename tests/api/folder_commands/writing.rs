@@ -67,6 +67,26 @@ async fn a_rollback_can_be_tried_and_taken_back() {
 }
 
 #[tokio::test]
+async fn a_rollback_that_deletes_every_key_warns_or_is_refused() {
+    let shell = FolderShell::start(&[]).await;
+    let early = shell.put("app/live?ttl=1h", "1").await;
+    let good = shell.put("app/a", "1").await;
+    shell.put("app/b", "1").await;
+    for target in [&format!("app --to {early}"), "app --to 1h", "absent --to 0"] {
+        shell
+            .refuses(&format!("rollback {target} --non-empty"), 65, "no keys")
+            .await;
+    }
+    let partly = shell
+        .run(&format!("rollback app --to {good} --non-empty"), 0)
+        .await;
+    assert!(!partly.stderr.contains("warning"), "{partly:?}");
+    let wholly = shell.run(&format!("rollback app --to {early}"), 0).await;
+    assert!(wholly.stderr.contains("--non-empty"), "{wholly:?}");
+    assert_eq!(shell.keys().await, "app/live=1");
+}
+
+#[tokio::test]
 async fn keys_and_folders_are_copied_and_moved() {
     let shell = FolderShell::start(&[]).await;
     shell.run("put a/x 1 --type application/json", 0).await;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::Args;
 use conclave_client::Conclave;
-use conclave_shared::plan::Plan;
+use conclave_shared::plan::{Plan, PlanEntry};
 
+use super::expected::ExpectedFolder;
 use super::plan_flags::PlanFlags;
-use super::report::PlanReport;
 use super::{folder_to_write, read_folder, refuse_reserved, writing};
 use crate::cli::client::source::{self, SourceFlags, SourceKeys};
 use crate::cli::client::{CommandResult, say};
@@ -16,6 +16,7 @@ use crate::cli::tool::{Status, ToolError};
 pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
 skipped. One transaction holds 10,000 keys or 8 MiB; before data format 5, it holds 128 keys.
+With --prune, the command fails if another client's change leaves the folder unlike the source.
 
 Examples:
   conclave apply ./nginx config/nginx --prune --dry-run
@@ -27,7 +28,7 @@ source or --parts is needed, 66 no such file, 69 no node or no leader (nothing w
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ApplyFlags {
-    /// A directory, an export, a JSON, TOML or .env file, or - for standard input.
+    /// A directory, an export, a JSON (also with comments), YAML, TOML, INI, .properties or .env file, or - for standard input.
     source: PathBuf,
     /// The folder that gets the keys.
     folder: String,
@@ -63,8 +64,7 @@ pub(in crate::cli::client) async fn run(mut flags: ApplyFlags) -> CommandResult 
         say(&format!("warning: {problem}"));
     }
     let cluster = flags.plan.open()?;
-    let work = Box::pin(apply(&flags, &cluster, &folder, keys));
-    flags.plan.run_once(&cluster, work).await
+    Box::pin(apply(&flags, &cluster, &folder, keys)).await
 }
 
 async fn apply(
@@ -72,10 +72,26 @@ async fn apply(
     cluster: &Conclave,
     folder: &str,
     keys: SourceKeys,
-) -> Result<PlanReport, ToolError> {
-    let (_, current) = read_folder(cluster, folder).await?;
+) -> CommandResult {
+    let (seen, current) = read_folder(cluster, folder).await?;
     let wanted = keys.into_wanted(&current);
     wanted.keys().try_for_each(|key| refuse_reserved(key))?;
-    let plan = Plan::between(current, wanted, flags.prune);
-    writing::carry_out(&flags.plan, cluster, &plan, &[folder]).await
+    let expected = ExpectedFolder::new(folder, &current, &wanted, flags.prune);
+    let guards = if flags.prune {
+        PlanEntry::guards(&current, &wanted)
+    } else {
+        Vec::new()
+    };
+    let work = Box::pin(async {
+        let plan = Plan::between(current, wanted, flags.prune);
+        let report = writing::carry_out(&flags.plan, cluster, &plan, &guards, &[folder]).await?;
+        drop(plan);
+        if flags.prune {
+            let search = Box::pin(expected.differing_key(cluster, report.revision));
+            flags.plan.check_folder(&report, seen, search).await?;
+        }
+        Ok(report)
+    });
+    let judge = async |revision| expected.judge_id(cluster, revision).await;
+    flags.plan.run_once(cluster, work, judge).await
 }

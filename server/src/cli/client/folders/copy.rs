@@ -2,12 +2,13 @@
 
 use clap::Args;
 use conclave_client::Conclave;
-use conclave_shared::plan::{Difference, KeySet, Plan, PlanAction};
+use conclave_shared::plan::{Difference, KeySet, Plan, PlanAction, PlanValue};
 
+use super::known_id::{IdVerdict, MAX_TRACED_KEYS, changed_by, had_value};
 use super::plan_flags::PlanFlags;
 use super::reading::read_key;
 use super::report::PlanReport;
-use super::{folder_name, read_folder, refuse_reserved, writing};
+use super::{folder_name, read_folder, read_folder_at, refuse_reserved, writing};
 use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 
@@ -69,8 +70,93 @@ impl CopyFlags {
         if self.recursive {
             Ok(read_folder(cluster, name).await?.1)
         } else {
-            read_key(cluster, name).await
+            read_key(cluster.get(name)).await
         }
+    }
+
+    async fn read_at(
+        &self,
+        cluster: &Conclave,
+        name: &str,
+        revision: u64,
+    ) -> Result<KeySet, ToolError> {
+        if self.recursive || revision == 0 {
+            read_folder_at(cluster, name, revision).await
+        } else {
+            read_key(cluster.get(name).revision(revision)).await
+        }
+    }
+
+    fn target_of(&self, key: &[u8]) -> Vec<u8> {
+        [self.target.as_bytes(), &key[self.source.len()..]].concat()
+    }
+
+    /// Returns what a copy does with the target of one source.
+    fn action(&self, (key, value): (&Vec<u8>, &PlanValue), targets: &KeySet) -> PlanAction {
+        PlanAction::of(key, targets.get(&self.target_of(key)), Some(value))
+    }
+
+    async fn judge_copy_id(
+        &self,
+        cluster: &Conclave,
+        revision: u64,
+    ) -> Result<IdVerdict, ToolError> {
+        let sources = self.read_at(cluster, &self.source, revision).await?;
+        let targets = self.read_at(cluster, &self.target, revision).await?;
+        let differs = |source| matches!(self.action(source, &targets), PlanAction::Write(_));
+        if !sources.iter().any(differs) {
+            return Ok(IdVerdict::fits_if(!sources.is_empty()));
+        }
+        // A copy has no conditions on its sources, so they may have changed while it ran.
+        let written = changed_by(cluster, &self.target, revision).await?;
+        for key in written.iter().take(MAX_TRACED_KEYS) {
+            let Some(copied) = targets.get(key) else {
+                return Ok(IdVerdict::Differs);
+            };
+            let source = [self.source.as_bytes(), &key[self.target.len()..]].concat();
+            if sources
+                .get(&source)
+                .is_none_or(|it| it.bytes != copied.bytes)
+                && !had_value(cluster, &source, revision, |it| it == copied.bytes).await?
+            {
+                return Ok(IdVerdict::Differs);
+            }
+        }
+        Ok(if written.is_empty() {
+            IdVerdict::Differs
+        } else {
+            IdVerdict::Unclear
+        })
+    }
+
+    async fn judge_move_id(
+        &self,
+        cluster: &Conclave,
+        revision: u64,
+    ) -> Result<IdVerdict, ToolError> {
+        let left = self.read_at(cluster, &self.source, revision).await?;
+        let targets = self.read_at(cluster, &self.target, revision).await?;
+        let mut moved = self
+            .read_at(cluster, &self.source, revision.saturating_sub(1))
+            .await?;
+        moved.retain(|key, value| !value.is_temporary && !left.contains_key(key));
+        let is_complete = left.iter().all(|it| {
+            it.1.is_temporary || matches!(self.action(it, &targets), PlanAction::Skip(_))
+        });
+        if moved
+            .iter()
+            .any(|it| self.action(it, &targets) != PlanAction::Keep)
+        {
+            return Ok(IdVerdict::Differs);
+        }
+        Ok(match (moved.is_empty(), is_complete) {
+            (false, true) => IdVerdict::Fits,
+            // The remaining sources may have been created during the move.
+            (false, false) => IdVerdict::Unclear,
+            // Another client may have written between the last part and the id.
+            (true, true) if self.plan.parts && !targets.is_empty() => IdVerdict::Unclear,
+            (true, _) => IdVerdict::fits_if(is_complete && !left.is_empty()),
+        })
     }
 }
 
@@ -78,7 +164,14 @@ pub(in crate::cli::client) async fn run(mut flags: CopyFlags, moves: bool) -> Co
     flags.resolve_names()?;
     let cluster = flags.plan.open()?;
     let work = Box::pin(copy(&flags, &cluster, moves));
-    flags.plan.run_once(&cluster, work).await
+    let judge = async |revision| {
+        if moves {
+            flags.judge_move_id(&cluster, revision).await
+        } else {
+            flags.judge_copy_id(&cluster, revision).await
+        }
+    };
+    flags.plan.run_once(&cluster, work, judge).await
 }
 
 async fn copy(flags: &CopyFlags, cluster: &Conclave, moves: bool) -> Result<PlanReport, ToolError> {
@@ -92,11 +185,10 @@ async fn copy(flags: &CopyFlags, cluster: &Conclave, moves: bool) -> Result<Plan
         };
         return Err(ToolError::new(Status::No, text));
     }
-    let target_of = |key: &[u8]| [target.as_bytes(), &key[source.len()..]].concat();
     let plan = Plan::copy(
         sources,
         flags.read(cluster, target).await?,
-        target_of,
+        |key| flags.target_of(key),
         moves,
     );
     if !flags.force {
@@ -104,7 +196,7 @@ async fn copy(flags: &CopyFlags, cluster: &Conclave, moves: bool) -> Result<Plan
     }
     // Taking a move back restores the source before it deletes the target.
     let folders: &[&str] = if moves { &[source, target] } else { &[target] };
-    writing::carry_out(&flags.plan, cluster, &plan, folders).await
+    writing::carry_out(&flags.plan, cluster, &plan, &[], folders).await
 }
 
 /// Equal targets are allowed, so that an interrupted run can continue.

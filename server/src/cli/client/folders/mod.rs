@@ -4,11 +4,14 @@ pub(super) mod apply;
 mod command_line;
 pub(super) mod copy;
 pub(super) mod diff;
+mod expected;
+mod known_id;
 mod plan_flags;
 mod reading;
 mod report;
 pub(super) mod revisions;
 pub(super) mod rollback;
+mod rollback_id;
 mod unified;
 mod writing;
 

@@ -1,6 +1,8 @@
 //! Reads keys from the cluster, in the form that plans compare.
 
-use conclave_client::{Conclave, Record};
+use std::collections::BTreeSet;
+
+use conclave_client::{Conclave, Diff, Get, Record};
 use conclave_shared::plan::{KeySet, PlanValue};
 
 use crate::cli::tool::ToolError;
@@ -41,13 +43,19 @@ pub(in crate::cli::client) async fn read_folder_at(
 }
 
 /// Returns a set with this key, or an empty set.
-pub(super) async fn read_key(cluster: &Conclave, key: &str) -> Result<KeySet, ToolError> {
-    Ok(cluster
-        .get(key)
-        .await?
-        .into_iter()
-        .map(key_and_value)
-        .collect())
+pub(super) async fn read_key(get: Get) -> Result<KeySet, ToolError> {
+    Ok(get.await?.into_iter().map(key_and_value).collect())
+}
+
+/// Returns the revision that a diff starts from, and its keys that a plan would write.
+pub(super) async fn differing_keys(mut diff: Diff) -> Result<(u64, BTreeSet<Vec<u8>>), ToolError> {
+    let (mut from, mut keys) = (0, BTreeSet::new());
+    while let Some(page) = diff.next_page().await? {
+        from = page.from;
+        let planned = page.keys.into_iter().filter(|it| !it.is_skipped);
+        keys.extend(planned.filter_map(|it| Some(it.after.or(it.before)?.key_bytes().to_vec())));
+    }
+    Ok((from, keys))
 }
 
 pub(super) fn key_and_value(record: Record) -> (Vec<u8>, PlanValue) {

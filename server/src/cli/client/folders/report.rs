@@ -41,10 +41,14 @@ impl PlanReport {
         if self.summary.skipped > 0 {
             say("keys with a TTL or a lease belong to running programs, and are skipped");
         }
+        self.say_undo();
+        printed
+    }
+
+    pub(super) fn say_undo(&self) {
         if let Some(command) = &self.undo {
             say(&format!("to take this back: {command}"));
         }
-        printed
     }
 
     fn print_keys(&self) -> Result<(), ToolError> {

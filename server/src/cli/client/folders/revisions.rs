@@ -18,9 +18,9 @@ const NAMED_KEYS: usize = 5;
 
 /// A page of `GET /api/history` that has only changes of keys.
 #[derive(Deserialize)]
-struct KeyEventPage<E> {
-    events: Vec<E>,
-    next: Option<String>,
+pub(super) struct KeyEventPage<E> {
+    pub(super) events: Vec<E>,
+    pub(super) next: Option<String>,
     oldest: u64,
 }
 

@@ -2,12 +2,14 @@
 
 use clap::Args;
 use conclave_client::{Conclave, RevisionOrTime, Rollback};
+use conclave_shared::plan::is_reserved;
 
 use super::plan_flags::PlanFlags;
+use super::reading::{differing_keys, key_and_value};
 use super::report::{PlanReport, announce_parts};
-use super::{folder_to_write, warn_of_empty};
-use crate::cli::client::CommandResult;
+use super::{folder_to_write, rollback_id, warn_of_empty};
 use crate::cli::client::terminal::progress;
+use crate::cli::client::{CommandResult, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
@@ -20,8 +22,8 @@ Examples:
   conclave rollback --revision 42
 
 Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock is lost, 64 invalid
-command line, 65 --parts is needed, 69 no node or no leader (nothing was changed), 74 no space,
-75 interrupted or the outcome is unknown, 77 refused.";
+command line, 65 --parts is needed or --non-empty refuses, 69 no node or no leader (nothing was
+changed), 74 no space, 75 interrupted or the outcome is unknown, 77 refused.";
 
 #[derive(Debug, Args)]
 #[command(
@@ -35,11 +37,14 @@ pub(in crate::cli) struct RollbackFlags {
     #[arg(long, value_name = "WHEN", required_unless_present = "revision")]
     to: Option<String>,
     /// Take back this whole revision, unless one of its keys has changed since.
-    #[arg(long, value_name = "N", conflicts_with_all = ["folder", "to", "all"])]
+    #[arg(long, value_name = "N", conflicts_with_all = ["folder", "to", "all", "non_empty"])]
     revision: Option<u64>,
     /// Allow an empty FOLDER, which means all keys.
     #[arg(long)]
     all: bool,
+    /// Refuse a --to at which the folder had no keys.
+    #[arg(long)]
+    non_empty: bool,
     #[command(flatten)]
     plan: PlanFlags,
 }
@@ -78,7 +83,15 @@ pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResu
     }
     let cluster = flags.plan.open()?;
     let work = Box::pin(roll_back(&flags, &cluster));
-    flags.plan.run_once(&cluster, work).await
+    let target = (
+        flags.folder.as_deref().unwrap_or_default(),
+        flags.to.as_deref().unwrap_or_default(),
+    );
+    let judge = async |revision| match flags.revision {
+        Some(undone) => rollback_id::of_revision(&cluster, undone, revision).await,
+        None => rollback_id::of_folder(&flags.plan, &cluster, target, revision).await,
+    };
+    flags.plan.run_once(&cluster, work, judge).await
 }
 
 async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanReport, ToolError> {
@@ -98,16 +111,77 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
         to: Some(to),
         ..PlanReport::default()
     };
-    if let Some(folder) = flags.folder.as_ref().filter(|_| report.parts == 0)
-        && cluster.count(folder).await? == 0
-    {
-        warn_of_empty(folder);
+    if let Some(folder) = &flags.folder {
+        check_emptying(flags, cluster, (folder, to), &report).await?;
     }
     plan.check_size(&report)?;
     if plan.dry_run {
         return Ok(report);
     }
-    let mut request = flags.request(cluster, to).seen(seen);
+    let written = Box::pin(write(flags, cluster, (to, seen), &mut report)).await;
+    written.map_err(|error| plan.with_id_advice(error))?;
+    if let Some(folder) = &flags.folder {
+        // A node of version 0.4.0 does not check this itself.
+        let search = Box::pin(async {
+            let (_, keys) = differing_keys(cluster.diff(folder, to).to(report.revision)).await?;
+            let skipped = &report.summary.skipped_keys;
+            Ok(keys
+                .into_iter()
+                .find(|key| !skipped.contains(&key_name::shown(key))))
+        });
+        plan.check_folder(&report, seen, search).await?;
+    }
+    Ok(report)
+}
+
+/// Warns of a rollback to a point without keys, or refuses it.
+async fn check_emptying(
+    flags: &RollbackFlags,
+    cluster: &Conclave,
+    (folder, to): (&str, u64),
+    report: &PlanReport,
+) -> Result<(), ToolError> {
+    if report.summary.added + report.summary.changed > 0 {
+        return Ok(());
+    }
+    if (report.parts > 0 || flags.non_empty) && !had_keys(cluster, folder, to).await? {
+        let problem = format!("the folder `{folder}` had no keys to restore at revision {to}");
+        if flags.non_empty {
+            let text = format!(
+                "nothing was changed: {problem}, which --non-empty refuses; check the name and --to"
+            );
+            return Err(ToolError::new(Status::Data, text));
+        }
+        say(&format!(
+            "warning: {problem}, so this rollback deletes every key; --non-empty refuses that"
+        ));
+    } else if report.parts == 0 && cluster.count(folder).await? == 0 {
+        warn_of_empty(folder);
+    }
+    Ok(())
+}
+
+/// Keys that plans skip do not count.
+async fn had_keys(cluster: &Conclave, folder: &str, revision: u64) -> Result<bool, ToolError> {
+    let mut listing = cluster.list(folder).without_values().revision(revision);
+    while revision > 0
+        && let Some(page) = listing.next_page().await?
+    {
+        let mut keys = page.records.into_iter().map(key_and_value);
+        if keys.any(|(key, value)| !value.is_temporary && !is_reserved(&key)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn write(
+    flags: &RollbackFlags,
+    cluster: &Conclave,
+    (to, seen): (u64, u64),
+    report: &mut PlanReport,
+) -> Result<(), ToolError> {
+    let (plan, mut request) = (&flags.plan, flags.request(cluster, to).seen(seen));
     if report.parts <= 1 {
         if let Some(id) = &plan.write.id {
             request = request.id(id);
@@ -117,21 +191,20 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
         report.undo = result
             .written
             .then(|| plan.repeated.rollback_revision(result.revision, false));
-        return Ok(report);
+        return Ok(());
     }
     let undo = flags
         .folder
         .as_ref()
         .map(|folder| plan.repeated.rollback_folder(folder, seen));
     announce_parts(
-        &report,
+        report,
         &format!("continue with: {}", flags.continuation(to)),
         undo.as_deref(),
     );
-    let revisions = send_parts(&request, &mut report).await?;
+    let revisions = send_parts(&request, report).await?;
     report.undo = plan.repeated.rollback_parts(&revisions, undo);
-    plan.finish_parts(cluster, &mut report).await?;
-    Ok(report)
+    plan.finish_parts(cluster, report).await
 }
 
 /// Returns the revisions that the parts have made.

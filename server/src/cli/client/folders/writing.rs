@@ -1,7 +1,7 @@
 //! Carries out the plans of `apply`, `cp` and `mv`.
 
 use conclave_client::{Conclave, Error};
-use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanPart};
+use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart};
 use conclave_shared::{NodeStatus, limits};
 
 use super::plan_flags::PlanFlags;
@@ -19,28 +19,33 @@ pub(super) async fn carry_out(
     flags: &PlanFlags,
     cluster: &Conclave,
     plan: &Plan,
+    guards: &[PlanEntry],
     folders: &[&str],
 ) -> Result<PlanReport, ToolError> {
     let mut report = describe(plan)?;
-    let parts = plan.parts(room(flags, cluster).await?);
+    let room = room(flags, cluster).await?;
+    let mut parts = plan.parts(room);
     report.parts = parts.len() as u64;
     flags.check_size(&report)?;
     if flags.dry_run {
-        report.revision = try_parts(cluster, &parts).await?;
-    } else if let [part] = &parts[..] {
+        report.revision = try_parts(flags, cluster, &parts).await?;
+    } else if let [part] = &mut parts[..] {
+        if !part.entries.is_empty() {
+            part.add_guards(guards, room);
+        }
         let write = flags.write.named(cluster.transaction(part.json()));
         report.revision = write
             .send()
             .await
-            .map_err(|error| refusal(error, part))?
+            .map_err(|error| refusal(flags, error, part))?
             .revision;
         let in_parts = report.keys.len() > limits::PLAN_KEYS;
         report.undo = (!report.keys.is_empty())
             .then(|| flags.repeated.rollback_revision(report.revision, in_parts));
     } else {
         // A missing permission or an invalid key must not leave half of the plan written.
-        try_parts(cluster, &parts).await?;
-        let before = try_parts(cluster, &[PlanPart::default()]).await?;
+        try_parts(flags, cluster, &parts).await?;
+        let before = try_parts(flags, cluster, &[PlanPart::default()]).await?;
         let commands = folders
             .iter()
             .map(|folder| flags.repeated.rollback_folder(folder, before));
@@ -50,7 +55,7 @@ pub(super) async fn carry_out(
             "run the same command again",
             report.undo.as_deref(),
         );
-        let revisions = write_parts(cluster, &parts, &mut report).await?;
+        let revisions = write_parts(flags, cluster, &parts, &mut report).await?;
         report.undo = flags
             .repeated
             .rollback_parts(&revisions, report.undo.take());
@@ -95,11 +100,15 @@ async fn room(flags: &PlanFlags, cluster: &Conclave) -> Result<PartRoom, ToolErr
 }
 
 /// Sends the parts as dry runs, and returns the revision of the last result.
-async fn try_parts(cluster: &Conclave, parts: &[PlanPart<'_>]) -> Result<u64, ToolError> {
+async fn try_parts(
+    flags: &PlanFlags,
+    cluster: &Conclave,
+    parts: &[PlanPart<'_>],
+) -> Result<u64, ToolError> {
     let (bar, mut revision) = (progress(parts.iter().map(writes).sum()), 0);
     for part in parts {
         let tried = cluster.transaction(part.json()).dry_run().send().await;
-        revision = tried.map_err(|error| refusal(error, part))?.revision;
+        revision = tried.map_err(|error| refusal(flags, error, part))?.revision;
         bar.inc(writes(part));
     }
     Ok(revision)
@@ -107,6 +116,7 @@ async fn try_parts(cluster: &Conclave, parts: &[PlanPart<'_>]) -> Result<u64, To
 
 /// Returns the revisions that the parts have made.
 async fn write_parts(
+    flags: &PlanFlags,
     cluster: &Conclave,
     parts: &[PlanPart<'_>],
     report: &mut PlanReport,
@@ -120,7 +130,7 @@ async fn write_parts(
             .await
             .map_err(|error| {
                 let ended = format!("the command ended after {} of {all} keys", bar.position());
-                conflict(&error, part, &ended)
+                conflict(flags, &error, part, &ended)
                     .unwrap_or_else(|| ToolError::after_parts(error, bar.position(), &ended))
             })?;
         report.revision = written.revision;
@@ -137,17 +147,23 @@ fn writes(part: &PlanPart<'_>) -> u64 {
         .count() as u64
 }
 
-fn refusal(error: Error, part: &PlanPart<'_>) -> ToolError {
-    conflict(&error, part, "nothing was changed").unwrap_or_else(|| error.into())
+fn refusal(flags: &PlanFlags, error: Error, part: &PlanPart<'_>) -> ToolError {
+    conflict(flags, &error, part, "nothing was changed").unwrap_or_else(|| error.into())
 }
 
 /// Names the key of a failed condition. The node gives the condition's number only in its text.
-fn conflict(error: &Error, part: &PlanPart<'_>, outcome: &str) -> Option<ToolError> {
+fn conflict(
+    flags: &PlanFlags,
+    error: &Error,
+    part: &PlanPart<'_>,
+    outcome: &str,
+) -> Option<ToolError> {
     let detail = (error.code() == Some("condition_failed")).then(|| error.to_string())?;
     let number: usize = detail.split(' ').find_map(|word| word.parse().ok())?;
     let key = key_name::shown(&part.entries.get(number.checked_sub(1)?)?.key);
     let text = format!(
-        "{outcome}: another client has just changed `{key}`; look at that key, and run the command again"
+        "{outcome}: another client has just changed `{key}`; look at that key, and {}",
+        flags.advice()
     );
     Some(ToolError::new(Status::No, text))
 }
