@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_shared::{ReadLevel, limits};
 
-use super::{Caller, Gateway, GatewayError, Need};
+use super::{Caller, Gateway, GatewayError, Need, suspension};
 use crate::clock;
 use crate::multi::{Multi, MultiWrite};
 use crate::node::{Node, ReadOptions, ServiceError};
@@ -126,7 +126,9 @@ impl Gateway {
         // be returned without a revocation check.
         let node = self.unchecked_node();
         self.authorize(need)?;
-        Ok(node?)
+        let node = node?;
+        suspension::check(&node, need)?;
+        Ok(node)
     }
 
     /// Returns the node for a request that needs a leader but changes nothing.
@@ -179,7 +181,9 @@ impl Gateway {
         if self.is_draining() {
             return Err(ServiceError::Draining.into());
         }
-        Ok(node?)
+        let node = node?;
+        suspension::check(&node, need)?;
+        Ok(node)
     }
 
     /// Returns the node for a change that goes through the leader.
@@ -199,6 +203,9 @@ impl Gateway {
             && Box::pin(self.unchecked_node()?.is_revoked_if_known(key)).await?
         {
             return Err(revoked(token));
+        }
+        if let Some(node) = &*self.shared.node.load() {
+            suspension::check(node, need)?;
         }
         let starting =
             || ServiceError::Starting("the multi-master keys are not open yet".to_owned());

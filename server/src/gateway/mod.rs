@@ -11,6 +11,7 @@ mod handles;
 mod lease_access;
 mod need;
 mod operations;
+mod suspension;
 mod wide_deletes;
 
 use std::fmt;
@@ -184,6 +185,10 @@ impl Gateway {
     pub fn detach(&self, reason: impl Into<String>) {
         self.set_starting(reason);
         self.shared.node.store(None);
+        self.end_streams();
+    }
+
+    fn end_streams(&self) {
         self.shared.attachment.swap(Arc::default()).cancel();
     }
 
@@ -226,11 +231,13 @@ impl Gateway {
             .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
     }
 
-    /// Waits until a node is attached. Cancel safe.
+    /// Waits until a node is attached and not suspended. Cancel safe.
     async fn attached(&self) -> Arc<Node> {
         loop {
             let next = self.shared.attached.notified();
-            if let Some(node) = self.shared.node.load_full() {
+            if let Some(node) = self.shared.node.load_full()
+                && node.suspension().is_none()
+            {
                 return node;
             }
             next.await;
@@ -239,7 +246,8 @@ impl Gateway {
 
     /// Returns why a request that needs a leader must wait; `None` if there is a leader.
     pub(crate) fn waits_for(&self) -> Option<String> {
-        self.waiting(self.status().ok().as_ref())
+        self.suspension()
+            .or_else(|| self.waiting(self.status().ok().as_ref()))
     }
 
     /// Returns the node's status for probes and browser checks, which need no token.
@@ -257,6 +265,7 @@ impl Gateway {
         match self.unchecked_node() {
             Err(_starting) => Some("the node is starting"),
             Ok(_) if self.is_draining() => Some("the node is stopping"),
+            Ok(node) if node.suspension().is_some() => Some("the node is suspended; see its log"),
             Ok(node) if node.disk_stalled_for().is_some() => Some("the disk is stalled"),
             Ok(node) if !node.has_leader() => Some("there is no leader"),
             Ok(node) if !node.has_caught_up() => Some("the node is catching up"),
@@ -273,7 +282,7 @@ impl Gateway {
             .node
             .load()
             .as_ref()
-            .is_some_and(|node| node.has_started())
+            .is_some_and(|node| node.has_started() && node.suspension().is_none())
     }
 
     /// Waits at most `limit` for [`Self::has_started`], and returns it. Cancel safe.

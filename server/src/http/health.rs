@@ -34,7 +34,10 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
     match edge.status() {
         Err(error) => checks.push(HealthCheck::failed("started", error.to_string())),
         Ok(status) => {
-            checks.push(HealthCheck::passed("started"));
+            checks.push(match edge.suspension() {
+                None => HealthCheck::passed("started"),
+                Some(reason) => HealthCheck::failed("started", reason),
+            });
             if is_stale {
                 checks.push(member(&status));
             } else {

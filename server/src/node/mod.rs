@@ -27,6 +27,7 @@ mod write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwapOption;
 use conclave_shared::Role;
 
 use crate::clock;
@@ -106,6 +107,7 @@ struct NodeInner {
     health: health::HealthState,
     transfers: leader::TransferState,
     foreign_peers: peer::foreign::ForeignPeers,
+    suspension: ArcSwapOption<String>,
 }
 
 impl std::fmt::Debug for Node {
@@ -137,6 +139,7 @@ impl Node {
             health: health::HealthState::new(&options.raft),
             transfers: leader::TransferState::default(),
             foreign_peers: peer::foreign::ForeignPeers::default(),
+            suspension: ArcSwapOption::empty(),
             options,
             consensus,
             peers,
@@ -147,6 +150,17 @@ impl Node {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name
+    }
+
+    /// Sets why this node must serve no data. The gateway enforces it.
+    pub fn set_suspension(&self, reason: Option<String>) {
+        self.0.suspension.store(reason.map(Arc::new));
+    }
+
+    /// Returns why this node must serve no data.
+    #[must_use]
+    pub fn suspension(&self) -> Option<String> {
+        self.0.suspension.load().as_deref().cloned()
     }
 
     /// Returns the view of leadership and membership. Omits a leader after two election timeouts

@@ -14,3 +14,4 @@ mod moved_addresses;
 mod moving;
 mod old_leaders;
 mod older_copies;
+mod restored_twice;

@@ -1,5 +1,6 @@
 //! Finds and polls the other nodes during bootstrap, from a list of HTTP addresses or through mDNS.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,6 +104,7 @@ impl Candidates<'_> {
         }
         round.problems.extend(several_clusters(&round.replies));
         round.problems.sort_unstable();
+        put_largest_cluster_first(&mut round.replies);
         round
     }
 
@@ -148,6 +150,21 @@ impl PledgedNode {
             name: kept.pledge.name.clone(),
         }
     }
+}
+
+/// Orders the replies so that all empty nodes try the same cluster first. Otherwise each could join
+/// another restored node, and end that node's suspension.
+fn put_largest_cluster_first(replies: &mut [Reply]) {
+    let cluster_of = |reply: &Reply| match &reply.state {
+        FormationState::Member { cluster, .. } => Some(cluster.0),
+        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+    };
+    let clusters: Vec<_> = replies.iter().map(cluster_of).collect();
+    replies.sort_by_cached_key(|reply| {
+        let cluster = cluster_of(reply);
+        let size = clusters.iter().filter(|it| **it == cluster).count();
+        (Reverse(size), cluster)
+    });
 }
 
 /// Returns a message if the replies come from more than one cluster.

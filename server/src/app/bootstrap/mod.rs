@@ -8,6 +8,7 @@ mod identity;
 pub(super) mod invitation;
 pub(super) mod join;
 pub(super) mod presence;
+mod restored;
 mod wrong_cluster;
 
 use super::parts::{NodeParts, group, member, members_named};
@@ -143,12 +144,15 @@ async fn resume(
     copied::wait_for_original(parts, &identity).await?;
     parts.presence.member(&identity);
     let config = parts.config;
-    let is_unfinished = identity.unconfirmed;
+    let (is_unfinished, is_restored) = (identity.unconfirmed, restored::is_restored(&identity));
     let mut started = start(parts, storage, identity).await?;
     let through = members_named(config);
     if is_unfinished && !through.is_empty() {
         let finish = join::finish(config.clone(), through, started.node.clone());
         started.tasks.push(runtime::spawn(finish));
+    } else if is_restored && !through.is_empty() && wrong_cluster::starts_alone(&started.node).await
+    {
+        started.tasks.push(restored::guard(parts, &started.node));
     } else if let Err(error) = wrong_cluster::refuse(config, &started.node).await {
         started.stop(parts.peers, "it is stopping").await;
         return Err(error);

@@ -28,15 +28,7 @@ const QUESTIONS: usize = 60;
 ///
 /// The flags point to another cluster. The error message explains how to join it.
 pub(in crate::app) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
-    if members_named(config).is_empty() {
-        return Ok(());
-    }
-    let until = clock::now() + ANSWERED_WITHIN;
-    // Raft publishes the membership shortly after it starts.
-    while node.status().members.is_empty() && clock::now() < until {
-        runtime::sleep(POLL).await;
-    }
-    if node.status().members.len() > 1 {
+    if members_named(config).is_empty() || !starts_alone(node).await {
         return Ok(());
     }
     let members = runtime::timeout(ANSWERED_WITHIN, members(config)).await;
@@ -68,6 +60,16 @@ pub(in crate::app) async fn refuse(config: &Config, node: &Node) -> anyhow::Resu
     )
 }
 
+/// Returns true if a node that has just started is the only member of its cluster.
+pub(super) async fn starts_alone(node: &Node) -> bool {
+    let until = clock::now() + ANSWERED_WITHIN;
+    // Raft publishes the membership shortly after it starts.
+    while node.status().members.is_empty() && clock::now() < until {
+        runtime::sleep(POLL).await;
+    }
+    node.status().members.len() <= 1
+}
+
 /// Warns once when the flags point to a node of another cluster.
 pub(in crate::app) async fn warn(config: Config, node: Node) {
     if members_named(&config).is_empty() {
@@ -91,7 +93,7 @@ pub(in crate::app) async fn warn(config: Config, node: Node) {
     }
 }
 
-fn named(other: &NodeLocation) -> String {
+pub(super) fn named(other: &NodeLocation) -> String {
     let cluster = other.cluster_id.as_deref().unwrap_or_default();
     format!(
         "-join or -cluster names `{}` at {}, a member of another cluster, {cluster}",
