@@ -43,6 +43,17 @@ impl MemoryLimit {
         }
     }
 
+    /// Returns the smallest limit, in whole MiB, with which a node on a disk holds a state of
+    /// `footprint` bytes and still takes writes.
+    #[must_use]
+    pub fn mib_needed_for(footprint: u64) -> u64 {
+        let mut mib = Self::LEAST_BYTES.max(2 * footprint) / MIB;
+        while Self::new(mib * MIB, true).capacity <= footprint {
+            mib += 1;
+        }
+        mib
+    }
+
     /// Returns the budget of all requests in flight, in bytes.
     #[must_use]
     pub fn request_bytes(self) -> u64 {
@@ -57,6 +68,13 @@ fn for_requests(limit: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_needed_limit_is_the_smallest_with_room_for_a_write() {
+        let needed =
+            [0, 8 * MIB, 96 * MIB - 1, 96 * MIB, 3_456 * MIB - 1].map(MemoryLimit::mib_needed_for);
+        assert_eq!(needed, [64, 65, 512, 513, 8_192]);
+    }
 
     #[test]
     fn the_shares_fit_into_the_limit() {

@@ -26,7 +26,7 @@ use crate::runtime::{self, Task};
 /// Interval for checking whether a backup is due, and whether the directory hangs.
 const POLL: Duration = Duration::from_millis(250);
 /// Pauses after a failure, unless the interval is shorter. The long one follows an attempt that
-/// built a snapshot, which is expensive.
+/// encoded the state, which is expensive.
 const RETRY: Duration = Duration::from_secs(5);
 const RETRY_AFTER_SNAPSHOT: Duration = Duration::from_secs(600);
 /// Time after a start in which a missing quorum is not a failure, unless the interval is shorter.
@@ -198,7 +198,6 @@ impl BackupSchedule {
         }
         let bytes = node.status().bytes;
         self.in_directory(move |it, _| it.prepare(bytes)).await?;
-        source::check_replicas(node).await?;
         let last = self.save(node, multi).await?;
         let path = self.directory.path_of(last.file.stamp);
         tracing::info!(

@@ -16,8 +16,7 @@ use crate::runtime;
 
 /// Longest wait for the multi-master changes that other members have reported.
 const CATCH_UP: Duration = Duration::from_secs(10);
-/// Longest wait for the directory to take a chunk. Until then, the backup keeps an old snapshot on
-/// the data disk and old multi-master values in memory.
+/// Longest wait for the directory to take a chunk. Until then, the backup keeps old values in memory.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until the node has every acknowledged write.
@@ -25,21 +24,6 @@ pub(super) async fn check_current(node: &Node) -> Result<(), String> {
     let view = node.view(&ReadOptions::level(ReadLevel::Consistent)).await;
     view.map(drop)
         .map_err(|error| format!("the node cannot confirm that its data is up to date: {error}"))
-}
-
-/// Fails if the node's state differs from another member's, unless that member has diverged.
-pub(super) async fn check_replicas(node: &Node) -> Result<(), String> {
-    // A node that has just started has no comparison yet.
-    node.compare_replicas().await;
-    let status = node.status();
-    let mut differences = status.state_comparisons.iter().filter(|it| !it.equal);
-    match differences.find(|it| !status.diverged.contains(&it.id)) {
-        None => Ok(()),
-        Some(other) => Err(format!(
-            "the node's data differs from that of `{}`; replace the diverged node",
-            other.node
-        )),
-    }
 }
 
 /// Returns the multi-master keys, with every change that the reachable members have reported.
@@ -55,7 +39,7 @@ pub(super) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiSta
 /// receiver is dropped, because the receiver knows the cause.
 pub(super) async fn send(
     multi: MultiState,
-    snapshot: Backup,
+    mut snapshot: Backup,
     to: mpsc::Sender<Bytes>,
 ) -> io::Result<()> {
     if multi.keys() > 0 {
@@ -68,15 +52,12 @@ pub(super) async fn send(
             records = rest;
         }
     }
-    let mut position = 0;
-    loop {
-        let chunk = snapshot.read(position).await?;
-        if chunk.is_empty() || to.is_closed() {
-            return Ok(());
-        }
-        position += chunk.len() as u64;
+    while !to.is_closed()
+        && let Some(chunk) = snapshot.next_chunk().await?
+    {
         send_chunk(&to, chunk).await?;
     }
+    Ok(())
 }
 
 async fn send_chunk(to: &mpsc::Sender<Bytes>, chunk: Bytes) -> io::Result<()> {

@@ -14,8 +14,10 @@ use super::backup_source::{BackupOrigin, BackupReader};
 use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
-use super::tool::{Report, ToolError, summary};
+use super::tool::{Report, ToolError, say_age_and_memory, summary};
 use crate::backup::BOTH_PARTS;
+use crate::multi::state_file::MultiTotals;
+use crate::storage::StateSummary;
 
 /// Saves all keys, locks and request outcomes of a cluster at one revision in a file.
 ///
@@ -132,15 +134,17 @@ async fn to_files(
     let mut multi_out = BackupOutput::file(&multi_path, source.is_secured())?;
     let beside = Some(parent(path));
     let mut text = format!("saved `{}`: ", path.display());
-    text += &save_snapshot(source, &mut out, beside).await?;
+    let figures = source.copy_snapshot(&mut out, beside).await?;
+    text += &describe(&figures, &out);
     let saved = match source.multi(beside).await {
         Ok(Some(part)) => part.copy_to(&mut multi_out),
-        Ok(None) => Ok(0),
+        Ok(None) => Ok(MultiTotals::default()),
         Err(failure) => Err(failure),
     };
+    say_age_and_memory(&figures, saved.as_ref().copied().unwrap_or_default(), say);
     match saved {
-        Ok(0) => {}
-        Ok(keys) => {
+        Ok(MultiTotals { keys: 0, .. }) => {}
+        Ok(MultiTotals { keys, .. }) => {
             let (name, digest) = (multi_path.display(), multi_out.digest());
             multi_out.publish()?;
             text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
@@ -163,17 +167,21 @@ async fn to_stream(
 ) -> Result<Report, ToolError> {
     let mut out = BackupOutput::stream(path, source.is_secured())?;
     let (mut multi_line, mut failure) = (String::new(), None);
+    let mut multi = MultiTotals::default();
     match source.multi(None).await {
         Ok(Some(part)) => {
             let written = out.write_all(BOTH_PARTS);
             written.map_err(|error| ToolError::writing(path, &error))?;
-            multi_line = format!("\n  multi-master keys {}", part.copy_to(&mut out)?);
+            multi = part.copy_to(&mut out)?;
+            multi_line = format!("\n  multi-master keys {}", multi.keys);
         }
         Ok(None) => {}
         Err(error) => failure = Some(without_multi(&error)),
     }
-    let summary = save_snapshot(source, &mut out, None).await?;
+    let figures = source.copy_snapshot(&mut out, None).await?;
+    let summary = describe(&figures, &out);
     out.publish()?;
+    say_age_and_memory(&figures, multi, say);
     let text = format!("saved the backup: {summary}{multi_line}");
     match failure {
         None => Ok(Report {
@@ -187,15 +195,10 @@ async fn to_stream(
     }
 }
 
-/// Saves and verifies the replicated state. Returns a summary of the whole output.
-async fn save_snapshot(
-    source: &BackupReader<'_>,
-    out: &mut BackupOutput,
-    beside: Option<&Path>,
-) -> Result<String, ToolError> {
-    let summary = summary(&source.copy_snapshot(out, beside).await?);
-    let (bytes, digest) = (out.bytes, out.digest());
-    Ok(format!("{bytes} bytes\n  {summary}\n  sha256 {digest}"))
+/// Summarises the replicated state and the whole output.
+fn describe(figures: &StateSummary, out: &BackupOutput) -> String {
+    let (bytes, summary, digest) = (out.bytes, summary(figures), out.digest());
+    format!("{bytes} bytes\n  {summary}\n  sha256 {digest}")
 }
 
 fn without_multi(failure: &ToolError) -> ToolError {

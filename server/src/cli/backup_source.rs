@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use conclave_client::{Conclave, Response};
+use conclave_shared::NodeStatus;
 use conclave_shared::api::multi::MultiStatus;
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
@@ -17,6 +18,7 @@ use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
 use crate::clock;
+use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, MultiState, state_file};
 use crate::security::SECRET_FILE;
 use crate::storage::{DataDirectory, FullState, StateSummary};
@@ -29,7 +31,7 @@ pub(super) enum BackupOrigin<'a> {
     Directory(&'a PathBuf),
 }
 
-/// Timeout for the response headers. It is long because the node first builds a snapshot.
+/// Timeout for the response headers. It is long because nodes before 0.5.0 first write a snapshot.
 const BUILD: Duration = Duration::from_secs(90);
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(2);
@@ -58,12 +60,7 @@ impl<'a> BackupReader<'a> {
         Ok(match options.source() {
             BackupOrigin::Node(node) => Self::Running(RunningSource {
                 options,
-                client: options
-                    .credentials
-                    .builder(node)?
-                    .direct()
-                    .timeout(BUILD)
-                    .build()?,
+                client: client_of(options, node)?,
                 say,
             }),
             BackupOrigin::Etcd(endpoints) => {
@@ -164,19 +161,22 @@ fn scratch(directory: &DataDirectory, beside: Option<&Path>) -> Result<WorkFolde
 }
 
 impl MultiPart<'_> {
-    /// Copies the keys, and returns their number.
-    pub(super) fn copy_to(self, out: &mut BackupOutput) -> Result<u64, ToolError> {
+    /// Copies the keys.
+    pub(super) fn copy_to(self, out: &mut BackupOutput) -> Result<MultiTotals, ToolError> {
         match self {
             Self::Download(mut download) => {
                 let name = Path::new("/api/multi/snapshot");
                 let copied = state_file::verify(&mut Tee(&mut download, &mut *out), name)
-                    .and_then(|keys| state_file::check_end(&mut download, name).map(|()| keys));
+                    .and_then(|totals| state_file::check_end(&mut download, name).map(|()| totals));
                 copied.map_err(|error| out.blame(&error, download.failure(&error)))
             }
             Self::Loaded(state) => {
-                let keys = state.keys() as u64;
+                let totals = MultiTotals {
+                    keys: state.keys() as u64,
+                    footprint: state.footprint(),
+                };
                 let written = state_file::records(state).try_for_each(|it| out.write_all(&it?));
-                written.map(|()| keys).map_err(|error| {
+                written.map(|()| totals).map_err(|error| {
                     out.blame(&error, ToolError::new(Status::Data, error.to_string()))
                 })
             }
@@ -188,10 +188,45 @@ fn unavailable(reason: &str) -> ToolError {
     ToolError::new(Status::Unavailable, format!("cannot back up: {reason}"))
 }
 
+fn client_of(options: &BackupFlags, addresses: &str) -> Result<Conclave, ToolError> {
+    let builder = options.credentials.builder(addresses)?;
+    Ok(builder.direct().timeout(BUILD).build()?)
+}
+
 impl RunningSource<'_> {
+    /// Requests a backup from the leader, because a follower with a full or hung disk cannot catch up.
+    async fn ask_leader(&self, path: &str) -> Option<Response> {
+        let answer = self.client.request("GET", "/api/status").send().await;
+        let status: NodeStatus = answer.ok()?.json().ok()?;
+        let name = status.leader.filter(|name| *name != status.node)?;
+        let leader = status.members.iter().find(|it| it.node == name)?;
+        // Behind a tunnel, the leader's address may lead to a node of another cluster.
+        let client = client_of(self.options, &leader.http).ok()?;
+        let answer = client.request("GET", "/api/status").send().await;
+        if answer.ok()?.json::<NodeStatus>().ok()?.cluster_id != status.cluster_id {
+            return None;
+        }
+        (self.say)(&format!(
+            "`{}` is behind: asking the leader, `{name}`",
+            status.node
+        ));
+        client.request("GET", path).download().send().await.ok()
+    }
+
     async fn download(&self, path: &str) -> Result<Download<'_>, ToolError> {
-        let answer = self.client.request("GET", path).download().send().await;
-        let answer = answer.map_err(|error| unavailable(&ToolError::from(error).to_string()))?;
+        let answer = match self.client.request("GET", path).download().send().await {
+            Err(error) if error.code() == Some("not_caught_up") => {
+                Box::pin(self.ask_leader(path)).await.ok_or(error)
+            }
+            answer => answer,
+        };
+        let answer = answer.map_err(|error| {
+            let advice = match error.code() {
+                Some("not_caught_up" | "no_leader") => "; --level stale saves what the node has",
+                _ => "",
+            };
+            unavailable(&format!("{}{advice}", ToolError::from(error)))
+        })?;
         Ok(Download {
             source: self,
             answer,
@@ -224,7 +259,10 @@ impl Download<'_> {
     fn failure(&self, error: &io::Error) -> ToolError {
         match self.has_failed {
             true => {
-                let reason = format!("the connection ended after {}: {error}", self.progress());
+                let reason = format!(
+                    "the connection ended after {}: {error}; see the node's log",
+                    self.progress()
+                );
                 unavailable(&reason)
             }
             false => ToolError::new(Status::Data, format!("the download is damaged: {error}")),

@@ -11,16 +11,17 @@ use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, how_to_start, new_member};
 use super::output::Tee;
 use super::revisions;
-use super::tool::{Report, Status, ToolError, summary};
+use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
 use crate::backup::BOTH_PARTS;
+use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, state_file};
 use crate::storage::FullState;
 
 /// Creates a new one-node cluster from a backup.
 ///
-/// The node gets a new identity and the backup's keys, locks and request outcomes. Start it, then
-/// join other nodes with empty data directories. It never contacts members of the original cluster,
-/// and its revisions and fencing tokens are above all of that cluster.
+/// The node gets a new identity and the backup's keys, locks and request outcomes. Restore on one
+/// node only. Start it, then join other nodes with empty data directories. It never replicates with
+/// members of the original cluster, and its revisions and fencing tokens are above all of that cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -78,11 +79,12 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         .await
         .map_err(unwritable)?;
     let mut multi_line = String::new();
-    if let Some((path, keys)) = multi {
+    if let Some((path, MultiTotals { keys, .. })) = multi {
         multi::restore_folder(&multi_copy, &new.path().join(multi::FOLDER)).map_err(unwritable)?;
         multi_line = format!("restored `{}`: multi-master keys {keys}\n", path.display());
     }
     new.publish(say)?;
+    say_age_and_memory(&figures, multi.map(|it| it.1).unwrap_or_default(), say);
     Ok(Report::new(format!(
         "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
          a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
@@ -137,17 +139,17 @@ fn find_multi_file(path: &Path) -> Option<PathBuf> {
     files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
 }
 
-/// Verifies and copies the multi-master keys, and returns their number.
-fn copy_multi(input: &mut impl Read, path: &Path, to: &Path) -> Result<u64, ToolError> {
+/// Verifies and copies the multi-master keys.
+fn copy_multi(input: &mut impl Read, path: &Path, to: &Path) -> Result<MultiTotals, ToolError> {
     let unwritable = |error| ToolError::writing(to, &error);
     let copy = File::create_new(to).map_err(unwritable)?;
-    let keys =
+    let totals =
         state_file::verify(&mut Tee(input, &copy), path).map_err(|error| match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => unwritable(error),
             _ => ToolError::reading(path, &error),
         })?;
     copy.sync_all().map_err(unwritable)?;
-    Ok(keys)
+    Ok(totals)
 }
 
 fn unreadable(path: &Path, error: &io::Error) -> ToolError {

@@ -68,7 +68,7 @@ fn at(now_ms: u64, written_ms: u64, last_index: u64) -> Result<u64, String> {
     }
 }
 
-fn date(ms: u64) -> String {
+pub(super) fn date(ms: u64) -> String {
     // The formatter fails for years after 9999.
     let time = UNIX_EPOCH + Duration::from_millis(ms.min(253_402_300_799_000));
     humantime::format_rfc3339_seconds(time).to_string()

@@ -3,9 +3,15 @@
 use std::fmt;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
+use bytesize::ByteSize;
 use conclave_client::ErrorKind;
 
+use super::revisions::date;
+use crate::clock;
+use crate::memory::MemoryLimit;
+use crate::multi::state_file::MultiTotals;
 use crate::storage::{DirectoryError, StateSummary};
 
 /// The advice for a tool that was started without credentials.
@@ -178,6 +184,7 @@ pub(super) fn summary(figures: &StateSummary) -> String {
         locks,
         last,
         members,
+        ..
     } = figures;
     if figures.is_of_etcd() {
         return format!("revision {revision} of etcd, keys {keys}");
@@ -195,4 +202,23 @@ pub(super) fn summary(figures: &StateSummary) -> String {
         last.term,
         members.join(", ")
     )
+}
+
+/// Says how old the data is, and which memory limit it needs.
+pub(super) fn say_age_and_memory(figures: &StateSummary, multi: MultiTotals, say: fn(&str)) {
+    let ms = figures.last_write_ms;
+    let age = Duration::from_secs(clock::wall_ms().saturating_sub(ms) / 1_000);
+    let when = format!("{}, {} ago", date(ms), humantime::format_duration(age));
+    say(&match ms {
+        0 => "last write: none".to_owned(),
+        // etcd stores no times.
+        _ if figures.is_of_etcd() => format!("last write: before etcd was read at {when}"),
+        _ => format!("last write: {when}"),
+    });
+    let footprint = figures.footprint + multi.footprint;
+    say(&format!(
+        "the data takes {} in memory: each node needs a memory limit of at least {} MiB",
+        ByteSize(footprint),
+        MemoryLimit::mib_needed_for(footprint)
+    ));
 }

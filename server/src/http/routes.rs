@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Compat, Format, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot, Stream,
-    Transaction, Write,
+    Backup, Compat, Format, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot,
+    Stream, Transaction, Write,
 };
 use conclave_shared::api::{
     cluster, compat, events, folders, keys, lease, listing, lock, metrics, multi, requests, txn,
@@ -307,7 +307,7 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(Cluster, Needs::ReadAll, "Download a backup")
             .takes(&[p::BACKUP])
             .returns(200, FILE)
-            .errors(&[Read, Snapshot]),
+            .errors(&[Read, Backup]),
         post("/api/cluster/snapshot", api::cluster::snapshot)
             .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())

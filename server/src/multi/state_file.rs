@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{self, damaged, encode, named};
 use super::state::{ChangeId, MultiState, Sibling, StateCopy};
-use crate::state::TextKey;
+use crate::state::{TextKey, footprint};
 
 /// Approximate size of one record.
 const PART_BYTES: usize = 1 << 20;
@@ -99,24 +99,33 @@ pub(super) fn read(path: &Path) -> io::Result<(MultiState, u64)> {
     Ok((state, bytes))
 }
 
-/// Reads a state file up to its last record, checks all checksums and returns its number of keys.
+/// The amount of data in a state file.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MultiTotals {
+    pub keys: u64,
+    /// Estimated memory, bytes.
+    pub footprint: u64,
+}
+
+/// Reads a state file up to its last record, checks all checksums and returns its totals.
 /// Blocks; holds one record in memory.
 ///
 /// # Errors
 ///
 /// The file is damaged, incomplete or unreadable. The error names `path`.
-pub fn verify(input: &mut impl Read, path: &Path) -> io::Result<u64> {
-    let (mut keys, mut last_key) = (0, None);
+pub fn verify(input: &mut impl Read, path: &Path) -> io::Result<MultiTotals> {
+    let (mut totals, mut last_key) = (MultiTotals::default(), None);
     for_each_part(input, path, |part| {
         let StateRecord::Values(values) = part else {
             return;
         };
-        for (key, _) in values {
-            keys += u64::from(last_key.as_ref() != Some(&key));
+        for (key, Sibling { content, .. }) in values {
+            totals.footprint += footprint(key.as_bytes(), &content.bytes, &content.content_type);
+            totals.keys += u64::from(last_key.as_ref() != Some(&key));
             last_key = Some(key);
         }
     })?;
-    Ok(keys)
+    Ok(totals)
 }
 
 /// Checks that nothing follows the last record.

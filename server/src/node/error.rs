@@ -127,6 +127,12 @@ pub enum ServiceError {
         "data format 5 needs every member to be reachable and to run version 0.4.0 or later: {0}"
     )]
     MembersTooOldForFormat5(String),
+    /// Names the other member. Never sent to another node.
+    #[error(
+        "the node's data differs from that of `{0}`: run `conclave status`, and replace the \
+         diverged node; the level `stale` saves this node's data anyway"
+    )]
+    Diverged(String),
 }
 
 impl ServiceError {
@@ -146,6 +152,7 @@ impl ServiceError {
             Self::NotWaiting { .. } => ErrorCode::NotWaiting,
             Self::MemberNotFound(_) => ErrorCode::MemberNotFound,
             Self::CursorExpired { .. } => ErrorCode::CursorExpired,
+            Self::Diverged(_) => ErrorCode::Diverged,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::Internal(_) => ErrorCode::Internal,
             Self::RevisionGone { .. }

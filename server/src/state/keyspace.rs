@@ -201,7 +201,9 @@ pub fn footprint(key: &[u8], value: &[u8], content_type: &str) -> u64 {
     (data + data / 8 + ENTRY_BYTES) as u64
 }
 
-fn record_footprint(key: &Key, record: &Record) -> u64 {
+/// Estimates the memory that a key and its record take, in bytes.
+#[must_use]
+pub fn record_footprint(key: &Key, record: &Record) -> u64 {
     let index = record.lease().map_or(0, |_| LEASED_KEY_BYTES);
     footprint(key, &record.value, record.content_type()) + index
 }

@@ -37,10 +37,10 @@ pub use command::{
 };
 pub use format::{BINARY_FORMAT, BINARY_FORMAT_ADVICE, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
 pub use key::{InvalidKey, Key, TextKey, leading_text};
-pub use keyspace::footprint;
+pub use keyspace::{footprint, record_footprint};
 pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};
 pub use locks::{Claim, HolderInfo, Lock, Locks};
-pub use machine::State;
+pub use machine::{CLAIM_BYTES, LEASE_BYTES, State};
 pub use outcome::{Outcome, Rejection};
 pub use range::{Allowance, RangeDetail, RangeQuery, RangeResult, SortField};
 pub use record::{Expiry, Labels, Record, Stamps};

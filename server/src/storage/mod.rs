@@ -15,6 +15,8 @@
 //! ```
 
 mod address;
+mod backup_pins;
+mod backup_stream;
 mod codec;
 mod directory;
 mod disk_space;
@@ -56,6 +58,7 @@ use openraft::RaftLogReader;
 use crate::metrics::Metrics;
 use crate::raft::{Entry, NodeId, Payload, TypeConfig};
 
+pub use backup_stream::{BackupStream, PinnedState};
 #[cfg(not(feature = "simulation"))]
 pub(crate) use directory::make_durably;
 pub use directory::{

@@ -15,7 +15,7 @@ use futures::stream;
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
-use super::snapshot_file::{self, Contents};
+use super::snapshot_file::{self, Contents, SnapshotSection};
 use super::state_machine::members;
 use super::wal::Wal;
 use super::{
@@ -25,7 +25,10 @@ use crate::clock;
 use crate::events::{Events, RingEntry as EventEntry, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{ClusterId, LogId, Member, Membership, NodeId, SnapshotMeta, Vote};
-use crate::state::{Change, ChangeSet, Requests, State};
+use crate::state::{
+    CLAIM_BYTES, Change, ChangeSet, Key, LEASE_BYTES, Lock, LockName, Record, Requests, State,
+    record_footprint,
+};
 
 /// The whole replicated state, and its log position.
 #[derive(Debug)]
@@ -42,6 +45,11 @@ pub struct StateSummary {
     pub revision: u64,
     pub keys: u64,
     pub locks: u64,
+    /// Estimated memory of the keys, locks and leases, bytes.
+    pub footprint: u64,
+    /// Wall time of the last change to a key, milliseconds since 1970. If the recent changes have none,
+    /// the time of the last command; 0 without any.
+    pub last_write_ms: u64,
     /// The last applied entry.
     pub last: LogPosition,
     /// Members by id, and whether each is a voter.
@@ -75,17 +83,20 @@ pub struct LogEnd {
     pub voted: u64,
 }
 
-fn figures(meta: &SnapshotMeta, revision: u64, keys: u64, locks: u64) -> StateSummary {
+fn members_by_id(meta: &SnapshotMeta) -> BTreeMap<NodeId, (Member, bool)> {
     let voters: BTreeSet<NodeId> = meta.last_membership.voter_ids().collect();
     let member = |(id, member): (&NodeId, &Member)| (*id, (member.clone(), voters.contains(id)));
-    let membership = meta.last_membership.membership();
-    StateSummary {
-        revision,
-        keys,
-        locks,
-        last: LogPosition::of(meta.last_log_id),
-        members: membership.nodes().map(member).collect(),
-    }
+    meta.last_membership
+        .membership()
+        .nodes()
+        .map(member)
+        .collect()
+}
+
+/// Returns the wall time of a change set that has changed a key.
+fn write_time(set: &ChangeSet) -> Option<u64> {
+    let has_key = set.changes.iter().any(|change| change.of_key().is_some());
+    has_key.then_some(set.wall_time_ms)
 }
 
 /// Returns the members in a data directory's newest snapshot, or an empty list if there is no
@@ -120,13 +131,34 @@ impl StateSummary {
     ///
     /// The input is corrupt, truncated or not a snapshot, or cannot be read.
     pub fn of_snapshot(input: impl Read) -> io::Result<Self> {
-        let header = snapshot_file::verify(input)?;
-        Ok(figures(
-            &header.meta,
-            header.revision,
-            header.keys,
-            header.locks,
-        ))
+        let (mut footprint, mut last_write) = (0, None);
+        let header = snapshot_file::verify(input, |section, bytes| {
+            match section {
+                SnapshotSection::Keys => {
+                    let (key, record): (Key, Record) = codec::decode(bytes)?;
+                    footprint += record_footprint(&key, &record);
+                }
+                SnapshotSection::Locks => {
+                    let (_, lock): (LockName, Lock) = codec::decode(bytes)?;
+                    footprint += (1 + lock.waiters.len() as u64) * CLAIM_BYTES;
+                }
+                SnapshotSection::Leases => footprint += LEASE_BYTES,
+                SnapshotSection::Changes => {
+                    last_write = write_time(&codec::decode(bytes)?).or(last_write)
+                }
+                SnapshotSection::Requests => {}
+            }
+            Ok(())
+        })?;
+        Ok(Self {
+            revision: header.revision,
+            keys: header.keys,
+            locks: header.locks,
+            footprint,
+            last_write_ms: last_write.unwrap_or(header.wall_time_ms),
+            last: LogPosition::of(header.meta.last_log_id),
+            members: members_by_id(&header.meta),
+        })
     }
 }
 
@@ -231,8 +263,21 @@ impl FullState {
     /// Returns a summary of the state.
     #[must_use]
     pub fn figures(&self) -> StateSummary {
-        let (keys, locks) = (self.state.len() as u64, self.state.locks().len() as u64);
-        figures(&self.meta, self.state.revision(), keys, locks)
+        let last_write = self
+            .tail
+            .entries
+            .iter()
+            .rev()
+            .find_map(|it| write_time(it.set()));
+        StateSummary {
+            revision: self.state.revision(),
+            keys: self.state.len() as u64,
+            locks: self.state.locks().len() as u64,
+            footprint: self.state.footprint(),
+            last_write_ms: last_write.unwrap_or(self.wall_time_ms()),
+            last: LogPosition::of(self.meta.last_log_id),
+            members: members_by_id(&self.meta),
+        }
     }
 
     /// Returns the leader's wall clock at the last write, milliseconds since 1970.

@@ -7,9 +7,10 @@ use arc_swap::ArcSwap;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
 
+use super::backup_pins::BackupPins;
 use super::recent_hashes::RecentHashes;
 use crate::events::{Events, TAIL_BYTES};
-use crate::raft::{Membership, NodeId};
+use crate::raft::{Membership, NodeId, SnapshotMeta};
 use crate::state::{
     self, ChangeSet, Command, Position, RequestId, Requests, SettledRequest, State, StateView,
 };
@@ -21,6 +22,8 @@ const RECORD_BYTES: u64 = 256;
 pub(super) struct PublishedData {
     pub(super) view: StateView,
     pub(super) requests: Requests,
+    /// The last applied entry and membership.
+    pub(super) meta: SnapshotMeta,
     hashes: RecentHashes,
 }
 
@@ -41,6 +44,7 @@ pub struct PublishedState {
     pub(super) applied: Notify,
     /// The change stream for watchers.
     pub(super) events: Events,
+    pub(super) backups: BackupPins,
     /// Voters of the newest applied membership.
     voters: ArcSwap<Vec<NodeId>>,
     /// Log bytes applied since the process started. `bytes_at_snapshot` is this count at the time
@@ -57,6 +61,7 @@ impl PublishedState {
             live: RwLock::default(),
             applied: Notify::new(),
             events,
+            backups: BackupPins::default(),
             voters: ArcSwap::default(),
             applied_bytes: AtomicU64::new(0),
             bytes_at_snapshot: AtomicU64::new(0),

@@ -122,7 +122,7 @@ impl SnapshotFile {
     ///
     /// The snapshot is damaged or was cut off, or the disk fails.
     pub fn verify(&self) -> io::Result<SnapshotMeta> {
-        Ok(verify(from_start(&self.file))?.meta)
+        Ok(verify(from_start(&self.file), |_, _| Ok(()))?.meta)
     }
 }
 
@@ -151,7 +151,7 @@ pub(super) struct SnapshotHeader {
     pub(super) meta: SnapshotMeta,
     pub(super) revision: u64,
     log_time_ms: u64,
-    wall_time_ms: u64,
+    pub(super) wall_time_ms: u64,
     pub(super) keys: u64,
     /// Number of request outcomes. The file stores them after the keys, oldest first.
     requests: u64,
@@ -322,20 +322,35 @@ pub(super) fn read_meta(file: &File) -> io::Result<SnapshotMeta> {
     Ok(SnapshotHeader::read(&mut input, &mut Vec::new())?.meta)
 }
 
-/// Checks every record's checksum and the record count, without building the state.
-pub(super) fn verify(input: impl Read) -> io::Result<SnapshotHeader> {
+/// The kinds of records that follow the header.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum SnapshotSection {
+    Keys,
+    Requests,
+    Locks,
+    Leases,
+    Changes,
+}
+
+/// Checks every record's checksum and the record count, without building the state. `visit` gets
+/// each encoded record.
+pub(super) fn verify(
+    input: impl Read,
+    mut visit: impl FnMut(SnapshotSection, &[u8]) -> io::Result<()>,
+) -> io::Result<SnapshotHeader> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = Vec::new();
     let header = SnapshotHeader::read(&mut input, &mut buffer)?;
-    for records in [
-        header.keys,
-        header.requests,
-        header.locks,
-        header.extension.leases,
-        header.changes,
+    for (section, records) in [
+        (SnapshotSection::Keys, header.keys),
+        (SnapshotSection::Requests, header.requests),
+        (SnapshotSection::Locks, header.locks),
+        (SnapshotSection::Leases, header.extension.leases),
+        (SnapshotSection::Changes, header.changes),
     ] {
         for _ in 0..records {
             take_record(&mut input, &mut buffer)?;
+            visit(section, &buffer)?;
         }
     }
     nothing_follows(&mut input)?;

@@ -131,6 +131,8 @@ impl StateMachine {
             let mut live = self.published.live.write();
             self.high_water
                 .check_snapshot(applied, &live.view.state, &state);
+            self.published.backups.count_all(&live.view.state);
+            live.meta.last_membership = self.membership.clone();
             live.view.state = state;
             live.requests = requests;
             live.record_hash(applied);
@@ -206,6 +208,7 @@ impl StateMachine {
                 answers.extend(responder.map(|responder| (responder, outcome)));
             }
             self.stamp(&mut live);
+            published.backups.count_changes(&changes, &live.view.state);
             live.view.applied_index
         };
         self.metrics.applied(entries, clock::since(began));
@@ -261,6 +264,7 @@ impl StateMachine {
                 self.membership = Membership::new(Some(entry.log_id), membership);
                 let change = state.apply_membership(index, before, members(&self.membership));
                 sets.extend(change.map(|change| by_the_cluster(index, state, change)));
+                live.meta.last_membership = self.membership.clone();
                 self.published.note_membership(&self.membership);
                 Outcome::Nothing
             }
@@ -277,6 +281,7 @@ impl StateMachine {
         let applied_index = self.applied.map_or(0, |id| id.index());
         #[cfg(feature = "simulation")]
         let applied_index = applied_index + self.ahead;
+        live.meta.last_log_id = self.applied;
         live.view.applied_index = applied_index;
         live.view.applied_term = self.applied.map_or(0, |id| id.leader_id.term);
         live.view.oldest_outcome = live.requests.oldest();
@@ -420,6 +425,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> io::Result<()> {
         let (snapshots, bytes) = (self.snapshots.clone(), file.bytes);
         let (meta, contents) = if file.is_new() {
+            // The second state needs the memory of slow backups before it is loaded.
+            self.published
+                .read(|view| self.published.backups.count_all(&view.state));
             sync_before_snapshot(self.wal.clone()).await?;
             runtime::blocking(move || snapshots.install(file)).await??
         } else {

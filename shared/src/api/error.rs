@@ -44,6 +44,7 @@ pub enum ErrorScope {
     /// Multi-master keys.
     Multi,
     Snapshot,
+    Backup,
     /// Reads through a compatibility API.
     Compat,
 }
@@ -110,6 +111,8 @@ error_codes! {
     CursorExpired = "cursor_expired", 410, retry: false, [Listing];
     /// The disk has no room for changes. Reads continue.
     DiskFull = "disk_full", 507, retry: true, [Write, Members, Multi, Snapshot];
+    /// The node's data differs from another member's, so it gives a backup only at the level `stale`.
+    Diverged = "diverged", 503, retry: false, [Backup];
     /// The node is stopping.
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
     /// The access token does not allow the request. `detail` names the missing permission.

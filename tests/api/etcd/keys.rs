@@ -260,7 +260,9 @@ async fn a_value_above_one_mib_is_read_natively_and_survives_a_snapshot() {
     let value = "é".repeat(700_000);
     put(&mut served.client(0), "/big", &value).await;
     let node = &mut served.cluster[0];
-    node.get("/api/cluster/snapshot").await.expect_status(200);
+    node.post("/api/cluster/snapshot", "")
+        .await
+        .expect_status(200);
     node.stop().await;
     node.start().await;
     assert!(node.get("/api/keys/%2Fbig").await.text() == value);

@@ -1,5 +1,6 @@
 //! Full, slow and damaged disks, snapshots, backups and recovery.
 
+mod backup_sources;
 mod backup_targets;
 mod broken_snapshots;
 mod damage;

@@ -17,7 +17,7 @@ use crate::node::read::backup::Backup;
 use crate::serving::Edge;
 use crate::serving::browser::cross_site;
 
-/// `GET /api/cluster/snapshot?level=`: builds and streams a snapshot as fresh as a read at that
+/// `GET /api/cluster/snapshot?level=`: streams a snapshot as fresh as a read at that
 /// level. The default level is `consistent`.
 pub(crate) async fn download(
     State(edge): State<Edge>,
@@ -82,11 +82,10 @@ fn attachment(body: Body, disposition: &'static str) -> Response {
     response
 }
 
-/// Reads each chunk on demand. A disk error aborts the response.
+/// An error aborts the response, which is then shorter than its `Content-Length`.
 fn stream(backup: Backup) -> Body {
-    Body::from_stream(stream::try_unfold((backup, 0), |(backup, at)| async move {
-        let chunk = backup.read(at).await?;
-        let next = at + chunk.len() as u64;
-        Ok::<_, std::io::Error>((!chunk.is_empty()).then_some((chunk, (backup, next))))
+    Body::from_stream(stream::try_unfold(backup, |mut backup| async move {
+        let chunk = backup.next_chunk().await?;
+        Ok::<_, std::io::Error>(chunk.map(|chunk| (chunk, backup)))
     }))
 }

@@ -12,7 +12,6 @@ use super::submit::propose_error;
 use super::{Consensus, Facts, MembershipVersion, ProposeError};
 use crate::raft::{LogId, Member, NodeId};
 use crate::runtime;
-use crate::storage::SnapshotFile;
 
 /// Longest wait for a change to commit. The change may still commit afterwards.
 const CHANGE_WAIT: Duration = Duration::from_secs(10);
@@ -246,14 +245,6 @@ impl Consensus {
             .trigger()
             .snapshot()
             .await
-            .map_err(|error| error.to_string())
-    }
-
-    /// Returns the newest snapshot of this node.
-    pub(in crate::node) async fn newest_snapshot(&self) -> Result<Option<SnapshotFile>, String> {
-        let newest = self.raft.get_snapshot().await;
-        newest
-            .map(|newest| newest.map(|newest| newest.snapshot))
             .map_err(|error| error.to_string())
     }
 

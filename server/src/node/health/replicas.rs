@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use conclave_shared::api::cluster::StateComparison;
 
-use crate::node::Node;
 use crate::node::consensus::Facts;
+use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
 
@@ -127,6 +127,18 @@ impl Node {
         if !self.is_removed() {
             let others = facts.members.keys().filter(|id| **id != own);
             futures::future::join_all(others.map(|id| self.compare_with(&facts, *id))).await;
+        }
+    }
+
+    /// Fails if this node's state differs from another member's, unless that member has diverged.
+    pub(in crate::node) async fn check_replicas(&self) -> Result<(), ServiceError> {
+        // A node that has just started has no comparison yet.
+        self.compare_replicas().await;
+        let (comparisons, diverged) = self.state_comparisons(&self.facts());
+        let mut differences = comparisons.into_iter().filter(|it| !it.equal);
+        match differences.find(|it| !diverged.contains(&it.id)) {
+            None => Ok(()),
+            Some(other) => Err(ServiceError::Diverged(other.node)),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Backups: snapshots of this node's state, built on demand for clients.
+//! Snapshots that clients request: backups, which are encoded from memory, and Raft's own on disk.
 
 use std::io;
 use std::time::Duration;
@@ -10,13 +10,11 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::clock;
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 use crate::runtime;
-use crate::storage::SnapshotFile;
+use crate::storage::{BackupStream, PinnedState};
 
-/// Maximum concurrent backups. Each keeps its snapshot file open, even after a newer snapshot
-/// replaces it.
+/// Maximum concurrent backups.
 pub(super) const AT_ONCE: usize = 4;
-/// Size of the chunks in which a backup is read, which bounds its memory use.
-const CHUNK_BYTES: usize = 256 << 10;
+const PIN_RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Longest wait for the snapshot.
 const BUILD: Duration = Duration::from_secs(60);
 /// Raft ignores a snapshot request while it is building one, so the request is repeated at this
@@ -27,7 +25,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// A snapshot that is being read.
 #[derive(Debug)]
 pub struct Backup {
-    file: SnapshotFile,
+    stream: BackupStream,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -35,23 +33,16 @@ impl Backup {
     /// Returns the snapshot's size in bytes.
     #[must_use]
     pub const fn bytes(&self) -> u64 {
-        self.file.bytes
+        self.stream.bytes
     }
 
-    /// Reads the chunk at byte offset `position`. An empty chunk marks the end of the snapshot.
+    /// See [`BackupStream::next_chunk`].
     ///
     /// # Errors
     ///
-    /// Reading the snapshot file fails.
-    pub async fn read(&self, position: u64) -> io::Result<Bytes> {
-        let file = self.file.clone();
-        let read = move || {
-            let mut chunk = vec![0; CHUNK_BYTES];
-            let length = file.read_at(&mut chunk, position)?;
-            chunk.truncate(length);
-            Ok(Bytes::from(chunk))
-        };
-        runtime::blocking(read).await?
+    /// The backup was ended to save memory.
+    pub async fn next_chunk(&mut self) -> io::Result<Option<Bytes>> {
+        self.stream.next_chunk().await
     }
 }
 
@@ -60,25 +51,41 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// As [`Self::view`]; `Overloaded` when too many backups are in progress.
+    /// As [`Self::view`]; `Overloaded` when too many backups are in progress; `Diverged`, except
+    /// at `stale`.
     pub async fn backup(&self, level: ReadLevel) -> Result<Answer<Backup>, ServiceError> {
         let permit = self.0.reads.backups.clone().try_acquire_owned();
         let permit = permit.map_err(|_taken| ServiceError::Overloaded)?;
         // The view is taken only to wait for the read level, and is dropped at once.
         let meta = self.view(&ReadOptions::level(level)).await?.meta;
-        self.snapshot().await?;
-        let newest = self.0.consensus.newest_snapshot().await;
-        match newest.map_err(ServiceError::Internal)? {
-            Some(file) => Ok(Answer {
-                value: Backup {
-                    file,
-                    _permit: permit,
-                },
-                meta,
-            }),
-            None => Err(ServiceError::Internal(
-                "the snapshot no longer exists".to_owned(),
-            )),
+        if level != ReadLevel::Stale {
+            self.check_replicas().await?;
+        }
+        let stream = self.pin_state().await?.encode().await;
+        let stream = stream.map_err(|error| match error.kind() {
+            io::ErrorKind::OutOfMemory => ServiceError::Overloaded,
+            _ => ServiceError::Internal(format!("cannot encode a backup: {error}")),
+        })?;
+        let value = Backup {
+            stream,
+            _permit: permit,
+        };
+        Ok(Answer { value, meta })
+    }
+
+    async fn pin_state(&self) -> Result<PinnedState, ServiceError> {
+        let ceiling = self.0.options.memory.state_ceiling();
+        let deadline = clock::now() + self.leader_wait();
+        loop {
+            if let Some(pinned) = self.0.consensus.published().pin(ceiling) {
+                return Ok(pinned);
+            }
+            if clock::now() >= deadline {
+                return Err(ServiceError::Starting(
+                    "it has no state to save yet".to_owned(),
+                ));
+            }
+            runtime::sleep(PIN_RETRY_INTERVAL).await;
         }
     }
 

@@ -53,6 +53,12 @@ impl MemoryLimits {
         self.own
     }
 
+    /// Returns this node's memory for the replicated state and all its pinned versions, in bytes.
+    pub(in crate::node) fn state_ceiling(&self) -> u64 {
+        let both_copies = self.own.map_or(u64::MAX, |limit| 2 * limit.capacity);
+        both_copies.saturating_sub(self.multi_bytes.load(Ordering::Relaxed))
+    }
+
     /// Records a member's announcement.
     pub fn note(&self, id: NodeId, limit: Option<MemoryLimit>) {
         self.announced.write().insert(id, limit);

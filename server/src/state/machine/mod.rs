@@ -22,9 +22,9 @@ use super::{
 use crate::mutants::{self, Mutant};
 
 /// Estimated memory of a lock's holder or waiter with the longest names, bytes.
-const CLAIM_BYTES: u64 = 1 << 10;
+pub const CLAIM_BYTES: u64 = 1 << 10;
 /// Estimated memory of a lease without its keys, bytes.
-const LEASE_BYTES: u64 = 256;
+pub const LEASE_BYTES: u64 = 256;
 
 /// Keys, leases and locks at one revision.
 #[derive(Debug, Clone, Default)]
