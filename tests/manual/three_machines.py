@@ -149,11 +149,14 @@ class Lesson:
         self.wait_for_backups()
         self.admin.run("/etc/cron.hourly/conclave-backups")
 
+        self.follow("Restore after losing all disks", slice(1))
+        # A real loss leaves only the scheduled backups.
+        self.admin.run("conclave export --backup backups/now.backup | grep greeting; rm backups/now.*")
         self.lose_all_disks()
         self.follow("Prepare the nodes")
-        self.follow("Restore after losing all disks", slice(1))
+        self.follow("Restore after losing all disks", slice(1, 2))
         self.start_nodes()
-        self.follow("Restore after losing all disks", slice(1, None))
+        self.follow("Restore after losing all disks", slice(2, None))
         self.wait_for_scrapes()
         written = set(self.admin.run("cat written").split())
         assert set(self.admin.run("conclave ls -r load/").split()) == written
