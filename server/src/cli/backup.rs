@@ -110,7 +110,7 @@ impl BackupFlags {
 }
 
 pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
-    let source = BackupReader::open(options, say)?;
+    let source = BackupReader::open(options, say).await?;
     match is_stream(&options.out) {
         true => to_stream(&source, &options.out, say).await,
         false => to_files(&source, &options.out, say).await,

@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use conclave_client::{Conclave, Response};
-use conclave_shared::NodeStatus;
+use conclave_shared::api::cluster::DiskState;
 use conclave_shared::api::multi::MultiStatus;
+use conclave_shared::{NodeStatus, ReadLevel};
 use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
@@ -33,6 +34,7 @@ pub(super) enum BackupOrigin<'a> {
 
 /// Timeout for the response headers. It is long because nodes before 0.5.0 first write a snapshot.
 const BUILD: Duration = Duration::from_secs(90);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between progress messages.
 const PROGRESS: Duration = Duration::from_secs(2);
 
@@ -56,13 +58,19 @@ pub(super) enum MultiPart<'a> {
 }
 
 impl<'a> BackupReader<'a> {
-    pub(super) fn open(options: &'a BackupFlags, say: fn(&str)) -> Result<Self, ToolError> {
+    pub(super) async fn open(options: &'a BackupFlags, say: fn(&str)) -> Result<Self, ToolError> {
         Ok(match options.source() {
-            BackupOrigin::Node(node) => Self::Running(RunningSource {
-                options,
-                client: client_of(options, node)?,
-                say,
-            }),
+            BackupOrigin::Node(node) => {
+                let client = client_of(options, node)?;
+                let client = Box::pin(leader_instead(options, &client, say))
+                    .await
+                    .unwrap_or(client);
+                Self::Running(RunningSource {
+                    options,
+                    client,
+                    say,
+                })
+            }
             BackupOrigin::Etcd(endpoints) => {
                 let cacert = options.credentials.cacert.as_deref();
                 Self::Etcd(EtcdSource::new(
@@ -193,33 +201,45 @@ fn client_of(options: &BackupFlags, addresses: &str) -> Result<Conclave, ToolErr
     Ok(builder.direct().timeout(BUILD).build()?)
 }
 
-impl RunningSource<'_> {
-    /// Requests a backup from the leader, because a follower with a full or hung disk cannot catch up.
-    async fn ask_leader(&self, path: &str) -> Option<Response> {
-        let answer = self.client.request("GET", "/api/status").send().await;
-        let status: NodeStatus = answer.ok()?.json().ok()?;
-        let name = status.leader.filter(|name| *name != status.node)?;
-        let leader = status.members.iter().find(|it| it.node == name)?;
-        // Behind a tunnel, the leader's address may lead to a node of another cluster.
-        let client = client_of(self.options, &leader.http).ok()?;
-        let answer = client.request("GET", "/api/status").send().await;
-        if answer.ok()?.json::<NodeStatus>().ok()?.cluster_id != status.cluster_id {
-            return None;
-        }
-        (self.say)(&format!(
-            "`{}` is behind: asking the leader, `{name}`",
-            status.node
-        ));
-        client.request("GET", path).download().send().await.ok()
-    }
+async fn status_of(client: &Conclave) -> Option<NodeStatus> {
+    let request = client.request("GET", "/api/status").timeout(STATUS_TIMEOUT);
+    request.send().await.ok()?.json().ok()
+}
 
+/// Returns a client of the leader if the node is a follower whose disk is full or hangs. Such a node
+/// cannot catch up, with either kind of keys.
+async fn leader_instead(options: &BackupFlags, node: &Conclave, say: fn(&str)) -> Option<Conclave> {
+    let login = &options.credentials;
+    // A second client reads the credentials again, which a pipe does not allow.
+    let has_pipe = [&login.token, &login.secret, &login.cacert]
+        .into_iter()
+        .flatten()
+        .any(|path| !path.is_file());
+    if options.level == ReadLevel::Stale || has_pipe {
+        return None;
+    }
+    let status = status_of(node).await?;
+    let lacks_room = status.disk.is_some_and(|disk| disk.state != DiskState::Ok);
+    if !lacks_room && status.disk_stalled_ms.is_none() {
+        return None;
+    }
+    let name = status.leader.filter(|name| *name != status.node)?;
+    let leader = status.members.into_iter().find(|it| it.node == name)?;
+    let leader = client_of(options, &leader.http).ok()?;
+    // Behind a tunnel, the leader's address may lead to a node of another cluster.
+    if status_of(&leader).await?.cluster_id != status.cluster_id {
+        return None;
+    }
+    say(&format!(
+        "the disk of `{}` is full or stalled: asking the leader, `{name}`",
+        status.node
+    ));
+    Some(leader)
+}
+
+impl RunningSource<'_> {
     async fn download(&self, path: &str) -> Result<Download<'_>, ToolError> {
-        let answer = match self.client.request("GET", path).download().send().await {
-            Err(error) if error.code() == Some("not_caught_up") => {
-                Box::pin(self.ask_leader(path)).await.ok_or(error)
-            }
-            answer => answer,
-        };
+        let answer = self.client.request("GET", path).download().send().await;
         let answer = answer.map_err(|error| {
             let advice = match error.code() {
                 Some("not_caught_up" | "no_leader") => "; --level stale saves what the node has",

@@ -8,7 +8,7 @@ use conclave_shared::api::cluster::MemberPlan;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
-use super::{Gateway, GatewayError, Need, ReadNeed, wide_deletes};
+use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
 use crate::node::locks::ClaimRequest;
 use crate::node::read::backup::Backup;
@@ -136,7 +136,10 @@ impl Gateway {
             self.authorize(Need::Lock(&guard.lock))?;
         }
         let node = self.node_for_write(Need::Lock(&claim.lock)).await?;
-        Ok(node.acquire(claim, frame).await?)
+        let answer = node.acquire(claim, frame).await?;
+        // The node may have been suspended during the wait. The claim then ends with its TTL.
+        suspension::check(&node, Need::AnyData)?;
+        Ok(answer)
     }
 
     /// Returns the handle of a lock. Waits at most `limit` for a node that is starting.

@@ -6,23 +6,40 @@
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::state::{ChangeSet, State, record_footprint};
+use crate::state::{Change, ChangeSet, KeyChange, State, StateView, record_footprint};
 
 /// The room that backups have even if the state is far above its capacity, bytes.
 const MIN_ROOM_BYTES: u64 = 16 << 20;
 
+/// A change also copies a leaf of the tree of keys, until a backup has a whole tree to itself.
+const LEAF_BYTES: u64 = 700;
+const TREE_BYTES_PER_KEY: u64 = 80;
+
 /// The memory account of one backup.
 #[derive(Debug)]
-pub(super) struct BackupPin {
+struct BackupPin {
     /// The last log index in the backup.
-    pub(super) index: u64,
-    /// Memory for all that is not a key: request outcomes, locks, leases and recent changes.
-    pub(super) fixed_bytes: u64,
-    pub(super) replaced_bytes: u64,
+    index: u64,
+    /// Memory of the request outcomes and recent changes, which have fixed limits.
+    copied_bytes: u64,
+    replaced_bytes: u64,
+    shared_tree_bytes: u64,
     /// Memory for the live state and all its pinned versions together.
-    pub(super) ceiling_bytes: u64,
-    /// Cancelled when the backup has ended, or must end.
-    pub(super) end: CancellationToken,
+    ceiling_bytes: u64,
+    end: CancellationToken,
+}
+
+impl BackupPin {
+    fn count(&mut self, change: KeyChange<'_>) {
+        let bytes = match change.previous {
+            Some(record) if record.mod_revision > self.index => return,
+            Some(record) => record_footprint(change.key, record),
+            None => 0,
+        };
+        let leaf = LEAF_BYTES.min(self.shared_tree_bytes);
+        self.shared_tree_bytes -= leaf;
+        self.replaced_bytes += bytes + leaf;
+    }
 }
 
 /// The backups that are running on this node, the oldest first.
@@ -30,35 +47,53 @@ pub(super) struct BackupPin {
 pub(super) struct BackupPins(Mutex<Vec<BackupPin>>);
 
 impl BackupPins {
-    pub(super) fn add(&self, pin: BackupPin, live: &State) {
-        self.0.lock().push(pin);
-        self.charge(live, |_| 0);
+    /// Opens an account. The token is cancelled when the backup must end; the backup cancels it when
+    /// it has ended.
+    pub(super) fn add(
+        &self,
+        live: &StateView,
+        copied_bytes: u64,
+        ceiling_bytes: u64,
+    ) -> CancellationToken {
+        let (state, end) = (&live.state, CancellationToken::new());
+        let mut pins = self.0.lock();
+        pins.retain(|pin| !pin.end.is_cancelled());
+        // Renewals replace locks and leases without a change. One backup must always be possible.
+        let renewed = if pins.is_empty() {
+            0
+        } else {
+            state.lock_footprint() + state.lease_footprint()
+        };
+        pins.push(BackupPin {
+            index: live.applied_index,
+            copied_bytes,
+            replaced_bytes: renewed,
+            shared_tree_bytes: state.len() as u64 * TREE_BYTES_PER_KEY,
+            ceiling_bytes,
+            end: end.clone(),
+        });
+        end
     }
 
     /// Counts the pinned records that a batch has replaced or deleted.
     pub(super) fn count_changes(&self, sets: &[ChangeSet], live: &State) {
-        self.charge(live, |index| {
+        self.charge(live, |pin| {
             let changes = sets.iter().flat_map(|set| &set.changes);
-            let replaced = changes.filter_map(|change| {
-                let change = change.of_key()?;
-                let pinned = change.previous.filter(|it| it.mod_revision <= index)?;
-                Some(record_footprint(change.key, pinned))
-            });
-            replaced.sum()
+            changes
+                .filter_map(Change::of_key)
+                .for_each(|it| pin.count(it));
         });
     }
 
     /// Counts all records as replaced, because a snapshot is being installed.
     pub(super) fn count_all(&self, live: &State) {
-        self.charge(live, |_| live.footprint());
+        self.charge(live, |pin| pin.replaced_bytes += live.footprint());
     }
 
-    fn charge(&self, live: &State, bytes_at_index: impl Fn(u64) -> u64) {
+    fn charge(&self, live: &State, count: impl Fn(&mut BackupPin)) {
         let mut pins = self.0.lock();
         pins.retain(|pin| !pin.end.is_cancelled());
-        for pin in pins.iter_mut() {
-            pin.replaced_bytes += bytes_at_index(pin.index);
-        }
+        pins.iter_mut().for_each(count);
         while let Some(position) = next_to_end(&pins, live) {
             pins.remove(position).end.cancel();
         }
@@ -69,13 +104,10 @@ impl BackupPins {
 fn next_to_end(pins: &[BackupPin], live: &State) -> Option<usize> {
     // The other half is for the old values of a Raft snapshot that is being written.
     let room = pins.last()?.ceiling_bytes.saturating_sub(live.footprint()) / 2;
-    // One backup's fixed part is free, so that a quiet node always gives a backup.
-    let fixed: u64 = pins.iter().skip(1).map(|pin| pin.fixed_bytes).sum();
+    let copied: u64 = pins.iter().map(|pin| pin.copied_bytes).sum();
     let replaced: u64 = pins.iter().map(|pin| pin.replaced_bytes).sum();
-    if fixed + replaced <= room.max(MIN_ROOM_BYTES) {
+    if replaced <= room.saturating_sub(copied).max(MIN_ROOM_BYTES) {
         return None;
     }
-    (0..pins.len())
-        .rev()
-        .max_by_key(|at| pins[*at].replaced_bytes)
+    (0..pins.len()).max_by_key(|at| pins[*at].replaced_bytes)
 }

@@ -10,7 +10,6 @@ use futures::executor::block_on;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::backup_pins::BackupPin;
 use super::{PublishedState, snapshot_file};
 use crate::events::{TAIL_BYTES, Tail};
 use crate::raft::SnapshotMeta;
@@ -45,20 +44,12 @@ impl PublishedState {
         if live.meta.last_log_id.is_none() || self.events.applied() != index {
             return None;
         }
-        let (state, end) = (live.view.state.clone(), CancellationToken::new());
         let (tail, tail_bytes) = trimmed(self.events.tail());
         let copied = tail_bytes + live.requests.len() * size_of::<SettledRequest>();
-        let pin = BackupPin {
-            index,
-            fixed_bytes: copied as u64 + state.lock_footprint() + state.lease_footprint(),
-            replaced_bytes: 0,
-            ceiling_bytes,
-            end: end.clone(),
-        };
-        self.backups.add(pin, &state);
+        let end = self.backups.add(&live.view, copied as u64, ceiling_bytes);
         Some(PinnedState {
             meta: live.meta.clone(),
-            state,
+            state: live.view.state.clone(),
             requests: live.requests.clone(),
             tail,
             end: end.drop_guard(),

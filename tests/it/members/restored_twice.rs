@@ -6,7 +6,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::tools::{run, text};
 use conclave_tests::wait::observe_for;
-use conclave_tests::{Cluster, TestNode, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 /// Longer than the checks that would end a suspension.
 const OBSERVED: Duration = Duration::from_secs(4);
@@ -62,7 +62,7 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
     cluster[0].start().await;
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
     back_up(&cluster, 0).await;
-    let list = cluster.addresses().join(",");
+    let list = cluster.addresses_of(&[0, 1, 2]).join(",");
     for node in 0..3 {
         restore(&mut cluster, node, "-cluster", &list).await;
     }
@@ -76,6 +76,13 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
         .unwrap();
     assert_eq!(stream.read_head().await.unwrap().status, 200);
 
+    let claim = r#"{"ttl_ms": 60000, "wait_ms": 15000}"#;
+    let held = cluster[0].post("/api/locks/job", claim).await;
+    assert!(held.status < 300, "{held:?}");
+    let mut client = cluster[0].client().with_timeout(2 * RECOVERED_WITHIN);
+    let waiter =
+        tokio::spawn(async move { client.send(&Request::post("/api/locks/job", claim)).await });
+
     cluster[1].spawn();
     cluster[2].spawn();
     for node in cluster.nodes() {
@@ -88,6 +95,7 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
         }
     })
     .await;
+    assert_problem(&waiter.await.unwrap().unwrap(), 503, "starting");
     back_up(&cluster, 1).await;
 
     cluster.wipe(1, &cluster.addresses_of(&[0]));
