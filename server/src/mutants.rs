@@ -80,7 +80,7 @@ pub enum Mutant {
     /// M30: a progress request of the etcd API is answered before the events up to its revision.
     EarlyProgress = 30,
     /// M31: a late refusal counts as a vote if it names the candidate. The simulation detects M31
-    /// to M36.
+    /// to M37.
     LateRefusalCounts = 31,
     /// M32: a `default` read does not wait for entries that followers may already have applied.
     ReadBehindFollowers = 32,
@@ -92,6 +92,8 @@ pub enum Mutant {
     StalledApplyIgnored = 35,
     /// M36: a candidate waits for every voter before it takes part in the next election.
     WaitForSilentVoter = 36,
+    /// M37: only syncs are timed, and not the writes that wait behind a hung read.
+    QueuedWorkUntimed = 37,
 }
 
 /// Returns whether this process has the defect.

@@ -19,9 +19,10 @@ use tracing_subscriber::fmt::time::{self, FormatTime as _};
 use crate::config::LogFormat;
 
 /// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a
-/// clean stop; the node reports fatal errors itself.
+/// clean stop; the node reports fatal errors itself. `management` logs each refused membership
+/// change, which the node handles.
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,raft_log=warn,chunked_wal=warn,\
-                     hyper=warn,sled=off";
+                     hyper=warn,sled=off,openraft::raft::api::management=off";
 /// The crates and targets that write to the log.
 const MODULES: [&str; 10] = [
     "audit",

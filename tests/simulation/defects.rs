@@ -95,6 +95,8 @@ defects! {
         Sabotage::Mutant(Mutant::AgeBehindFollowers) => WRONG_AGE,
     a_leader_that_ignores_its_hung_sync:
         Sabotage::Mutant(Mutant::StalledSyncIgnored) => HUNG_LEADER,
+    a_leader_that_ignores_its_hung_read:
+        Sabotage::Mutant(Mutant::QueuedWorkUntimed) => HUNG_LEADER,
     a_leader_that_ignores_its_hung_apply:
         Sabotage::Mutant(Mutant::StalledApplyIgnored) => HUNG_LEADER,
     an_election_that_waits_for_a_silent_voter:

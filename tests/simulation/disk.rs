@@ -81,6 +81,8 @@ pub(crate) enum DiskCondition {
     Slow(Duration),
     /// No sync ends.
     Hung,
+    /// Reads of old entries hang. One of them holds the log's lock, so no sync begins.
+    ReadHung,
     /// Syncs work, but the state machine gets no entries.
     ApplyHung,
 }
@@ -131,6 +133,8 @@ impl SyncCallback {
 
 /// On average, one in this many syncs finds the disk busy.
 const BUSY_ONE_OF: u64 = 200;
+/// The newest entries are read from memory, as in the real log.
+const TAIL_ENTRIES: usize = 64;
 /// Interval between checks whether a hung disk has recovered.
 const RECOVERY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -270,6 +274,9 @@ fn sync_micros(is_calm: bool) -> u64 {
 /// Syncs until no sync request is pending.
 async fn sync(log: DiskLog) {
     loop {
+        let queued = log.monitor.queued_work();
+        log.outlast(DiskCondition::ReadHung).await;
+        drop(queued);
         let (taken, duration) = {
             let inner = log.disk.inner.lock();
             let usual = Duration::from_micros(sync_micros(log.disk.context.delays.is_calm()));
@@ -330,6 +337,18 @@ impl RaftLogReader<TypeConfig> for DiskLog {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.disk.context.delays.pass(DelayPoint::LogRead).await;
+        let is_old = self
+            .disk
+            .inner
+            .lock()
+            .cache
+            .entries
+            .range(start..)
+            .nth(TAIL_ENTRIES)
+            .is_some();
+        if is_old {
+            self.outlast(DiskCondition::ReadHung).await;
+        }
         let entries = self.try_get_log_entries(start..end).await?;
         Ok(replicable(start, entries))
     }

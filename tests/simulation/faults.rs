@@ -151,7 +151,10 @@ async fn inject(cluster: &SimCluster, fault: SimFault) {
         SimFault::Transfer => transfer(cluster, node),
         SimFault::ReturnDuringElection => return_during_election(cluster, leader).await,
         SimFault::SlowDisks => cluster.set_disks(&some, DiskCondition::Slow(slow_sync())),
-        SimFault::HungDisks => cluster.set_disks(&some, DiskCondition::Hung),
+        SimFault::HungDisks => {
+            let condition = random::pick(&[DiskCondition::Hung, DiskCondition::ReadHung]);
+            cluster.set_disks(&some, condition);
+        }
         SimFault::HungApply => cluster.set_disks(&[one], DiskCondition::ApplyHung),
         SimFault::ChangeMembers => members::change(cluster, leader).await,
     }

@@ -49,9 +49,10 @@ pub(crate) async fn heal_one_majority(cluster: &SimCluster) -> Option<String> {
             .collect();
         if 2 * rest.len() > cluster.ids().len() && can_commit(cluster, &rest) {
             healthy = rest;
-            match random::below(3) {
+            match random::below(4) {
                 0 => faults::isolate(cluster, id),
                 1 => cluster.set_disks(&[id], DiskCondition::Hung),
+                2 => cluster.set_disks(&[id], DiskCondition::ReadHung),
                 _ => cluster.set_disks(&[id], DiskCondition::ApplyHung),
             }
         }
@@ -95,7 +96,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
     }
     let is_over = AtomicBool::new(false);
     let outage = async {
-        let wrong = match random::below(9) {
+        let wrong = match random::below(10) {
             _ if others.len() == 3 && random::once_in(2) => {
                 one_link(cluster, leader, &others).await
             }
@@ -105,7 +106,8 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
             0 | 1 => failed_transfer(cluster, leader, &others).await,
             2 => hung_leader(cluster, leader, &others, DiskCondition::Hung).await,
             3 => hung_leader(cluster, leader, &others, DiskCondition::ApplyHung).await,
-            4 => leader_stays(cluster, leader).await,
+            4 => hung_leader(cluster, leader, &others, DiskCondition::ReadHung).await,
+            5 => leader_stays(cluster, leader).await,
             _ => slow_election(cluster, leader, &others).await,
         };
         cluster.calm_down();

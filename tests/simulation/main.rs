@@ -41,6 +41,7 @@ mod story;
 mod trace;
 mod transactors;
 mod visibility;
+#[cfg(test)]
 mod watch_batches;
 mod watch_checks;
 mod watchers;

@@ -11,12 +11,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::node::Node;
+use crate::raft::timeouts::STOP_ETCD_CLIENTS;
 use crate::serving::{Edge, Threads};
 use crate::storage::etcd_addresses;
 use crate::{clock, runtime};
 
-/// How long a stopping node still takes writes from clients that it has told to go away.
-const LEAVE_GRACE: Duration = Duration::from_secs(2);
 /// Intervals at which the members are asked: while an address is missing, and otherwise.
 const MISSING_INTERVAL: Duration = Duration::from_millis(250);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -51,11 +50,13 @@ impl EtcdPort {
     /// refuses writes, because etcd's clients do not repeat a write.
     pub(super) async fn close(&self) {
         self.stop.cancel();
-        if tokio::time::timeout(LEAVE_GRACE, self.listeners.wait())
+        if tokio::time::timeout(STOP_ETCD_CLIENTS, self.listeners.wait())
             .await
             .is_err()
         {
-            tracing::debug!("some clients of the etcd API did not leave within {LEAVE_GRACE:?}");
+            tracing::debug!(
+                "some clients of the etcd API did not leave within {STOP_ETCD_CLIENTS:?}"
+            );
         }
     }
 }

@@ -31,6 +31,7 @@ use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
 use crate::node::MissingEntries;
+use crate::raft::timeouts::{STOP_LEAVE, STOP_REQUESTS};
 use crate::runtime;
 use crate::serving::{Edge, HostCheck, HttpOptions, Threads};
 use crate::storage::{DataDirectory, IDENTITY_FILE};
@@ -41,12 +42,8 @@ use parts::{NodeParts, member};
 use rejoin::{moving, older_copy};
 use running::RunningNode;
 
-/// Grace period for in-flight requests on shutdown.
-const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// Grace period after a fatal error: a node whose disk has failed must exit within a second.
 const FAILURE_GRACE: Duration = Duration::from_millis(100);
-/// Timeout for leaving the cluster.
-const LEAVE: Duration = Duration::from_secs(10);
 /// Interval for checking that Raft is still running.
 const WATCH: Duration = Duration::from_millis(50);
 
@@ -119,7 +116,7 @@ pub async fn run(
         peers.stop().await;
     };
     let finish = if result.is_ok() {
-        SHUTDOWN_GRACE
+        STOP_REQUESTS
     } else {
         FAILURE_GRACE
     };
@@ -243,6 +240,7 @@ async fn live(
             etcd.close().await;
         }
         parts.gateway.drain();
+        let began = crate::clock::now();
         if result.is_ok() && parts.config.leave_on_stop && !started.node.is_removed() {
             leave(&started).await;
         }
@@ -250,7 +248,9 @@ async fn live(
             note_removed(parts.directory);
         }
         if result.is_ok() {
-            started.stop(parts.peers, "it is stopping").await;
+            started
+                .stop_since(began, parts.peers, "it is stopping")
+                .await;
         } else if tokio::time::timeout(FAILURE_GRACE, started.abandon())
             .await
             .is_err()
@@ -371,13 +371,15 @@ async fn watch_over(started: &RunningNode, directory: Option<&DataDirectory>) ->
 
 /// Leaves the cluster before a clean stop, where that is possible.
 async fn leave(started: &RunningNode) {
-    match tokio::time::timeout(LEAVE, started.node.leave()).await {
+    match tokio::time::timeout(STOP_LEAVE, started.node.leave()).await {
         Ok(Ok(plan)) => {
             tracing::info!("left the cluster: {}", plan.text);
         }
         Ok(Err(error)) => tracing::warn!(%error, "stopping without leaving the cluster: {error}"),
         Err(_elapsed) => {
-            tracing::warn!("stopping without leaving the cluster: no response within {LEAVE:?}")
+            tracing::warn!(
+                "stopping without leaving the cluster: no response within {STOP_LEAVE:?}"
+            )
         }
     }
 }

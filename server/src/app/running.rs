@@ -24,6 +24,7 @@ use crate::network::{
 use crate::node::{
     BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
 };
+use crate::raft::timeouts::STOP_HANDOVER;
 use crate::raft::{Fatal, Member, NodeId, fatal_reason, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
@@ -49,7 +50,18 @@ impl RunningNode {
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
     /// history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
-        self.node.hand_over_to_stop().await;
+        self.stop_since(clock::now(), peers, why).await;
+    }
+
+    /// As [`Self::stop`]. The time for the handover counts from `began`.
+    pub(super) async fn stop_since(self, began: Instant, peers: &PeerServer, why: &'static str) {
+        let left = STOP_HANDOVER.saturating_sub(clock::since(began));
+        if runtime::timeout(left, self.node.hand_over_to_stop())
+            .await
+            .is_err()
+        {
+            tracing::warn!("stopping without a successor: no handover within {STOP_HANDOVER:?}");
+        }
         self.multi.hand_on().await;
         peers.wait(why);
         self.node.shutdown().await;

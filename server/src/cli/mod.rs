@@ -11,6 +11,7 @@ mod doctor;
 mod from_etcd;
 mod new_directory;
 mod new_node;
+mod node_process;
 mod output;
 mod parse;
 mod parse_client;
@@ -26,21 +27,16 @@ mod usage;
 mod work_folder;
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::num::NonZero;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use crate::app;
 use crate::cli::parse::{Invocation, Tool};
-use crate::config::{self, CompatEnvironment, ConfigError, LogFormat, SecretError};
-use crate::serving::Threads;
+use crate::config::{CompatEnvironment, ConfigError, LogFormat, SecretError};
 use crate::telemetry;
 use crate::util::text::escape_controls;
 use rustix::process::{Resource, getrlimit, setrlimit};
-use tokio_util::sync::CancellationToken;
 
 pub use client::completion_script;
 use tool::{Report, ToolError};
@@ -55,9 +51,6 @@ const UNOPTIMISED: &str =
 const USAGE: u8 = 64;
 const OUTPUT: u8 = 74;
 const CONFIG: u8 = 78;
-/// The runtime for consensus, replication and applying gets one thread per this many cores. A write
-/// passes through many tasks, so fewer threads mean fewer cross-thread wake-ups.
-const CORES_PER_THREAD: usize = 4;
 
 /// The open-file limits to request, in order; macOS may refuse more than 10,240. A node needs one
 /// descriptor per 4 MiB of log, and one per client.
@@ -90,9 +83,14 @@ fn print_fatal(text: &str) {
 
 /// Writes to standard error, with a timeout so that a stalled reader cannot block the exit.
 fn write_stderr(line: String) {
+    briefly(move || drop(io::stderr().write_all(line.as_bytes())));
+}
+
+/// Runs output that may hang on another thread, and waits at most [`STDERR_TIMEOUT`] for it.
+fn briefly(output: impl FnOnce() + Send + 'static) {
     let (done, is_done) = mpsc::channel();
     thread::spawn(move || {
-        drop(io::stderr().write_all(line.as_bytes()));
+        output();
         let (Ok(()) | Err(_)) = done.send(());
     });
     let (Ok(()) | Err(_)) = is_done.recv_timeout(STDERR_TIMEOUT);
@@ -170,9 +168,9 @@ pub fn main() -> ExitCode {
     }
     allow_files();
     let format = config.log_format;
-    let result = run(config);
+    let result = node_process::run(config);
     // Flush the log before printing the final error.
-    drop(logging);
+    briefly(move || drop(logging));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -253,30 +251,4 @@ fn run_tool(tool: &Tool) -> ExitCode {
             ExitCode::from(failure.status as u8)
         }
     }
-}
-
-fn run(config: config::Config) -> anyhow::Result<()> {
-    let cores = thread::available_parallelism().map_or(1, NonZero::get);
-    let clients = Arc::new(Threads::start(cores)?);
-    let (workers, started) = ((cores / CORES_PER_THREAD).max(1), AtomicUsize::new(0));
-    // tokio starts its workers first. Later threads do blocking work: history, snapshots, log reads.
-    let name = move || match started.fetch_add(1, Ordering::Relaxed) < workers {
-        true => "consensus".to_owned(),
-        false => "background".to_owned(),
-    };
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers)
-        .thread_name_fn(name)
-        .enable_all()
-        .build()?;
-    let result = runtime.block_on(async {
-        let stop = CancellationToken::new();
-        let signals = signals::watch(stop.clone())?;
-        let result = Box::pin(app::run(config, clients, stop)).await;
-        signals.abort();
-        result
-    });
-    // Blocking work that is still running, such as a snapshot, must not hold the exit up.
-    runtime.shutdown_background();
-    result
 }

@@ -32,6 +32,7 @@ use tokio::sync::{Notify, Semaphore};
 
 use crate::clock;
 use crate::mutants::{self, Mutant};
+use crate::raft::timeouts::HISTORY_WAIT;
 use crate::runtime;
 use crate::state::{ChangeSet, Record};
 
@@ -49,8 +50,6 @@ use subscriptions::WatchIndex;
 
 /// Maximum size of the changes included in a snapshot, in bytes.
 pub(crate) const TAIL_BYTES: usize = 8 << 20;
-/// Longest time that the state machine waits for a slow archive before disabling it.
-const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 /// Longest time that log replay waits to keep the ring within its usual limits.
 const ARCHIVE_PAUSE: Duration = Duration::from_millis(500);
 const ARCHIVE_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -208,7 +207,7 @@ impl Events {
     /// Waits until the archive has made room in the ring. Disables the archive on timeout.
     pub async fn wait_for_archive(&self) {
         let room = self.wait_while(|ring| ring.is_overfull(self.taken()));
-        if runtime::timeout(ARCHIVE_PATIENCE, room).await.is_err() {
+        if runtime::timeout(HISTORY_WAIT, room).await.is_err() {
             if let Some(archive) = self.0.archive.get() {
                 archive.give_up("it cannot keep up with the writes");
             }

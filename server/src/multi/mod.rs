@@ -33,6 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock;
 use crate::metrics::Metrics;
+use crate::raft::timeouts::STOP_MULTI;
 use crate::runtime;
 use crate::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
 
@@ -58,8 +59,6 @@ const OPENING: Duration = Duration::from_secs(3);
 const NO_ROOM: Duration = Duration::from_millis(500);
 /// Interval for checking whether this node has caught up with the other members.
 const CATCH_UP_POLL: Duration = Duration::from_millis(50);
-/// Longest wait at shutdown for unsent changes to be replicated.
-const HANDING_ON: Duration = Duration::from_secs(2);
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -467,7 +466,7 @@ impl Multi {
                 runtime::sleep(Duration::from_millis(20)).await;
             }
         };
-        if runtime::timeout(HANDING_ON, handed_on).await.is_err() {
+        if runtime::timeout(STOP_MULTI, handed_on).await.is_err() {
             let unsent = self.sync_status().unsent;
             tracing::warn!(
                 "{unsent} multi-master changes are on this node only, not yet replicated"

@@ -10,14 +10,12 @@ use super::members::add::unexpected;
 use super::{Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
 use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
+use crate::runtime;
 use crate::state::{
     BINARY_FORMAT, BINARY_FORMAT_ADVICE, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, LeaseRefusal,
     Op,
 };
-use crate::{clock, runtime};
 
-/// Longest wait for the leader to switch.
-const SWITCH_WAIT: Duration = Duration::from_secs(20);
 /// Pause between the attempts of a node that needs the switch.
 const RETRY: Duration = Duration::from_millis(500);
 /// How long a founder tries to switch a cluster that was founded together with earlier versions.
@@ -44,12 +42,12 @@ impl Node {
         if self.format() >= format {
             return Ok(());
         }
-        let deadline = clock::now() + self.leader_wait();
+        let deadline = self.retry_deadline();
         let here = |_| self.raise_format_here(format);
         let at_leader = |leader| self.raise_format_at(leader, format);
-        let raised = self.here_or_at_leader(Routing::Forward, |_| deadline, here, at_leader);
+        let raised = self.here_or_at_leader(Routing::Forward, deadline, here, at_leader);
         match raised.await {
-            Ok(index) => self.wait_applied(index, self.apply_wait()).await,
+            Ok(index) => self.wait_applied(index, self.timeouts().apply()).await,
             // The caller's own request was not sent, so its outcome is not unknown.
             Err(
                 ServiceError::OutcomeUnknown { reason, .. }
@@ -135,7 +133,10 @@ impl Node {
         } else {
             PeerRequest::RaiseFormatTo(format)
         };
-        match self.ask_leader(&leader, request, SWITCH_WAIT).await? {
+        match self
+            .ask_leader(&leader, request, self.timeouts().forwarded_change())
+            .await?
+        {
             PeerReply::ReadIndex(index) => Ok(index),
             _ => Err(unexpected()),
         }

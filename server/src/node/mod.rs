@@ -32,6 +32,7 @@ use conclave_shared::Role;
 
 use crate::clock;
 use crate::metrics::Metrics;
+use crate::raft::timeouts::Timeouts;
 use crate::raft::{ClusterId, Member, RaftOptions};
 
 pub use crate::state::StateView;
@@ -106,6 +107,7 @@ struct NodeInner {
     members: members::MembershipState,
     health: health::HealthState,
     transfers: leader::TransferState,
+    commits: leader::Commits,
     foreign_peers: peer::foreign::ForeignPeers,
     suspension: ArcSwapOption<String>,
 }
@@ -138,6 +140,7 @@ impl Node {
             members: members::MembershipState::default(),
             health: health::HealthState::new(&options.raft),
             transfers: leader::TransferState::default(),
+            commits: leader::Commits::default(),
             foreign_peers: peer::foreign::ForeignPeers::default(),
             suspension: ArcSwapOption::empty(),
             options,
@@ -197,10 +200,16 @@ impl Node {
             .is_some_and(|leader| leader.id == self.0.consensus.id())
     }
 
-    /// Longest time a request waits for a leader, or for this node to catch up. Long enough for the
-    /// failover after a leader's process has died.
+    /// See [`RaftOptions::failover`].
     fn leader_wait(&self) -> Duration {
-        self.0.options.raft.lease() + self.0.options.raft.election_min
+        self.0.options.raft.failover()
+    }
+
+    fn timeouts(&self) -> Timeouts {
+        Timeouts {
+            options: self.0.options.raft,
+            allowance: self.0.consensus.syncs().allowance(),
+        }
     }
 
     fn no_leader(&self, reason: &str) -> ServiceError {

@@ -5,6 +5,7 @@
 
 pub mod encoded;
 mod options;
+pub mod timeouts;
 
 use std::fmt;
 use std::sync::Arc;

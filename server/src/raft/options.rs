@@ -62,6 +62,12 @@ impl RaftOptions {
         }
     }
 
+    /// Time for the failover after a leader's process has died, on fast disks.
+    #[must_use]
+    pub fn failover(&self) -> Duration {
+        self.lease() + self.election_min
+    }
+
     /// Time after a quorum's acknowledgement during which no other leader can be elected.
     #[must_use]
     pub const fn lease(&self) -> Duration {

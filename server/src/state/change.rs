@@ -181,7 +181,11 @@ impl ChangeSet {
     /// Estimates the size in memory and on disk, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let record = |record: &Record| 64 + record.value.len() + record.content_type().len();
+        // Never below the encoded size, which a snapshot limits. Numbers and lengths take 48 bytes at most.
+        let overhead = |node: &str| 64.max(48 + node.len());
+        let record = |record: &Record| {
+            overhead(record.origin()) + record.value.len() + record.content_type().len()
+        };
         let change = |change: &Change| match change {
             Change::Put {
                 key,
@@ -191,7 +195,7 @@ impl ChangeSet {
             Change::Delete { key, previous } | Change::Expire { key, previous } => {
                 key.len() + record(previous)
             }
-            Change::Lock(change) => 64 + change.lock.len() + change.owner.len(),
+            Change::Lock(change) => overhead(&change.node) + change.lock.len() + change.owner.len(),
             Change::Members { before, after } => 256 * (before.len() + after.len()),
         };
         128 + self.changes.iter().map(change).sum::<usize>()

@@ -36,6 +36,8 @@ pub(super) struct KeySpace {
     leased: OrdSet<(LeaseId, Key)>,
     leased_counts: OrdMap<LeaseId, usize>,
     bytes: u64,
+    /// Size of all content types and origins, which a snapshot repeats for each key.
+    pub(super) label_bytes: u64,
     footprint: u64,
     hash: u64,
 }
@@ -90,6 +92,7 @@ impl KeySpace {
 
     fn count(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes += size(key, &slot.record);
+        self.label_bytes += label_size(&slot.record);
         self.footprint += record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_add(slot.digest);
         match slot.record.expiry {
@@ -106,6 +109,7 @@ impl KeySpace {
 
     fn forget(&mut self, key: &Key, slot: &HashedRecord) {
         self.bytes -= size(key, &slot.record);
+        self.label_bytes -= label_size(&slot.record);
         self.footprint -= record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_sub(slot.digest);
         match slot.record.expiry {
@@ -235,6 +239,10 @@ fn next_record(context: &WriteStamp<'_>, put: &Put, current: Option<&Arc<Record>
             Lifetime::Lease(id) => Expiry::Lease(id),
         },
     }
+}
+
+fn label_size(record: &Record) -> u64 {
+    (record.content_type().len() + record.origin().len()) as u64
 }
 
 fn size(key: &Key, record: &Record) -> u64 {

@@ -1,5 +1,6 @@
 //! What the durable and the in-memory log have in common.
 
+use crate::raft::encoded::Encodable as _;
 use crate::raft::{Entry, LogId, Payload, Vote};
 
 /// The ids of a log's last purged, last appended and last committed entries.
@@ -43,11 +44,9 @@ pub fn replicable(start: u64, mut entries: Vec<Entry>) -> Vec<Entry> {
     entries
 }
 
-/// Estimates the size of an entry's payload in bytes, without encoding it.
-pub fn approximate_size(payload: &Payload) -> usize {
-    const FIXED: usize = 32;
-    let Payload::Normal(command) = payload else {
-        return FIXED;
-    };
-    FIXED + command.op.bytes()
+/// Returns the bytes of an entry's payload in the log and in a frame. Copies no key or value.
+pub fn encoded_size(payload: &Payload) -> usize {
+    let counter = postcard::ser_flavors::Size::default();
+    // A payload that cannot be encoded stops the node when it is written.
+    postcard::serialize_with_flavor(&payload.to_form(), counter).unwrap_or_default()
 }

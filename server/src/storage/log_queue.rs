@@ -19,12 +19,11 @@ use raft_log::api::raft_log_writer::RaftLogWriter;
 use super::DataDirectory;
 use super::codec::WalField;
 use super::group_commit::{SyncWaiter, Syncs};
-use super::log_facts::LogBounds;
+use super::log_facts::{LogBounds, encoded_size};
 use super::log_tail::{LogTail, TailAmount};
 use super::sync_monitor::SyncMonitor;
 use super::wal::{CHUNK_BYTES, CHUNK_RECORDS, WalTypes};
 use crate::clock;
-use crate::raft::encoded::Encodable as _;
 use crate::raft::{Entry, LogId, Vote};
 
 /// Longest wait of an async task for the log's lock. A longer holder is waiting for the disk.
@@ -82,11 +81,7 @@ impl LogWrite {
         let (records, payloads) = match self {
             Self::Nothing | Self::RaiseFormat(..) => (0, 0),
             Self::Append(entries) => {
-                let size = |entry: &Entry| {
-                    let counter = postcard::ser_flavors::Size::default();
-                    let size = postcard::serialize_with_flavor(&entry.payload.to_form(), counter);
-                    size.unwrap_or(CHUNK_BYTES)
-                };
+                let size = |entry: &Entry| encoded_size(&entry.payload);
                 (entries.len(), entries.iter().map(size).sum())
             }
             _ => (1, 0),
@@ -275,9 +270,12 @@ impl LogQueue {
     /// The log's thread. Ends when the last handle to the log is dropped.
     pub(super) fn run(&self, jobs: &mpsc::Receiver<LogJob>) {
         while let Ok(job) = jobs.recv() {
+            let (LogJob::Sync(syncs) | LogJob::Write(syncs)) = &job;
+            // This includes the wait for the lock, which a hung read may hold.
+            let _timed = syncs.monitor().queued_work();
             match job {
-                LogJob::Sync(syncs) => syncs.start_next(&mut self.log.write()),
-                LogJob::Write(syncs) => self.write_oldest(&syncs),
+                LogJob::Sync(_) => syncs.start_next(&mut self.log.write()),
+                LogJob::Write(_) => self.write_oldest(syncs),
             }
         }
     }
@@ -316,7 +314,8 @@ fn write_blocking(
 ) -> io::Result<()> {
     let (estimate, began) = (left.without(write.space()), clock::now());
     let raises_format = matches!(write, LogWrite::RaiseFormat(..));
-    monitor.blocked_by(|| write.write_to(log))?;
+    write.write_to(log)?;
+    monitor.progressed();
     let (open, space) = estimate.map_or_else(|| FileSpace::left_in(log), |space| (*file, space));
     let is_new_file = open != *file;
     (*file, *left) = (open, space);
@@ -326,7 +325,8 @@ fn write_blocking(
     if is_new_file {
         // Without this wait, each group would span more files than the one before it, and commits
         // would become ever rarer on a slow disk.
-        monitor.blocked_by(|| log.wait_worker_idle())?;
+        log.wait_worker_idle()?;
+        monitor.progressed();
     }
     Ok(())
 }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use super::log_facts::approximate_size;
+use super::log_facts::encoded_size;
 use crate::raft::Entry;
 
 /// Limits of the entries that are kept although they are in the log.
@@ -39,7 +39,7 @@ impl TailAmount {
 }
 
 fn size(entry: &Entry) -> usize {
-    approximate_size(&entry.payload)
+    encoded_size(&entry.payload)
 }
 
 impl LogTail {

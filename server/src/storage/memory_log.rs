@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::log_facts::{LogBounds, approximate_size};
+use super::log_facts::{LogBounds, encoded_size};
 use crate::raft::{Entry, LogId, Vote};
 
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ impl MemoryLog {
             .skip(skip)
             .take_while(|entry| {
                 let wanted = entry.log_id.index() < end && bytes < max_bytes;
-                bytes += approximate_size(&entry.payload);
+                bytes += encoded_size(&entry.payload);
                 wanted
             })
             .cloned()

@@ -67,7 +67,7 @@ pub use directory::{
 pub use disk_space::{DiskSpace, Reservation, WriterRole};
 pub use heartbeat::take_heartbeat;
 pub use layout::{SYSTEM_ENTRIES, UNFINISHED_RESTORE};
-pub use log_facts::{approximate_size, must_sync_vote, replicable};
+pub use log_facts::{encoded_size, must_sync_vote, replicable};
 pub use log_store::LogStore;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use offline::copy_with_holes;

@@ -129,8 +129,10 @@ impl PublishedState {
     #[must_use]
     pub fn snapshot_estimate(&self) -> u64 {
         let live = self.live.read();
-        let records = live.view.state.len() + live.view.state.leases().len() + live.requests.len();
-        live.view.state.bytes() + records as u64 * RECORD_BYTES + TAIL_BYTES as u64
+        let state = &live.view.state;
+        let records = state.len() + state.leases().len() + live.requests.len();
+        let texts = state.bytes() + state.label_bytes() + state.lock_footprint();
+        texts + records as u64 * RECORD_BYTES + TAIL_BYTES as u64
     }
 
     /// Returns the voters of the newest applied membership.

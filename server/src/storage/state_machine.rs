@@ -18,9 +18,9 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use super::high_water::HighWaterMarks;
 use super::published::{PublishedData, PublishedState};
 use super::snapshot_file::{Contents, SnapshotFile};
-use super::{DiskSpace, IncomingSnapshot, LogStore, Snapshot, Snapshots, Wal, approximate_size};
+use super::{DiskSpace, IncomingSnapshot, LogStore, Snapshot, Snapshots, Wal, encoded_size};
 use crate::clock;
-use crate::events::{Events, Tail};
+use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
@@ -36,9 +36,8 @@ const INLINE_WORK: usize = if cfg!(feature = "simulation") {
 } else {
     BATCH_WORK
 };
-/// Overhead of a log entry: framing, ids, times and names. For small writes it dominates the replay
-/// at startup.
-const ENTRY_BYTES: usize = 96;
+/// Overhead of a log entry: its id, its framing and its commit record.
+const ENTRY_BYTES: usize = 64;
 
 /// The state machine of one node.
 #[derive(Debug)]
@@ -192,7 +191,7 @@ impl StateMachine {
     ) {
         let bytes: usize = batch
             .iter()
-            .map(|(entry, _)| ENTRY_BYTES + approximate_size(&entry.payload))
+            .map(|(entry, _)| ENTRY_BYTES + encoded_size(&entry.payload))
             .sum();
         self.published
             .applied_bytes
@@ -387,7 +386,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         if !force {
             // Preallocate the whole file or skip the snapshot: running out of space midway would
             // stop the node.
-            let bytes = self.published.snapshot_estimate();
+            // The estimate has room for a usual tail, but the tail is longer while the history lags.
+            let tail: usize = builder.tail.entries.iter().map(|it| it.bytes()).sum();
+            let bytes = self.published.snapshot_estimate() + tail.saturating_sub(TAIL_BYTES) as u64;
             let snapshots = self.snapshots.clone();
             let begin = move || snapshots.begin_with(bytes);
             let begun = match self.disk.fits(bytes) {

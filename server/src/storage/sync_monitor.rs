@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::clock;
+use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
+use crate::raft::timeouts::{MAX_ALLOWANCE, MAX_DISK_STALL, MIN_DISK_STALL};
 
 /// A sync that takes at least this long is slow.
 const SLOW: Duration = Duration::from_millis(250);
@@ -18,16 +20,10 @@ const SLOW: Duration = Duration::from_millis(250);
 const REMEMBERED: Duration = Duration::from_secs(30);
 /// How long a member's report counts. Every heartbeat renews it.
 const REPORT_VALID: Duration = Duration::from_secs(10);
-/// Most time by which slow syncs extend a timeout.
-const LONGEST_ALLOWANCE: Duration = Duration::from_secs(10);
 /// A write waits for the running sync and its own. Starting a log file adds two more.
 const SYNCS_PER_WRITE: u32 = 4;
 /// New entries wait while more than this is written but not synced.
 const UNSYNCED_BYTES: usize = 64 << 20;
-/// Bounds of the time without progress after which a disk counts as stalled. The log shows progress
-/// at least every second sync. The upper bound leaves time for an election within 10 s.
-const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(5);
-const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// A member's slow syncs, as heartbeats and their replies carry them. Zero means none.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -59,8 +55,8 @@ struct SyncTimes {
     latest: Duration,
     /// Start of the running group commit.
     running_since: Option<Instant>,
-    /// Start of the disk operation on the log's own thread, or the end of a later group commit:
-    /// the operation may have waited for that commit.
+    /// When the log's queued work last made progress; `None` without such work. Every finished sync
+    /// is progress, because the work may have waited for it.
     blocked_since: Option<Instant>,
     /// End of the latest slow sync or other slow disk operation.
     last_slow_end: Option<Instant>,
@@ -75,6 +71,14 @@ impl SyncTimes {
             self.last_slow_end = Some(now);
             self.slow.retain(|(at, _)| now - *at < REMEMBERED);
             self.slow.push_back((now, duration));
+        }
+    }
+
+    fn progress(&mut self, now: Instant) {
+        if let Some(since) = &mut self.blocked_since
+            && now - std::mem::replace(since, now) >= SLOW
+        {
+            self.last_slow_end = Some(now);
         }
     }
 
@@ -95,7 +99,7 @@ impl SyncTimes {
     }
 
     fn stalled_for(&self, now: Instant) -> Option<Duration> {
-        let timeout = (self.slowest(now) * 5 / 2).clamp(MIN_STALL_TIMEOUT, MAX_STALL_TIMEOUT);
+        let timeout = (self.slowest(now) * 5 / 2).clamp(MIN_DISK_STALL, MAX_DISK_STALL);
         Some(self.running(now)).filter(|running| *running >= timeout)
     }
 }
@@ -117,6 +121,18 @@ impl Drop for UnsyncedBytes {
     }
 }
 
+/// See [`SyncMonitor::queued_work`].
+#[derive(Debug)]
+pub struct QueuedWork<'a>(&'a SyncMonitor);
+
+impl Drop for QueuedWork<'_> {
+    fn drop(&mut self) {
+        let mut times = self.0.0.times.lock();
+        times.progress(clock::now());
+        times.blocked_since = None;
+    }
+}
+
 impl SyncMonitor {
     /// Records the start of a group commit.
     pub fn began(&self) {
@@ -131,19 +147,19 @@ impl SyncMonitor {
         times.blocked_since = times.blocked_since.map(|_| now);
     }
 
-    /// Runs a blocking disk operation of the log's thread, which counts as a running sync.
-    pub(super) fn blocked_by<T>(&self, operation: impl FnOnce() -> T) -> T {
-        self.0.times.lock().blocked_since = Some(clock::now());
-        let result = operation();
-        let (mut times, now) = (self.0.times.lock(), clock::now());
-        if times
-            .blocked_since
-            .take()
-            .is_some_and(|since| now - since >= SLOW)
-        {
-            times.last_slow_end = Some(now);
+    /// Times queued work like a running sync, whatever it waits for, until the result is dropped.
+    /// Only the one worker of the log's queue may call this.
+    #[must_use]
+    pub fn queued_work(&self) -> QueuedWork<'_> {
+        if !mutants::is(Mutant::QueuedWorkUntimed) {
+            self.0.times.lock().blocked_since = Some(clock::now());
         }
-        result
+        QueuedWork(self)
+    }
+
+    /// Records that the queued work has finished one of its steps.
+    pub(super) fn progressed(&self) {
+        self.0.times.lock().progress(clock::now());
     }
 
     /// Records the duration of a sync outside a group commit.
@@ -242,9 +258,7 @@ impl SyncMonitor {
     #[must_use]
     pub fn allowance(&self) -> Duration {
         let slowest = self.slowest_in_cluster();
-        slowest
-            .saturating_mul(SYNCS_PER_WRITE)
-            .min(LONGEST_ALLOWANCE)
+        slowest.saturating_mul(SYNCS_PER_WRITE).min(MAX_ALLOWANCE)
     }
 
     pub(super) fn hold(&self, bytes: usize) -> UnsyncedBytes {
@@ -297,7 +311,7 @@ mod tests {
         assert_eq!(monitor.allowance(), 4 * SECOND);
         assert_eq!(monitor.slowest_or_running(), Duration::ZERO);
         monitor.note_member(3, report(Duration::MAX));
-        assert_eq!(monitor.allowance(), LONGEST_ALLOWANCE);
+        assert_eq!(monitor.allowance(), MAX_ALLOWANCE);
         for member in [2, 3] {
             monitor.note_member(member, report(Duration::ZERO));
         }

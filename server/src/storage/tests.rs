@@ -223,6 +223,13 @@ async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
     );
     let whole = futures::FutureExt::now_or_never(log.try_get_log_entries(..));
     assert_eq!(ids(whole.expect("no wait for the lock").unwrap()), wanted);
+    let timed = async {
+        while wal.monitor().own_report().running.is_zero() {
+            tokio::task::yield_now().await;
+        }
+    };
+    let timed = tokio::time::timeout(std::time::Duration::from_secs(10), timed).await;
+    timed.expect("the wait for the lock counts as a running sync");
     drop(release);
     wal.sync().await.unwrap();
     drop((wal, log));

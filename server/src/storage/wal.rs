@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 use super::codec::WalField;
 use super::disk_space::UNDER_WAY_BYTES;
 use super::group_commit::{CommitGroup, Notify, SyncWaiter, Syncs, stopped};
-use super::log_facts::{LogBounds, approximate_size, must_sync_vote};
+use super::log_facts::{LogBounds, encoded_size, must_sync_vote};
 use super::log_queue::{LogQueue, LogWrite};
 use super::sync_monitor::SyncMonitor;
 use super::torn_tail;
@@ -65,7 +65,7 @@ impl Types for WalTypes {
     }
 
     fn payload_size(payload: &WalField<Payload>) -> u64 {
-        approximate_size(&payload.0) as u64
+        encoded_size(&payload.0) as u64
     }
 }
 
@@ -278,7 +278,7 @@ impl Wal {
         entries: Vec<Entry>,
         done: IOFlushed<TypeConfig>,
     ) -> io::Result<()> {
-        let sizes = entries.iter().map(|entry| approximate_size(&entry.payload));
+        let sizes = entries.iter().map(|entry| encoded_size(&entry.payload));
         let bytes = self.monitor().hold(sizes.sum());
         let write = LogWrite::Append(entries);
         if mutants::is(Mutant::AckBeforeSync) {
@@ -324,7 +324,7 @@ impl ReadEntries {
         while self.bytes_left > 0
             && let Some(entry) = entries.next().transpose()?
         {
-            let size = approximate_size(&entry.payload);
+            let size = encoded_size(&entry.payload);
             self.bytes_left = self.bytes_left.saturating_sub(size);
             self.entries.push(entry);
         }

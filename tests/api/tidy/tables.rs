@@ -22,6 +22,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("formation", &["raft", "state"]),
     ("discovery", &[]),
     ("events", &["state", "runtime", "clock"]),
+    // For the timeouts that must nest.
+    ("events/mod", &["state", "runtime", "clock", "raft"]),
     ("history", &["events", "state", "clock", "runtime", "util"]),
     (
         "storage",
@@ -40,6 +42,12 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     (
         "multi",
         &["state", "storage", "clock", "runtime", "util", "metrics"],
+    ),
+    (
+        "multi/mod",
+        &[
+            "state", "storage", "clock", "runtime", "util", "metrics", "raft",
+        ],
     ),
     // `network` carries requests between nodes' services, so it needs their types.
     (
@@ -132,6 +140,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("cli/client/key_name", &["state"]),
     ("fuzzing", &["etcd", "http", "network", "storage"]),
     ("app", EVERYTHING),
+    ("cli/node_process", &["app", "config", "raft", "serving"]),
     ("cli/mod", EVERYTHING),
     ("main", &["cli"]),
     ("lib", EVERYTHING),
@@ -204,7 +213,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("toml", &["config", "cli/client/source"]),
     ("tracing_subscriber", &["telemetry"]),
     ("tracing_appender", &["telemetry"]),
-    ("anyhow", &["app", "cli/mod"]),
+    ("anyhow", &["app", "cli/mod", "cli/node_process"]),
     ("conclave_client", &["cli"]),
 ];
 

@@ -109,3 +109,19 @@ async fn a_default_read_waits_for_a_leader_that_applies_late() {
     };
     tokio::join!(leader.put(REVOCATION, "{}"), read);
 }
+
+#[tokio::test]
+async fn a_node_with_a_hung_disk_stops_within_25_s() {
+    let Some((mut cluster, disks)) = start(Cluster::builder().nodes(1)).await else {
+        return;
+    };
+    wait_written(&cluster[0], RECOVERED_WITHIN).await;
+    disks[0].stop();
+    cluster[0].terminate();
+    let status = cluster[0].wait_exit(Duration::from_secs(25)).await;
+    assert_eq!(status.code(), Some(1), "{}", cluster[0].log_tail());
+    assert!(cluster[0].stderr().contains("check its disk"));
+    disks[0].go_on();
+    cluster[0].start().await;
+    assert_eq!(cluster[0].get("/api/keys/a").await.text(), "1");
+}

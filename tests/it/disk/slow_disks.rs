@@ -11,7 +11,7 @@ use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Cluster, TestNode, wait_for};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 const SYNC: Duration = Duration::from_secs(2);
 /// Allows for a start, which syncs several files, and for split votes.
@@ -174,4 +174,41 @@ async fn a_transfer_succeeds_under_writes() {
     let ((), transferred) = tokio::join!(wait_written(&cluster[leader], "during"), transfer);
     transferred.expect_status(200);
     wait_written(&cluster[leader], "after").await;
+}
+
+#[tokio::test]
+async fn handovers_on_slow_disks_fail_no_request() {
+    let Some((cluster, disks)) = start(Cluster::builder()).await else {
+        return;
+    };
+    disks.iter().for_each(|disk| disk.slow_down(SYNC / 2));
+    wait_written(&cluster[0], "a").await;
+    let is_over = AtomicBool::new(false);
+    let requests = [
+        Request::put("/api/keys/a", "1"),
+        Request::get("/api/keys/a"),
+        Request::get("/api/keys/a?level=consistent"),
+    ];
+    let repeat = async |node: &TestNode, request: &Request| {
+        let mut client = node.client().with_timeout(ELECTED_WITHIN);
+        while !is_over.load(Ordering::Relaxed) {
+            client.send(request).await.unwrap().expect_status(200);
+            before_retry().await;
+        }
+    };
+    let pairs = cluster
+        .nodes()
+        .iter()
+        .flat_map(|node| requests.iter().map(move |it| (node, it)));
+    let load = futures::future::join_all(pairs.map(|(node, request)| repeat(node, request)));
+    let handovers = async {
+        let mut client = cluster[0].client().with_timeout(ELECTED_WITHIN);
+        for _ in 0..conclave_tests::settings::by_tier(2, 10) {
+            let transfer = Request::post("/api/cluster/transfer", "");
+            client.send(&transfer).await.unwrap().expect_status(200);
+            wait_written(&cluster[0], "b").await;
+        }
+        is_over.store(true, Ordering::Relaxed);
+    };
+    tokio::join!(load, handovers);
 }

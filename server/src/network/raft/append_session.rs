@@ -61,7 +61,11 @@ async fn send_appends<S>(
             Err(error) => Err(error),
         };
         if let Err(error) = sent {
-            tracing::debug!(%error, "append connection ended");
+            if error.kind() == io::ErrorKind::InvalidInput {
+                tracing::error!(%error, "log entries cannot be sent to a member: {error}");
+            } else {
+                tracing::debug!(%error, "append connection ended");
+            }
             break;
         }
     }

@@ -4,6 +4,8 @@ mod append_session;
 pub(super) mod client;
 mod confirmed;
 mod control_link;
+#[cfg(test)]
+mod frame_tests;
 mod messages;
 pub(super) mod server;
 pub(super) mod snapshot_transfer;

@@ -19,7 +19,7 @@ use crate::network::wire::{
 use crate::node::{BeatReceiver, Consensus, Contact};
 use crate::raft::encoded::Encoded;
 use crate::raft::{NodeId, Payload};
-use crate::storage::{DiskSpace, Raft, Reservation, WriterRole, approximate_size, take_heartbeat};
+use crate::storage::{DiskSpace, Raft, Reservation, WriterRole, encoded_size, take_heartbeat};
 
 /// Feeds pipelined appends to Raft and answers them in order.
 pub(in crate::network) async fn append_session(
@@ -71,7 +71,7 @@ impl Reservations {
         let commands = request.entries.iter().map(|entry| &entry.payload);
         let commands = commands.filter(|payload| matches!(payload, Payload::Normal(_)));
         let (count, bytes) = commands.fold((0, 0), |(count, bytes), payload| {
-            (count + 1, bytes + approximate_size(payload))
+            (count + 1, bytes + encoded_size(payload))
         });
         let admitted = match count {
             0 => Some(None),

@@ -10,11 +10,10 @@ use openraft::{ChangeMembers, Precondition};
 
 use super::submit::propose_error;
 use super::{Consensus, Facts, MembershipVersion, ProposeError};
+use crate::raft::timeouts::MEMBERSHIP_COMMIT;
 use crate::raft::{LogId, Member, NodeId};
 use crate::runtime;
 
-/// Longest wait for a change to commit. The change may still commit afterwards.
-const CHANGE_WAIT: Duration = Duration::from_secs(10);
 /// Longest wait for a committed change to appear in this node's `Facts`.
 const SHOWN_WAIT: Duration = Duration::from_secs(1);
 
@@ -121,7 +120,7 @@ impl Consensus {
             last_membership_log_id: on.0,
         };
         let changing = self.raft.change_membership_if(change, false, [unchanged]);
-        let limit = CHANGE_WAIT + self.syncs.allowance();
+        let limit = MEMBERSHIP_COMMIT + self.syncs.allowance();
         match runtime::timeout(limit, changing).await {
             Ok(Err(error)) => {
                 let now = *self

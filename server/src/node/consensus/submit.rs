@@ -8,9 +8,9 @@ use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftErr
 
 use super::{AppliedProposal, Consensus, ProposeError};
 use crate::node::write::proposals::Outcomes;
-use crate::raft::TypeConfig;
+use crate::raft::{Payload, TypeConfig};
 use crate::state::Command;
-use crate::storage::WriterRole;
+use crate::storage::{WriterRole, encoded_size};
 
 impl Consensus {
     /// Stops waiting for the outcomes of submitted commands. A former leader with a stalled disk
@@ -31,11 +31,14 @@ impl Consensus {
         if !has_room || self.pauses.load(Ordering::SeqCst) > 0 {
             return Box::pin(stream::iter(vec![Err(ProposeError::Busy); count]));
         }
-        let bytes = commands.iter().map(|command| command.op.bytes()).sum();
+        let commands: Vec<_> = commands.into_iter().map(Arc::new).collect();
+        let bytes = commands
+            .iter()
+            .map(|it| encoded_size(&Payload::Normal(it.clone())))
+            .sum();
         let Some(admitted) = self.disk.admit(count, bytes, WriterRole::Leader) else {
             return Box::pin(stream::iter(vec![Err(ProposeError::DiskFull); count]));
         };
-        let commands = commands.into_iter().map(Arc::new);
         match self.raft.client_write_many(commands).await {
             Ok(outcomes) => Box::pin(outcomes.take_until(abandoned).map(move |outcome| {
                 // The disk space stays reserved until all outcomes are known.

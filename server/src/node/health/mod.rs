@@ -4,8 +4,6 @@ mod etcd_addresses;
 mod lag;
 pub(super) mod quorum;
 mod replicas;
-mod stalled_apply;
-mod stalled_commits;
 mod stalled_followers;
 mod status;
 
@@ -27,7 +25,6 @@ pub(super) struct HealthState {
     attention: Mutex<quorum::QuorumMonitor>,
     replicas: Mutex<replicas::ReplicaComparisons>,
     recent_log: Mutex<lag::RecentLog>,
-    commits: stalled_commits::Commits,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
     multi_summary: OnceLock<status::MultiSource>,
     /// Reads the state of the scheduled backups; set once, if the node makes any.
@@ -43,7 +40,6 @@ impl HealthState {
             attention: Mutex::default(),
             replicas: Mutex::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
-            commits: stalled_commits::Commits::default(),
             multi_summary: OnceLock::new(),
             backups: OnceLock::new(),
             etcd_addresses: Mutex::default(),

@@ -1,7 +1,20 @@
 //! Changes of the leader, and the leader's expiry of keys and locks.
+//!
+//! A leader gives up in four ways:
+//!
+//! | file | when | how |
+//! |---|---|---|
+//! | `transfer` | on request, before its removal, at a stop | it hands over |
+//! | `full_disk` | its disk has no room | it hands over |
+//! | `stalled_commits` | it cannot commit, sync or apply | it pauses its heartbeats |
+//! | `lost_quorum` | only a minority responds | it pauses its heartbeats |
 
 pub(super) mod expiry;
 mod failover;
+mod full_disk;
+pub(super) mod lost_quorum;
+mod stalled_apply;
+mod stalled_commits;
 mod transfer;
 
 use std::collections::BTreeMap;
@@ -11,6 +24,8 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use crate::raft::NodeId;
+
+pub(super) use stalled_commits::Commits;
 
 /// The state of leadership transfers.
 #[derive(Default)]

@@ -20,9 +20,6 @@ use crate::runtime;
 
 /// Interval between checks that the target has the whole log.
 const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
-/// Most time by which slow syncs extend each of a transfer's two waits, during which no write is
-/// accepted. It covers the target's running sync and one more.
-const MAX_SYNC_ALLOWANCE: Duration = Duration::from_secs(5);
 /// How long the target of a failed transfer is not chosen automatically. Each attempt interrupts
 /// the service.
 const AVOIDED_FOR: Duration = Duration::from_secs(30);
@@ -45,7 +42,7 @@ impl Node {
             None => self.transfer_here(to.as_deref()).await,
             Some(leader) => {
                 let request = PeerRequest::TransferLeader { to };
-                let wait = 2 * self.successor_wait() + self.0.options.raft.election_max;
+                let wait = self.timeouts().forwarded_transfer();
                 match self.ask_leader(leader, request, wait).await? {
                     PeerReply::Transferred(name) => Ok(name),
                     _ => Err(unexpected()),
@@ -144,8 +141,7 @@ impl Node {
     /// Returns the name of the new leader, or what the target has failed to do.
     async fn run_transfer(&self, term: u64, target: NodeId) -> Result<String, String> {
         let consensus = &self.0.consensus;
-        let allowance = || consensus.syncs().allowance().min(MAX_SYNC_ALLOWANCE);
-        let timeout = || self.0.options.raft.election_max + allowance();
+        let timeout = || self.timeouts().transfer_step();
         let pause = consensus.pause_proposals();
         let caught_up = async {
             while !consensus.has_whole_log(target).await && self.facts().term == term {
@@ -176,7 +172,7 @@ impl Node {
                 .factor_first()
                 .0
         };
-        match runtime::timeout_growing(|| self.successor_wait(), elected).await {
+        match runtime::timeout_growing(|| self.timeouts().successor(), elected).await {
             Ok(leader) if leader.id != consensus.id() => {
                 tracing::info!(leader = %leader.name, "handed leadership over to `{}`", leader.name);
                 Ok(leader.name.to_string())
@@ -187,12 +183,6 @@ impl Node {
             )),
             Err(limit) => Err(format!("has not taken over within {limit:.1?}")),
         }
-    }
-
-    /// Longest wait for a leader after a transfer has started: an election timeout for the target,
-    /// another for this node, and their elections.
-    fn successor_wait(&self) -> Duration {
-        self.0.options.raft.election_max * 5 / 2 + 2 * self.0.consensus.syncs().allowance()
     }
 
     /// Waits, without a timeout, for the leader of a term after `term`.

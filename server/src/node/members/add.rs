@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use conclave_shared::{ReadLevel, limits};
 
-use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::node::consensus::{Facts, Leader, ProposeError};
 use crate::node::health::quorum::SILENT;
@@ -13,14 +12,10 @@ use crate::node::{
     CallError, Invitation, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply, PeerRequest,
     Routing, ServiceError,
 };
+use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
 use crate::runtime;
 use crate::state::{Op, Outcome};
-
-/// Longest wait for another membership change to end.
-const TURN_WAIT: Duration = Duration::from_secs(10);
-/// Longest wait for the leader to add a member.
-const JOIN_WAIT: Duration = Duration::from_secs(25);
 
 impl Node {
     /// Adds a member, locally or through the leader. It starts as a learner and is promoted
@@ -31,17 +26,20 @@ impl Node {
     /// `NameInUse`, `NotWaiting`, `MembershipConflict`, `NoLeader`; the membership is unchanged.
     pub async fn add_member(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
         check_request(&request)?;
-        let deadline = clock::now() + self.leader_wait();
+        let deadline = self.retry_deadline();
         let request = &request;
         let here = |_| self.add_here(request.clone());
         let at_leader = |leader| async move {
             let join = PeerRequest::Join(request.clone());
-            match self.ask_leader(&leader, join, JOIN_WAIT).await? {
+            match self
+                .ask_leader(&leader, join, self.timeouts().forwarded_join())
+                .await?
+            {
                 PeerReply::Joined(joined) => Ok(joined),
                 _ => Err(unexpected()),
             }
         };
-        self.here_or_at_leader(Routing::Forward, |_| deadline, here, at_leader)
+        self.here_or_at_leader(Routing::Forward, deadline, here, at_leader)
             .await
     }
 
@@ -128,10 +126,10 @@ impl Node {
     pub(in crate::node) async fn turn(
         &self,
     ) -> Result<tokio::sync::MutexGuard<'_, ()>, ServiceError> {
-        match runtime::timeout(TURN_WAIT, self.0.members.turn.lock()).await {
+        match runtime::timeout(MEMBERSHIP_TURN, self.0.members.turn.lock()).await {
             Ok(turn) => Ok(turn),
             Err(runtime::Elapsed) => Err(ServiceError::MembershipConflict(format!(
-                "another membership change did not finish within {TURN_WAIT:?}"
+                "another membership change did not finish within {MEMBERSHIP_TURN:?}"
             ))),
         }
     }
@@ -288,7 +286,7 @@ impl Node {
                 id,
                 member: own.clone(),
             };
-            match self.0.peers.call(*other, update, TURN_WAIT).await {
+            match self.0.peers.call(*other, update, MEMBERSHIP_TURN).await {
                 Ok(Ok(_)) => return true,
                 Ok(Err(error)) => tracing::debug!(%error, "cannot announce the new addresses"),
                 Err(error) => tracing::debug!(%error, "cannot announce the new addresses"),

@@ -3,8 +3,6 @@
 //! The leader applies a change only if the membership is unchanged since planning. A leader that is
 //! being removed first transfers leadership, and its successor removes it.
 
-use std::time::Duration;
-
 use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
 use conclave_shared::{ReadLevel, limits};
 
@@ -16,11 +14,6 @@ use crate::node::{
     ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
 };
 use crate::raft::NodeId;
-
-/// Longest wait for the leader to apply a change, including the wait for a previous change.
-const ANSWER_WAIT: Duration = Duration::from_secs(22);
-/// How long to keep retrying a change while the leader is changing.
-const SEARCH: Duration = Duration::from_secs(8);
 
 /// A planned change and the reason for refusing it, if any.
 struct PlannedChange {
@@ -47,19 +40,22 @@ impl Node {
             // A retry must not hit a new member that has taken the name meanwhile.
             request.target = MemberRef::Id(id);
         }
-        let end = clock::now() + SEARCH;
-        let mut deadline = clock::now() + self.leader_wait();
+        let end = clock::now() + self.timeouts().change_retry();
+        let mut deadline = clock::now() + self.timeouts().retry();
         let extended = |facts: &Facts| {
             if facts.leader.is_some() {
                 // A leadership transfer may be in progress.
-                deadline = end.min(clock::now() + self.leader_wait());
+                deadline = end.min(clock::now() + self.timeouts().retry());
             }
             deadline
         };
         let request = &request;
         let at_leader = |leader| async move {
             let change = PeerRequest::Change(request.clone());
-            match self.ask_leader(&leader, change, ANSWER_WAIT).await? {
+            match self
+                .ask_leader(&leader, change, self.timeouts().forwarded_change())
+                .await?
+            {
                 PeerReply::Changed(json) => serde_json::from_slice(&json)
                     .map_err(|error| ServiceError::Internal(error.to_string())),
                 _ => Err(unexpected()),

@@ -10,6 +10,12 @@ use crate::node::{LEADER_PAUSE, Node, Routing, ServiceError};
 use crate::{clock, runtime};
 
 impl Node {
+    /// Returns the deadline of a request that begins now. It moves if the disks turn out to be slow.
+    pub(in crate::node) fn retry_deadline(&self) -> impl Fn(&Facts) -> Instant + Copy {
+        let began = clock::now();
+        move |_| began + self.timeouts().retry()
+    }
+
     /// Runs `at_leader` if another node leads, and otherwise `here`. Repeats that while there is no
     /// leader, until `deadline`, which gets the facts of the failed attempt.
     ///

@@ -29,6 +29,7 @@ use super::{
 };
 use crate::clock;
 use crate::mutants::{self, Mutant};
+use crate::raft::timeouts::Timeouts;
 use crate::runtime::{self, Elapsed};
 use crate::state::{BINARY_FORMAT, Key, Record, StateView};
 use age::DatedRead;
@@ -110,7 +111,7 @@ impl Node {
         if is_here || (key.as_text().is_none() && self.format() < BINARY_FORMAT) {
             return self.read_here(options, level, look).await;
         }
-        let deadline = clock::now() + self.leader_wait();
+        let deadline = self.retry_deadline();
         let here = |facts: Arc<Facts>| async move {
             match level {
                 ReadLevel::Consistent => self.read_here(options, level, look).await,
@@ -118,7 +119,7 @@ impl Node {
             }
         };
         let at_leader = |leader| self.forward_get(leader, options, level, key);
-        self.here_or_at_leader(options.routing, |_| deadline, here, at_leader)
+        self.here_or_at_leader(options.routing, deadline, here, at_leader)
             .await
     }
 
@@ -145,16 +146,19 @@ impl Node {
         let own = options
             .min_revision
             .map_or(Duration::ZERO, |_| options.wait);
-        let limit = self.leader_wait() + self.0.options.raft.lease() + own;
-        if let Ok(result) = runtime::timeout(limit, read.as_mut()).await {
+        let fast = Timeouts {
+            options: self.0.options.raft,
+            allowance: Duration::ZERO,
+        }
+        .read();
+        if let Ok(result) = runtime::timeout(fast + own, read.as_mut()).await {
             return result;
         }
         // Computed only now, so that it includes the sync that this read has waited for.
-        let allowance = self.0.consensus.syncs().allowance();
-        let limit = limit + allowance;
-        match runtime::timeout(allowance, read).await {
+        let slow = self.timeouts().read();
+        match runtime::timeout(slow - fast, read).await {
             Ok(result) => result,
-            Err(Elapsed) => Err(self.no_leader(&format!("no quorum within {limit:?}"))),
+            Err(Elapsed) => Err(self.no_leader(&format!("no quorum within {:?}", slow + own))),
         }
     }
 
@@ -265,15 +269,16 @@ impl Node {
     ) -> Result<Answer<T>, ServiceError> {
         let began = clock::now();
         if level != ReadLevel::Stale {
-            let deadline = began + self.leader_wait();
             loop {
                 match self.next_round(level).await {
                     Ok(_) if mutants::is(Mutant::ReadBeforeApply) => break,
                     Ok(index) => {
-                        self.wait_applied(index, self.apply_wait()).await?;
+                        self.wait_applied(index, self.timeouts().apply()).await?;
                         break;
                     }
-                    Err(failure) => wait_before_retry(deadline, failure).await?,
+                    Err(failure) => {
+                        wait_before_retry(began + self.timeouts().retry(), failure).await?
+                    }
                 }
             }
         }
@@ -314,7 +319,7 @@ impl Node {
         } else {
             self.next_round(ReadLevel::Default).await?
         };
-        self.wait_applied(index, self.apply_wait()).await?;
+        self.wait_applied(index, self.timeouts().apply()).await?;
         let mut answer = self.answer(ReadLevel::Default, self.read_with_age(&read));
         answer.meta.timing.read_index = Some(clock::since(began));
         Ok(answer)
@@ -382,7 +387,7 @@ impl Node {
                 wait,
             },
         };
-        let limit = self.apply_wait()
+        let limit = self.timeouts().apply()
             + options
                 .min_revision
                 .map_or(Duration::ZERO, |_| options.wait);
@@ -398,11 +403,6 @@ impl Node {
             Ok(Err(error)) => Err(error),
             Err(error) => Err(self.no_leader(&format!("`{}`: {error}", leader.name))),
         }
-    }
-
-    /// Returns the longest wait until a committed entry is applied. A revocation is synced first.
-    pub(super) fn apply_wait(&self) -> Duration {
-        self.leader_wait() + self.0.consensus.syncs().allowance()
     }
 
     /// Waits until this node has applied `requested`.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::node::Node;
 use crate::{clock, runtime};
 
-/// A stream that needs a leader ends after this long without one.
+/// A stream that needs a leader ends after this long without one, or later while disks are slow.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between the checks of a call that waits for an election to end.
@@ -52,7 +52,7 @@ impl Node {
     /// Cancel safe.
     pub async fn finds_leader(&self) -> bool {
         while let Some(time) = self.leaderless_for() {
-            if time >= self.leader_wait() {
+            if time >= self.timeouts().retry() {
                 return false;
             }
             runtime::sleep(ELECTION_CHECK_INTERVAL).await;
@@ -85,7 +85,9 @@ impl Node {
             if !needs_leader || self.has_leader() {
                 lost_at = None;
                 changed.await;
-            } else if clock::since(*lost_at.get_or_insert_with(clock::now)) < LEADERLESS_LIMIT {
+            } else if clock::since(*lost_at.get_or_insert_with(clock::now))
+                < LEADERLESS_LIMIT + self.timeouts().allowance
+            {
                 runtime::sleep(CHECK_INTERVAL).await;
             } else {
                 return;

@@ -151,7 +151,7 @@ impl SpanStream {
     ) -> Result<Result<(i64, u64), WatchRefusal>, ServiceError> {
         if let Some(index) = self.node.answered_index() {
             self.node
-                .wait_applied(index, self.node.apply_wait())
+                .wait_applied(index, self.node.timeouts().apply())
                 .await?;
         }
         if id.is_some_and(|id| self.watches.contains_key(&id)) {

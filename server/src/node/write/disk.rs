@@ -60,49 +60,11 @@ impl Node {
         }
     }
 
-    /// If this leader's disk is full, transfers leadership to a voter with free space.
-    pub(in crate::node) async fn make_way(&self, facts: &Facts) {
-        if self.0.consensus.has_room(self.0.consensus.id()) {
-            return;
-        }
-        let Some(successor) = self.successor_with_room(facts) else {
-            return;
-        };
-        tracing::warn!(
-            "the disk of this leader is full: transferring leadership to `{}`",
-            facts.name_of(successor)
-        );
-        let handed = match self.turn().await {
-            Ok(_turn) => self.hand_over(facts, successor).await,
-            Err(error) => Err(error),
-        };
-        if let Err(error) = handed {
-            tracing::warn!(
-                %error,
-                "leadership transfer failed, so this node remains leader with a full disk: {error}"
-            );
-        }
-    }
-
     /// Returns whether a majority of voters has disk space for new entries.
-    fn quorum_has_room(&self, facts: &Facts) -> bool {
+    pub(in crate::node) fn quorum_has_room(&self, facts: &Facts) -> bool {
         let consensus = &self.0.consensus;
         let able = facts.voters.iter().filter(|id| consensus.has_room(**id));
         has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
-    }
-
-    /// Returns the most up-to-date voter that has disk space.
-    fn successor_with_room(&self, facts: &Facts) -> Option<NodeId> {
-        let consensus = &self.0.consensus;
-        if !self.quorum_has_room(facts) {
-            return None;
-        }
-        let followers = consensus.followers().into_iter();
-        followers
-            .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
-            .filter(|it| self.is_caught_up(it.id) && !self.has_failed_to_take_over(it.id))
-            .max_by_key(|it| it.match_index)
-            .map(|it| it.id)
     }
 }
 

@@ -14,7 +14,6 @@ mod revocations;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 use tokio::sync::{Mutex, RwLock, Semaphore};
@@ -37,8 +36,6 @@ use request_ids::RequestIds;
 
 /// Memory budget for in-flight proposals, in KiB. Further writes are refused with `overloaded`.
 const WRITE_KIB: usize = 64 << 10;
-/// Proposal timeout on fast disks, after which the outcome is reported as unknown.
-const WRITE_WAIT: Duration = Duration::from_secs(5);
 
 /// The state of writes.
 pub(super) struct WriteState {
@@ -97,11 +94,11 @@ impl Node {
         Span::current().record("request_id", field::display(&proposal.request_id));
         proposal.client = request.client;
         proposal.guard = request.guard;
-        let deadline = clock::now() + self.leader_wait();
+        let deadline = self.retry_deadline();
         loop {
             let here = |_| self.propose(proposal.clone(), Some(memory.clone()));
             let at_leader = |leader| self.forward_write(leader, proposal.clone());
-            let written = self.here_or_at_leader(request.routing, |_| deadline, here, at_leader);
+            let written = self.here_or_at_leader(request.routing, deadline, here, at_leader);
             match written.await {
                 Err(ServiceError::OutcomeUnknown { .. }) if mutants::is(Mutant::RetryWithoutId) => {
                     proposal.request_id = self.new_request_id();
@@ -152,11 +149,6 @@ impl Node {
         let tried = runtime::blocking(move || view.state.try_out(index, &command)).await;
         let value = tried.map_err(|error| ServiceError::Internal(error.to_string()))?;
         Ok(Answer { value, meta })
-    }
-
-    /// Returns the proposal timeout, which is longer while disks are slow.
-    fn write_wait(&self) -> Duration {
-        WRITE_WAIT + self.0.consensus.syncs().allowance()
     }
 
     /// Returns an internal proposal, which has no client.
@@ -224,7 +216,7 @@ impl Node {
         if mutants::is(Mutant::EventBeforeCommit) {
             self.0.consensus.published().announce(&command);
         }
-        let limit = || self.write_wait();
+        let limit = || self.timeouts().write();
         let result = self.0.writes.proposals.propose(command, room, limit).await;
         self.0
             .options
@@ -274,8 +266,7 @@ impl Node {
         let began = clock::now();
         let request_id = proposal.request_id.clone();
         let request = PeerRequest::Write(proposal);
-        // A little longer than the leader's own timeout, so that its response can still arrive.
-        let limit = self.write_wait() + self.leader_wait();
+        let limit = self.timeouts().forwarded_write();
         match self.0.peers.call(leader.id, request, limit).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
                 self.0

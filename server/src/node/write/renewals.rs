@@ -54,7 +54,7 @@ impl Node {
         }
         queue.arrived.notify_one();
         // The queue is no longer served once the node has stopped.
-        let limit = 2 * (self.write_wait() + 2 * self.leader_wait());
+        let limit = self.timeouts().renewal();
         match runtime::timeout(limit, answered).await {
             Ok(Ok(renewed)) => renewed,
             Ok(Err(_)) | Err(_) => Err(self.no_leader("the renewal was not committed in time")),

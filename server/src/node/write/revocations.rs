@@ -53,7 +53,7 @@ impl Node {
         proposal: Proposal,
         room: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
-        let (order, limit) = (&self.0.writes.revocation_order, self.write_wait());
+        let (order, limit) = (&self.0.writes.revocation_order, self.timeouts().write());
         let busy = || self.no_leader("the leader is waiting for a quorum");
         let (_exclusive, _shared);
         if may_delete_revocations(&proposal.op) {

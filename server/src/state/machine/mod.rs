@@ -361,6 +361,12 @@ impl State {
         self.keys.bytes()
     }
 
+    /// Returns the total size of the keys' content types and origins, in bytes.
+    #[must_use]
+    pub const fn label_bytes(&self) -> u64 {
+        self.keys.label_bytes
+    }
+
     /// Estimates the memory that keys, leases and locks take, in bytes.
     #[must_use]
     pub fn footprint(&self) -> u64 {

@@ -18,10 +18,11 @@ use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
+use crate::raft::timeouts::{COMMIT_STALL, MAX_SUCCESSOR_SYNC};
 
-/// Commits count as stalled after this long without progress, while entries are pending and a
-/// majority responds.
-const STALLED_AFTER: Duration = Duration::from_secs(3);
+/// The name by which `-log` selects these messages.
+const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";
+
 /// Minimum time between the starts of two heartbeat pauses; raised to four times the length of a
 /// pause if that is longer. Does not apply to a stalled disk, which is certainly the leader's fault.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
@@ -32,9 +33,6 @@ const SILENT_FOR: u32 = 6;
 const ANSWERS_AFTER: Duration = Duration::from_secs(3);
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
-/// A voter whose sync has run for this long may hang too, and does not count as a successor. Below
-/// [`STALLED_AFTER`], so that the leader stays when all disks hang at once.
-const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
 
 /// A sample of the leader's replication progress.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +51,7 @@ struct SilentPeriod {
 
 /// Stall detection state, used while this node is the leader.
 #[derive(Debug, Default)]
-pub(super) struct Commits {
+pub(in crate::node) struct Commits {
     watch: Mutex<CommitWatch>,
     /// Whether heartbeats are paused. Mirrors `watch`, so that requests can check it without
     /// locking.
@@ -95,7 +93,7 @@ impl CommitWatch {
     /// Returns how long commits have been stalled, or `None` below the stall threshold.
     fn stalled_for(&self, now: Instant) -> Option<Duration> {
         let time = now.saturating_duration_since(self.waits_since?);
-        (time >= STALLED_AFTER + self.allowance).then_some(time)
+        (time >= COMMIT_STALL + self.allowance).then_some(time)
     }
 
     fn is_silent(&self) -> bool {
@@ -145,7 +143,7 @@ impl Node {
     /// frequently.
     pub(in crate::node) fn mind_commits(&self, facts: &Facts) -> bool {
         let now = clock::now();
-        let mut watch = self.0.health.commits.watch.lock();
+        let mut watch = self.0.commits.watch.lock();
         self.sample_apply(&mut watch, now);
         if !self.is_leader(facts) {
             if watch.is_silent() {
@@ -169,13 +167,13 @@ impl Node {
         if watch.must_speak(most, now) {
             watch.speak(now);
             self.set_silent(false);
-            tracing::warn!("no other voter has taken over: this node remains the leader");
+            tracing::warn!(target: LOG_TARGET, "no other voter has taken over: this node remains the leader");
         }
         let stalled = watch.stalled_for(now);
         if std::mem::replace(&mut watch.is_reported, stalled.is_some()) != stalled.is_some() {
             match stalled {
                 Some(time) => self.report_stall(facts, last - log.committed, time),
-                None => tracing::info!("log entries are committed again"),
+                None => tracing::info!(target: LOG_TARGET, "log entries are committed again"),
             }
         }
         if (stalled.is_some() || watch.is_disk_stalled)
@@ -187,7 +185,7 @@ impl Node {
             } else {
                 "better links"
             };
-            tracing::warn!("pausing heartbeats so that a voter with {advantage} can take over");
+            tracing::warn!(target: LOG_TARGET, "pausing heartbeats so that a voter with {advantage} can take over");
             watch.fall_silent(now);
             self.set_silent(true);
         }
@@ -225,6 +223,7 @@ impl Node {
         if let Some(time) = stalled.filter(|_| !was_stalled) {
             let work = if sync.is_some() { "sync" } else { "apply" };
             tracing::warn!(
+                target: LOG_TARGET,
                 "this leader could not {work} its log for {time:.0?}, and makes way if the other \
                  voters can form a majority. Check its disk"
             );
@@ -239,7 +238,7 @@ impl Node {
     pub fn disk_stalled_for(&self) -> Option<Duration> {
         let syncs = self.0.consensus.syncs();
         syncs.stalled_for().or_else(|| {
-            let watch = self.0.health.commits.watch.lock();
+            let watch = self.0.commits.watch.lock();
             // A follower also pauses applying while it installs a snapshot.
             watch
                 .apply
@@ -249,18 +248,14 @@ impl Node {
     }
 
     fn set_silent(&self, is_silent: bool) {
-        self.0
-            .health
-            .commits
-            .is_silent
-            .store(is_silent, Ordering::SeqCst);
+        self.0.commits.is_silent.store(is_silent, Ordering::SeqCst);
         self.0.consensus.send_heartbeats(!is_silent);
     }
 
     /// Fails with `NoLeader` while this leader has paused its heartbeats to let another voter take
     /// over.
     pub(in crate::node) fn check_not_silent(&self) -> Result<(), ServiceError> {
-        match self.0.health.commits.is_silent.load(Ordering::SeqCst) {
+        match self.0.commits.is_silent.load(Ordering::SeqCst) {
             true => Err(self.no_leader(
                 "the leader cannot commit and is waiting for another voter to take over",
             )),
@@ -270,8 +265,8 @@ impl Node {
 
     /// Returns how long this leader's commits have been stalled; see
     /// [`conclave_shared::NodeStatus::commit_stalled_ms`].
-    pub(super) fn commit_stalled_for(&self) -> Option<Duration> {
-        self.0.health.commits.watch.lock().stalled_for(clock::now())
+    pub(in crate::node) fn commit_stalled_for(&self) -> Option<Duration> {
+        self.0.commits.watch.lock().stalled_for(clock::now())
     }
 
     fn leaders_log(&self, facts: &Facts) -> (LeadersLog, u64) {
@@ -316,6 +311,7 @@ impl Node {
                 .to_owned(),
         };
         tracing::warn!(
+            target: LOG_TARGET,
             "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
              majority responds to heartbeats. {advice}"
         );
@@ -372,7 +368,7 @@ mod tests {
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), false));
         assert_eq!(commits.stalled_for(now), None, "no majority responds");
         let now = watch(&mut commits, now, ten, |_| (log(99, 99), true));
-        assert!(commits.stalled_for(now).unwrap() > STALLED_AFTER);
+        assert!(commits.stalled_for(now).unwrap() > COMMIT_STALL);
         commits.allowance = ten;
         assert_eq!(commits.stalled_for(now), None, "the disks are slow");
         commits.allowance = Duration::ZERO;
@@ -384,7 +380,7 @@ mod tests {
     fn a_silence_ends_with_a_commit_or_in_time_and_begins_no_sooner_than_30_s_after_the_last() {
         let mut commits = CommitWatch::default();
         let stuck = |_| (log(99, 99), true);
-        let now = watch(&mut commits, clock::now(), 2 * STALLED_AFTER, stuck);
+        let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL, stuck);
         assert!(commits.may_fall_silent(SILENCE, now) && !commits.must_speak(SILENCE, now));
         commits.fall_silent(now);
         // The stall is still tracked although the responses have stopped.

@@ -1,0 +1,50 @@
+//! A leader with a full disk transfers leadership to a voter with space.
+
+use crate::node::Node;
+use crate::node::consensus::Facts;
+use crate::raft::NodeId;
+
+/// The name by which `-log` selects these messages.
+const LOG_TARGET: &str = "conclave_server::node::write::disk";
+
+impl Node {
+    /// If this leader's disk is full, transfers leadership to a voter with free space.
+    pub(in crate::node) async fn make_way(&self, facts: &Facts) {
+        if self.0.consensus.has_room(self.0.consensus.id()) {
+            return;
+        }
+        let Some(successor) = self.successor_with_room(facts) else {
+            return;
+        };
+        tracing::warn!(
+            target: LOG_TARGET,
+            "the disk of this leader is full: transferring leadership to `{}`",
+            facts.name_of(successor)
+        );
+        let handed = match self.turn().await {
+            Ok(_turn) => self.hand_over(facts, successor).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = handed {
+            tracing::warn!(
+                target: LOG_TARGET,
+                %error,
+                "leadership transfer failed, so this node remains leader with a full disk: {error}"
+            );
+        }
+    }
+
+    /// Returns the most up-to-date voter that has disk space.
+    pub(in crate::node) fn successor_with_room(&self, facts: &Facts) -> Option<NodeId> {
+        let consensus = &self.0.consensus;
+        if !self.quorum_has_room(facts) {
+            return None;
+        }
+        let followers = consensus.followers().into_iter();
+        followers
+            .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
+            .filter(|it| self.is_caught_up(it.id) && !self.has_failed_to_take_over(it.id))
+            .max_by_key(|it| it.match_index)
+            .map(|it| it.id)
+    }
+}
