@@ -1,11 +1,11 @@
 //! The only methods through which an API reaches the node and the multi-master store. Each chooses
 //! the permission to check, and then runs one operation or returns a narrow handle.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberPlan;
-use tokio::sync::OwnedSemaphorePermit;
 
 use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
 use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
@@ -205,9 +205,7 @@ impl Gateway {
         Ok(self.multi(Need::Read(prefix)).await?.state().await?)
     }
 
-    pub(crate) async fn multi_backup(
-        &self,
-    ) -> Result<(MultiState, OwnedSemaphorePermit), GatewayError> {
+    pub(crate) async fn multi_backup(&self) -> Result<Arc<MultiState>, GatewayError> {
         Ok(self.multi(Need::Backup).await?.backup().await?)
     }
 

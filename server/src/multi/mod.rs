@@ -19,9 +19,9 @@ mod writer;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -53,6 +53,8 @@ const WAITING_KIB: usize = 64 << 10;
 const RECEIVED_KIB: usize = 1 << 10;
 /// Maximum concurrent backups. Each one keeps an old state in memory.
 const BACKUPS: usize = 4;
+/// Most by which concurrent backups may differ. Together they then pin about one old state.
+const BACKUP_DIFFERENCE_BYTES: u64 = 16 << 20;
 /// Longest time that a request waits for the multi-master keys to become ready after a start.
 const OPENING: Duration = Duration::from_secs(3);
 /// Interval between free-space checks while the disk is full.
@@ -121,7 +123,7 @@ struct MultiInner {
     received: Arc<Semaphore>,
     /// Allows only one incoming full copy at a time.
     copying: Arc<Semaphore>,
-    backups: Arc<Semaphore>,
+    backups: Mutex<Vec<Weak<MultiState>>>,
     reports: Mutex<Reports>,
     sync_status: ArcSwap<SyncStatus>,
 }
@@ -192,7 +194,7 @@ impl Multi {
             waiting: Arc::new(Semaphore::new(WAITING_KIB)),
             received: Arc::new(Semaphore::new(RECEIVED_KIB)),
             copying: Arc::new(Semaphore::new(1)),
-            backups: Arc::new(Semaphore::new(BACKUPS)),
+            backups: Mutex::default(),
             reports: Mutex::default(),
             sync_status: ArcSwap::default(),
         }))
@@ -260,15 +262,21 @@ impl Multi {
         replied.await.map_err(|_stopped| stopped())?
     }
 
-    /// Returns the state for a backup, with a permit to hold until the backup is sent.
+    /// Returns the state for a backup. The backup counts as running until the result is dropped.
     ///
     /// # Errors
     ///
-    /// As [`Self::state`], and `Overloaded` while four backups are running.
-    pub async fn backup(&self) -> Result<(MultiState, OwnedSemaphorePermit), Error> {
-        let permit = self.0.backups.clone().try_acquire_owned();
-        let permit = permit.map_err(|_full| Error::Overloaded)?;
-        Ok((self.state().await?, permit))
+    /// As [`Self::state`], and `Overloaded` while four backups are running, or one of a much older state.
+    pub async fn backup(&self) -> Result<Arc<MultiState>, Error> {
+        let state = Arc::new(self.state().await?);
+        let mut running = self.0.backups.lock();
+        running.retain(|it| it.strong_count() > 0);
+        let is_far = |old: Arc<MultiState>| old.differs_by_over(&state, BACKUP_DIFFERENCE_BYTES);
+        if running.len() >= BACKUPS || running.iter().filter_map(Weak::upgrade).any(is_far) {
+            return Err(Error::Overloaded);
+        }
+        running.push(Arc::downgrade(&state));
+        Ok(state)
     }
 
     /// Waits for recent reports of at least `members` other members, and returns the first state

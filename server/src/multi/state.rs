@@ -197,6 +197,20 @@ impl MultiState {
         self.footprint
     }
 
+    /// Returns true if the keys that differ in `other` take more than `bytes` of memory.
+    pub(super) fn differs_by_over(&self, other: &Self, bytes: u64) -> bool {
+        let mut sum = 0;
+        self.live.diff(&other.live).any(|item| {
+            let (DiffItem::Add(key, values)
+            | DiffItem::Remove(key, values)
+            | DiffItem::Update {
+                old: (key, values), ..
+            }) = item;
+            sum += footprint_of(key, values.iter());
+            sum > bytes
+        })
+    }
+
     /// Returns true if a write would increase the [footprint](Self::footprint).
     #[must_use]
     pub fn grows_by(&self, write: &MultiWrite) -> bool {

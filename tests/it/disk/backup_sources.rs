@@ -165,12 +165,15 @@ async fn write_large(node: &TestNode, keys: impl Iterator<Item = usize>) {
 }
 
 /// Begins a download, and reads only its head.
-async fn stalled_download(node: &TestNode) -> (ClientSocket, Response) {
+async fn stalled_download(node: &TestNode, path: &str) -> (ClientSocket, Response) {
     let mut connection = ClientSocket::open(&node.http_address())
         .await
         .expect("a connection");
-    let request = b"GET /api/cluster/snapshot HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    connection.send_raw(request).await.expect("a sent request");
+    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    connection
+        .send_raw(request.as_bytes())
+        .await
+        .expect("a sent request");
     let head = connection.read_head().await.expect("a head");
     (connection, head.expect_status(200))
 }
@@ -186,7 +189,7 @@ async fn stalled_downloads_end_before_they_exhaust_the_memory() {
     write_large(node, 0..LARGE_KEYS).await;
 
     // A key that is written again and again pins only one old value.
-    let (mut connection, head) = stalled_download(node).await;
+    let (mut connection, head) = stalled_download(node, "/api/cluster/snapshot").await;
     write_large(node, std::iter::repeat_n(0, 50)).await;
     connection
         .read_body(head, "GET")
@@ -195,7 +198,7 @@ async fn stalled_downloads_end_before_they_exhaust_the_memory() {
 
     let mut downloads = Vec::new();
     for _ in 0..4 {
-        downloads.push(stalled_download(node).await);
+        downloads.push(stalled_download(node, "/api/cluster/snapshot").await);
         write_large(node, 0..LARGE_KEYS).await;
     }
     let peak = peak_resident_bytes(node.process_id()).unwrap() >> 20;
@@ -205,4 +208,24 @@ async fn stalled_downloads_end_before_they_exhaust_the_memory() {
     for (mut connection, head) in downloads {
         assert!(connection.read_body(head, "GET").await.is_err());
     }
+}
+
+#[tokio::test]
+async fn backups_of_multi_master_keys_pin_only_one_old_state() {
+    const PATH: &str = "/api/multi/snapshot";
+    let cluster = Cluster::single().await;
+    let (node, value) = (&cluster[0], "v".repeat(1 << 20));
+    let write = async |keys: usize| {
+        for key in 0..keys {
+            let answer = node.put(&format!("/api/multi/keys/k{key}"), &value).await;
+            assert!(matches!(answer.status, 200 | 201), "{answer:?}");
+        }
+    };
+    write(24).await;
+    let (mut connection, head) = stalled_download(node, PATH).await;
+    drop(stalled_download(node, PATH).await);
+    write(16).await;
+    assert_problem(&node.get(PATH).await, 429, "overloaded");
+    connection.read_body(head, "GET").await.unwrap();
+    stalled_download(node, PATH).await;
 }

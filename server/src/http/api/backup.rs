@@ -55,8 +55,8 @@ pub(crate) async fn download_multi(
 ) -> Result<Response, Failure> {
     cross_site::check_claim(&edge, request.headers())?;
     Params::parse(request.uri().query())?.finish()?;
-    let (state, permit) = edge.multi_backup().await?;
-    let records = (state_file::records(state), permit);
+    let permit = edge.multi_backup().await?;
+    let records = (state_file::records((*permit).clone()), permit);
     let body = stream::try_unfold(records, |(mut records, permit)| async move {
         let next = tokio::task::spawn_blocking(move || (records.next(), records));
         let (record, records) = next.await?;
