@@ -96,6 +96,16 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
     })
     .await;
     assert_problem(&waiter.await.unwrap().unwrap(), 503, "starting");
+    let status = run(
+        cluster.folder(),
+        &["status", "--addr", &cluster[1].http_address()],
+        1,
+    )
+    .await;
+    assert!(
+        format!("{status:?}").contains("serves no keys or locks"),
+        "{status:?}"
+    );
     back_up(&cluster, 1).await;
 
     cluster.wipe(1, &cluster.addresses_of(&[0]));

@@ -43,7 +43,7 @@ fn preview(job: PlanJob) -> AnyView {
     let close = move || run.phase.set(PlanPhase::Stopped);
     let conflict = move || {
         let keys = run.conflict.get()?;
-        let text = "Not written: keys have changed since the preview. Check the new plan below.";
+        let text = "Keys have changed since the preview. Check the new plan below.";
         names("plan-conflict", text, &keys, (keys.len() as u64).max(1))
     };
     view! {
