@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use conclave_shared::{Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
+use conclave_shared::{Applied, Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 
@@ -42,6 +42,7 @@ struct ErrorFields {
     oldest: Option<u64>,
     oldest_wall_time_ms: Option<u64>,
     keys: Option<Vec<String>>,
+    applied: Option<Applied>,
     allow: Option<HeaderValue>,
     meta: Option<AnswerMeta>,
     redirect: Option<MemberAddress>,
@@ -84,6 +85,12 @@ impl Failure {
 
     pub(crate) fn with_count(mut self, count: u64) -> Self {
         self.more().count = Some(count);
+        self
+    }
+
+    /// Marks a failure that was found after the request's write.
+    pub(crate) fn after_write(mut self) -> Self {
+        self.more().applied = Some(Applied::Yes);
         self
     }
 
@@ -250,6 +257,7 @@ impl IntoResponse for Failure {
             oldest: more.oldest,
             oldest_wall_time_ms: more.oldest_wall_time_ms,
             keys: more.keys,
+            applied: more.applied.unwrap_or(self.code.applied()),
             ..Problem::new(
                 self.code,
                 status.canonical_reason().unwrap_or("Error"),

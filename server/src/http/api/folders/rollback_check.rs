@@ -70,7 +70,8 @@ pub(super) async fn find_clash(
              so `{prefix}` needs another rollback to match revision {to}",
             named_keys(&keys, count)
         );
-        Failure::new(ErrorCode::ConditionFailed, detail).with_count(count as u64).with_keys(keys)
+        let failure = Failure::new(ErrorCode::ConditionFailed, detail).after_write();
+        failure.with_count(count as u64).with_keys(keys)
     }))
 }
 
