@@ -270,7 +270,9 @@ async fn a_change_behind_the_cursor_fails_a_rollback_in_parts() {
     write(node, "a/0=1~").await;
     roll_back(node, body.clone()).await.expect_status(200);
     write(node, "a/1=2").await;
-    assert_conflict(&roll_back(node, body).await, &["a/1"]);
+    let clash = roll_back(node, body).await;
+    assert_conflict(&clash, &["a/1"]);
+    assert_eq!(clash.json()["applied"], "yes");
 }
 
 #[tokio::test]
