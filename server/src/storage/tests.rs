@@ -228,7 +228,7 @@ async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
             tokio::task::yield_now().await;
         }
     };
-    let timed = tokio::time::timeout(std::time::Duration::from_secs(10), timed).await;
+    let timed = tokio::time::timeout(Duration::from_secs(10), timed).await;
     timed.expect("the wait for the lock counts as a running sync");
     drop(release);
     wal.sync().await.unwrap();
