@@ -1,7 +1,7 @@
 //! Watchers that resume too late, on nodes with a short history or an installed snapshot. Every gap
 //! is reported, and the state sent instead of the history matches its revision.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_tests::load::watched_writes::WatchedWrites;
 use conclave_tests::report::measured;
@@ -24,6 +24,8 @@ const BETWEEN: u64 = 100;
 /// Number of clients that write at full speed while a node is down.
 const FAST: usize = 24;
 const WRITTEN_WITHIN: Duration = Duration::from_secs(60);
+/// Time in which a watcher's probe, sent to a frozen node, can end after that node has resumed.
+const PROBE_AFTER_THAW: Duration = Duration::from_secs(2);
 
 fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
     let all = Subscription::all;
@@ -88,7 +90,7 @@ async fn a_gap_is_always_announced() {
         .collect();
     let writers = WatchedWrites::start_with_values(&addresses, WRITERS, PACE, seed, VALUE_BYTES);
     let faults = rounds(2, 20);
-    let mut known = give_snapshots(&mut cluster, victim, &writers, faults, seed).await;
+    let (mut known, thaws) = give_snapshots(&mut cluster, victim, &writers, faults, seed).await;
     written(&writers, BETWEEN).await;
     known.extend(writers.stop().await);
     cluster.assert_converged().await;
@@ -97,7 +99,13 @@ async fn a_gap_is_always_announced() {
     watchers.iter().for_each(|watcher| watcher.end_at(end));
     let mut logs = Vec::new();
     for watcher in watchers {
-        logs.push(watcher.finish(end).await);
+        let mut log = watcher.finish(end).await;
+        // A silence that is reported at the end of a freeze was caused by this test.
+        log.entries.retain(|it| {
+            let ends_freeze = |at: &Instant| (*at..*at + PROBE_AFTER_THAW).contains(&it.at);
+            !(matches!(it.entry, WatcherEntry::Silent(_)) && thaws.iter().any(ends_freeze))
+        });
+        logs.push(log);
     }
 
     // Keys may have expired after `end`, so the reference log must extend further.
@@ -137,15 +145,15 @@ async fn a_gap_is_always_announced() {
 }
 
 /// Repeatedly takes a node offline until it needs a snapshot. Returns the
-/// writes made to force this.
+/// writes made to force this, and when the frozen node was resumed.
 async fn give_snapshots(
     cluster: &mut Cluster,
     victim: usize,
     writers: &WatchedWrites,
     faults: usize,
     seed: u64,
-) -> Vec<WriteIntent> {
-    let mut known = Vec::new();
+) -> (Vec<WriteIntent>, Vec<Instant>) {
+    let (mut known, mut thaws) = (Vec::new(), Vec::new());
     for number in 0..faults {
         written(writers, BETWEEN).await;
         let missed = cluster[victim].status_number("last_log_index").await;
@@ -159,6 +167,7 @@ async fn give_snapshots(
         }
         known.extend(purge(cluster, victim, missed, seed + number as u64 + 1).await);
         if stopped {
+            thaws.push(Instant::now());
             cluster[victim].resume();
         } else {
             cluster[victim].start().await;
@@ -170,7 +179,7 @@ async fn give_snapshots(
         })
         .await;
     }
-    known
+    (known, thaws)
 }
 
 fn count(log: &WatcherLog, wanted: impl Fn(&Message) -> bool) -> usize {
