@@ -5,15 +5,13 @@ use super::{Gateway, Need};
 use crate::node::{Node, ServiceError};
 
 impl Gateway {
-    /// Suspends the node, and ends its streams. `reason` is shown to clients.
-    pub(crate) fn suspend(&self, node: &Node, reason: String) {
-        node.set_suspension(Some(reason));
-        self.end_streams();
-    }
-
-    pub(crate) fn resume(&self, node: &Node) {
-        node.set_suspension(None);
-        self.shared.attached.notify_waiters();
+    /// Ends the streams of a suspended node, or wakes the streams that wait for it to serve again.
+    pub(crate) fn follow_suspension(&self) {
+        if self.suspension().is_some() {
+            self.end_streams();
+        } else {
+            self.shared.attached.notify_waiters();
+        }
     }
 
     /// Returns why the node is suspended.

@@ -40,7 +40,8 @@ pub(super) fn guard(parts: &NodeParts<'_>, node: &Node) -> Task {
             runtime::sleep(START_POLL_INTERVAL).await;
         }
         keep_checking(&config, &gateway, &node).await;
-        gateway.resume(&node);
+        node.set_suspension(None);
+        gateway.follow_suspension();
     })
 }
 
@@ -60,16 +61,17 @@ async fn keep_checking(config: &Config, gateway: &Gateway, node: &Node) {
                     tracing::error!("this node serves no keys or locks: {reason}");
                 }
                 checks_left = CHECKS_TO_RESUME;
-                gateway.suspend(node, reason);
+                node.set_suspension(Some(reason));
             }
             _ if checks_left > 1 => checks_left -= 1,
             _ => {
                 if std::mem::take(&mut checks_left) > 0 {
                     tracing::info!("this node serves keys and locks again");
                 }
-                gateway.resume(node);
+                node.set_suspension(None);
             }
         }
+        gateway.follow_suspension();
         runtime::sleep(CHECK_INTERVAL).await;
     }
 }
