@@ -266,7 +266,8 @@ mod tests {
                 leader.transfer_leader(Some(name)).await.unwrap_err();
                 leader.write(WriteRequest::own(Op::Tick)).await.unwrap();
                 let pause = clock::since(began);
-                assert!((5..10).contains(&pause.as_secs()), "{pause:?}");
+                // At least one whole step: an election timeout, and 4 s for slow disks.
+                assert!((4_800..10_000).contains(&pause.as_millis()), "{pause:?}");
             });
         }
     }
