@@ -63,13 +63,8 @@ pub enum Mutant {
     NoPrefixCheck = 22,
     /// M23: streams and held locks continue after their token was revoked.
     StreamOutlivesToken = 23,
-    /// M24: a vote that arrives after an election timeout does not count. The simulation detects
-    /// M24 to M26.
-    LateVotesIgnored = 24,
-    /// M25: a new election begins while votes are being synced.
+    /// M25: a new election begins while votes are being synced. The simulation detects it.
     NoWaitForVotes = 25,
-    /// M26: a leader waits forever for the target of its transfer.
-    TransferWithoutEnd = 26,
     /// M27: the renewal of a lease is acknowledged, but its deadline stays. The simulation detects
     /// M27 and M28.
     RenewalIgnored = 27,
@@ -79,10 +74,8 @@ pub enum Mutant {
     FormatGateSkipped = 29,
     /// M30: a progress request of the etcd API is answered before the events up to its revision.
     EarlyProgress = 30,
-    /// M31: a late refusal counts as a vote if it names the candidate. The simulation detects M31
-    /// to M37.
-    LateRefusalCounts = 31,
     /// M32: a `default` read does not wait for entries that followers may already have applied.
+    /// The simulation detects M32 to M37.
     ReadBehindFollowers = 32,
     /// M33: the age of a state ignores entries that followers may already have applied.
     AgeBehindFollowers = 33,

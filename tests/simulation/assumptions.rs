@@ -1,21 +1,19 @@
-//! What Conclave assumes about openraft where it makes up a message, one test per assumption.
-//! `docs/internals/elections.md` has the arguments that rest on them. The tests of late votes are
-//! in [`crate::late_votes`].
+//! What Conclave assumes about openraft, one test per assumption. `docs/internals/elections.md` has
+//! the arguments that rest on them.
 
 use std::time::Duration;
 
 use conclave_server::raft::{Entry, LogId, NodeId, Payload, RaftOptions, TypeConfig, Vote};
 use conclave_server::runtime;
-use conclave_server::storage::take_heartbeat;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use openraft_rt::{AsyncRuntime, WatchReceiver};
+use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
+use openraft_rt::WatchReceiver;
 
 use crate::cluster::{SimCluster, SimPlan};
 use crate::defects::Sabotage;
 use crate::delays::Delays;
 use crate::disk::DiskCondition;
 use crate::network::SimNode;
-use crate::{faults, liveness};
+use crate::{faults, virtual_time};
 
 /// Long enough for any step that does not wait for a hung disk or a timer.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_millis(100);
@@ -24,7 +22,7 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `script` on a healthy cluster. Node 1 is the leader of term 1.
 pub(crate) fn with_cluster(size: u64, script: impl AsyncFnOnce(&SimCluster)) {
-    openraft_rt_sim::SimRuntime::with_seed(0).block_on(async {
+    virtual_time::run(0, async {
         let plan = SimPlan {
             size,
             kept: None,
@@ -80,125 +78,25 @@ fn empty_append(term: u64) -> AppendEntriesRequest<TypeConfig> {
 }
 
 async fn succeeds<E>(
-    reply: impl Future<Output = Result<AppendEntriesResponse<TypeConfig>, E>> + Send,
+    reply: impl Future<Output = Result<AppendResult<TypeConfig>, E>> + Send,
 ) -> bool {
     let reply = runtime::timeout(STEP_TIMEOUT, reply).await;
-    matches!(reply, Ok(Ok(AppendEntriesResponse::Success)))
+    matches!(reply, Ok(Ok(Ok(_))))
 }
 
 #[test]
-fn a_candidate_syncs_its_vote_before_it_asks_for_others() {
-    with_cluster(3, async |cluster| {
-        let (candidate, voter) = (isolated(cluster, 2).await, isolated(cluster, 3).await);
-        voter.raft.runtime_config().elect(false);
-        cluster.crash(1).await;
-        cluster.set_disks(&[2], DiskCondition::Hung);
-        cluster.network.heal();
-        runtime::sleep(2 * ELECTION_TIMEOUT).await;
-        assert_eq!(candidate.consensus.syncs().vote_term(), 2);
-        assert_eq!(voter.consensus.syncs().vote_term(), 1);
-        cluster.calm_down();
-        runtime::sleep(2 * STEP_TIMEOUT).await;
-        assert_eq!(voter.consensus.syncs().vote_term(), 2);
-    });
-}
-
-#[test]
-fn a_voter_syncs_its_vote_before_it_grants_it() {
-    with_cluster(3, async |cluster| {
-        let voter = isolated(cluster, 2).await;
-        assert_eq!(voter.grants(Vote::new(2, 3)).await, Some(true));
-        cluster.set_disks(&[2], DiskCondition::Hung);
-        assert_eq!(voter.grants(Vote::new(3, 3)).await, None);
-    });
-}
-
-#[test]
-fn stepping_down_grants_no_vote_to_a_shorter_log() {
-    with_cluster(3, async |cluster| {
-        let leader = isolated(cluster, 1).await;
-        leader.consensus.step_down(1, 2).await;
-        let vote = Vote::new(2, 2);
-        let reply = leader
-            .raft
-            .vote(VoteRequest::new(vote, None))
-            .await
-            .unwrap();
-        assert_eq!((reply.vote, reply.vote_granted), (vote, false));
-        assert_eq!(leader.grants(Vote::new(2, 3)).await, Some(false));
-        assert_eq!(leader.grants(vote).await, Some(true));
-    });
-}
-
-#[test]
-fn stepping_down_replaces_no_vote_of_the_next_term() {
-    with_cluster(3, async |cluster| {
-        let leader = isolated(cluster, 1).await;
-        assert_eq!(leader.grants(Vote::new(2, 2)).await, Some(true));
-        leader.consensus.step_down(1, 3).await;
-        assert_eq!(leader.grants(Vote::new(2, 3)).await, Some(false));
-    });
-}
-
-#[test]
-fn an_early_heartbeat_reply_binds_the_voter_for_a_lease() {
+fn a_heartbeat_reply_waits_for_no_sync_and_binds_the_voter_for_a_lease() {
     with_cluster(3, async |cluster| {
         let voter = isolated(cluster, 2).await;
         cluster.set_disks(&[2], DiskCondition::Hung);
         assert!(!voter.acknowledges(Payload::Blank).await);
         runtime::sleep(ELECTION_TIMEOUT).await;
-        assert!(succeeds(take_heartbeat(&voter.raft, empty_append(1))).await);
+        assert!(succeeds(voter.raft.append_entries(empty_append(1))).await);
         cluster.set_disks(&[2], DiskCondition::Healthy);
         runtime::sleep(RaftOptions::default().lease() - STEP_TIMEOUT).await;
         assert_eq!(voter.grants(Vote::new(2, 3)).await, Some(false));
         runtime::sleep(2 * STEP_TIMEOUT).await;
         assert_eq!(voter.grants(Vote::new(2, 3)).await, Some(true));
-    });
-}
-
-#[test]
-fn a_heartbeat_of_another_term_gets_no_early_reply() {
-    with_cluster(3, async |cluster| {
-        let voter = isolated(cluster, 2).await;
-        assert!(succeeds(take_heartbeat(&voter.raft, empty_append(2))).await);
-        cluster.set_disks(&[2], DiskCondition::Hung);
-        for term in [1, 3, 2] {
-            assert!(!succeeds(take_heartbeat(&voter.raft, empty_append(term))).await);
-        }
-    });
-}
-
-#[test]
-fn heartbeat_replies_commit_nothing() {
-    with_cluster(3, async |cluster| {
-        cluster.set_disks(&[2, 3], DiskCondition::Hung);
-        assert!(!liveness::writes_resume(cluster, &[1], ELECTION_TIMEOUT).await);
-        let leader = cluster.network.process(1).unwrap();
-        assert!(leader.consensus.quorum_age().unwrap() < STEP_TIMEOUT);
-    });
-}
-
-#[test]
-fn an_empty_append_waits_for_the_disk_and_keeps_the_log() {
-    with_cluster(3, async |cluster| {
-        let follower = isolated(cluster, 2).await;
-        cluster.set_disks(&[2], DiskCondition::Hung);
-        assert!(!follower.acknowledges(Payload::Blank).await);
-        let before = (
-            follower.last_entry(),
-            follower.consensus.progress().committed,
-        );
-        assert!(!succeeds(follower.raft.append_entries(empty_append(1))).await);
-        cluster.set_disks(&[2], DiskCondition::Healthy);
-        runtime::sleep(STEP_TIMEOUT).await;
-        assert!(succeeds(follower.raft.append_entries(empty_append(1))).await);
-        assert_eq!(
-            (
-                follower.last_entry(),
-                follower.consensus.progress().committed
-            ),
-            before
-        );
     });
 }
 
@@ -209,12 +107,40 @@ fn a_voter_that_forgets_the_winner_of_a_term_does_not_vote_again() {
         for term in 10..20 {
             let voter = isolated(cluster, 2).await;
             assert_eq!(voter.grants(Vote::new(term, 1)).await, Some(true));
-            assert!(succeeds(take_heartbeat(&voter.raft, empty_append(term))).await);
+            assert!(succeeds(voter.raft.append_entries(empty_append(term))).await);
             faults::crash(cluster, &[2], 0).await;
             let voter = isolated(cluster, 2).await;
             forgotten += usize::from(voter.consensus.facts().leader.is_none());
             assert_eq!(voter.grants(Vote::new(term, 3)).await, Some(false));
         }
         assert!(forgotten > 0, "no crash lost the unsynced record");
+    });
+}
+
+#[test]
+fn a_restarted_follower_runs_at_once_and_is_bound_for_one_lease() {
+    with_cluster(3, async |cluster| {
+        faults::isolate(cluster, 2);
+        faults::crash(cluster, &[2], 0).await;
+        runtime::sleep(RaftOptions::default().lease() - STEP_TIMEOUT).await;
+        let voter = cluster.network.process(2).expect("a running node");
+        assert_eq!(voter.grants(Vote::new(2, 3)).await, Some(false));
+        runtime::sleep(2 * STEP_TIMEOUT).await;
+        assert_eq!(voter.grants(Vote::new(2, 3)).await, Some(true));
+    });
+}
+
+#[test]
+fn a_transfer_waives_only_the_lease_of_the_term_before_it() {
+    with_cluster(3, async |cluster| {
+        let voter = cluster.network.process(2).unwrap();
+        for (term, is_transfer, is_granted) in
+            [(3, true, false), (2, false, false), (2, true, true)]
+        {
+            let mut request = VoteRequest::new(Vote::new(term, 3), voter.last_entry());
+            request.leadership_transfer_from = is_transfer.then_some(request.vote);
+            let reply = voter.consensus.answer_vote(request).await.unwrap();
+            assert_eq!(reply.vote_granted, is_granted, "term {term}");
+        }
     });
 }

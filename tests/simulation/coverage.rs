@@ -59,7 +59,7 @@ impl SimCounts {
                 deliveries(|it| matches!(it, Delivery::Gone(_) | Delivery::Reset)),
             ),
             ("elections", elections.won),
-            ("late wins", elections.late_wins),
+            ("late grants", elections.late_grants),
             ("late refusals", elections.late_refusals),
             ("elections in a joint configuration", elections.joint),
         ]))

@@ -4,8 +4,8 @@ use conclave_server::mutants::Mutant;
 
 use crate::checks::OLD_REGISTER;
 use crate::lease_checks::{ENDED_EARLY, OUTLIVED};
-use crate::liveness::{FAILED_TRANSFER, HUNG_LEADER, ONE_LINK, SILENT_VOTER, SLOW_DISKS};
-use crate::raft_checks::{NO_MAJORITY, UNSYNCED_COMMIT};
+use crate::liveness::{HUNG_LEADER, ONE_LINK, SILENT_VOTER, SLOW_DISKS};
+use crate::raft_checks::UNSYNCED_COMMIT;
 use crate::visibility::{OLD_CONSISTENT_READ, OLD_DEFAULT_READ, WRONG_AGE};
 use crate::watch_checks::LEFT_OUT;
 use crate::{first_seed, simulate};
@@ -17,8 +17,6 @@ const MAX_RUNS: u64 = 200;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     Nothing,
-    /// A restarted leader resumes leadership without an election.
-    LeaderRestore,
     /// A restarted voter votes before the leader lease that it may have granted has expired.
     NoSilence,
     /// The view reports an applied index that is too high by one.
@@ -71,8 +69,8 @@ macro_rules! defects {
 }
 
 defects! {
-    a_leader_restored_without_an_election:
-        Sabotage::LeaderRestore => OLD_CONSISTENT_READ,
+    a_consistent_read_without_a_quorum:
+        Sabotage::Mutant(Mutant::ReadWithoutQuorum) => OLD_CONSISTENT_READ,
     a_lease_that_a_restarted_voter_forgets:
         Sabotage::NoSilence => OLD_DEFAULT_READ,
     an_applied_index_ahead_of_its_data:
@@ -83,12 +81,8 @@ defects! {
         Sabotage::OwnLease => OLD_DEFAULT_READ,
     a_leader_with_one_link_left_that_never_gives_way:
         Sabotage::NeverSilent => ONE_LINK,
-    late_votes_that_do_not_count:
-        Sabotage::Mutant(Mutant::LateVotesIgnored) => SLOW_DISKS,
     an_election_that_does_not_wait_for_syncs:
         Sabotage::Mutant(Mutant::NoWaitForVotes) => SLOW_DISKS,
-    a_late_refusal_that_counts_as_a_vote:
-        Sabotage::Mutant(Mutant::LateRefusalCounts) => NO_MAJORITY,
     a_default_read_behind_the_followers:
         Sabotage::Mutant(Mutant::ReadBehindFollowers) => OLD_DEFAULT_READ,
     an_age_that_ignores_the_followers:
@@ -101,8 +95,6 @@ defects! {
         Sabotage::Mutant(Mutant::StalledApplyIgnored) => HUNG_LEADER,
     an_election_that_waits_for_a_silent_voter:
         Sabotage::Mutant(Mutant::WaitForSilentVoter) => SILENT_VOTER,
-    a_transfer_without_an_end:
-        Sabotage::Mutant(Mutant::TransferWithoutEnd) => FAILED_TRANSFER,
     a_renewal_that_leaves_the_deadline:
         Sabotage::Mutant(Mutant::RenewalIgnored) => ENDED_EARLY,
     a_key_that_outlives_its_lease:

@@ -18,8 +18,6 @@ const LEASE_TIMEOUTS_MS: [u64; 4] = [50, 200, 400, 800];
 pub(crate) enum DelayPoint {
     VoteRequest,
     VoteReply,
-    /// Between counting late votes and becoming the leader.
-    BeforeWin,
     /// Reading entries for replication.
     LogRead,
     BeforeApply,
@@ -29,10 +27,9 @@ pub(crate) enum DelayPoint {
 }
 
 impl DelayPoint {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 6] = [
         Self::VoteRequest,
         Self::VoteReply,
-        Self::BeforeWin,
         Self::LogRead,
         Self::BeforeApply,
         Self::SyncBeforeApply,
@@ -40,7 +37,7 @@ impl DelayPoint {
     ];
 
     const fn is_in_election(self) -> bool {
-        matches!(self, Self::VoteRequest | Self::VoteReply | Self::BeforeWin)
+        matches!(self, Self::VoteRequest | Self::VoteReply)
     }
 }
 
@@ -89,7 +86,7 @@ impl Delays {
     }
 
     /// Returns the delay of this pass of `point`, which is usually zero.
-    pub(crate) fn draw(&self, point: DelayPoint) -> Duration {
+    fn draw(&self, point: DelayPoint) -> Duration {
         if !self.strikes(point) {
             return Duration::ZERO;
         }

@@ -208,9 +208,9 @@ pub(crate) async fn crash(cluster: &SimCluster, ids: &[u64], away_ms: u64) {
 
 /// Tries to get a second leader elected during the first leader's lease. Isolates the leader and
 /// restarts a voter that granted the lease. A third voter is ready to campaign, and its log is up
-/// to date because writes are paused.
+/// to date because writes are paused. Usually the restarted voter has not synced who won the term.
 async fn cut_off_and_forget(cluster: &SimCluster) {
-    let Some(leader) = cluster.leader() else {
+    let Some(mut leader) = cluster.leader() else {
         return;
     };
     let followers: Vec<_> = cluster
@@ -218,9 +218,14 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
         .into_iter()
         .filter(|id| *id != leader)
         .collect();
-    let (forgetful, away) = (followers[0], followers[1]);
+    let (forgetful, mut away) = (followers[0], followers[1]);
     cluster.network.heal();
     cluster.quiet.store(true, Ordering::SeqCst);
+    if !random::once_in(5) {
+        cluster.set_disks(&[forgetful], DiskCondition::HungAfterVote);
+        transfer(cluster, away);
+        (leader, away) = (away, leader);
+    }
     runtime::sleep(Duration::from_millis(500)).await;
     isolate(cluster, away);
     runtime::sleep(Duration::from_millis(1_000 + random::below(1_000))).await;
@@ -228,10 +233,11 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
     isolate(cluster, leader);
     cluster.quiet.store(false, Ordering::SeqCst);
     crash(cluster, &[forgetful], 0).await;
+    cluster.set_disks(&[forgetful], DiskCondition::Healthy);
     runtime::sleep(Duration::from_millis(900)).await;
 }
 
-/// Returns a sync duration that is too long for openraft's vote timeout, or nearly so.
+/// Returns a sync duration that is longer than an election timeout, or nearly so.
 pub(crate) fn slow_sync() -> Duration {
     SLOWEST_SYNC - Duration::from_millis(random::below(1_700))
 }

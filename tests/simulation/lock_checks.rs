@@ -381,7 +381,6 @@ mod tests {
     use std::time::Duration;
 
     use conclave_server::clock;
-    use openraft_rt::AsyncRuntime;
 
     use super::*;
     use crate::story::{self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, WRITTEN};
@@ -515,8 +514,7 @@ mod tests {
 
     #[test]
     fn two_that_take_themselves_for_the_holder_are_noticed() {
-        let mut runtime = openraft_rt_sim::SimRuntime::with_seed(0);
-        let start = runtime.block_on(async { clock::now() });
+        let start = clock::now();
         let tenure = |token, from: u64, until: u64| Tenure {
             lock: LOCK,
             token,

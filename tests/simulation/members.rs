@@ -13,12 +13,13 @@ use crate::{faults, random};
 /// Bounds of the cluster's size. Removed nodes keep running during the faults, and count as machines.
 const MIN_VOTERS: usize = 3;
 const MAX_MACHINES: usize = 6;
-/// Longest wait for a change to reach its joint configuration.
-const JOINT_TIMEOUT: Duration = Duration::from_millis(700);
+/// Longest wait for a change of the voters to reach the log.
+const CHANGE_TIMEOUT: Duration = Duration::from_millis(700);
 /// Interval between a joining node's checks for its invitation.
 const INVITATION_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Starts to add, remove or replace a member. The leader often fails in the middle of the change.
+/// Only the replacement of a voter needs a joint configuration.
 pub(crate) async fn change(cluster: &SimCluster, leader: NodeId) {
     let Some(process) = cluster.network.process(leader) else {
         return;
@@ -27,15 +28,20 @@ pub(crate) async fn change(cluster: &SimCluster, leader: NodeId) {
     if voters.len() > MIN_VOTERS && random::once_in(2) {
         runtime::detach(remove(process.node, random::pick(&voters)));
     } else if cluster.ids().len() < MAX_MACHINES {
-        let replaced = random::once_in(2).then(|| cluster.member(random::pick(&cluster.ids())));
+        let replaced = (!random::once_in(3)).then(|| cluster.member(random::pick(&cluster.ids())));
         runtime::detach(join(cluster.clone(), process.node, replaced));
     }
-    let waiting = process.raft.wait(Some(JOINT_TIMEOUT));
-    let joint = waiting.metrics(
-        |metrics| metrics.membership_config.get_joint_config().len() > 1,
-        "a joint configuration",
+    let waiting = process.raft.wait(Some(CHANGE_TIMEOUT));
+    let appended = waiting.metrics(
+        |metrics| {
+            metrics
+                .membership_config
+                .voter_ids()
+                .ne(voters.iter().copied())
+        },
+        "other voters",
     );
-    if joint.await.is_ok() {
+    if appended.await.is_ok() {
         runtime::sleep(Duration::from_micros(random::below(8_000))).await;
         match random::below(3) {
             0 => faults::isolate(cluster, leader),

@@ -30,7 +30,7 @@ pub(crate) fn is_majority(sides: &Sides, counts: impl Fn(NodeId) -> bool) -> boo
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ElectionCounts {
     pub(crate) won: usize,
-    pub(crate) late_wins: usize,
+    pub(crate) late_grants: usize,
     pub(crate) late_refusals: usize,
     pub(crate) joint: usize,
 }

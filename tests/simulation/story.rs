@@ -7,7 +7,6 @@ use conclave_server::raft::{Entry, LogId, Payload};
 use conclave_server::state::{
     ChangeSet, Command, Guard, KeyCondition, LockName, Op, Release, RequestId, SessionId,
 };
-use openraft_rt::AsyncRuntime;
 
 use crate::ledger::{CommitHistory, Ledger};
 use crate::workload::put;
@@ -102,7 +101,7 @@ pub(crate) fn history() -> CommitHistory {
     for entry in &story {
         ledger.enter(entry, entry.log_id.index());
     }
-    openraft_rt_sim::SimRuntime::with_seed(0).block_on(ledger.history())
+    crate::virtual_time::run(0, ledger.history())
 }
 
 impl CommitHistory {

@@ -25,7 +25,7 @@ use crate::node::{
     BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
 };
 use crate::raft::timeouts::STOP_HANDOVER;
-use crate::raft::{Fatal, Member, NodeId, fatal_reason, openraft_config};
+use crate::raft::{Member, NodeId, RaftBuildError, fatal_reason, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
     DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
@@ -248,7 +248,7 @@ async fn write_founding_log(
 /// Loads the snapshot and replays the log on a consensus thread instead of the main thread. The
 /// allocator reuses memory best on the thread that allocated it.
 async fn recover(
-    build: impl Future<Output = Result<Raft, Fatal>> + Send + 'static,
+    build: impl Future<Output = Result<Raft, RaftBuildError>> + Send + 'static,
 ) -> anyhow::Result<Raft> {
     let built = AbortOnDropHandle::new(tokio::spawn(build)).await?;
     built

@@ -12,7 +12,6 @@ const EXEMPT_MUTANTS: &[Mutant] = &[
     Mutant::TokenPerLock,
     Mutant::AppliedApart,
     Mutant::IdReused,
-    Mutant::LateRefusalCounts,
 ];
 
 /// The highest numbers that one state machine has had.

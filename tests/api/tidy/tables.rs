@@ -202,9 +202,8 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
         // `telemetry` names one of its modules in a filter.
         &["raft", "storage", "network", "node/consensus", "telemetry"],
     ),
-    ("openraft_rt", &["runtime", "clock"]),
+    ("openraft_rt", &["runtime"]),
     ("openraft_rt_tokio", &["runtime"]),
-    ("openraft_rt_sim", &["runtime", "clock"]),
     ("raft_log", &["storage"]),
     ("prometheus_client", &["metrics"]),
     ("sled", &["history"]),

@@ -455,7 +455,7 @@ async fn a_change_that_a_crashed_leader_left_is_finished_by_the_next() {
     cluster[down].kill();
     let target = member(&cluster[removed], "?force=true");
     let mut client = Client::new(cluster[leader].http_address());
-    // Without the third voter the joint configuration cannot be committed.
+    // Without the third voter the change cannot be committed.
     let asking = tokio::spawn(async move { client.send(&Request::delete(&target)).await });
     wait_for(
         "the change has reached the member it removes",

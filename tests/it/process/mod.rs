@@ -8,6 +8,7 @@ mod lost_log_lines;
 mod manual;
 mod memory_limit;
 mod metrics_faults;
+mod mixed_versions;
 mod ordinary_settings;
 mod packaging;
 mod random_input;

@@ -333,6 +333,7 @@ async fn a_rolling_restart_loses_nothing() {
     let earlier = settings::earlier_binary();
     let earlier = earlier.as_deref();
     if let Some(server) = earlier {
+        super::mixed_versions::each_version_leads(server).await;
         securing_works_beside_open_nodes(server).await;
         versions_found_a_cluster(server).await;
         versions_discover_each_other(server).await;

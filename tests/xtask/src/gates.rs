@@ -47,7 +47,6 @@ const STEPS: [Step; 12] = [
 /// The step that starts the work for later steps in the background.
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
-/// A step that calls cargo waits until the background build releases cargo's lock.
 const SIMULATED: &str = "simulation";
 
 /// Runs the steps named in `only`, or all.
@@ -174,18 +173,16 @@ pub(crate) fn tests(workspace: &Workspace) -> Command {
     cargo
 }
 
-/// Cargo arguments for the simulation. Its feature needs a separate server build, but dependencies
-/// are shared with the workspace. The server is optimised because that makes the runs much faster.
-pub const SIMULATION: [&str; 8] = [
-    "--config",
-    OPTIMISED_SERVER,
-    "--locked",
-    "--workspace",
-    "--features",
-    "conclave-server/simulation",
-    "--example",
-    "simulation",
-];
+/// Makes a `cargo test` command select the simulation. Seeding tokio needs a flag that would
+/// recompile every dependency, so the simulation has its own target folder.
+pub fn select_simulation(workspace: &Workspace, cargo: &mut Command) {
+    cargo
+        .args(["--config", OPTIMISED_SERVER, "--locked"])
+        .args(["--package", "conclave-server"])
+        .args(["--features", "simulation", "--example", "simulation"])
+        .env("CARGO_TARGET_DIR", workspace.target().join("simulation"))
+        .env("RUSTFLAGS", "--cfg tokio_unstable");
+}
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
     lint_and_count(simulated_clusters(workspace), || {
@@ -201,7 +198,7 @@ pub(crate) fn simulation_run(workspace: &Workspace) -> Command {
 
 fn simulated_clusters(workspace: &Workspace) -> Command {
     let mut cargo = linting_cargo(workspace, &["test"]);
-    cargo.args(SIMULATION);
+    select_simulation(workspace, &mut cargo);
     cargo
 }
 

@@ -80,6 +80,7 @@ fn faults(workspace: &Workspace) -> Result<Tally> {
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
     let mut tests = gates::simulation_run(workspace);
+    tests.env(VARIABLE, "1");
     suites::draw_seeds(tests.env("CONCLAVE_SIM_SEEDS", SIMULATED_CLUSTERS));
     Ok(suites::run(tests))
 }

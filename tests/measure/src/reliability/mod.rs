@@ -21,7 +21,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 use xtask::{
-    gates::SIMULATION,
+    gates::select_simulation,
     needs,
     process::{ExitKind, run, run_within},
     suites,
@@ -277,7 +277,8 @@ impl<'a> Laboratory<'a> {
             }
             Program::Simulation => {
                 let mut cargo = self.workspace.cargo(&["test"]);
-                cargo.args(SIMULATION).args(["--", "--nocapture", SEEDS]);
+                select_simulation(self.workspace, &mut cargo);
+                cargo.args(["--", "--nocapture", SEEDS]);
                 suites::draw_seeds(&mut cargo);
                 Ok((cargo, self.workspace.dev_server()))
             }

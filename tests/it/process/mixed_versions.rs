@@ -1,0 +1,89 @@
+//! Raft between two versions, with each as the leader: transfers, changes of the voters, snapshots,
+//! and `default` reads. `cargo xtask rolling COMMIT` provides the earlier server.
+
+use std::path::Path;
+use std::time::Duration;
+
+use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
+use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::history::{self, SearchLimits};
+use conclave_tests::report::measured;
+use conclave_tests::{Cluster, Writers, settings, wait_for};
+
+use super::rolling::{CLIENTS, settle, transfer};
+
+/// Freezes and restarts of each node as the leader.
+const ROUNDS: usize = 2;
+
+/// Node 0 runs `first`, and all other nodes run `others`. `None` is the server under test.
+async fn start(first: Option<&Path>, others: Option<&Path>) -> Cluster {
+    let builder = Cluster::builder().args(&["-snapshot-log-keep", "0"]);
+    let mut cluster = builder.binary(others).prepare().await;
+    cluster[0].set_binary(first);
+    cluster.form().await;
+    cluster
+}
+
+/// Node 0 adds a voter, which needs a snapshot, and removes it again.
+async fn add_and_remove_a_voter(cluster: &mut Cluster) {
+    transfer(cluster, 0).await;
+    let writers = Writers::start(&cluster.addresses(), CLIENTS);
+    settle(cluster, &writers).await;
+    let term = cluster[0].status_number("term").await;
+    cluster[0]
+        .post("/api/cluster/snapshot", "")
+        .await
+        .expect_status(200);
+    let purged = wait_for("a purge", RECOVERED_WITHIN, async || {
+        let status = cluster[0].try_status().await?;
+        let purged = status["purged_index"].as_u64();
+        purged.filter(|it| *it > 0).ok_or(status.to_string())
+    })
+    .await;
+
+    let (new, leader) = (cluster.add_node(), cluster[0].http_address());
+    cluster[new].add_args(["-join", &leader]);
+    cluster[new].start().await;
+    cluster.wait_voters(4).await;
+    assert!(cluster[new].status_number("snapshot_index").await >= purged);
+    let written = writers.stop().await;
+    cluster.assert_converged().await;
+    written.assert_kept(&cluster[new], "stale").await;
+
+    let member = format!("/api/cluster/members/{}", cluster[new].name());
+    cluster[0].delete(&member).await.expect_status(200);
+    cluster[new].kill();
+    cluster.wait_voters(3).await;
+    assert_eq!(cluster[0].status_number("term").await, term);
+}
+
+async fn freeze_and_restart_leaders(cluster: &mut Cluster) {
+    let seed = settings::seed();
+    let faults = async |cluster: &mut Cluster| {
+        for leader in (0..3).cycle().take(3 * ROUNDS) {
+            transfer(cluster, leader).await;
+            let frozen = pause_leaders(cluster, "default", Clocks::Run, 1, seed).await;
+            history::check(&frozen.history, SearchLimits::default()).assert_linearizable();
+            transfer(cluster, leader).await;
+            cluster[leader].kill();
+            cluster[leader].start().await;
+        }
+    };
+    let readers = Campaign::new(seed).level("default");
+    let readers = readers.length(Duration::from_secs(20)).answers(6_000);
+    let ((), seen) = readers.during(cluster, faults).await;
+    let checked = history::check(&seen, SearchLimits::default());
+    checked.assert_linearizable();
+    measured(&format!(
+        "mixed versions, frozen and restarted leaders: {checked}"
+    ));
+}
+
+pub(super) async fn each_version_leads(earlier: &Path) {
+    for (first, others) in [(Some(earlier), None), (None, Some(earlier))] {
+        let mut cluster = start(first, others).await;
+        freeze_and_restart_leaders(&mut cluster).await;
+        add_and_remove_a_voter(&mut cluster).await;
+    }
+    measured("each version sent the other a snapshot, and added and removed it as a voter");
+}
