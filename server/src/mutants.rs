@@ -85,8 +85,27 @@ pub enum Mutant {
     StalledApplyIgnored = 35,
     /// M36: a candidate waits for every voter before it takes part in the next election.
     WaitForSilentVoter = 36,
-    /// M37: only syncs are timed, and not the writes that wait behind a hung read.
+    /// M37: only syncs are timed, and not the other waits of the log's thread, such as a hung read.
     QueuedWorkUntimed = 37,
+    /// M38: only the first group of a log file has a mark. The tests of `storage::log` detect M38 to
+    /// M46.
+    MarkMissing = 38,
+    /// M39: a group of log records is not synced.
+    GroupUnsynced = 39,
+    /// M40: a full log file is cut without a sync.
+    ClosedFileUnsynced = 40,
+    /// M41: a new log file gets its name before it is synced.
+    SuccessorUnsynced = 41,
+    /// M42: the name of a new log file is not synced.
+    RenameUnsynced = 42,
+    /// M43: a log file is extended without a sync.
+    AllocationUnsynced = 43,
+    /// M44: the deletion of a log file is not synced before the next one.
+    DeletionUnsynced = 44,
+    /// M45: the last log file is not synced at a start.
+    OpenedFileUnsynced = 45,
+    /// M46: the log's folder is not synced at a start.
+    OpenedFolderUnsynced = 46,
 }
 
 /// Returns whether this process has the defect.

@@ -21,9 +21,9 @@ use crate::config::LogFormat;
 /// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a
 /// clean stop; the node reports fatal errors itself. `management` logs each refused membership
 /// change, which the node handles.
-const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,raft_log=warn,chunked_wal=warn,\
+const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,\
                      hyper=warn,sled=off,openraft::raft::api::management=off";
-/// The crates and targets that write to the log.
+/// The crates and targets that write to the log, or did so in a released version.
 const MODULES: [&str; 10] = [
     "audit",
     "chunked_wal",

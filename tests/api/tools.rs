@@ -164,7 +164,7 @@ async fn damaged_directories(folder: &Path, data_dir: &Path, before: &BTreeMap<P
         let path = file_in(&data_dir.join(part), end);
         let good = before[&path].clone();
         let mut bad = good.clone();
-        let middle = bad.len() / 2;
+        let middle = bad.iter().rposition(|byte| *byte != 0).expect("records") / 2;
         bad[middle] ^= 0x10;
         fs::write(&path, &bad).expect("a written file");
         let name = path

@@ -7,7 +7,7 @@ use conclave_shared::api::cluster::DiskState;
 
 use crate::config::Config;
 use crate::runtime;
-use crate::storage::{DiskSpace, LogStore};
+use crate::storage::{DiskSpace, SyncMonitor};
 
 /// Polling intervals: normal, and when free space is near the reserve.
 const POLL: Duration = Duration::from_millis(100);
@@ -27,11 +27,9 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
         .with_context(|| format!("cannot read the free space of `{}`", directory.display()))
 }
 
-/// Polls the free space until dropped. When space is short, preallocates space for the Raft log
-/// before other writers use it up.
-pub(super) async fn watch(config: Config, disk: DiskSpace, log: LogStore) {
+/// Polls the free space until dropped.
+pub(super) async fn watch(config: Config, disk: DiskSpace, syncs: SyncMonitor) {
     let (mut logged, mut was_slow) = (DiskState::Ok, false);
-    let syncs = log.monitor();
     loop {
         let sync = syncs.slowest_or_running();
         if std::mem::replace(&mut was_slow, !sync.is_zero()) != was_slow {
@@ -42,22 +40,7 @@ pub(super) async fn watch(config: Config, disk: DiskSpace, log: LogStore) {
             log_state(&disk, state);
             logged = state;
         }
-        let pause = match disk.is_near() {
-            true => {
-                secure(&log).await;
-                POLL_NEAR
-            }
-            false => POLL,
-        };
-        runtime::sleep(pause).await;
-    }
-}
-
-async fn secure(log: &LogStore) {
-    let log = log.clone();
-    let secured = runtime::blocking(move || log.secure()).await;
-    if let Err(error) = secured.and_then(|secured| secured) {
-        tracing::debug!(%error, "cannot preallocate space for the log: {error}");
+        runtime::sleep(if disk.is_near() { POLL_NEAR } else { POLL }).await;
     }
 }
 

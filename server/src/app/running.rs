@@ -44,11 +44,12 @@ pub(super) struct RunningNode {
     _background_tasks: BackgroundTasks,
     recorder: HistoryTask,
     multi: Multi,
+    log: LogStore,
 }
 
 impl RunningNode {
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
-    /// history.
+    /// log and the history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
         self.stop_since(clock::now(), peers, why).await;
     }
@@ -65,6 +66,7 @@ impl RunningNode {
         self.multi.hand_on().await;
         peers.wait(why);
         self.node.shutdown().await;
+        self.log.close().await;
         self.recorder.stop().await;
     }
 
@@ -221,13 +223,14 @@ async fn start_node(
     tasks.extend([
         runtime::spawn(sharing),
         runtime::spawn(sample(node.clone(), metrics.clone())),
-        runtime::spawn(disk::watch(config.clone(), disk, storage.log)),
+        runtime::spawn(disk::watch(config.clone(), disk, storage.log.monitor())),
     ]);
     Ok(RunningNode {
         tasks,
         node,
         _background_tasks: background_tasks,
         recorder,
+        log: storage.log,
         multi: multi.clone(),
     })
 }

@@ -147,7 +147,7 @@ pub(super) fn preallocate(file: &File, range: Range<u64>) -> io::Result<()> {
     let length = range.end - range.start;
     match fallocate(file, FallocateFlags::KEEP_SIZE, range.start, length) {
         // Not every file system supports preallocation.
-        Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
+        Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
         Err(error) => Err(error.into()),
     }
 }

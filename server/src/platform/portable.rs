@@ -41,13 +41,13 @@ pub(super) fn multicast_interfaces() -> Vec<Interface> {
     with_ipv4.collect()
 }
 
-/// Does nothing: the portable call, `posix_fallocate`, would lengthen the log with zeros.
+/// Does nothing: the portable call, `posix_fallocate`, would lengthen the file.
 pub(super) const fn preallocate(_: &File, _: Range<u64>) -> io::Result<()> {
     Ok(())
 }
 
 /// Reports the whole file as written. The log is cut at its first hole, so a wrongly reported hole
-/// would lose writes. Without holes, a log that a power cut has torn is refused as damaged.
+/// would lose writes. Without holes, a torn file that was not allocated is refused as damaged.
 pub(super) fn written_ranges(file: &File) -> io::Result<Vec<Range<u64>>> {
     let whole = 0..file.metadata()?.len();
     Ok(vec![whole])

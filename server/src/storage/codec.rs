@@ -4,13 +4,11 @@
 //! to a stored type is a new last enum variant. Any other change needs a new format number and a
 //! decoder for the old format. The golden tests below detect such changes.
 
-use std::io::{self, Read, Write};
+use std::io;
 
-use raft_log::codeq;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::raft::encoded::Encodable;
 use crate::state::FIRST_FORMAT;
 use crate::util::encoding;
 
@@ -58,56 +56,12 @@ pub(super) fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-/// Any stored type as a field of a raft-log record: length, crc32 of the length, record.
-///
-/// raft-log checksums whole records, but truncates a record that runs past the end of the file,
-/// assuming a torn write. The length therefore has its own checksum. Without it, one flipped bit in
-/// a length would silently drop synced entries.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct WalField<T>(pub T);
-
-impl<T: Encodable> codeq::Encode for WalField<T> {
-    fn encode<W: Write>(&self, mut w: W) -> io::Result<usize> {
-        let body = encode(&self.0.to_form())?;
-        let length = u32::try_from(body.len())
-            .map_err(io::Error::other)?
-            .to_be_bytes();
-        w.write_all(&length)?;
-        w.write_all(&crc32fast::hash(&length).to_be_bytes())?;
-        w.write_all(&body)?;
-        Ok(8 + body.len())
-    }
-}
-
-impl<T: Encodable> codeq::Decode for WalField<T> {
-    fn decode<R: Read>(mut r: R) -> io::Result<Self> {
-        let (mut length, mut checksum) = ([0; 4], [0; 4]);
-        r.read_exact(&mut length)?;
-        r.read_exact(&mut checksum)?;
-        if crc32fast::hash(&length).to_be_bytes() != checksum {
-            return Err(invalid("damaged field length".to_owned()));
-        }
-        let length = u32::from_be_bytes(length);
-        let mut body = Vec::with_capacity(USUAL_BYTES.min(length as usize));
-        r.take(u64::from(length)).read_to_end(&mut body)?;
-        if body.len() as u64 != u64::from(length) {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        // raft-log checks the record's checksum after this: the body may still be damaged.
-        let value = T::from_form(decode(&body)?);
-        value
-            .map(Self)
-            .ok_or_else(|| invalid("damaged vote or membership".to_owned()))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use codeq::{Decode, Encode};
 
     use super::*;
-    use crate::raft::encoded::Encoded;
+    use crate::raft::encoded::{Encodable, Encoded};
     use crate::raft::{LogId, Member, Membership, Payload, SnapshotMeta, Vote};
     use crate::state::{
         Command, Key, KeyCondition, LockName, Op, Put, Release, RequestId, SessionId, TxnCommand,
@@ -287,20 +241,6 @@ mod tests {
         };
         assert_bytes(meta, "03 0102ac02 010103 010101 0101016e01680172 00");
         assert_bytes(SnapshotMeta::default(), "03 00 00 00 00 00");
-    }
-
-    #[test]
-    fn a_damaged_length_is_an_error_and_no_torn_tail() {
-        let mut bytes = Vec::new();
-        let vote = Vote::new(4, 5);
-        WalField(vote).encode(&mut bytes).unwrap();
-        assert_eq!(WalField::<Vote>::decode(&bytes[..]).unwrap().0, vote);
-        for bit in 0..32 {
-            let mut damaged = bytes.clone();
-            damaged[bit / 8] ^= 1 << (bit % 8);
-            let error = WalField::<Vote>::decode(&damaged[..]).unwrap_err();
-            assert_eq!(error.kind(), io::ErrorKind::InvalidData, "bit {bit}");
-        }
     }
 
     #[test]

@@ -27,9 +27,9 @@ const LEAST: u64 = 8 << 20;
 const MOST: u64 = 128 << 20;
 /// Below this multiple of the reserve, every admission checks the free space: another process could
 /// fill the disk between two periodic checks.
-const NEAR: u64 = 16;
+const NEAR: u64 = 4;
 /// Bytes that a follower still accepts each time its disk becomes full, for entries already in
-/// flight. The log preallocates more than this (`Wal::secure`).
+/// flight. The log's allocated next file has room for them.
 pub(super) const UNDER_WAY_BYTES: u64 = 2 << 20;
 /// Overhead of an entry, bytes.
 const ENTRY_BYTES: u64 = 64;

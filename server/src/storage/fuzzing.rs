@@ -2,28 +2,20 @@
 //! [`crate::fuzzing`].
 
 use std::fmt::Debug;
-use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use raft_log::RaftLogRecord;
-use raft_log::codeq::Decode as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
+use super::log::fuzzing::{opens, with_correct_checksums};
 use super::snapshot_file::Contents;
-use super::wal::{Wal, WalTypes};
 use super::{SnapshotFile, Snapshots, codec};
 use crate::events::{RingEntry, Tail};
-use crate::metrics::Metrics;
 use crate::raft::encoded::Encoded;
 use crate::raft::{LogId, Payload, Vote};
-
-/// File system block size. All-zero blocks of a log file become holes, to simulate a power cut.
-const BLOCK: usize = 4_096;
 
 /// Reads bytes as each kind of stored record, as records of the log, and as a whole log file.
 ///
@@ -34,11 +26,8 @@ pub fn log_entry(bytes: &[u8]) {
     same_again::<Encoded<Payload>>(bytes);
     same_again::<Encoded<LogId>>(bytes);
     same_again::<Encoded<Vote>>(bytes);
-    // Skip input that does not start with a record: writing a file is slow and would add no
-    // coverage.
-    if RaftLogRecord::<WalTypes>::decode(bytes).is_ok() {
-        opens(bytes);
-    }
+    opens(bytes);
+    opens(&with_correct_checksums(bytes));
 }
 
 fn same_again<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8]) {
@@ -48,31 +37,6 @@ fn same_again<T: Serialize + DeserializeOwned + PartialEq + Debug>(bytes: &[u8])
     let encoded = codec::encode(&value).expect("a decoded value can be encoded");
     let again: T = codec::decode(&encoded).expect("an encoded value can be decoded");
     assert_eq!(again, value);
-}
-
-/// Returns whether a log consisting of only this file opens. If so, reads all its entries.
-fn opens(bytes: &[u8]) -> bool {
-    let folder = scratch();
-    let path = folder.path().join("raft");
-    let runtime = tokio::runtime::Builder::new_current_thread().build();
-    let runtime = runtime.expect("a runtime");
-    write_log(&path, bytes).expect("a log file");
-    let Ok(log) = Wal::open(&path, Metrics::default()) else {
-        return false;
-    };
-    let read = runtime.block_on(log.read(0, u64::MAX, usize::MAX));
-    read.is_ok()
-}
-
-fn write_log(folder: &Path, bytes: &[u8]) -> io::Result<()> {
-    fs::create_dir(folder)?;
-    let file = File::create(folder.join("r-00_000_000_000_000_000_000.wal"))?;
-    for (block, at) in bytes.chunks(BLOCK).zip((0..).step_by(BLOCK)) {
-        if block.iter().any(|byte| *byte != 0) {
-            file.write_all_at(block, at)?;
-        }
-    }
-    file.set_len(bytes.len() as u64)
 }
 
 /// Creates a folder, in memory if possible: the disk is not under test.
@@ -161,7 +125,7 @@ pub(crate) mod tests {
     use futures::stream;
     use openraft::RaftSnapshotBuilder as _;
     use openraft::entry::RaftEntry as _;
-    use openraft::storage::{RaftLogStorage as _, RaftStateMachine as _};
+    use openraft::storage::RaftStateMachine as _;
 
     use super::*;
     use crate::events::Events;
@@ -170,8 +134,9 @@ pub(crate) mod tests {
         Command, Guard, Key, KeyCondition, LockName, Op, Put, RequestId, TxnCommand, TxnCondition,
         TxnOp,
     };
-    use crate::storage::tests::{append, entries, id};
-    use crate::storage::{LogStore, StateMachine, torn_tail};
+    use crate::storage::StateMachine;
+    use crate::storage::log::tests::file_with;
+    use crate::storage::tests::{entries, id};
 
     type Seed = (&'static str, Vec<u8>);
 
@@ -288,23 +253,6 @@ pub(crate) mod tests {
         runtime.enable_all().build().unwrap().block_on(future)
     }
 
-    /// Returns the contents of a log file after appending entries and truncating some of them.
-    async fn log_file(written: Vec<LogEntry>) -> Vec<u8> {
-        let folder = scratch();
-        let path = folder.path().join("raft");
-        let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
-        log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
-        let last = written.len() as u64 - 1;
-        append(&mut log, written).await.unwrap();
-        log.truncate_after(Some(id(1, last - 1))).await.unwrap();
-        log.save_committed(Some(id(1, last - 1))).await.unwrap();
-        log.purge(id(1, 1)).await.unwrap();
-        // Syncing the vote also syncs all earlier records.
-        log.save_vote(&Vote::new(2, 3)).await.unwrap();
-        let file = torn_tail::last_file(&path).unwrap().unwrap();
-        fs::read(file).unwrap()
-    }
-
     pub(crate) fn log_seeds() -> Vec<Seed> {
         let mut guarded = command(7, transaction());
         if let Payload::Normal(command) = &mut guarded {
@@ -313,11 +261,11 @@ pub(crate) mod tests {
                 token: 5,
             });
         }
-        let mut cut = block_on(log_file(entries(1, 0..12, 700)));
-        cut[BLOCK..2 * BLOCK].fill(0);
+        let mut cut = file_with(entries(1, 0..6, 700));
+        cut[1_024..1_536].fill(0);
         vec![
-            ("file", block_on(log_file(kinds()))),
-            ("file_with_a_hole", cut),
+            ("file", file_with(kinds())),
+            ("file_with_a_torn_end", cut),
             ("transaction", codec::encode(&Encoded(guarded)).unwrap()),
             ("membership", codec::encode(&Encoded(membership())).unwrap()),
             (

@@ -15,9 +15,9 @@ use futures::stream;
 use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 
+use super::log::Wal;
 use super::snapshot_file::{self, Contents, SnapshotSection};
 use super::state_machine::members;
-use super::wal::Wal;
 use super::{
     DataDirectory, Formation, Identity, LogStore, Snapshots, StateMachine, Storage, codec,
 };
@@ -339,6 +339,7 @@ impl FullState {
         storage.log.purge(entry).await?;
         // Syncing the vote also makes the purge durable.
         storage.log.save_vote(&Vote::new(term, id)).await?;
+        storage.log.close().await;
         for folder in ["raft", "snapshots"] {
             File::open(path.join(folder))?.sync_all()?;
         }
@@ -414,6 +415,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
         let entries = entries.into_iter().map(|entry| Ok((entry, None)));
         machine.apply(stream::iter(entries)).await?;
     }
+    log.close().await;
     Ok(LogEnd {
         snapshot: 0,
         committed: LogPosition::of(log.read_committed().await?).index,
@@ -421,8 +423,7 @@ async fn replay(machine: &mut StateMachine, files: &Path, scratch: &Path) -> io:
     })
 }
 
-/// Copies log files, preserving holes: a hole left by a power cut marks the end of the log
-/// (`torn_tail`).
+/// Copies log files, preserving holes: a hole left by a power cut marks the end of the log.
 fn copy_log(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)? {
         let path = entry?.path();

@@ -2,8 +2,8 @@
 //! whether one hangs.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -45,6 +45,7 @@ struct MonitorInner {
     has_room: Notify,
     /// The term of the newest vote whose sync has begun.
     vote_term: AtomicU64,
+    failure: OnceLock<String>,
 }
 
 #[derive(Debug, Default)]
@@ -157,14 +158,15 @@ impl SyncMonitor {
         QueuedWork(self)
     }
 
-    /// Records that the queued work has finished one of its steps.
-    pub(super) fn progressed(&self) {
-        self.0.times.lock().progress(clock::now());
+    /// Records that the log takes no more writes.
+    pub(super) fn fail(&self, reason: String) {
+        self.0.failure.get_or_init(|| reason);
     }
 
-    /// Records the duration of a sync outside a group commit.
-    pub(super) fn record(&self, duration: Duration) {
-        self.0.times.lock().record(duration, clock::now());
+    /// Returns why the log has failed. Raft notices a failure only at its next write.
+    #[must_use]
+    pub fn failure(&self) -> Option<String> {
+        self.0.failure.get().cloned()
     }
 
     /// Records that Raft's task waits for the sync of a vote. New entries wait until the result is

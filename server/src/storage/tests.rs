@@ -112,7 +112,9 @@ fn reopen(directory: &Path) -> io::Result<LogStore> {
     let deadline = crate::clock::now() + Duration::from_secs(10);
     loop {
         match Wal::open(directory, Metrics::default()) {
-            Err(error) if error.to_string().contains("lock") && crate::clock::now() < deadline => {
+            Err(error)
+                if error.kind() == io::ErrorKind::WouldBlock && crate::clock::now() < deadline =>
+            {
                 std::thread::yield_now();
             }
             result => return result.map(LogStore::Durable),
@@ -165,7 +167,9 @@ async fn purged_files_go_by_themselves() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("raft");
     let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
-    append(&mut log, entries(1, 0..30, 1 << 20)).await.unwrap();
+    for entry in entries(1, 0..30, 1 << 20) {
+        append(&mut log, vec![entry]).await.unwrap();
+    }
     let count = || fs::read_dir(&path).unwrap().count();
     let before = count();
     log.purge(id(1, 28)).await.unwrap();
@@ -176,7 +180,6 @@ async fn purged_files_go_by_themselves() {
     }
 }
 
-/// raft-log reads the open file's entries only from its cache, and evicts by log id.
 #[tokio::test]
 async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
     let directory = tempfile::tempdir().unwrap();
@@ -195,54 +198,6 @@ async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
     assert_eq!(found[199].log_id, id(2, 199));
 }
 
-/// Simulates a slow disk with a thread that holds the log's lock.
-#[tokio::test]
-async fn writes_do_not_wait_for_a_busy_log_and_are_readable_at_once() {
-    let directory = tempfile::tempdir().unwrap();
-    let wal = Wal::open(directory.path(), Metrics::default()).unwrap();
-    let mut log = LogStore::Durable(wal.clone());
-    log.save_vote(&Vote::new(2, 1)).await.unwrap();
-    append(&mut log, entries(1, 0..10, 100)).await.unwrap();
-    let release = wal.occupy();
-    log.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
-    let unsynced = IOFlushed::noop;
-    log.append(entries(1, 10..70, 100_000), unsynced())
-        .await
-        .unwrap();
-    log.save_committed(Some(id(1, 5))).await.unwrap();
-    log.truncate_after(Some(id(1, 7))).await.unwrap();
-    log.append(entries(2, 8..12, 100), unsynced())
-        .await
-        .unwrap();
-    log.purge(id(1, 2)).await.unwrap();
-    let ids = |entries: Vec<Entry>| Vec::from_iter(entries.iter().map(|entry| entry.log_id));
-    let wanted = ids([entries(1, 3..8, 100), entries(2, 8..12, 100)].concat());
-    assert_eq!(
-        ids(log.try_get_log_entries(8..).await.unwrap()),
-        wanted[5..]
-    );
-    let whole = futures::FutureExt::now_or_never(log.try_get_log_entries(..));
-    assert_eq!(ids(whole.expect("no wait for the lock").unwrap()), wanted);
-    let timed = async {
-        while wal.monitor().own_report().running.is_zero() {
-            tokio::task::yield_now().await;
-        }
-    };
-    let timed = tokio::time::timeout(Duration::from_secs(10), timed).await;
-    timed.expect("the wait for the lock counts as a running sync");
-    drop(release);
-    wal.sync().await.unwrap();
-    drop((wal, log));
-
-    let mut log = reopen(directory.path()).unwrap();
-    assert_eq!(ids(log.try_get_log_entries(..).await.unwrap()), wanted);
-    assert_eq!(
-        log.read_vote().await.unwrap(),
-        Some(Vote::new_committed(2, 1))
-    );
-    assert_eq!(log.read_committed().await.unwrap(), Some(id(1, 5)));
-}
-
 /// Any write failure, not only a failed sync, disables the log: the node is about to stop.
 #[tokio::test]
 async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
@@ -256,6 +211,7 @@ async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
     fs::create_dir(&path).unwrap();
     let error = log.save_vote(&Vote::new(3, 2)).await.unwrap_err();
     assert!(error.to_string().contains("has stopped"), "{error}");
+    assert!(log.monitor().failure().is_some());
 }
 
 #[tokio::test]
@@ -265,8 +221,7 @@ async fn a_damaged_record_that_is_not_the_last_is_an_error() {
         let path = directory.path().join("raft");
         let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
         append(&mut log, entries(1, 0..10, 100)).await.unwrap();
-        drop(log);
-        drop(reopen(&path).unwrap());
+        log.close().await;
 
         let file = files(&path, "wal").remove(0);
         let mut bytes = fs::read(&file).unwrap();
@@ -295,18 +250,18 @@ async fn a_damaged_record_that_is_not_the_last_is_an_error() {
     }
 }
 
-/// Writes and closes a single-file log. Returns its folder and that file.
+/// Writes and closes a single-file log without a vote, and so without marks.
+/// Returns its folder and that file.
 async fn closed_log(folder: &Path, written: Vec<Entry>) -> (PathBuf, PathBuf) {
     let path = folder.join("raft");
     let mut log = LogStore::Durable(Wal::open(&path, Metrics::default()).unwrap());
     append(&mut log, written).await.unwrap();
-    drop(log);
-    drop(reopen(&path).unwrap());
+    log.close().await;
     let file = files(&path, "wal").remove(0);
     (path, file)
 }
 
-/// Returns raft-log's name for the file that starts at `offset`, with digits in groups of three.
+/// Returns the name of the file that starts at `offset`, with digits in groups of three.
 fn file_name(offset: u64) -> String {
     let digits = format!("{offset:020}");
     let threes = digits.as_bytes()[2..].chunks(3);

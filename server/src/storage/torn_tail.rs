@@ -1,4 +1,4 @@
-//! Finds log files, and repairs the last one after a power cut.
+//! Repairs the last file of the multi-master log after a power cut.
 //!
 //! A file system may make a file's new length durable before its new blocks. After a power cut
 //! those blocks are holes or unwritten extents; `SEEK_HOLE` (lseek(2)) reports both. Syncs are
@@ -66,16 +66,6 @@ impl Hole {
     }
 }
 
-/// Returns the active log file, if any. File names contain zero-padded offsets, so they sort in log
-/// order.
-///
-/// # Errors
-///
-/// The directory cannot be read.
-pub(super) fn last_file(directory: &Path) -> io::Result<Option<PathBuf>> {
-    Ok(log_files(directory)?.pop())
-}
-
 fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
@@ -86,22 +76,4 @@ fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     files.sort();
     Ok(files)
-}
-
-/// Adds the damaged file's path to an error. raft-log reports only a number: `ChunkId(00_000_…)`
-/// means the file `r-00_000_….wal`.
-pub(super) fn name_file(directory: &Path, error: &io::Error) -> io::Error {
-    let text = error.to_string();
-    let number = text
-        .split("ChunkId(")
-        .nth(1)
-        .and_then(|rest| rest.split(')').next());
-    let message = match number {
-        Some(number) => {
-            let file = directory.join(format!("r-{number}.wal"));
-            format!("`{}` is damaged: {text}", file.display())
-        }
-        None => format!("`{}`: {text}", directory.display()),
-    };
-    io::Error::new(error.kind(), message)
 }

@@ -204,7 +204,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ),
     ("openraft_rt", &["runtime"]),
     ("openraft_rt_tokio", &["runtime"]),
-    ("raft_log", &["storage"]),
+    ("raft_log", &["storage/log/tests"]),
     ("prometheus_client", &["metrics"]),
     ("sled", &["history"]),
     ("jiff", &["http", "backup"]),

@@ -55,7 +55,9 @@ impl Damage {
             false => DamageKind::Flipped,
         };
         let mut bytes = fs::read(&file).expect("a readable file");
-        let (length, at) = (bytes.len(), random.below(bytes.len()));
+        // Most of the last log file is unused zeros.
+        let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 1;
+        let (length, at) = (bytes.len(), random.below(used));
         match kind {
             DamageKind::Flipped => {
                 bytes[at] ^= 1 << random.below(8);

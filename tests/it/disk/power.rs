@@ -316,6 +316,14 @@ async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
     let kept = cluster[0].get("/api/keys/kept?level=consistent").await;
     assert_eq!(kept.expect_status(200).text(), "1");
     let torn = cluster[0].get("/api/keys/torn?level=consistent").await;
-    assert!(torn.status == 404 || torn.text() == value, "{torn:?}");
+    torn.expect_status(404);
+    let file = format!("of `{}`", log.display());
+    cluster[0]
+        .wait_logs(&[
+            "the log has a torn end: cutting off",
+            "bytes at offset",
+            &file,
+        ])
+        .await;
     cluster.assert_converged().await;
 }

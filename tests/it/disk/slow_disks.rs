@@ -212,3 +212,37 @@ async fn handovers_on_slow_disks_fail_no_request() {
     };
     tokio::join!(load, handovers);
 }
+
+/// A purge waits until the replication to a removed member has stopped reading the log.
+#[tokio::test]
+async fn a_purge_after_the_removal_of_a_lagging_member_delays_no_heartbeat() {
+    let builder = Cluster::builder()
+        .nodes(4)
+        .args(&["-snapshot-log-keep", "0"]);
+    let Some((mut cluster, disks)) = start(builder).await else {
+        return;
+    };
+    let (leader, lagging) = (cluster.leader().await, cluster.followers().await[0]);
+    cluster[lagging].kill();
+    let mut client = cluster[leader].client().with_timeout(ELECTED_WITHIN);
+    let put = Request::put("/api/keys/a", "x".repeat(1_000_000));
+    // More than the log keeps in memory. The next put starts a file.
+    for _ in 0..12 {
+        assert!(client.send(&put).await.unwrap().status < 300);
+    }
+    disks.iter().for_each(|disk| disk.slow_down(SYNC));
+    cluster[lagging].spawn();
+    let removal = Request::delete(&format!("/api/cluster/members/{}", cluster[lagging].name()));
+    let work = async {
+        for request in [
+            &put,
+            &removal,
+            &Request::post("/api/cluster/snapshot", ""),
+            &put,
+        ] {
+            client.send(request).await.unwrap().expect_status(200);
+        }
+    };
+    assert_keeps_quorum(&cluster[leader], work).await;
+    assert!(cluster[leader].status_number("purged_index").await > 12);
+}

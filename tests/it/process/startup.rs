@@ -426,7 +426,7 @@ async fn a_damaged_record_names_its_file() {
     let log = log.unwrap_or_else(|| panic!("no log file with 200 records among {files:?}"));
     let mut bytes = fs::read(log).expect("the log");
     // Corrupt the first third of the log, so that the damage cannot pass for a torn tail.
-    let at = bytes.len() / 3;
+    let at = bytes.iter().rposition(|byte| *byte != 0).expect("records") / 3;
     bytes[at] ^= 0x40;
     fs::write(log, &bytes).expect("a written log");
 

@@ -1,5 +1,6 @@
 //! Disks for power-cut tests: an ext4 image on a loop device, mounted in the test's directory.
 //! Needs root. Mounts left behind by a killed run are cleaned up by the next run.
+//! `CONCLAVE_TEST_XFS=1` makes XFS images instead, of at least 300 MiB.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,11 @@ const FREE_WITHIN: Duration = Duration::from_secs(20);
 /// Prefix of mount points, followed by the id of the mounting process.
 const PREFIX: &str = "disk-of-";
 const MIB: u64 = 1 << 20;
+const MIN_XFS_MIB: u64 = 300;
+
+fn is_xfs() -> bool {
+    std::env::var_os("CONCLAVE_TEST_XFS").is_some()
+}
 
 /// A mounted image. It is unmounted and detached when it is dropped.
 #[derive(Debug)]
@@ -69,6 +75,7 @@ impl LoopDisk {
             folder: folder.join(name),
         };
         fs::create_dir_all(&disk.folder).expect("a folder to mount on");
+        let mib = if is_xfs() { mib.max(MIN_XFS_MIB) } else { mib };
         let image = File::create(&disk.image).and_then(|file| file.set_len(mib * MIB));
         image.expect("a sparse file");
         disk
@@ -109,6 +116,9 @@ impl LoopDisk {
     }
 
     fn format(&self) -> Result<(), String> {
+        if is_xfs() {
+            return run(Command::new("mkfs.xfs").arg("-q").arg(&self.image));
+        }
         run(Command::new("mkfs.ext4")
             .args(["-q", "-F", "-m", "0"])
             .arg(&self.image))
@@ -117,7 +127,12 @@ impl LoopDisk {
     fn mount(&self) -> Result<(), String> {
         // The kernel detaches the device by itself when it is unmounted.
         run(Command::new("mount")
-            .args(["-t", "ext4", "-o", "loop,nosuid,nodev"])
+            .args([
+                "-t",
+                if is_xfs() { "xfs" } else { "ext4" },
+                "-o",
+                "loop,nosuid,nodev",
+            ])
             .args([&self.image, &self.folder]))
     }
 }

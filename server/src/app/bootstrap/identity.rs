@@ -123,7 +123,9 @@ async fn was_never_added(
         return Ok(false);
     }
     let storage = open(directory, metrics).await?;
-    Ok(storage.log.never_voted(removed.id).await?)
+    let never_voted = storage.log.never_voted(removed.id).await?;
+    storage.log.close().await;
+    Ok(never_voted)
 }
 
 /// Persists an identity before it is used (invariant 10 in `docs/architecture.md`). Afterwards the

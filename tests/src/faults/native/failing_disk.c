@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 static int is_log(int file) {
@@ -48,8 +47,8 @@ ssize_t write(int file, const void *bytes, size_t count) {
   return fails(file, "write") ? -1 : real(file, bytes, count);
 }
 
-ssize_t writev(int file, const struct iovec *parts, int count) {
-  ssize_t (*real)(int, const struct iovec *, int) =
-      (ssize_t (*)(int, const struct iovec *, int))dlsym(RTLD_NEXT, "writev");
-  return fails(file, "write") ? -1 : real(file, parts, count);
+ssize_t pwrite64(int file, const void *bytes, size_t count, off64_t offset) {
+  ssize_t (*real)(int, const void *, size_t, off64_t) =
+      (ssize_t (*)(int, const void *, size_t, off64_t))dlsym(RTLD_NEXT, "pwrite64");
+  return fails(file, "write") ? -1 : real(file, bytes, count, offset);
 }

@@ -1,0 +1,199 @@
+//! The log's files and their folder. Every change of them passes through here, so that the tests can
+//! interrupt the log after each one.
+
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+#[cfg(test)]
+use super::tests::disk::{DiskCall, observe};
+use crate::mutants::{self, Mutant};
+use crate::platform;
+use crate::storage::codec::invalid;
+
+/// The allocated size of a file, unless its first group needs more.
+pub(super) const FILE_BYTES: u64 = 4 << 20;
+/// The unit that a disk writes whole or not at all. An allocated file ends in this many zeros.
+pub(super) const SECTOR_BYTES: usize = 512;
+/// The next file, until it has its first records.
+const SUCCESSOR: &str = "next.tmp";
+
+#[derive(Debug, Clone)]
+pub(super) struct LogFolder(pub(super) PathBuf);
+
+#[derive(Debug)]
+pub(super) struct LogFile {
+    pub(super) path: PathBuf,
+    /// The total length of all earlier files, which is also in the name.
+    pub(super) start: u64,
+    handle: File,
+}
+
+fn name_of(start: u64) -> String {
+    let mut digits = format!("{start:020}");
+    for at in [17, 14, 11, 8, 5, 2] {
+        digits.insert(at, '_');
+    }
+    format!("r-{digits}.wal")
+}
+
+pub(super) fn start_of(name: &str) -> Option<u64> {
+    let start = name
+        .strip_prefix("r-")?
+        .strip_suffix(".wal")?
+        .replace('_', "")
+        .parse()
+        .ok()?;
+    (name_of(start) == name).then_some(start)
+}
+
+fn named<T>(path: &Path, result: io::Result<T>) -> io::Result<T> {
+    result.map_err(|error| io::Error::new(error.kind(), format!("`{}`: {error}", path.display())))
+}
+
+impl LogFolder {
+    /// Creates the folder durably, and locks it until the result is dropped.
+    pub(super) fn lock(&self) -> io::Result<File> {
+        named(&self.0, fs::create_dir_all(&self.0))?;
+        if let Some(parent) = self.0.parent() {
+            File::open(parent)?.sync_all()?;
+        }
+        let LogFile { path, handle, .. } = self.file("LOCK", 0, true)?;
+        named(&path, handle.try_lock().map_err(io::Error::from))?;
+        Ok(handle)
+    }
+
+    /// Opens all log files, oldest first.
+    pub(super) fn files(&self) -> io::Result<Vec<LogFile>> {
+        let mut starts = Vec::new();
+        for entry in named(&self.0, fs::read_dir(&self.0))? {
+            starts.extend(entry?.file_name().to_str().and_then(start_of));
+        }
+        starts.sort_unstable();
+        starts
+            .into_iter()
+            .map(|start| self.file(&name_of(start), start, false))
+            .collect()
+    }
+
+    fn file(&self, name: &str, start: u64, creates: bool) -> io::Result<LogFile> {
+        let (path, mut options) = (self.0.join(name), File::options());
+        options
+            .read(true)
+            .write(true)
+            .create(creates)
+            .truncate(false);
+        let handle = named(&path, options.open(&path))?;
+        Ok(LogFile {
+            path,
+            start,
+            handle,
+        })
+    }
+
+    /// Opens or creates the successor, which is empty.
+    pub(super) fn successor(&self) -> io::Result<LogFile> {
+        self.file(SUCCESSOR, 0, true)
+    }
+
+    pub(super) fn remove_successor(&self) -> io::Result<()> {
+        remove(&self.0.join(SUCCESSOR))
+    }
+
+    /// Gives the successor its name.
+    pub(super) fn publish(&self, file: LogFile, start: u64) -> io::Result<LogFile> {
+        let path = self.0.join(name_of(start));
+        #[cfg(test)]
+        observe(&file.path, || DiskCall::Rename(name_of(start)));
+        named(&path, fs::rename(&file.path, &path))?;
+        Ok(LogFile {
+            path,
+            start,
+            ..file
+        })
+    }
+
+    pub(super) fn sync(&self, skipped_by: Mutant) -> io::Result<()> {
+        if mutants::is(skipped_by) {
+            return Ok(());
+        }
+        #[cfg(test)]
+        observe(&self.0, || DiskCall::SyncFolder);
+        named(
+            &self.0,
+            File::open(&self.0).and_then(|folder| folder.sync_all()),
+        )
+    }
+}
+
+/// Deletes a file, unless it is missing.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    #[cfg(test)]
+    observe(path, || DiskCall::Remove);
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => named(path, removed),
+    }
+}
+
+impl LogFile {
+    pub(super) fn length(&self) -> io::Result<u64> {
+        Ok(named(&self.path, self.handle.metadata())?.len())
+    }
+
+    /// Replaces the contents of `buffer`.
+    pub(super) fn read(&self, range: Range<u32>, buffer: &mut Vec<u8>) -> io::Result<()> {
+        buffer.resize(range.len(), 0);
+        named(
+            &self.path,
+            self.handle.read_exact_at(buffer, range.start.into()),
+        )
+    }
+
+    /// See [`platform::written_ranges`].
+    pub(super) fn written_ranges(&self) -> io::Result<Vec<Range<u64>>> {
+        named(&self.path, platform::written_ranges(&self.handle))
+    }
+
+    pub(super) fn write(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        #[cfg(test)]
+        observe(&self.path, || {
+            DiskCall::Write(offset as usize, bytes.to_vec())
+        });
+        named(&self.path, self.handle.write_all_at(bytes, offset))
+    }
+
+    pub(super) fn set_length(&self, length: u64) -> io::Result<()> {
+        #[cfg(test)]
+        observe(&self.path, || DiskCall::SetLength(length as usize));
+        named(&self.path, self.handle.set_len(length))
+    }
+
+    /// Reserves disk space for `length` bytes. Returns false if that fails, as on a full disk.
+    pub(super) fn reserve(&self, length: u64) -> bool {
+        let reserved = named(&self.path, platform::preallocate(&self.handle, 0..length));
+        reserved
+            .inspect_err(|error| tracing::debug!("cannot allocate a log file: {error}"))
+            .is_ok()
+    }
+
+    /// Syncs the bytes and the length.
+    pub(super) fn sync(&self, skipped_by: Mutant) -> io::Result<()> {
+        if mutants::is(skipped_by) {
+            return Ok(());
+        }
+        #[cfg(test)]
+        observe(&self.path, || DiskCall::Sync);
+        named(&self.path, self.handle.sync_data())
+    }
+
+    pub(super) fn damaged(&self, offset: usize, reason: impl Display) -> io::Error {
+        invalid(format!(
+            "`{}` is damaged at byte {offset}: {reason}",
+            self.path.display()
+        ))
+    }
+}

@@ -1,0 +1,184 @@
+//! After a kill or a power cut at any step, the log opens with all that was acknowledged.
+
+use super::disk::{DiskCall, ModelDisk, calls_of};
+use super::*;
+use crate::mutants::{self, Mutant};
+use crate::storage::log::files::{SECTOR_BYTES, start_of};
+use crate::storage::log::torn_end::used_length;
+use crate::util::testing::rounds;
+
+/// Power cuts that are tried after each call to the file system.
+const CUTS_PER_CALL: usize = 3;
+/// On average, a process is killed during one in this many calls.
+const CALLS_PER_KILL: usize = 20;
+
+/// The lives of one log.
+struct CrashRun<'a> {
+    disk: ModelDisk,
+    /// What was acknowledged, and then the log after each record that was written since.
+    allowed: Vec<LogModel>,
+    random: &'a mut Xorshift,
+}
+
+enum LifeEnd {
+    Killed,
+    Violation(String),
+}
+
+/// Returns the log before a group, and after each of its records.
+fn prefixes(mut model: LogModel, group: &[LogRecord]) -> Vec<LogModel> {
+    let mut all = vec![model.clone()];
+    for record in group {
+        model.apply(record);
+        all.push(model.clone());
+    }
+    all
+}
+
+fn check(image: &FolderImage, allowed: &[LogModel]) -> Result<(), String> {
+    let files = image
+        .iter()
+        .filter_map(|(name, bytes)| Some((start_of(name)?, bytes.len() as u64)));
+    if !files.is_sorted_by(|(start, length), (next, _)| start + length == *next) {
+        return Err("earlier versions refuse files that do not adjoin".to_owned());
+    }
+    let log = open(folder_with(image).path()).map_err(|error| error.to_string())?;
+    allowed
+        .contains(&LogModel::of(&log))
+        .then_some(())
+        .ok_or(format!("records are lost: {:?}", log.summary))
+}
+
+impl CrashRun<'_> {
+    fn try_power_cuts(&mut self) -> Result<(), LifeEnd> {
+        let mut images = (0..CUTS_PER_CALL).map(|_| self.disk.after_power_cut(self.random));
+        images
+            .try_for_each(|image| check(&image, &self.allowed))
+            .map_err(LifeEnd::Violation)
+    }
+
+    /// Runs `work`, and tries power cuts after each of its calls. A kill may drop the later calls.
+    fn interrupt<T>(&mut self, work: impl FnOnce() -> T) -> Result<T, LifeEnd> {
+        let (result, calls) = calls_of(work);
+        for (name, mut call) in calls {
+            let is_killed = self.random.below(CALLS_PER_KILL) == 0;
+            if let (true, DiskCall::Write(offset, bytes)) = (is_killed, &mut call) {
+                let end =
+                    (*offset + self.random.below(bytes.len() + 1)).next_multiple_of(SECTOR_BYTES);
+                bytes.truncate(end - *offset);
+            }
+            self.disk.apply(&name, call);
+            self.try_power_cuts()?;
+            if is_killed {
+                return Err(LifeEnd::Killed);
+            }
+        }
+        Ok(result)
+    }
+
+    fn acknowledge(&mut self, model: &LogModel) -> Result<(), LifeEnd> {
+        self.allowed = vec![model.clone()];
+        self.try_power_cuts()
+    }
+
+    /// Opens the log, and writes until the process is killed.
+    fn live(&mut self) -> Result<(), LifeEnd> {
+        let image = self.disk.after_kill();
+        check(&image, &self.allowed).map_err(LifeEnd::Violation)?;
+        let folder = folder_with(&image);
+        let mut log = self.interrupt(|| open(folder.path()).unwrap())?;
+        let mut model = LogModel::of(&log);
+        self.acknowledge(&model)?;
+        loop {
+            let (before, group) = (model.clone(), model.next_group(self.random));
+            self.allowed = prefixes(before, &group);
+            self.interrupt(|| log.write_group(&group).unwrap())?;
+            self.acknowledge(&model)?;
+            let is_idle = self.random.below(3) == 0;
+            self.interrupt(|| finish_group(&mut log, is_idle))?;
+        }
+    }
+}
+
+/// Gives each of `logs` ten lives, and returns the first violation.
+fn first_violation(logs: u64) -> Option<String> {
+    let random = &mut random();
+    for _ in 0..logs {
+        let mut run = CrashRun {
+            disk: ModelDisk::default(),
+            allowed: vec![LogModel::default()],
+            random,
+        };
+        for _ in 0..10 {
+            if let Err(LifeEnd::Violation(violation)) = run.live() {
+                return Some(violation);
+            }
+            if run.random.below(3) == 0 {
+                run.disk = ModelDisk::with(run.disk.after_power_cut(run.random));
+            }
+        }
+    }
+    None
+}
+
+#[test]
+fn a_kill_or_a_power_cut_after_any_call_loses_nothing() {
+    assert_eq!(first_violation(rounds(100)), None);
+}
+
+#[test]
+fn each_missing_sync_is_found() {
+    for mutant in [
+        Mutant::GroupUnsynced,
+        Mutant::ClosedFileUnsynced,
+        Mutant::SuccessorUnsynced,
+        Mutant::RenameUnsynced,
+        Mutant::AllocationUnsynced,
+        Mutant::DeletionUnsynced,
+        Mutant::OpenedFileUnsynced,
+        Mutant::OpenedFolderUnsynced,
+    ] {
+        mutants::choose(Some(mutant));
+        assert!(first_violation(20).is_some(), "{mutant:?}");
+    }
+}
+
+#[test]
+fn every_subset_of_the_sectors_of_the_last_group_may_be_lost() {
+    // Moves the group through a sector, so that its boundaries fall into every part of a record.
+    for (number, shift) in (0..SECTOR_BYTES).step_by(5).enumerate() {
+        let folder = scratch();
+        let mut log = open(folder.path()).unwrap();
+        write(&mut log, &[LogRecord::Vote(Vote::new(1, 1))], false);
+        write(&mut log, &[entry(1, 0, shift)], false);
+        let (name, before) = image_of(folder.path()).pop_last().unwrap();
+        finish_group(&mut log, number % 2 == 0);
+        let group = [
+            entry(1, 1, 300),
+            LogRecord::Commit(id(1, 1)),
+            entry(1, 2, 1_100),
+            LogRecord::Vote(Vote::new(2, 1)),
+        ];
+        let allowed = prefixes(LogModel::of(&log), &group);
+        write(&mut log, &group, false);
+        let after = &image_of(folder.path())[&name];
+        let sectors =
+            used_length(&before) / SECTOR_BYTES..used_length(after).div_ceil(SECTOR_BYTES);
+        assert!(sectors.len() >= 4);
+        for lost in 0..1 << sectors.len() {
+            let mut torn = after.clone();
+            for sector in sectors
+                .clone()
+                .filter(|it| lost >> (it - sectors.start) & 1 == 1)
+            {
+                let range = sector * SECTOR_BYTES..(sector + 1) * SECTOR_BYTES;
+                torn[range.clone()].copy_from_slice(&before[range]);
+            }
+            assert_eq!(
+                check(&[(name.clone(), torn)].into(), &allowed),
+                Ok(()),
+                "{shift}: {lost:b}"
+            );
+        }
+    }
+}

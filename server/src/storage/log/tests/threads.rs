@@ -1,0 +1,100 @@
+//! The log with its threads.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use openraft::storage::IOFlushed;
+
+use super::*;
+use crate::metrics::Metrics;
+use crate::runtime;
+use crate::storage::Wal;
+use crate::storage::log::torn_end::used_length;
+
+async fn wait_until(holds: impl Fn() -> bool + Sync) {
+    let waiting = async {
+        while !holds() {
+            runtime::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    runtime::timeout(Duration::from_secs(10), waiting)
+        .await
+        .unwrap();
+}
+
+/// Returns a log with `count` synced entries, each in a group of its own.
+async fn log_with(folder: &TempDir, count: u64, bytes: usize) -> Wal {
+    let wal = Wal::open(folder.path(), Metrics::default()).unwrap();
+    wal.save_vote(Vote::new(2, 1)).await.unwrap();
+    for entry in entries(1, 0..count, bytes) {
+        wal.append(vec![entry], IOFlushed::noop()).unwrap();
+        wal.sync().await.unwrap();
+    }
+    wal
+}
+
+/// A purge waits for the reads of closed replication tasks, and heartbeats wait behind the purge.
+#[tokio::test]
+async fn neither_reads_nor_writes_wait_for_a_busy_writer() {
+    let folder = scratch();
+    log_with(&folder, 10, 100).await.close().await;
+    let wal = Wal::open(folder.path(), Metrics::default()).unwrap();
+    let (release, released) = mpsc::channel();
+    wal.0
+        .queue
+        .submit([], Some(Box::new(move |_| released.recv().unwrap())))
+        .unwrap();
+    wait_until(|| !wal.monitor().own_report().running.is_zero()).await;
+
+    wal.save_vote(Vote::new_committed(2, 1)).await.unwrap();
+    wal.append(entries(1, 10..110, 100_000), IOFlushed::noop())
+        .unwrap();
+    wal.save_committed(id(1, 5)).unwrap();
+    wal.truncate_after(Some(id(1, 7))).unwrap();
+    wal.append(entries(2, 8..12, 100), IOFlushed::noop())
+        .unwrap();
+    wal.purge(id(1, 2)).unwrap();
+    let wanted = [entries(1, 3..8, 100), entries(2, 8..12, 100)].concat();
+    assert_eq!(wal.read(0, 99, usize::MAX).await.unwrap(), wanted);
+    assert_eq!(wal.read(6, 99, 1).await.unwrap(), wanted[3..4]);
+    release.send(()).unwrap();
+    wal.close().await;
+
+    let again = Wal::open(folder.path(), Metrics::default()).unwrap();
+    assert_eq!(again.read(0, 99, usize::MAX).await.unwrap(), wanted);
+    assert_eq!((again.vote(), again.bounds()), (wal.vote(), wal.bounds()));
+    let second = Wal::open(folder.path(), Metrics::default());
+    assert_eq!(second.unwrap_err().kind(), io::ErrorKind::WouldBlock);
+}
+
+#[tokio::test]
+async fn an_idle_log_ends_with_a_mark() {
+    let folder = scratch();
+    let _wal = log_with(&folder, 3, 100).await;
+    wait_until(|| {
+        let (_, bytes) = image_of(folder.path()).pop_last().unwrap();
+        bytes[used_length(&bytes) - 24..].starts_with(b"testsalt")
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_refused_deletion_holds_up_later_files_and_is_repeated() {
+    let folder = scratch();
+    let wal = log_with(&folder, 4, 3 << 20).await;
+    let paths = Vec::from_iter(
+        image_of(folder.path())
+            .keys()
+            .map(|it| folder.path().join(it)),
+    );
+    fs::remove_file(&paths[1]).unwrap();
+    fs::create_dir(&paths[1]).unwrap();
+    wal.purge(id(1, 2)).unwrap();
+    wait_until(|| !paths[0].exists()).await;
+    runtime::sleep(Duration::from_millis(200)).await;
+    wal.save_vote(Vote::new(3, 1)).await.unwrap();
+    assert!(paths[2].exists());
+    fs::remove_dir(&paths[1]).unwrap();
+    wait_until(|| !paths[2].exists()).await;
+    assert!(paths[3].exists());
+}
