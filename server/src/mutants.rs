@@ -88,7 +88,7 @@ pub enum Mutant {
     /// M37: only syncs are timed, and not the other waits of the log's thread, such as a hung read.
     QueuedWorkUntimed = 37,
     /// M38: only the first group of a log file has a mark. The tests of `storage::log` detect M38 to
-    /// M46.
+    /// M47.
     MarkMissing = 38,
     /// M39: a group of log records is not synced.
     GroupUnsynced = 39,
@@ -106,6 +106,8 @@ pub enum Mutant {
     OpenedFileUnsynced = 45,
     /// M46: the log's folder is not synced at a start.
     OpenedFolderUnsynced = 46,
+    /// M47: a torn end is cut off before the records in front of it are synced.
+    UnsyncedBeforeCut = 47,
 }
 
 /// Returns whether this process has the defect.

@@ -234,6 +234,11 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
     cluster.quiet.store(false, Ordering::SeqCst);
     crash(cluster, &[forgetful], 0).await;
     cluster.set_disks(&[forgetful], DiskCondition::Healthy);
+    runtime::sleep(Duration::from_millis(random::below(100))).await;
+    // As if its pre-vote had been granted earlier: safety must not depend on pre-votes.
+    if let Some(candidate) = cluster.network.process(away) {
+        drop(candidate.raft.trigger().elect(false).await);
+    }
     runtime::sleep(Duration::from_millis(900)).await;
 }
 

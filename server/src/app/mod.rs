@@ -248,9 +248,7 @@ async fn live(
             note_removed(parts.directory);
         }
         if result.is_ok() {
-            started
-                .stop_since(began, parts.peers, "it is stopping")
-                .await;
+            started.stop_for_exit(began, parts.peers).await;
         } else if tokio::time::timeout(FAILURE_GRACE, started.abandon())
             .await
             .is_err()

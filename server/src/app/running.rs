@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
 use conclave_shared::api::cluster::DiskState;
@@ -24,7 +24,7 @@ use crate::network::{
 use crate::node::{
     BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
 };
-use crate::raft::timeouts::STOP_HANDOVER;
+use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId, RaftBuildError, fatal_reason, openraft_config};
 use crate::runtime::{self, Task};
 use crate::storage::{
@@ -51,18 +51,42 @@ impl RunningNode {
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
     /// log and the history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
-        self.stop_since(clock::now(), peers, why).await;
+        self.hand_over(STOP_HANDOVER).await;
+        self.close(peers, why).await;
     }
 
-    /// As [`Self::stop`]. The time for the handover counts from `began`.
-    pub(super) async fn stop_since(self, began: Instant, peers: &PeerServer, why: &'static str) {
-        let left = STOP_HANDOVER.saturating_sub(clock::since(began));
-        if runtime::timeout(left, self.node.hand_over_to_stop())
+    /// As [`Self::stop`], with a snapshot for the next start in the time that the handover leaves. That
+    /// time counts from `began`.
+    pub(super) async fn stop_for_exit(self, began: Instant, peers: &PeerServer) {
+        let left = || STOP_HANDOVER.saturating_sub(clock::since(began));
+        self.hand_over(left()).await;
+        let (term, limit) = (
+            self.node.status().term,
+            left().saturating_sub(STOP_LAST_HANDOVER),
+        );
+        if runtime::timeout(limit, self.node.snapshot_before_stop())
+            .await
+            .is_err()
+        {
+            tracing::info!("no time is left for a snapshot: the next start replays the log");
+        }
+        // Another stopping node may have handed over to this one meanwhile.
+        if self.node.status().term != term {
+            self.hand_over(left()).await;
+        }
+        self.close(peers, "it is stopping").await;
+    }
+
+    async fn hand_over(&self, limit: Duration) {
+        if runtime::timeout(limit, self.node.hand_over_to_stop())
             .await
             .is_err()
         {
             tracing::warn!("stopping without a successor: no handover within {STOP_HANDOVER:?}");
         }
+    }
+
+    async fn close(self, peers: &PeerServer, why: &'static str) {
         self.multi.hand_on().await;
         peers.wait(why);
         self.node.shutdown().await;
@@ -76,11 +100,11 @@ impl RunningNode {
     }
 }
 
-/// The history and the task that records it.
+/// The history and the tasks that record and sync it.
 #[derive(Debug)]
 struct HistoryTask {
     history: History,
-    task: Task,
+    tasks: [Task; 2],
 }
 
 impl HistoryTask {
@@ -89,7 +113,7 @@ impl HistoryTask {
         config: &Config,
         identity: &Identity,
         events: &Events,
-        disk: DiskSpace,
+        (storage, disk): (&Storage, DiskSpace),
     ) -> anyhow::Result<Self> {
         let HistoryOptions {
             revisions,
@@ -106,18 +130,29 @@ impl HistoryTask {
             None => History::in_memory(limits),
             Some(directory) => {
                 let path = directory.join("history");
-                runtime::blocking(move || History::open(&path, &owner, limits)).await?
+                let log_end = storage
+                    .last_index()
+                    .context("cannot recover the data directory")?;
+                runtime::blocking(move || History::open(&path, &owner, limits, log_end)).await?
             }
         };
+        let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
+        let syncing = history
+            .clone()
+            .keep_synced(has_room.clone(), move |revision| {
+                let log = log.clone();
+                async move { log.sync_commit(revision).await }
+            });
+        let recording = history.start(events.clone(), has_room);
         Ok(Self {
-            task: history.start(events.clone(), move || disk.state() != DiskState::Full),
+            tasks: [recording, runtime::spawn(syncing)],
             history,
         })
     }
 
     /// Flushes and closes the history. Raft must have stopped.
     async fn stop(self) {
-        drop(self.task);
+        drop(self.tasks);
         self.history.close().await;
     }
 }
@@ -167,7 +202,7 @@ async fn start_node(
         .map_err(|error| anyhow!("raft configuration: {error}"))?;
     let has_founding_log = write_founding_log(config, &storage, &identity).await?;
     let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
-    let recorder = HistoryTask::open(config, &identity, &events, disk.clone()).await?;
+    let recorder = HistoryTask::open(config, &identity, &events, (&storage, disk.clone())).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
         .measured(metrics.clone())
         .following(&storage.log)
@@ -177,12 +212,12 @@ async fn start_node(
     let (late, full_disks) = (Arc::default(), FullDisks::default());
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
-    let (id, log) = (identity.id, storage.log.clone());
+    let (id, log, syncs) = (identity.id, storage.log.clone(), storage.log.monitor());
     let raft = recover(Raft::build(id, raft_config.into(), network, log, machine)).await?;
     outlast_lease(&storage.log, &published, id, began + options.lease()).await?;
     let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
         .on_disk(disk.clone(), full_disks)
-        .monitoring(storage.log.monitor())
+        .monitoring(syncs.clone())
         .among(addresses.round_trips().clone());
     drop(late.set(consensus.clone()));
     raft.run();
@@ -199,12 +234,7 @@ async fn start_node(
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.
-    if has_founding_log {
-        raft.trigger().elect(false).await?;
-    } else if identity.formation == Formation::Formed {
-        let formed = consensus.form(founders(config, &identity)).await;
-        formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
-    }
+    found(config, &identity, (&raft, &consensus), has_founding_log).await?;
     let sharing = share(multi.clone(), local.clone(), addresses.clone());
     peers.run(PeerServices {
         local,
@@ -223,7 +253,7 @@ async fn start_node(
     tasks.extend([
         runtime::spawn(sharing),
         runtime::spawn(sample(node.clone(), metrics.clone())),
-        runtime::spawn(disk::watch(config.clone(), disk, storage.log.monitor())),
+        runtime::spawn(disk::watch(config.clone(), disk, syncs)),
     ]);
     Ok(RunningNode {
         tasks,
@@ -233,6 +263,22 @@ async fn start_node(
         log: storage.log,
         multi: multi.clone(),
     })
+}
+
+/// Starts a founder's first election.
+async fn found(
+    config: &Config,
+    identity: &Identity,
+    (raft, consensus): (&Raft, &Consensus),
+    has_founding_log: bool,
+) -> anyhow::Result<()> {
+    if has_founding_log {
+        raft.trigger().elect(false).await?;
+    } else if identity.formation == Formation::Formed {
+        let formed = consensus.form(founders(config, identity)).await;
+        formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
+    }
+    Ok(())
 }
 
 /// Writes a founder's first log entries. Returns true if the node must then start an election.

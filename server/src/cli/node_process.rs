@@ -38,9 +38,12 @@ pub(super) fn run(config: Config) -> anyhow::Result<()> {
         };
         tokio::select! {
             result = result => result.context("the node has panicked")?,
-            () = deadline => anyhow::bail!(
-                "the node did not stop cleanly within {STOP:?}. No acknowledged write is lost; check its disk"
-            ),
+            () = deadline => {
+                tracing::error!(
+                    "the node did not stop cleanly within {STOP:?}. No acknowledged write is lost; check its disk"
+                );
+                Ok(())
+            }
         }
     })
 }

@@ -10,6 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::tool::{ToolError, cannot_make};
 use super::work_folder::{UNFINISHED, WorkFolder};
+use crate::util::bulk_sync::BulkWriter;
 
 const PRIVATE: u32 = 0o600;
 
@@ -117,11 +118,13 @@ impl BackupOutput {
 
 impl Write for BackupOutput {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file
-            .write_all(bytes)
+        let mut out = BulkWriter {
+            file: &self.file,
+            length: &mut self.bytes,
+        };
+        out.write_all(bytes)
             .inspect_err(|_| self.has_failed = true)?;
         self.hasher.update(bytes);
-        self.bytes += bytes.len() as u64;
         Ok(bytes.len())
     }
 

@@ -196,14 +196,19 @@ fn configure(
         let text = "the data directory is given twice: as DATA_DIR and with -data-dir";
         return Err(EarlyExit::Wrong(ConfigError::Usage(text.to_owned())));
     }
-    resolve(flags, compat_env).map_err(|error| {
+    let mut config = resolve(flags, compat_env).map_err(|error| {
         // If the value came from a file, point to its line.
         let source = error.flag().map(|flag| layers.source(flag));
         EarlyExit::Wrong(match source {
             Some(Source::File(location)) => ConfigError::File(format!("{location}: {error}")),
             _ => error,
         })
-    })
+    })?;
+    if layers.source("-snapshot-log-bytes") != Source::Default {
+        let options = &mut config.raft_options;
+        options.restart_snapshot_log_bytes = options.snapshot_log_bytes;
+    }
+    Ok(config)
 }
 
 /// Parses the arguments of the subcommand `command`.

@@ -221,6 +221,15 @@ impl Events {
         runtime::timeout(ARCHIVE_PAUSE, room).await.is_ok()
     }
 
+    /// Waits until the archive has every change up to a log index, or is disabled.
+    pub async fn archived(&self, index: u64) {
+        self.wait_while(|ring| {
+            self.taken()
+                .is_some_and(|taken| taken < index.min(ring.last()))
+        })
+        .await;
+    }
+
     /// Checks the ring each time that the archive has made progress.
     async fn wait_while(&self, is_full: impl Fn(&Ring) -> bool + Send) {
         loop {

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! History is derived data, off the write path: applied changes are packed into pages (`page`) in
-//! the background. A crash loses the changes after the last [`Archive::sync`]. Log replay restores
-//! them, because that sync precedes every purge of the log. If the log no longer has them, history
+//! the background. A crash loses the changes after the last sync (`syncing`). Log replay restores
+//! them, because a sync precedes every purge of the log. If the log no longer has them, history
 //! restarts after the gap. At startup, an unreadable store is renamed and replaced by an empty one
 //! (`recovery`). At run time, it is disabled. The node keeps serving in both cases.
 //!
@@ -26,6 +26,7 @@ mod scan;
 mod search;
 mod segments;
 mod store;
+mod syncing;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -57,7 +58,7 @@ const PULL_BYTES: usize = 1 << 20;
 /// Pause between reads of the ring, so that a busy node packs changes in batches. There is no
 /// pause after a large batch.
 const GATHER: Duration = Duration::from_millis(20);
-/// The open page is stored when no change has arrived for this long.
+/// Pages are trimmed by their age when no change has arrived for this long.
 const IDLE: Duration = Duration::from_secs(5);
 /// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
 const ROOM: Duration = Duration::from_millis(100);
@@ -128,6 +129,8 @@ struct HistoryInner {
     /// History has every change after revision `floor`, up to and including revision `taken`.
     floor: AtomicU64,
     taken: AtomicU64,
+    /// The revision of the last sync in this process. Held during a sync.
+    synced: Mutex<u64>,
     given_up: AtomicBool,
     /// Wakes tasks that wait for a revision to be archived.
     progress: Notify,
@@ -146,10 +149,10 @@ impl std::fmt::Debug for History {
 impl History {
     /// Opens the history of cluster `owner` below `path`. A store that is unreadable or from
     /// another cluster is renamed and replaced by an empty one. If that fails too, history is
-    /// disabled. Blocks.
+    /// disabled. Revisions after `log_end` are removed. Blocks.
     #[must_use]
-    pub fn open(path: &Path, owner: &str, limits: Limits) -> Self {
-        recovery::open(path, owner, limits)
+    pub fn open(path: &Path, owner: &str, limits: Limits, log_end: u64) -> Self {
+        recovery::open(path, owner, limits, log_end)
     }
 
     /// Returns an in-memory history, which is lost when the process exits.
@@ -176,6 +179,7 @@ impl History {
             open: RwLock::default(),
             floor: AtomicU64::new(recovered.floor),
             taken: AtomicU64::new(recovered.taken),
+            synced: Mutex::default(),
             progress: Notify::new(),
         }))
     }

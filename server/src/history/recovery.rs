@@ -5,10 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::index::{LOCKED, guarded};
+use super::index::{Index, LOCKED, guarded};
 use super::page::{self, PageRecord, damaged};
 use super::store::Store;
-use super::writer::PageWriter;
+use super::writer::{PageWriter, sweep_ends};
 use super::{History, Limits};
 
 /// Marker file: damage was detected at run time.
@@ -28,8 +28,8 @@ pub(super) struct RecoveredHistory {
 }
 
 /// Opens the store, replacing it if it is damaged. Any other failure disables history.
-pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
-    let opened = try_open(path, owner, limits).or_else(|reason| {
+pub(super) fn open(path: &Path, owner: &str, limits: Limits, log_end: u64) -> History {
+    let opened = try_open(path, owner, limits, log_end).or_else(|reason| {
         if is_transient(&reason) {
             return Err(reason);
         }
@@ -39,7 +39,7 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
              entries still in the Raft log",
             aside.display()
         );
-        try_open(path, owner, limits)
+        try_open(path, owner, limits, log_end)
     });
     match opened {
         Ok((store, recovered)) => {
@@ -53,7 +53,12 @@ pub(super) fn open(path: &Path, owner: &str, limits: Limits) -> History {
     }
 }
 
-fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, RecoveredHistory)> {
+fn try_open(
+    path: &Path,
+    owner: &str,
+    limits: Limits,
+    log_end: u64,
+) -> io::Result<(Store, RecoveredHistory)> {
     fs::create_dir_all(path)?;
     if path.join(DAMAGED_MARKER).exists() {
         return Err(damaged("an earlier run marked it as damaged"));
@@ -73,9 +78,11 @@ fn try_open(path: &Path, owner: &str, limits: Limits) -> io::Result<(Store, Reco
         if !is_new && store.index.get(page::META)?.is_none() {
             return Err(damaged("its index has lost its contents"));
         }
-        let recovered = recover(&store, owner)?;
+        check_owner(&store.index, owner)?;
+        let was_ahead = rewind(&store.index, log_end)?;
+        let recovered = recover(&store)?;
         store.load_runs(recovered.floor, recovered.taken)?;
-        if is_new {
+        if is_new || was_ahead {
             store.index.sync()?;
             fs::write(&mark, [])?;
         }
@@ -120,9 +127,8 @@ fn set_aside(path: &Path) -> io::Result<PathBuf> {
     Ok(aside)
 }
 
-fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
+fn check_owner(index: &Index, owner: &str) -> io::Result<()> {
     let meta = [&[page::FORMAT], owner.as_bytes()].concat();
-    let index = &store.index;
     match index.get(page::META)? {
         Some(found) if found == meta => {}
         Some(found) if found.first() != Some(&page::FORMAT) => {
@@ -134,10 +140,45 @@ fn recover(store: &Store, owner: &str) -> io::Result<RecoveredHistory> {
         }
         None => index.insert(page::META, &meta)?,
     }
-    let gap = match index.get(page::META_FLOOR)? {
-        Some(floor) => page::number(&floor, 0)?,
-        None => 0,
-    };
+    Ok(())
+}
+
+/// Returns the revision after which history last restarted, or 0.
+fn gap(index: &Index) -> io::Result<u64> {
+    index
+        .get(page::META_FLOOR)?
+        .map_or(Ok(0), |floor| page::number(&floor, 0))
+}
+
+/// Marks the revisions after the log's end as unsynced, so that [`cut`] removes their pages. A log that
+/// has lost its end may give their numbers to other changes. Returns whether there were any.
+fn rewind(index: &Index, log_end: u64) -> io::Result<bool> {
+    let ((synced, end), gap) = (page::synced(index)?, gap(index)?);
+    let (mut kept, mut newest) = (synced.min(log_end), synced.max(gap));
+    let mut below = u64::MAX;
+    while let Some(page) = page::at_or_below(index, below)?.filter(|it| it.header.last > log_end) {
+        (kept, newest) = (kept.min(page.header.after), newest.max(page.header.last));
+        below = page.first - 1;
+    }
+    if newest <= log_end {
+        return Ok(false);
+    }
+    tracing::info!("history goes back to revision {kept}, because the log ends at {log_end}");
+    sweep_ends(index, kept + 1..)?;
+    let mut until = u64::MAX;
+    while let Some((name, revision)) = index.last(&page::time_name(0), &page::time_name(until))?
+        && page::number(&revision, 0)? > kept
+    {
+        index.insert(&name, &kept.to_be_bytes())?;
+        until = page::number(&name, 1)?.saturating_sub(1);
+    }
+    index.insert(page::META_FLOOR, &gap.min(log_end).to_be_bytes())?;
+    page::note_synced(index, kept, end)?;
+    Ok(true)
+}
+
+fn recover(store: &Store) -> io::Result<RecoveredHistory> {
+    let (index, gap) = (&store.index, gap(&store.index)?);
     let synced = cut(store)?;
     // `gap` is the revision after which history restarted. It may be newer than the last sync.
     let taken = synced.max(gap);

@@ -38,8 +38,8 @@ pub(super) struct Segments {
     /// Segment size in bytes at which the next page starts a new segment.
     segment_bytes: u64,
     all: RwLock<BTreeMap<u64, Arc<Segment>>>,
-    /// The first segment that may have unsynced data.
-    unsynced: AtomicU64,
+    /// Where the pages ended when the last sync began.
+    synced: RwLock<EndOffset>,
     /// The next segment number. Numbers are never reused, because a crash may bring back old index
     /// entries.
     next: AtomicU64,
@@ -89,7 +89,7 @@ impl Segments {
             folder: Some(folder.to_owned()),
             segment_bytes,
             all: RwLock::new(all),
-            unsynced: AtomicU64::new(0),
+            synced: RwLock::default(),
             next: AtomicU64::new(next),
         })
     }
@@ -99,7 +99,7 @@ impl Segments {
             folder: None,
             segment_bytes,
             all: RwLock::default(),
-            unsynced: AtomicU64::new(0),
+            synced: RwLock::default(),
             next: AtomicU64::new(1),
         }
     }
@@ -182,6 +182,7 @@ impl Segments {
     /// The disk fails, or the segment is shorter than `end`.
     pub(super) fn cut(&self, end: EndOffset) -> io::Result<()> {
         self.next.fetch_max(end.segment + 1, Ordering::AcqRel);
+        *self.synced.write() = end;
         while let Some((newest, segment)) = self.newest().filter(|(it, _)| *it >= end.segment) {
             if newest > end.segment || end.offset == 0 {
                 self.remove(newest)?;
@@ -199,34 +200,43 @@ impl Segments {
         Ok(())
     }
 
-    /// Syncs the appended pages, and returns the end offset.
+    pub(super) fn end(&self) -> EndOffset {
+        let newest = self.newest();
+        newest.map_or_else(EndOffset::default, |(segment, it)| EndOffset {
+            segment,
+            offset: it.bytes(),
+        })
+    }
+
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        let (synced, all) = (*self.synced.read(), self.all.read());
+        let bytes: u64 = all.range(synced.segment..).map(|(_, it)| it.bytes()).sum();
+        bytes.saturating_sub(synced.offset)
+    }
+
+    /// Syncs the appended pages. One caller at a time; the writer may go on.
     ///
     /// # Errors
     ///
     /// The disk fails.
-    pub(super) fn sync(&self) -> io::Result<EndOffset> {
-        let from = self.unsynced.load(Ordering::Acquire);
-        let unsynced: Vec<_> = {
-            let all = self.all.read();
-            let range = all.range(from..);
-            range.map(|(number, it)| (*number, it.clone())).collect()
-        };
-        let mut end = EndOffset::default();
-        for (number, segment) in unsynced {
-            let offset = segment.bytes();
+    pub(super) fn sync(&self) -> io::Result<()> {
+        let (from, end) = (self.synced.read().segment, self.end());
+        let unsynced: Vec<_> = self
+            .all
+            .read()
+            .range(from..)
+            .map(|(_, it)| it.clone())
+            .collect();
+        for segment in unsynced {
             if let SegmentData::File(file) = &segment.content {
                 file.sync_data()?;
             }
-            end = EndOffset {
-                segment: number,
-                offset,
-            };
         }
-        if let Some(folder) = &self.folder {
+        if let Some(folder) = self.folder.as_ref().filter(|_| end.segment != from) {
             File::open(folder)?.sync_all()?;
         }
-        self.unsynced.store(end.segment, Ordering::Release);
-        Ok(end)
+        *self.synced.write() = end;
+        Ok(())
     }
 
     /// Returns the total size, bytes.

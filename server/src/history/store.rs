@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::index::Index;
 use super::names::NameIndex;
-use super::segments::{EndOffset, Segments};
+use super::segments::Segments;
 
 /// Folder of the segments, beside sled's files.
 const PAGES: &str = "pages";
@@ -37,20 +37,6 @@ impl Store {
             segments: Segments::in_memory(segment_bytes),
             names: NameIndex::default(),
         }
-    }
-
-    /// Syncs the pages, then the index. In between, `note` writes the synced position to the index.
-    ///
-    /// # Errors
-    ///
-    /// The disk fails.
-    pub(super) fn sync(
-        &self,
-        note: impl FnOnce(&Index, EndOffset) -> io::Result<()>,
-    ) -> io::Result<()> {
-        let end = self.segments.sync()?;
-        note(&self.index, end)?;
-        self.index.sync()
     }
 
     /// Returns the size on disk or in memory, bytes.

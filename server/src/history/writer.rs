@@ -1,6 +1,7 @@
 //! Packs changes from the ring into pages, stores them, and trims history to its limits.
 
 use std::io;
+use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -144,12 +145,12 @@ fn empty_page(after: u64, before: Totals) -> PageHeader {
     }
 }
 
-/// Removes the index entries of deletions and expiries up to revision `floor`, including those of
+/// Removes the index entries of deletions and expiries in `revisions`, including those of
 /// pages lost in a crash.
-fn sweep_ends(index: &Index, floor: u64) -> io::Result<()> {
+pub(super) fn sweep_ends(index: &Index, revisions: impl RangeBounds<u64>) -> io::Result<()> {
     let mut from = b"e".to_vec();
     while let Some((name, _)) = index.first(&from, b"f")? {
-        if page::number(&name, name.len().saturating_sub(8))? <= floor {
+        if revisions.contains(&page::number(&name, name.len().saturating_sub(8))?) {
             index.remove(&name)?;
         }
         // The smallest key after `name`.
@@ -205,16 +206,6 @@ impl HistoryInner {
         })
     }
 
-    /// Makes all archived changes durable.
-    pub(super) fn sync(&self) -> io::Result<()> {
-        let mut writer = self.writer.lock();
-        self.using(|store| {
-            self.close_page(store, &mut writer)?;
-            let taken = self.taken.load(Ordering::Acquire);
-            store.sync(|index, end| page::note_synced(index, taken, end))
-        })
-    }
-
     /// Restarts history after a gap that ends at revision `floor`. Older pages are ignored from now
     /// on and trimmed later.
     fn start_over(&self, store: &Store, writer: &mut PageWriter, floor: u64) -> io::Result<()> {
@@ -231,7 +222,7 @@ impl HistoryInner {
         self.floor.store(floor, Ordering::Release);
         self.taken.store(floor, Ordering::Release);
         store.begin_run(floor);
-        sweep_ends(&store.index, floor)
+        sweep_ends(&store.index, ..=floor)
     }
 
     fn pack(

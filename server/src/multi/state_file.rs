@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::record::{self, damaged, encode, named};
 use super::state::{ChangeId, MultiState, Sibling, StateCopy};
 use crate::state::{TextKey, footprint};
+use crate::util::bulk_sync::BulkWriter;
 
 /// Approximate size of one record.
 const PART_BYTES: usize = 1 << 20;
@@ -69,12 +70,14 @@ fn values_after(state: &MultiState, after: Option<&TextKey>) -> Vec<(TextKey, Si
 /// # Errors
 ///
 /// The disk fails or is full.
-pub fn write(mut file: &File, state: &MultiState) -> io::Result<u64> {
+pub fn write(file: &File, state: &MultiState) -> io::Result<u64> {
     let mut bytes = 0;
+    let mut out = BulkWriter {
+        file,
+        length: &mut bytes,
+    };
     for record in records(state.clone()) {
-        let record = record?;
-        file.write_all(&record)?;
-        bytes += record.len() as u64;
+        out.write_all(&record?)?;
     }
     file.sync_all()?;
     Ok(bytes)

@@ -31,6 +31,7 @@ pub struct BackgroundTasks {
     _claims: [Task; 2],
     _renewals: Task,
     _comparisons: Task,
+    _quiet_snapshots: Task,
     _leader_contact: Task,
 }
 
@@ -50,6 +51,7 @@ impl BackgroundTasks {
             _renewals: runtime::spawn(node.clone().keep_renewing()),
             _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
             _comparisons: runtime::spawn(node.clone().keep_comparing()),
+            _quiet_snapshots: runtime::spawn(node.clone().snapshot_when_quiet()),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
                 runtime::spawn(super::locks::keep_claims(node.clone())),

@@ -20,11 +20,13 @@ pub mod locks;
 mod members;
 mod peer;
 pub mod read;
+mod restart_snapshots;
 mod types;
 pub mod watch;
 mod write;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
@@ -106,6 +108,7 @@ struct NodeInner {
     claims: Arc<locks::ClaimRenewer>,
     members: members::MembershipState,
     health: health::HealthState,
+    is_stopping: AtomicBool,
     transfers: leader::TransferState,
     commits: leader::Commits,
     foreign_peers: peer::foreign::ForeignPeers,
@@ -139,6 +142,7 @@ impl Node {
             claims: Arc::default(),
             members: members::MembershipState::default(),
             health: health::HealthState::new(&options.raft),
+            is_stopping: AtomicBool::default(),
             transfers: leader::TransferState::default(),
             commits: leader::Commits::default(),
             foreign_peers: peer::foreign::ForeignPeers::default(),

@@ -28,12 +28,15 @@ pub const MAX_ALLOWANCE: Duration = Duration::from_secs(10);
 pub const MEMBERSHIP_TURN: Duration = Duration::from_secs(10);
 
 /// The steps of a stop: clients of the etcd API move away, the node gives up its role, it sends
-/// its multi-master changes, and running requests end. The handover includes leaving the cluster.
+/// its multi-master changes, and running requests end. The handover includes leaving the cluster,
+/// and a snapshot for the next start.
 pub const STOP_ETCD_CLIENTS: Duration = Duration::from_secs(2);
 pub const STOP_LEAVE: Duration = Duration::from_secs(10);
 pub const STOP_HANDOVER: Duration = Duration::from_secs(12);
 pub const STOP_MULTI: Duration = Duration::from_secs(2);
 pub const STOP_REQUESTS: Duration = Duration::from_secs(5);
+/// The end of the time for the handover, which the snapshot may not use.
+pub const STOP_LAST_HANDOVER: Duration = Duration::from_secs(2);
 /// The process ends this long after a signal, whatever it waits for. The last log lines may take
 /// some of the rest of the promised 25 s.
 pub const STOP: Duration = Duration::from_secs(22);
@@ -54,6 +57,7 @@ const _: () = {
     assert!(fit(&[SLOWEST_HEALTHY_SYNC; 2], MIN_DISK_STALL));
     assert!(fit(&[MIN_DISK_STALL], MAX_DISK_STALL));
     assert!(fit(&[HISTORY_WAIT], APPLY_STALL));
+    assert!(fit(&[STOP_LAST_HANDOVER], STOP_HANDOVER));
     assert!(fit(&[STOP_LEAVE], STOP_HANDOVER));
     assert!(fit(
         &[STOP_ETCD_CLIENTS, STOP_HANDOVER, STOP_MULTI, STOP_REQUESTS],

@@ -19,6 +19,7 @@ mod outcome;
 mod range;
 mod record;
 mod requests;
+mod shared_queue;
 mod source;
 mod span;
 mod stored_outcome;

@@ -8,12 +8,11 @@
 //! which its origin received it. If a later outcome was evicted, the command might be a duplicate,
 //! and is refused.
 
-use std::collections::VecDeque;
-
 use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use super::shared_queue::SharedQueue;
 use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
 use crate::mutants::{self, Mutant};
 
@@ -52,7 +51,7 @@ impl SettledRequest {
 /// The table of request outcomes, oldest first.
 #[derive(Debug, Clone, Default)]
 pub struct Requests {
-    entries: VecDeque<SettledRequest>,
+    entries: SharedQueue<SettledRequest>,
     /// Maps a request id's hash to its entry's sequence number. `entries[0]` has the number
     /// `first`.
     index: HashTable<u32>,
@@ -138,10 +137,6 @@ impl Requests {
         self.index.insert_unique(id_hashed, number, |number| {
             id_hash(&entries[offset(first, *number)].id)
         });
-        if self.entries.len() == self.entries.capacity() {
-            // Grow by an eighth instead of doubling: a ring buffer makes its whole capacity resident.
-            self.entries.reserve_exact(self.entries.len() / 8 + 1);
-        }
         self.entries.push_back(entry);
     }
 
@@ -192,7 +187,7 @@ impl Requests {
     /// Returns true when no id is kept.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+        self.entries.len() == 0
     }
 
     /// Returns a digest of all entries, maintained incrementally like the key digest.

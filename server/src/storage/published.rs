@@ -1,14 +1,14 @@
 //! The latest applied state, which the state machine shares with readers and watchers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use super::backup_pins::BackupPins;
 use super::recent_hashes::RecentHashes;
+use super::start_cost::{AppliedTotals, StartPoint};
 use crate::events::{Events, TAIL_BYTES};
 use crate::raft::{Membership, NodeId, SnapshotMeta};
 use crate::state::{
@@ -24,7 +24,17 @@ pub(super) struct PublishedData {
     pub(super) requests: Requests,
     /// The last applied entry and membership.
     pub(super) meta: SnapshotMeta,
+    pub(super) totals: AppliedTotals,
     hashes: RecentHashes,
+}
+
+/// The snapshot that was last built or installed.
+#[derive(Debug, Clone, Copy, Default)]
+struct LastSnapshot {
+    bytes: u64,
+    /// Log bytes that this process had applied when the snapshot was finished.
+    applied_bytes: u64,
+    point: StartPoint,
 }
 
 impl PublishedData {
@@ -47,12 +57,7 @@ pub struct PublishedState {
     pub(super) backups: BackupPins,
     /// Voters of the newest applied membership.
     voters: ArcSwap<Vec<NodeId>>,
-    /// Log bytes applied since the process started. `bytes_at_snapshot` is this count at the time
-    /// the last snapshot was built or installed.
-    pub(super) applied_bytes: AtomicU64,
-    bytes_at_snapshot: AtomicU64,
-    /// Size of the last snapshot, in bytes.
-    snapshot_bytes: AtomicU64,
+    snapshot: Mutex<LastSnapshot>,
 }
 
 impl PublishedState {
@@ -63,9 +68,7 @@ impl PublishedState {
             events,
             backups: BackupPins::default(),
             voters: ArcSwap::default(),
-            applied_bytes: AtomicU64::new(0),
-            bytes_at_snapshot: AtomicU64::new(0),
-            snapshot_bytes: AtomicU64::new(0),
+            snapshot: Mutex::default(),
         }
     }
 
@@ -112,17 +115,32 @@ impl PublishedState {
     /// Returns log bytes applied since the last snapshot, and that snapshot's size.
     #[must_use]
     pub fn snapshot_backlog(&self) -> (u64, u64) {
-        let at_snapshot = self.bytes_at_snapshot.load(Ordering::Relaxed);
-        (
-            self.applied_bytes() - at_snapshot,
-            self.snapshot_bytes.load(Ordering::Relaxed),
-        )
+        let last = *self.snapshot.lock();
+        (self.applied_bytes() - last.applied_bytes, last.bytes)
     }
 
     /// Returns log bytes applied since the start.
     #[must_use]
     pub fn applied_bytes(&self) -> u64 {
-        self.applied_bytes.load(Ordering::Relaxed)
+        self.live.read().totals.bytes
+    }
+
+    /// Returns the number of changes of keys, locks and members since the start.
+    #[must_use]
+    pub fn applied_changes(&self) -> u64 {
+        self.live.read().totals.changes
+    }
+
+    /// Returns true if a new snapshot would halve the time of the next start.
+    #[must_use]
+    pub fn snapshot_halves_start(&self) -> bool {
+        let last = self.snapshot.lock().point;
+        self.start_point().halves_start_from(last)
+    }
+
+    pub(super) fn start_point(&self) -> StartPoint {
+        let live = self.live.read();
+        StartPoint::of(&live.view.state, &live.requests, live.totals)
     }
 
     /// Estimates an upper bound on a snapshot's size, in bytes.
@@ -169,9 +187,12 @@ impl PublishedState {
             .store(Arc::new(membership.voter_ids().collect()));
     }
 
-    pub(super) fn note_snapshot(&self, bytes: u64) {
-        let applied = self.applied_bytes();
-        self.bytes_at_snapshot.store(applied, Ordering::Relaxed);
-        self.snapshot_bytes.store(bytes, Ordering::Relaxed);
+    pub(super) fn note_snapshot(&self, bytes: u64, point: StartPoint) {
+        let applied_bytes = self.applied_bytes();
+        *self.snapshot.lock() = LastSnapshot {
+            bytes,
+            applied_bytes,
+            point,
+        };
     }
 }

@@ -10,9 +10,11 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::PublishedState;
 use super::codec;
 use crate::events::Tail;
 use crate::mutants::{self, Mutant};
@@ -39,6 +41,8 @@ pub struct SnapshotFile {
     pub bytes: u64,
     /// Deletes the temporary file when the last clone is dropped, unless it was renamed.
     pub(super) unfinished: Option<Arc<PartialFile>>,
+    /// See [`Self::load`].
+    pub(super) loaded: Arc<Mutex<Option<(SnapshotMeta, Contents)>>>,
 }
 
 /// Deletes a `.tmp` file on drop, unless it was renamed. Never deletes a complete snapshot.
@@ -71,6 +75,7 @@ impl SnapshotFile {
             bytes: file.metadata()?.len(),
             file: Arc::new(file),
             unfinished: None,
+            loaded: Arc::default(),
         })
     }
 
@@ -78,6 +83,20 @@ impl SnapshotFile {
     /// is in memory.
     pub(super) const fn is_new(&self) -> bool {
         self.unfinished.is_some() || self.path.is_none()
+    }
+
+    /// Reads a received snapshot into memory, and returns its log position. That shortens the
+    /// installation, during which Raft answers no heartbeat. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The snapshot is damaged or was cut off, or the disk fails.
+    pub fn load(&self, replaced: &PublishedState) -> io::Result<SnapshotMeta> {
+        // The second state needs the memory of slow backups.
+        replaced.read(|view| replaced.backups.count_all(&view.state));
+        let (meta, contents) = self.read()?;
+        *self.loaded.lock() = Some((meta.clone(), contents));
+        Ok(meta)
     }
 
     /// Reads and verifies the whole snapshot. Blocks.

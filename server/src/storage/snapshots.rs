@@ -15,6 +15,7 @@ use crate::mutants::{self, Mutant};
 use crate::platform;
 use crate::raft::SnapshotMeta;
 use crate::state::{FIRST_FORMAT, Requests, State};
+use crate::util::bulk_sync::BulkWriter;
 
 #[derive(Debug)]
 enum SnapshotStore {
@@ -47,9 +48,14 @@ impl IncomingSnapshot {
     ///
     /// The disk fails or is full.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all(bytes)?;
-        self.bytes += bytes.len() as u64;
-        Ok(())
+        self.writer().write_all(bytes)
+    }
+
+    const fn writer(&mut self) -> BulkWriter<'_> {
+        BulkWriter {
+            file: &self.file,
+            length: &mut self.bytes,
+        }
     }
 
     /// Syncs the finished file. It is verified and replaces the current snapshot only when it is
@@ -73,6 +79,7 @@ impl IncomingSnapshot {
             file,
             bytes: self.bytes,
             unfinished: unfinished.map(Arc::new),
+            loaded: Arc::default(),
         })
     }
 }
@@ -168,15 +175,15 @@ impl Snapshots {
             true => self.begin_as(&name_of(meta))?,
             false => incoming,
         };
-        snapshot_file::write(&incoming.file, meta, state, requests, tail)?;
-        incoming.bytes = incoming.file.metadata()?.len();
+        snapshot_file::write(incoming.writer(), meta, state, requests, tail)?;
         let bytes = incoming.bytes;
         self.publish(meta, incoming.finish(bytes)?)
     }
 
     /// Verifies a whole snapshot and makes it the current one. Blocks.
     pub(super) fn install(&self, file: SnapshotFile) -> io::Result<(SnapshotMeta, Contents)> {
-        let read = file.read()?;
+        let loaded = file.loaded.lock().take();
+        let read = loaded.map_or_else(|| file.read(), Ok)?;
         self.install_read(file, read)
     }
 

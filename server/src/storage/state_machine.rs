@@ -7,18 +7,18 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::{MemberAddress, limits};
 use futures::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::{EntryPayload, OptionalSend};
 
 use super::high_water::HighWaterMarks;
 use super::published::{PublishedData, PublishedState};
+use super::snapshot_builder::{SnapshotBuilder, sync_before_snapshot};
 use super::snapshot_file::{Contents, SnapshotFile};
-use super::{DiskSpace, IncomingSnapshot, LogStore, Snapshot, Snapshots, Wal, encoded_size};
+use super::{DiskSpace, LogStore, Snapshot, Snapshots, Wal, encoded_size};
 use crate::clock;
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
@@ -193,9 +193,6 @@ impl StateMachine {
             .iter()
             .map(|(entry, _)| ENTRY_BYTES + encoded_size(&entry.payload))
             .sum();
-        self.published
-            .applied_bytes
-            .fetch_add(bytes as u64, Ordering::Relaxed);
         let published = self.published.clone();
         let (began, entries) = (clock::now(), batch.len());
         let mut answers = Vec::with_capacity(entries);
@@ -207,6 +204,7 @@ impl StateMachine {
                 answers.extend(responder.map(|responder| (responder, outcome)));
             }
             self.stamp(&mut live);
+            live.totals.add(entries, bytes, &changes);
             published.backups.count_changes(&changes, &live.view.state);
             live.view.applied_index
         };
@@ -336,15 +334,6 @@ fn may_revoke(entry: &Entry) -> bool {
     matches!(&entry.payload, EntryPayload::Normal(it) if it.op.may_put_below(REVOCATION_KEYS))
 }
 
-/// Syncs the log before a snapshot becomes durable. Otherwise a crash could undo a truncation, and
-/// leave the snapshot followed by entries of an older term.
-async fn sync_before_snapshot(wal: Option<Wal>) -> io::Result<()> {
-    match wal {
-        Some(wal) => wal.sync().await,
-        None => Ok(()),
-    }
-}
-
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
@@ -412,6 +401,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             incoming: None,
             wal: self.wal.clone(),
             meta,
+            point: self.published.start_point(),
             frozen: (state, requests),
             tail,
             published: self.published.clone(),
@@ -426,9 +416,6 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> io::Result<()> {
         let (snapshots, bytes) = (self.snapshots.clone(), file.bytes);
         let (meta, contents) = if file.is_new() {
-            // The second state needs the memory of slow backups before it is loaded.
-            self.published
-                .read(|view| self.published.backups.count_all(&view.state));
             sync_before_snapshot(self.wal.clone()).await?;
             runtime::blocking(move || snapshots.install(file)).await??
         } else {
@@ -439,55 +426,17 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let read = file.read_yielding().await?;
             runtime::blocking(move || snapshots.install_read(file, read)).await??
         };
+        // The last reference to the replaced state frees it, which takes time.
+        let replaced = self.published.freeze();
         self.load(meta, contents);
-        self.published.note_snapshot(bytes);
+        runtime::detach(runtime::blocking(move || drop(replaced)).map(drop));
+        self.published
+            .note_snapshot(bytes, self.published.start_point());
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         let current = self.snapshots.current()?;
         Ok(current.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
-    }
-}
-
-/// Writes a point-in-time copy of the state to disk, while further entries are applied.
-#[derive(Debug)]
-pub struct SnapshotBuilder {
-    /// The preallocated file.
-    incoming: Option<IncomingSnapshot>,
-    wal: Option<Wal>,
-    meta: SnapshotMeta,
-    frozen: (State, Requests),
-    tail: Tail,
-    published: Arc<PublishedState>,
-    snapshots: Snapshots,
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    type SnapshotData = SnapshotFile;
-
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        sync_before_snapshot(self.wal.take()).await?;
-        let mut meta = self.meta.clone();
-        let (state, requests) = std::mem::take(&mut self.frozen);
-        let published = self.published.clone();
-        let tail = std::mem::take(&mut self.tail);
-        let incoming = self.incoming.take();
-        let (snapshots, events) = (self.snapshots.clone(), self.published.events.clone());
-        let build = move || {
-            // After the snapshot the log may be purged, and history could no longer be rebuilt from
-            // it.
-            events.sync_archive();
-            if mutants::is(Mutant::AppliedApart) {
-                let now = published.position();
-                meta.last_log_id = Some(LogId::new_term_index(now.applied_term, now.applied_index));
-            }
-            let incoming = incoming.map_or_else(|| snapshots.begin(), Ok)?;
-            let snapshot = snapshots.build(incoming, &meta, &state, &requests, &tail)?;
-            Ok::<_, io::Error>(Snapshot { meta, snapshot })
-        };
-        let snapshot = runtime::blocking(build).await??;
-        self.published.note_snapshot(snapshot.snapshot.bytes);
-        Ok(snapshot)
     }
 }

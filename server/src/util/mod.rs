@@ -1,5 +1,6 @@
 //! Small helpers that depend on no other module.
 
+pub(crate) mod bulk_sync;
 pub(crate) mod encoding;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;

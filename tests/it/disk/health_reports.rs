@@ -12,6 +12,8 @@ use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, TestNode, Writers, wait_for};
 
+use super::restart_snapshots::{fill, restart};
+
 /// Two values with the same CRC-32, so that the log's checksums accept one for the other.
 pub(super) const WRITTEN: &str = "plumless";
 const DAMAGED: &str = "buckeroo";
@@ -90,6 +92,14 @@ async fn a_diverged_node_is_named_under_load_until_it_is_replaced() {
     assert_doctor_fails(&cluster[leader], &format!("remove `{name}` from")).await;
     let read = cluster[odd].get("/api/keys/a?level=stale").await;
     assert_eq!(read.text(), DAMAGED, "the node keeps serving");
+
+    fill(&cluster[leader], 20, 1).await;
+    cluster[odd].get("/api/keys/a?level=consistent").await;
+    assert_eq!(
+        restart(&mut cluster[odd]).await,
+        0,
+        "a snapshot of a diverged state"
+    );
 
     let member = format!("/api/cluster/members/{name}");
     cluster[leader].delete(&member).await.expect_status(200);

@@ -119,7 +119,7 @@ async fn a_node_with_a_hung_disk_stops_within_25_s() {
     disks[0].stop();
     cluster[0].terminate();
     let status = cluster[0].wait_exit(Duration::from_secs(25)).await;
-    assert_eq!(status.code(), Some(1), "{}", cluster[0].log_tail());
+    assert_eq!(status.code(), Some(0), "{}", cluster[0].log_tail());
     assert!(cluster[0].stderr().contains("check its disk"));
     disks[0].go_on();
     cluster[0].start().await;

@@ -15,6 +15,7 @@ mod leases;
 mod multi_backup;
 mod power;
 mod recovery;
+mod restart_snapshots;
 mod restored_revisions;
 mod slow_disks;
 mod stalled_disks;

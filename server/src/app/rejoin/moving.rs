@@ -101,7 +101,9 @@ pub(super) async fn change_identity(
     match bootstrap::invitation::join(parts, found.storage, through, own).await {
         Ok(started) => Ok(Ok(started)),
         Err(failed) => {
-            drop(failed.storage);
+            if let Some(storage) = failed.storage {
+                storage.log.close().await;
+            }
             parts.peers.wait("it is returning to its previous cluster");
             if let (Some(directory), Some(left)) = (parts.directory, left) {
                 directory

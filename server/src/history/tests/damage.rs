@@ -15,7 +15,7 @@ fn another_cluster_and_another_format_are_set_aside() {
     let mut world = HistoryModel::new();
     world.puts("a", 500, 20);
     for (owner, format) in [("one", None), ("two", None), ("three", Some(9))] {
-        let history = History::open(&dir.path(), owner, ALL);
+        let history = History::open(&dir.path(), owner, ALL, u64::MAX);
         assert_eq!(history.taken(), Some(0), "{owner}");
         history.0.take(0, &world.entries(0));
         history.sync().unwrap();
@@ -189,6 +189,6 @@ fn a_place_that_cannot_be_written_is_no_reason_to_stop() {
     fs::write(dir.path(), "a file").unwrap();
     let history = dir.open(ALL);
     assert_eq!(history.taken(), Some(0), "the file is renamed");
-    let history = History::open(Path::new("/proc/history"), OWNER, ALL);
+    let history = History::open(Path::new("/proc/history"), OWNER, ALL, u64::MAX);
     assert_eq!(history.taken(), None);
 }

@@ -4,6 +4,7 @@
 
 mod bounds;
 mod damage;
+mod restarts;
 mod searches;
 mod world;
 
@@ -41,7 +42,7 @@ impl HistoryDir {
     }
 
     fn open(&self, limits: Limits) -> History {
-        History::open(&self.path(), OWNER, limits)
+        History::open(&self.path(), OWNER, limits, u64::MAX)
     }
 
     /// Returns the names of the stores that were renamed as unusable.

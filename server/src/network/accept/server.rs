@@ -389,15 +389,9 @@ async fn serve(
             calls::serve_calls(connection, hello.from, running.handler.clone(), over).await
         }
         Purpose::Snapshot => {
-            let PeerServices {
-                raft,
-                snapshots,
-                disk,
-                ..
-            } = running;
             let resumes = first.introduction.is_some();
-            let (to, incoming) = ((raft, snapshots, disk), &server.incoming);
-            snapshot_transfer::receive_snapshot(connection, to, incoming, resumes).await
+            snapshot_transfer::receive_snapshot(connection, running, &server.incoming, resumes)
+                .await
         }
         Purpose::Callback => {
             running.callbacks.offer(hello.from, connection);

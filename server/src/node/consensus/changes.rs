@@ -158,7 +158,7 @@ impl Consensus {
 
     /// Waits until this node's `Facts` reflect the membership at `log_id` or a later one.
     async fn shows(&self, log_id: LogId) {
-        let mut changes = self.fact_changes();
+        let mut changes = self.raft.server_metrics();
         loop {
             let shown = *changes.borrow_watched().membership_config.log_id();
             self.refresh_facts();

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use conclave_shared::Role;
+use openraft::metrics::RaftServerMetrics;
+use openraft::rt::WatchReceiver as _;
 use smol_str::SmolStr;
 
-use crate::raft::{LogId, Member, NodeId};
+use crate::raft::{LogId, Member, NodeId, TypeConfig};
 
 /// The part of the Raft state that changes only with leadership and membership.
 #[derive(Debug, Clone)]
@@ -88,4 +90,25 @@ pub struct Leader {
     pub id: NodeId,
     pub name: SmolStr,
     pub member: Member,
+}
+
+/// Wakes when leadership, term or membership change.
+pub(in crate::node) struct FactChanges {
+    pub(super) metrics: openraft::alias::WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    pub(super) seen: Option<RaftServerMetrics<TypeConfig>>,
+}
+
+impl FactChanges {
+    /// Returns false when Raft has stopped.
+    pub(super) async fn next(&mut self) -> bool {
+        while self.metrics.changed().await.is_ok() {
+            let mut now = self.metrics.borrow_watched().clone();
+            // This changes with every heartbeat and append.
+            now.last_leader_contact = None;
+            if self.seen.replace(now) != self.seen {
+                return true;
+            }
+        }
+        false
+    }
 }

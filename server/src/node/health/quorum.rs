@@ -175,7 +175,12 @@ impl Node {
 
     /// Returns whether the election was so recent that the followers' progress may be unknown.
     pub(in crate::node) fn is_new(&self) -> bool {
-        self.led_for().is_none_or(|time| time < FIRST_ANSWERS)
+        // The followers' first answers wait for their disks.
+        let limit = match self.has_applied_own() {
+            true => FIRST_ANSWERS,
+            false => FIRST_ANSWERS + self.0.consensus.syncs().allowance(),
+        };
+        self.led_for().is_none_or(|time| time < limit)
     }
 
     /// Returns whether a member is reachable and nearly up to date.

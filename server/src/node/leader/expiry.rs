@@ -5,6 +5,7 @@
 //! once when something is due by its own clock. Without a leader log time stands still: nothing
 //! expires, and all TTLs are extended by the outage.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::clock;
@@ -41,7 +42,7 @@ impl Node {
     /// for a tick interval.
     fn must_tick(&self) -> bool {
         let facts = self.facts();
-        if !self.is_leader(&facts) {
+        if !self.is_leader(&facts) || self.0.is_stopping.load(Ordering::Relaxed) {
             return false;
         }
         let published = self.0.consensus.published();

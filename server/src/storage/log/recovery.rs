@@ -145,6 +145,8 @@ impl RecoveredLog {
         let used = self.last.salt.map_or(bytes.len(), |_| used_length(bytes));
         if used > end {
             report_cut(&file.path, end, used - end);
+            // The records before the cut may be unsynced, and must not tear once the zeros are gone.
+            file.sync(Mutant::UnsyncedBeforeCut)?;
             return file.set_length(self.last.end);
         }
         self.last.allocated = Some(bytes.len() as u64);

@@ -45,10 +45,11 @@ pub(super) fn is_torn(
             sector.is_some_and(|sector| used_length(sector) == 0)
         });
     }
-    // Synced groups without marks may follow in such a file, so written zeros prove nothing.
-    !written
-        .iter()
-        .any(|range| range.start <= at as u64 && end as u64 <= range.end)
+    // Synced groups without marks may follow in such a file, so written zeros prove nothing. The record
+    // must reach a hole, or be zeros up to one.
+    let range = written.iter().find(|range| range.contains(&(at as u64)));
+    let hole = range.map_or(at, |range| bytes.len().min(range.end as usize));
+    hole < end || used_length(&bytes[at..hole]) == 0
 }
 
 fn is_mark(bytes: &[u8], offset: usize, salt: Option<MarkSalt>) -> bool {

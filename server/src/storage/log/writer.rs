@@ -4,7 +4,7 @@
 //! a sync need not store a new length. After an error, the writer must not be used again.
 
 use std::collections::VecDeque;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -104,7 +104,9 @@ impl LogWriter {
             sizes.push((self.buffer.len() - start) as u32);
         }
         let bytes = (self.buffer.len() - HEADER_BYTES) as u64;
-        let fits = self.last.records + records.len() <= self.limits.records
+        // Without a successor, the rest of this file is the only reserve on a full disk.
+        let fits = (self.last.records + records.len() <= self.limits.records
+            || !self.has_successor)
             && self.last.end + MARK_BYTES + bytes + SPARE_BYTES
                 <= self.last.allocated.unwrap_or(self.limits.bytes);
         let file = match self.files.back().cloned() {
@@ -221,8 +223,16 @@ impl LogWriter {
         if let Some(file) = self.files.back().filter(|_| is_due).cloned() {
             let mut mark = Vec::new();
             self.put_mark(&mut mark)?;
-            file.write(&mark, self.last.end)?;
-            self.early_mark = mark.len() as u64;
+            match file.write(&mark, self.last.end) {
+                Ok(()) => self.early_mark = mark.len() as u64,
+                // Not every file system reserves space. The next group writes the same bytes.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+                    ) => {}
+                Err(error) => return Err(error),
+            }
         }
         Ok(())
     }

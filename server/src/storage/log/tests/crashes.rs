@@ -4,7 +4,7 @@ use super::disk::{DiskCall, ModelDisk, calls_of};
 use super::*;
 use crate::mutants::{self, Mutant};
 use crate::storage::log::files::{SECTOR_BYTES, start_of};
-use crate::storage::log::torn_end::used_length;
+use crate::storage::log::torn_end::{is_torn, used_length};
 use crate::util::testing::rounds;
 
 /// Power cuts that are tried after each call to the file system.
@@ -137,9 +137,10 @@ fn each_missing_sync_is_found() {
         Mutant::DeletionUnsynced,
         Mutant::OpenedFileUnsynced,
         Mutant::OpenedFolderUnsynced,
+        Mutant::UnsyncedBeforeCut,
     ] {
         mutants::choose(Some(mutant));
-        assert!(first_violation(20).is_some(), "{mutant:?}");
+        assert!(first_violation(300).is_some(), "{mutant:?}");
     }
 }
 
@@ -181,4 +182,16 @@ fn every_subset_of_the_sectors_of_the_last_group_may_be_lost() {
             );
         }
     }
+}
+
+#[test]
+fn an_appended_group_may_lose_its_first_block_and_leave_a_hole_after_it() {
+    let bytes = [[1; 100].as_slice(), &[0; 8_092], &[1; 100]].concat();
+    assert!(is_torn(&bytes, 100, None, &[0..4_096, 8_192..8_292]));
+    assert!(!is_torn(
+        &bytes,
+        100,
+        None,
+        std::slice::from_ref(&(0..8_292))
+    ));
 }

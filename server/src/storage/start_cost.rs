@@ -1,0 +1,52 @@
+//! Estimates the work of the next start, in units of loading one small key from a snapshot.
+
+use crate::state::{ChangeSet, Requests, State};
+
+/// The work of a start without data.
+const EMPTY_START: u64 = 10_000;
+/// The work of replaying an entry, and of each of its changes.
+const REPLAY: u64 = 4;
+const BYTES_PER_UNIT: u64 = 2 << 10;
+
+/// Totals of what this process has applied.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct AppliedTotals {
+    entries: u64,
+    pub(super) bytes: u64,
+    pub(super) changes: u64,
+}
+
+impl AppliedTotals {
+    pub(super) fn add(&mut self, entries: usize, bytes: usize, sets: &[ChangeSet]) {
+        self.entries += entries as u64;
+        self.bytes += bytes as u64;
+        self.changes += sets.iter().map(|set| set.changes.len() as u64).sum::<u64>();
+    }
+}
+
+/// A state from which a snapshot was taken, or could be.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct StartPoint {
+    /// The work of replaying all that this process had applied.
+    replay: u64,
+    /// The work of loading the snapshot.
+    load: u64,
+}
+
+impl StartPoint {
+    pub(super) fn of(state: &State, requests: &Requests, applied: AppliedTotals) -> Self {
+        let records = state.len() + state.leases().len() + state.locks().len() + requests.len() / 4;
+        Self {
+            // The log's bytes are read twice: to verify them, and to apply them.
+            replay: REPLAY * (applied.entries + applied.changes)
+                + 2 * applied.bytes / BYTES_PER_UNIT,
+            load: records as u64 + state.bytes() / BYTES_PER_UNIT,
+        }
+    }
+
+    /// Returns true if a start from this point takes at most half as long as one from `earlier`.
+    pub(super) const fn halves_start_from(self, earlier: Self) -> bool {
+        EMPTY_START + earlier.load + self.replay.saturating_sub(earlier.replay)
+            >= 2 * (EMPTY_START + self.load)
+    }
+}
