@@ -17,5 +17,5 @@ mod power;
 mod recovery;
 mod restart_snapshots;
 mod restored_revisions;
-mod slow_disks;
+pub(crate) mod slow_disks;
 mod stalled_disks;

@@ -7,14 +7,14 @@ use serde_json::{Map, Value};
 
 /// Sets `thousands` of keys with few entries, and returns the last log index.
 pub(super) async fn fill(node: &TestNode, thousands: usize, value_bytes: usize) -> u64 {
-    for part in 0..thousands {
+    for part in 0..10 * thousands {
         let pair = |key| {
             (
                 format!("filled/{part}/{key}"),
                 "x".repeat(value_bytes).into(),
             )
         };
-        let body = Value::from(Map::from_iter((0..1_000).map(pair)));
+        let body = Value::from(Map::from_iter((0..100).map(pair)));
         node.post("/key", &body.to_string())
             .await
             .expect_status(200);

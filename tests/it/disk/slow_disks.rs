@@ -18,7 +18,7 @@ const SYNC: Duration = Duration::from_secs(2);
 const ELECTED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Starts a cluster whose disks are still fast.
-pub(super) async fn start(builder: Builder) -> Option<(Cluster, Vec<StalledDisk>)> {
+pub(crate) async fn start(builder: Builder) -> Option<(Cluster, Vec<StalledDisk>)> {
     if !has_compiler() {
         skipped("a disk that is slow needs a C compiler");
         return None;

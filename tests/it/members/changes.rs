@@ -445,24 +445,27 @@ async fn a_leader_that_moves_to_another_address_is_found_there() {
 
 #[tokio::test]
 async fn a_change_that_a_crashed_leader_left_is_finished_by_the_next() {
-    let mut cluster = Cluster::start().await;
+    let Some((mut cluster, disks)) = crate::disk::slow_disks::start(Cluster::builder()).await
+    else {
+        return;
+    };
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
     cluster.assert_converged().await;
     let leader = cluster.leader().await;
     let [removed, down] = cluster.followers().await[..] else {
         panic!("two followers")
     };
-    cluster[down].kill();
+    disks[down].stop();
     let target = member(&cluster[removed], "?force=true");
     let mut client = Client::new(cluster[leader].http_address());
-    // Without the third voter the change cannot be committed.
+    // Without the third voter's disk the change cannot be committed.
     let asking = tokio::spawn(async move { client.send(&Request::delete(&target)).await });
     wait_for(
-        "the change has reached the member it removes",
+        "the change has reached the third voter",
         RECOVERED_WITHIN,
         async || {
             let last = cluster[leader].status_number("last_log_index").await;
-            let status = cluster[removed].try_status().await?;
+            let status = cluster[down].try_status().await?;
             let waits = cluster[leader].status_number("commit_index").await < last;
             match waits && status["last_log_index"] == last {
                 true => Ok(()),
@@ -474,7 +477,7 @@ async fn a_change_that_a_crashed_leader_left_is_finished_by_the_next() {
     cluster[leader].kill();
     assert!(asking.await.expect("the client").is_err());
     cluster[leader].spawn();
-    cluster[down].spawn();
+    disks[down].go_on();
     wait_for("two voters", Duration::from_secs(30), async || {
         for index in [leader, down] {
             let status = cluster[index].try_status().await?;
