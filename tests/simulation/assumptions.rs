@@ -31,6 +31,7 @@ pub(crate) fn with_cluster(size: u64, script: impl AsyncFnOnce(&SimCluster)) {
         };
         let cluster = SimCluster::start(plan, Delays::default()).await;
         cluster.calm_down();
+        cluster.network.make_reliable();
         runtime::sleep(ELECTION_TIMEOUT).await;
         assert_eq!((cluster.leader(), cluster.term()), (Some(1), 1));
         script(&cluster).await;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -81,6 +81,7 @@ struct Fabric {
     largest: Mutex<BTreeMap<NodeId, u64>>,
     /// How many times all in-flight messages were dropped.
     forgotten: AtomicU64,
+    is_reliable: AtomicBool,
     /// Nodes that wait for an invitation, by address, and the id that each was given.
     joining: Mutex<BTreeMap<String, (Member, Option<NodeId>)>>,
     healed: Notify,
@@ -200,6 +201,12 @@ impl Network {
         self.0.healed.notify_waiters();
     }
 
+    /// Ends the random loss of messages, so that a script does not depend on its seed.
+    #[cfg(test)]
+    pub(crate) fn make_reliable(&self) {
+        self.0.is_reliable.store(true, Ordering::SeqCst);
+    }
+
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.0.cuts.lock().contains(&(from, to))
     }
@@ -213,7 +220,8 @@ impl Network {
         let sending = rate.map_or(0, |rate| 1_000_000 * entries / rate);
         runtime::sleep(Duration::from_micros(50 + random::below(longest) + sending)).await;
         let largest = self.0.largest.lock().get(&from).copied();
-        if random::once_in(200) || largest.is_some_and(|largest| entries > largest) {
+        let is_unlucky = random::once_in(200) && !self.0.is_reliable.load(Ordering::SeqCst);
+        if is_unlucky || largest.is_some_and(|largest| entries > largest) {
             return Err(NetLoss);
         }
         while self.is_cut(from, to) {

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
+use conclave_shared::Role;
 use conclave_shared::api::cluster::DiskState;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
@@ -356,7 +357,7 @@ fn reach_members(
     (asking, returning): (Peers, mpsc::Receiver<NodeId>),
     (consensus, addresses): (Consensus, Addresses),
 ) -> Vec<Task> {
-    let leads = move || consensus.freshness().is_some();
+    let leads = move || consensus.facts().role == Role::Leader;
     let callbacks = offer_callbacks(asking, Arc::new(node.clone()), leads, returning);
     let moved = locate::look_for_members(config.clone(), node.clone(), addresses);
     vec![runtime::spawn(callbacks), runtime::spawn(moved)]

@@ -211,10 +211,12 @@ impl Requests {
 
 /// Rebuilding from a snapshot.
 impl Requests {
-    /// Returns an empty table in which outcomes up to log index `forgotten` count as evicted.
+    /// Returns an empty table in which outcomes up to log index `forgotten` count as evicted. It has
+    /// room for the `expected` entries.
     #[must_use]
-    pub fn restore(forgotten: u64) -> Self {
+    pub fn restore(forgotten: u64, expected: u64) -> Self {
         Self {
+            index: HashTable::with_capacity(expected.min(BYTES / ENTRY_BYTES) as usize),
             forgotten,
             ..Self::default()
         }
@@ -454,7 +456,7 @@ mod tests {
             machine.put("b", "2");
         }
         assert_eq!(one.requests.hash(), other.requests.hash());
-        let mut restored = Requests::restore(one.requests.forgotten());
+        let mut restored = Requests::restore(one.requests.forgotten(), 0);
         for entry in one.requests.iter() {
             restored.restore_entry(entry.clone());
         }

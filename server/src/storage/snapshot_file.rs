@@ -430,7 +430,7 @@ impl<R: Read> SnapshotReader<R> {
         while self.read_keys()? {}
         let (mut input, mut buffer) = (self.input, self.buffer);
         let (header, mut state) = (self.header, self.state);
-        let mut requests = Requests::restore(header.forgotten);
+        let mut requests = Requests::restore(header.forgotten, header.requests);
         for _ in 0..header.requests {
             let settled: SettledRequest = take(&mut input, &mut buffer)?;
             requests.restore_entry(settled);

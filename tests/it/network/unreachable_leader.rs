@@ -11,8 +11,7 @@ use conclave_tests::report::measured;
 /// Timeout for writes to succeed through the followers again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(5);
 
-async fn write_through_followers(dials: DialRule) {
-    let cluster = Cluster::builder().links().alone().start().await;
+async fn write_through_followers(cluster: Cluster, dials: DialRule) {
     let leader = cluster.leader().await;
     let followers = cluster.followers().await;
     for &follower in &followers {
@@ -40,10 +39,32 @@ async fn write_through_followers(dials: DialRule) {
 
 #[tokio::test]
 async fn writes_through_followers_go_on_when_the_leader_drops_their_connections() {
-    write_through_followers(DialRule::Dropped).await;
+    let cluster = Cluster::builder().links().alone().start().await;
+    write_through_followers(cluster, DialRule::Dropped).await;
 }
 
 #[tokio::test]
 async fn writes_through_followers_go_on_when_the_leader_refuses_their_connections() {
-    write_through_followers(DialRule::Refused).await;
+    let cluster = Cluster::builder().links().alone().start().await;
+    write_through_followers(cluster, DialRule::Refused).await;
+}
+
+/// On slow disks, a new leader's first heartbeats are answered long before its first commit.
+#[tokio::test]
+async fn a_leader_that_was_elected_on_slow_disks_need_not_be_dialled() {
+    let Some((cluster, disks)) =
+        crate::disk::slow_disks::start(Cluster::builder().links().alone()).await
+    else {
+        return;
+    };
+    disks
+        .iter()
+        .for_each(|disk| disk.slow_down(Duration::from_millis(150)));
+    cluster[0]
+        .post("/api/cluster/transfer", "")
+        .await
+        .expect_status(200);
+    wait_written(&cluster[0], RECOVERED_WITHIN).await;
+    disks.iter().for_each(|disk| disk.go_on());
+    write_through_followers(cluster, DialRule::Refused).await;
 }

@@ -98,22 +98,23 @@ pub async fn offer_callbacks(
             }
         };
         tokio::select! {
-            member = returned.recv() => match member {
-                Some(member) if asked_by.insert(member) => {
-                    let handler = handler.clone();
-                    sessions.push(async move {
-                        while leads() {
-                            answer(peers, member, handler.clone()).await;
-                            tokio::time::sleep(PAUSE).await;
-                        }
-                        member
-                    });
-                }
-                Some(_) => {}
-                None => return,
-            },
-            member = ended => drop(asked_by.remove(&member)),
+                    member = returned.recv() => match member {
+                        Some(member) if asked_by.insert(member) => {
+                            let handler = handler.clone();
+                            sessions.push(async move {
+        // The first reply may arrive before `leads` shows the election.
+        loop {
+        answer(peers, member, handler.clone()).await;
+        tokio::time::sleep(PAUSE).await;
+        if !leads() { break member; }
         }
+                            });
+                        }
+                        Some(_) => {}
+                        None => return,
+                    },
+                    member = ended => drop(asked_by.remove(&member)),
+                }
     }
 }
 
