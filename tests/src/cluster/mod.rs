@@ -6,6 +6,7 @@
 
 mod binary;
 mod builder;
+mod freeze;
 mod here;
 pub mod node;
 pub mod ports;

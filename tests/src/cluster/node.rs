@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -23,7 +23,6 @@ use crate::wait::wait_for;
 pub const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Timeout for a graceful shutdown.
 pub const STOP_WITHIN: Duration = Duration::from_secs(20);
-const PAUSED_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for `/api/status`, which never waits for other nodes.
 const STATUS_WITHIN: Duration = Duration::from_secs(2);
 
@@ -340,17 +339,7 @@ impl TestNode {
     /// The process is down.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
-        // The other threads run on until one of them is scheduled and takes the signal.
-        let threads = format!("/proc/{}/task", self.process_id());
-        let is_stopped = |thread: fs::DirEntry| {
-            fs::read_to_string(thread.path().join("stat")).is_ok_and(|stat| stat.contains(") T "))
-        };
-        let began = Instant::now();
-        while began.elapsed() < PAUSED_WITHIN
-            && fs::read_dir(&threads).is_ok_and(|all| !all.flatten().any(is_stopped))
-        {
-            std::thread::yield_now();
-        }
+        super::freeze::wait_until_stopped(self.process_id());
     }
 
     /// Resumes a paused process.
