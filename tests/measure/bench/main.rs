@@ -77,9 +77,9 @@ fn main() -> Result<()> {
     );
     match (options.streams.stalled, options.streams.watchers) {
         (Some(count), _) => return stalled::measure(&runtime, &options, &target, count),
-        (_, Some(count)) => return watching::measure(&runtime, &options, &target, &[count]),
+        (_, Some(count)) => return watching::measure(&runtime, &options, &target, &[0, count]),
         _ if options.streams.watch => {
-            return watching::measure(&runtime, &options, &target, &[1, 100, 1_000]);
+            return watching::measure(&runtime, &options, &target, &[0, 1, 100, 1_000]);
         }
         _ => {}
     }

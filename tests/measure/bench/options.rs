@@ -84,16 +84,16 @@ pub(crate) struct Options {
 
 /// Which change streams are measured instead of puts and gets.
 #[derive(Debug, Clone, clap::Args)]
-#[group(id = "streams", conflicts_with_all = ["etcd", "secure"])]
+#[group(id = "streams", conflicts_with_all = ["growth", "secure"])]
 pub(crate) struct StreamFlags {
-    /// Measure change streams instead, with 1, 100 and 1,000 watchers on one node.
+    /// Measure change streams instead, with 0, 1, 100 and 1,000 watchers on one node.
     #[arg(long)]
     pub(crate) watch: bool,
-    /// Measure change streams with only this number of watchers.
+    /// Measure change streams without watchers, and with this number.
     #[arg(long, value_parser = at_least::<usize>(1))]
     pub(crate) watchers: Option<usize>,
     /// Measure how this number of watchers that never read affects 20 others at full write load.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "etcd")]
     pub(crate) stalled: Option<usize>,
 }
 

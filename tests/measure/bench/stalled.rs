@@ -12,6 +12,7 @@ use conclave_tests::cluster::usage;
 use conclave_tests::load::stalled::StalledClient;
 use tokio::runtime::Runtime;
 
+use crate::load::Protocol;
 use crate::options::Options;
 use crate::stamped::{TimedWriters, WriteLoad};
 use crate::stamps::WriteTimes;
@@ -85,7 +86,7 @@ pub(crate) fn measure(
     println!("|---:|---:|---:|---:|---:|---:|---:|---:|---:|");
     locally(runtime, async {
         let stamps = Arc::new(WriteTimes::new(MOST));
-        let watchers = Watchers::open(address, HEALTHY, &stamps).await?;
+        let watchers = Watchers::open(Protocol::Http, address, HEALTHY, &stamps).await?;
         let run = StallRun {
             options,
             address,
@@ -151,6 +152,7 @@ impl StallRun<'_> {
         let before = self.stamps.acknowledged();
         let started = Instant::now();
         let writing = WriteLoad {
+            protocol: Protocol::Http,
             addresses: vec![self.address.to_owned()],
             clients: CLIENTS,
             rate: None,

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use tokio::task::LocalSet;
 
+use crate::grpc::Grpc;
 use crate::http::Http;
-use crate::load::{BenchReply, BenchRequest, BenchSession as _};
+use crate::load::{BenchReply, BenchRequest, BenchSession, Protocol};
 use crate::stamps::WriteTimes;
 
 /// The prefix of all written keys.
@@ -18,6 +19,7 @@ pub(crate) const PREFIX: &str = "watched/";
 /// Parameters of a write load.
 #[derive(Debug, Clone)]
 pub(crate) struct WriteLoad {
+    pub(crate) protocol: Protocol,
     /// Client n uses the n-th address, round-robin.
     pub(crate) addresses: Vec<String>,
     pub(crate) clients: usize,
@@ -109,7 +111,12 @@ impl TimedClient {
         let mut failures = Vec::new();
         let mut sent = 0;
         while !self.is_over() {
-            if let Err(error) = self.requests(&mut sent, &mut failures).await {
+            let ended = if self.writing.protocol == Protocol::Grpc {
+                self.requests::<Grpc>(&mut sent, &mut failures).await
+            } else {
+                self.requests::<Http>(&mut sent, &mut failures).await
+            };
+            if let Err(error) = ended {
                 failures.push(error.to_string());
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -121,9 +128,13 @@ impl TimedClient {
         self.stop.load(Ordering::Relaxed) || self.started.elapsed() >= self.writing.duration
     }
 
-    async fn requests(&self, sent: &mut u64, failures: &mut Vec<String>) -> io::Result<()> {
+    async fn requests<S: BenchSession>(
+        &self,
+        sent: &mut u64,
+        failures: &mut Vec<String>,
+    ) -> io::Result<()> {
         let addresses = &self.writing.addresses;
-        let mut session = <Http>::open(&addresses[self.number % addresses.len()]).await?;
+        let mut session = S::open(&addresses[self.number % addresses.len()]).await?;
         let mut value = vec![b'v'; self.writing.value_bytes];
         loop {
             self.wait_for_turn(*sent).await;
@@ -155,7 +166,8 @@ impl TimedClient {
             return;
         };
         let turn = self.number as u64 + sent * self.writing.clients as u64;
-        let due = self.started + Duration::from_micros(turn * 1_000_000 / rate);
+        let due = self.started
+            + Duration::from_micros(turn * 1_000_000 / rate).min(self.writing.duration);
         tokio::time::sleep_until(due.into()).await;
     }
 }

@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use memchr::memmem::Finder;
 
+use crate::histogram::NanoHistogram;
+
 /// Digits of a write's number in its value.
 const DIGITS: usize = 12;
 
@@ -55,6 +57,19 @@ impl WriteTimes {
         self.acknowledged.load(Ordering::Relaxed)
     }
 
+    /// Returns the latencies of the acknowledged writes.
+    pub(crate) fn latencies(&self) -> NanoHistogram {
+        let mut all = NanoHistogram::default();
+        for times in &self.moments {
+            if let [sent, acknowledged @ 1..=u64::MAX] =
+                times.each_ref().map(|at| at.load(Ordering::Relaxed))
+            {
+                all.record(Duration::from_nanos(acknowledged - sent));
+            }
+        }
+        all
+    }
+
     /// Returns the time elapsed at `now` since a write was sent and since it
     /// was acknowledged. The latter is zero for a write not yet acknowledged.
     pub(crate) fn since(&self, number: usize, now: Instant) -> Option<[Duration; 2]> {
@@ -79,10 +94,12 @@ impl WriteTimes {
 pub(crate) fn number_in(data: &[u8]) -> Option<usize> {
     static BEGIN: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(br#""value":""#));
     let at = BEGIN.find(data)? + BEGIN.needle().len();
-    std::str::from_utf8(data.get(at..at + DIGITS)?)
-        .ok()?
-        .parse()
-        .ok()
+    number_of(&data[at..])
+}
+
+/// Returns the write number with which a value begins.
+pub(crate) fn number_of(value: &[u8]) -> Option<usize> {
+    std::str::from_utf8(value.get(..DIGITS)?).ok()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -6,12 +6,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_tests::etcd::messages::{WatchResponse, create_watch};
+use conclave_tests::etcd::{GrpcClient, GrpcStream};
 use conclave_tests::load::feed::{FeedEvent, RawFeed};
 use tokio::task::{JoinHandle, LocalSet, spawn_local};
 
 use crate::histogram::NanoHistogram;
+use crate::load::Protocol;
 use crate::stamped::PREFIX;
-use crate::stamps::{WriteTimes, number_in};
+use crate::stamps::{WriteTimes, number_in, number_of};
 
 /// Timeout for one watcher to connect and receive its `hello` event.
 const OPEN_WITHIN: Duration = Duration::from_secs(60);
@@ -61,6 +64,7 @@ impl Watchers {
     ///
     /// A stream does not start.
     pub(crate) async fn open(
+        protocol: Protocol,
         address: &str,
         watchers: usize,
         stamps: &Arc<WriteTimes>,
@@ -73,14 +77,21 @@ impl Watchers {
         for _ in 0..watchers {
             let count = Rc::new(Cell::new(0));
             let watcher = BenchWatcher {
-                feed: tokio::time::timeout(OPEN_WITHIN, begun(address)).await??,
                 stamps: Arc::clone(stamps),
                 seen: Rc::clone(&all.seen),
                 count: Rc::clone(&count),
                 last: 0,
             };
             all.counts.push(count);
-            all.tasks.push(spawn_local(watcher.run()));
+            all.tasks.push(if protocol == Protocol::Grpc {
+                let mut stream = GrpcClient::connect(address).await.open("Watch/Watch");
+                stream.send(create_watch(PREFIX, 0, 0));
+                assert!(stream.next::<WatchResponse>().await.created);
+                spawn_local(watcher.read_grpc(stream))
+            } else {
+                let feed = tokio::time::timeout(OPEN_WITHIN, begun(address)).await??;
+                spawn_local(watcher.read_sse(feed))
+            });
         }
         Ok(all)
     }
@@ -125,7 +136,6 @@ async fn begun(address: &str) -> io::Result<RawFeed> {
 }
 
 struct BenchWatcher {
-    feed: RawFeed,
     stamps: Arc<WriteTimes>,
     seen: Rc<RefCell<DeliveryStats>>,
     count: Rc<Cell<u64>>,
@@ -133,43 +143,61 @@ struct BenchWatcher {
 }
 
 impl BenchWatcher {
-    async fn run(self) {
-        let Self {
-            mut feed,
-            stamps,
-            seen,
-            count,
-            mut last,
-        } = self;
+    /// Counts the event of a write. Returns `None` if there is no such write.
+    fn count(&mut self, number: Option<usize>, revision: u64, at: Instant) -> Option<()> {
+        let [sent, acknowledged] = self.stamps.since(number?, at)?;
+        let mut seen = self.seen.borrow_mut();
+        if revision <= self.last {
+            seen.wrong(format!("revision {revision} after {}", self.last));
+        }
+        self.last = revision;
+        self.count.set(self.count.get() + 1);
+        seen.deliveries += 1;
+        seen.revision = seen.revision.max(revision);
+        seen.since_sent.record(sent);
+        seen.since_acknowledged.record(acknowledged);
+        Some(())
+    }
+
+    async fn read_sse(mut self, mut feed: RawFeed) {
         let mut each = |event: FeedEvent<'_>| {
-            let mut seen = seen.borrow_mut();
-            if event.name != b"put" {
-                if event.name != b"progress" {
-                    seen.wrong(String::from_utf8_lossy(event.data).into_owned());
-                }
-                return;
-            }
-            let since = number_in(event.data).and_then(|number| stamps.since(number, event.at));
-            let (Some([sent, acknowledged]), Some(id)) = (since, event.id) else {
-                return seen.wrong(String::from_utf8_lossy(event.data).into_owned());
+            let is_expected = match (event.name, event.id) {
+                (b"put", Some(id)) => self.count(number_in(event.data), id, event.at).is_some(),
+                (name, _) => name == b"progress",
             };
-            if id <= last {
-                seen.wrong(format!("revision {id} after {last}"));
+            if !is_expected {
+                let text = String::from_utf8_lossy(event.data).into_owned();
+                self.seen.borrow_mut().wrong(text);
             }
-            last = id;
-            count.set(count.get() + 1);
-            seen.deliveries += 1;
-            seen.revision = seen.revision.max(id);
-            seen.since_sent.record(sent);
-            seen.since_acknowledged.record(acknowledged);
         };
+        let ended = loop {
+            match feed.read(&mut each).await {
+                Ok(true) => {}
+                Ok(false) => break "the stream has ended".to_owned(),
+                Err(error) => break error.to_string(),
+            }
+        };
+        self.seen.borrow_mut().wrong(ended);
+    }
+
+    async fn read_grpc(mut self, mut stream: GrpcStream) {
         loop {
-            let ended = match feed.read(&mut each).await {
-                Ok(true) => continue,
-                Ok(false) => "the stream has ended".to_owned(),
-                Err(error) => error.to_string(),
-            };
-            return seen.borrow_mut().wrong(ended);
+            let response: WatchResponse = stream.next().await;
+            if response.canceled {
+                return self
+                    .seen
+                    .borrow_mut()
+                    .wrong("the watch was cancelled".to_owned());
+            }
+            let at = Instant::now();
+            for pair in response.events.into_iter().filter_map(|event| event.kv) {
+                if self
+                    .count(number_of(&pair.value), pair.mod_revision, at)
+                    .is_none()
+                {
+                    self.seen.borrow_mut().wrong(format!("{pair:?}"));
+                }
+            }
         }
     }
 }

@@ -21,7 +21,8 @@ const CLIENTS: usize = 256;
 /// Maximum number of writes per run.
 const MOST: usize = 4_000_000;
 
-/// Prints a row for each watcher count. All watchers connect to the leader.
+/// Prints a row for each watcher count, and with `--etcd` another for etcd. All
+/// watchers connect to the leader.
 ///
 /// # Errors
 ///
@@ -32,19 +33,22 @@ pub(crate) fn measure(
     target: &Target,
     rows: &[usize],
 ) -> Result<()> {
+    let open_etcd = |binary| runtime.block_on(Target::open_etcd(binary, options.value_bytes));
+    let etcd = options.etcd.as_deref().map(open_etcd).transpose()?;
     println!(
-        "\nEach watcher is a connection to the leader. Latency: from the moment that the writer has \
-         read the acknowledgement (after commit; zero where the change came first), and from the moment \
-         that it sent the write. CPU: cores in use by the serving node, by all nodes and by this program.\n"
+        "\nEach watcher is a connection to the leader. Puts and deliveries are timed from the start of \
+         the write. CPU: cores in use by the serving node, by all nodes and by this program.\n"
     );
     println!(
-        "| watchers | writes/s | deliveries/s | lost | p50 ms | p99 ms | p50 ms since sent \
-         | p99 ms since sent | last one after ms | CPU node, all, bench | errors |"
+        "| watchers | writes/s | deliveries/s | lost | put p50 ms | put p99 ms | delivery p50 ms \
+         | delivery p99 ms | last one after ms | CPU node, all, bench | errors | system |"
     );
-    println!("|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|");
+    println!("|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|---|");
     for &watchers in rows {
-        locally(runtime, row(options, target, watchers))?;
-        std::io::stdout().flush()?;
+        for target in std::iter::once(target).chain(&etcd) {
+            locally(runtime, row(options, target, watchers))?;
+            std::io::stdout().flush()?;
+        }
     }
     Ok(())
 }
@@ -58,7 +62,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
         "more than {MOST} writes: lower --rate or --seconds"
     );
     let stamps = Arc::new(WriteTimes::new(most));
-    let watchers = Watchers::open(address, count, &stamps).await?;
+    let watchers = Watchers::open(target.protocol, address, count, &stamps).await?;
     let node = target.process_at(address);
     let cpu = || {
         [
@@ -70,6 +74,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
     let before = cpu();
     let started = Instant::now();
     let writing = WriteLoad {
+        protocol: target.protocol,
         addresses: vec![address.clone()],
         clients: CLIENTS,
         rate: Some(options.rate),
@@ -87,7 +92,7 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
     let lost = watchers.complete(written, PATIENCE).await;
     let took = started.elapsed();
     let used = cpu();
-    let seen = watchers.take();
+    let (seen, puts) = (watchers.take(), stamps.latencies());
     let cores = before.iter().zip(used).map(|(before, used)| {
         let used = used?.checked_sub((*before)?)?;
         Some(format!("{:.2}", used.as_secs_f64() / took.as_secs_f64()))
@@ -97,20 +102,21 @@ async fn row(options: &Options, target: &Target, count: usize) -> Result<()> {
         .collect();
     let per_second = |count: u64, time: Duration| count * 1_000 / (time.as_millis() as u64).max(1);
     println!(
-        "| {count} | {} | {} | {lost} | {} | {} | {} | {} | {} | {} | {} |",
+        "| {count} | {} | {} | {lost} | {} | {} | {} | {} | {} | {} | {} | {} |",
         per_second(written, wrote),
         per_second(seen.deliveries, took),
-        milliseconds(seen.since_acknowledged.percentile(50)),
-        milliseconds(seen.since_acknowledged.percentile(99)),
+        milliseconds(puts.percentile(50)),
+        milliseconds(puts.percentile(99)),
         milliseconds(seen.since_sent.percentile(50)),
         milliseconds(seen.since_sent.percentile(99)),
         milliseconds(took.saturating_sub(wrote)),
         cores.join(", "),
         seen.wrong + failures.len() as u64,
+        target.name,
     );
     if let Some(line) = seen.example.or_else(|| failures.first().cloned()) {
         let line: String = line.chars().filter(|c| !c.is_control()).take(300).collect();
-        println!("|   such as: {line} | | | | | | | | | | |");
+        println!("|   such as: {line} | | | | | | | | | | | |");
     }
     Ok(())
 }

@@ -143,11 +143,15 @@ fn sections(workspace: &Workspace, flags: &BenchFlags) -> Result<Vec<BenchSectio
         sections.push(native(&[PUT, STALE, DEFAULT, CONSISTENT]).with("--consul", consul));
     }
     let million = ["--seconds", SIZE_SECONDS, "--keys", "1000000", "--restart"];
-    let watch = ["--seconds", &seconds, "--watch", "--value", "64"];
+    let watch = |heading, more: &[&str]| {
+        let flags = [&["--seconds", &seconds, "--watch", "--value", "64"], more].concat();
+        BenchSection::new(heading, &flags, &[]).with("--etcd", &etcd)
+    };
     sections.extend([
         BenchSection::new("100,000 keys", &["--seconds", SIZE_SECONDS], &[PUT]),
         BenchSection::new("1,000,000 keys", &million, &[PUT]),
-        BenchSection::new("Change streams", &watch, &[]),
+        watch("Change streams", &[]),
+        watch("Watches of the etcd API", &["--etcd-api"]),
     ]);
     Ok(sections)
 }
