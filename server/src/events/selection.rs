@@ -83,10 +83,14 @@ impl Selection {
 pub(super) struct Selections(VecDeque<Arc<Selection>>);
 
 impl Selections {
-    /// Returns the cached result of a search that has not begun.
+    /// Returns the cached result of a search that has not begun. A full batch also serves a search
+    /// that reaches further.
     pub(super) fn find(&self, search: &ChangeSearch) -> Option<Arc<Selection>> {
-        let wanted = (search.after, search.upto, &search.filter);
-        let is_it = |it: &&Arc<Selection>| (it.after, it.search.upto, &it.search.filter) == wanted;
+        let is_it = |it: &&Arc<Selection>| {
+            it.after == search.after
+                && (it.search.upto == search.upto || (it.search.upto < search.upto && !it.is_all()))
+                && it.search.filter == search.filter
+        };
         self.0.iter().rev().find(is_it).cloned()
     }
 

@@ -184,12 +184,16 @@ impl WatchIndex {
     }
 
     fn unsubscribe(&mut self, subscriber: u64) {
-        for id in self
-            .subscribers
-            .remove(&subscriber)
-            .into_iter()
-            .flat_map(|it| it.topics)
-        {
+        let Some(removed) = self.subscribers.remove(&subscriber) else {
+            return;
+        };
+        // A lock that is handed over opens a new watch each time. Those must not add up.
+        for (age, woken) in (0..).zip(&mut self.activity.woken) {
+            if removed.period + age == self.activity.period {
+                *woken = woken.saturating_sub(1);
+            }
+        }
+        for id in removed.topics {
             let Some(topic) = self.topics.get_mut(&id) else {
                 continue;
             };
@@ -254,7 +258,7 @@ impl Events {
         self.0.watches.lock().position
     }
 
-    /// Returns the number of watches that changes have woken recently.
+    /// Returns the number of open watches that changes have woken recently.
     #[must_use]
     pub fn active_watches(&self) -> usize {
         let [now, before] = self.0.watches.lock().activity.woken;

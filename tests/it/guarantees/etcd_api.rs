@@ -9,6 +9,7 @@ use conclave_tests::campaign::{Campaign, System as _};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
+use conclave_tests::load::crowd;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{CAMPAIGN_SECONDS, number, seed};
 use conclave_tests::wait::wait_for;
@@ -31,6 +32,7 @@ async fn the_checkers_of_etcd_find_no_violation_under_kills_pauses_and_cuts() {
         .links()
         .args(&["-history-revisions", "10000000"]);
     let mut served = ServedCluster::start(builder).await;
+    let _crowd = crowd::start(&served.cluster.addresses()[..1]);
     let summary = judge_with_watchers(&mut served, campaign, seconds, seed).await;
     measured(&format!("Conclave through the etcd API: {summary}"));
 }

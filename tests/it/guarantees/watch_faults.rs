@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use conclave_tests::campaign::{NODE_FAULTS, Nemesis, schedule};
 use conclave_tests::http::assert_problem;
+use conclave_tests::load::crowd;
 use conclave_tests::load::watched_writes::{WatchedWrites, keys_below, wait_expired};
 use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
@@ -61,6 +62,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
     let mut cluster = Cluster::builder().links().start().await;
     let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let start = cluster[0].status_number("revision").await;
+    let _crowd = crowd::start(&addresses[..1]);
     let writers = WatchedWrites::start(&addresses, WRITERS, PACE, seed);
     let watchers = plans(start, seed).into_iter();
     let watchers: Vec<_> = watchers
@@ -68,8 +70,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         .collect();
 
     let wanted = rounds(500, 50_000) as u64;
-    let mut nemesis = Nemesis::default();
-    let round = NODE_FAULTS.len();
+    let (mut nemesis, round) = (Nemesis::default(), NODE_FAULTS.len());
     let resumed = || watchers.iter().map(Watcher::resumes).sum::<u64>();
     for event in schedule(seed, &NODE_FAULTS) {
         nemesis.perform(event, &mut cluster).await;

@@ -2,6 +2,7 @@
 //!
 //! The workload for the linearizability checker is in [`campaign`](crate::campaign).
 
+pub mod crowd;
 pub mod feed;
 pub mod fleet;
 pub mod fleet_resume;

@@ -3,7 +3,7 @@
 //! A stream sends one batch per turn of its thread, and every writer can write in the same turn.
 //! With small batches only, it would fall behind many writers, however fast its client reads. But
 //! the batch of a stalled client stays in memory, and a large batch delays other connections. So the
-//! watches that are behind divide one large batch among them.
+//! watches that are behind divide one large batch among them, down to the usual size.
 
 use std::sync::Arc;
 
@@ -12,10 +12,13 @@ use crate::events::{ChangeSearch, Filter};
 /// Limits of the smallest batch.
 const SMALL_REVISIONS: usize = 64;
 pub(super) const SMALL_BYTES: usize = 16 << 10;
-/// Size of the large batch, as a number of small ones.
+/// Sizes of the usual and the large batch, as numbers of small ones. Streams can share a usual batch.
+const USUAL_FACTOR: usize = 4;
 const LARGE_FACTOR: usize = 64;
 /// A watch that is behind multiplies its batch by this, until it has its part of the large one.
 const GROWTH_FACTOR: usize = 4;
+/// Small batches after a larger one has found no memory. Each such attempt wastes a read.
+const SHRUNK_BATCHES: u8 = 8;
 
 /// Counts the watches of a node that are behind. Each holds one reference.
 #[derive(Debug, Default)]
@@ -27,6 +30,7 @@ pub(super) struct BatchSize {
     behind: Option<Arc<()>>,
     /// The last batch's limit as a number of small batches. 0 makes the next batch small.
     factor: usize,
+    small_batches_left: u8,
 }
 
 impl BatchSize {
@@ -46,16 +50,21 @@ impl BatchSize {
         )
     }
 
-    /// Makes the next batch small. Returns false if the last one was small already.
+    /// Makes the next batches small. Returns false if the last one was small already.
     pub(super) fn shrink(&mut self) -> bool {
+        self.small_batches_left = SHRUNK_BATCHES;
         std::mem::take(&mut self.factor) > 1
     }
 
     fn next_factor(&mut self) -> usize {
+        if self.small_batches_left > 0 {
+            self.small_batches_left -= 1;
+            self.factor = 0;
+        }
         // One reference is the node's.
         let watches = self.behind.as_ref().map(|it| Arc::strong_count(it) - 1);
-        let part = watches.map_or(1, |watches| LARGE_FACTOR / watches.clamp(1, LARGE_FACTOR));
-        self.factor = (self.factor * GROWTH_FACTOR).clamp(1, part);
+        let part = watches.map_or(1, |watches| LARGE_FACTOR / watches.max(1));
+        self.factor = (self.factor * GROWTH_FACTOR).clamp(1, part.max(USUAL_FACTOR));
         self.factor
     }
 }
@@ -73,16 +82,16 @@ mod tests {
         let all = WatchesBehind::default();
         let mut watches: Vec<_> = (0..100).map(|_| BatchSize::default()).collect();
         for watch in &mut watches {
-            assert_eq!(factors(watch), [1, 1]);
+            assert_eq!(factors(watch), [1, 4, 4]);
             watch.set_behind(true, &all);
         }
-        assert_eq!(factors(&mut watches[0]), [1, 1]);
+        assert_eq!(factors(&mut watches[0]), [4, 4]);
         watches.truncate(2);
         watches[0].set_behind(true, &all);
-        assert_eq!(factors(&mut watches[0]), [4, 16, 32, 32]);
+        assert_eq!(factors(&mut watches[0]), [16, 32, 32]);
         watches[0].set_behind(false, &all);
-        assert_eq!(factors(&mut watches[0]), [1]);
-        assert_eq!(factors(&mut watches[1]), [4, 16, 64, 64]);
+        assert_eq!(factors(&mut watches[0]), [4]);
+        assert_eq!(factors(&mut watches[1]), [16, 64, 64]);
     }
 
     #[test]
@@ -93,6 +102,6 @@ mod tests {
         assert!(watch.shrink());
         assert_eq!(factors(&mut watch), [1]);
         assert!(!watch.shrink());
-        assert_eq!(factors(&mut watch), [1, 4]);
+        assert_eq!(factors(&mut watch), [1, 1, 1, 1, 1, 1, 1, 1, 4]);
     }
 }

@@ -11,6 +11,7 @@ mod batch_size;
 pub mod heartbeat;
 mod leader_contact;
 mod resume;
+mod round_pace;
 mod slots;
 pub mod spans;
 mod state_parts;
@@ -29,7 +30,7 @@ use crate::clock;
 use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
-use crate::runtime;
+use crate::runtime::{self, BackgroundTurn};
 use crate::state::StateView;
 use batch_size::{BatchSize, WatchesBehind};
 use heartbeat::ClusterSample;
@@ -303,6 +304,7 @@ impl Watch {
     }
 
     async fn follow(&mut self) -> Result<WatchEvent, ServiceError> {
+        let mut was_idle = false;
         loop {
             self.woken.take();
             let unread_upto = self.subscription.unread_upto();
@@ -315,7 +317,8 @@ impl Watch {
                 continue;
             }
             self.gathers_until = None;
-            let Some(upto) = unread_upto else {
+            let Some(mut upto) = unread_upto else {
+                was_idle = true;
                 if self.is_foreign.is_none() {
                     self.is_foreign = self.node.is_ahead_of_all(Some(self.sent_upto)).await;
                 }
@@ -327,7 +330,13 @@ impl Watch {
                 continue;
             };
             let slots = self.node.slots();
-            let before = slots.map(|slots| slots.began(clock::now()));
+            if slots.is_some() {
+                BackgroundTurn::request().await;
+                upto = self.subscription.unread_upto().unwrap_or(upto);
+            }
+            let before = slots
+                .filter(|_| !was_idle)
+                .map(|slots| slots.began(clock::now()));
             let search = self
                 .batch_size
                 .search(&self.request.filter, (self.sent_upto, upto));
@@ -421,13 +430,9 @@ impl Watch {
             }
         };
         let changes = async {
-            if gathers_until.is_none() {
-                self.woken.any().await;
-            }
-            let now = clock::now();
-            let end = gathers_until.or_else(|| self.node.slots().map(|slots| slots.end(now)));
-            if let Some(rest) = end.and_then(|end| end.checked_duration_since(now)) {
-                runtime::sleep(rest).await;
+            match gathers_until {
+                Some(end) => runtime::sleep(end.saturating_duration_since(clock::now())).await,
+                None => self.woken.any().await,
             }
         };
         let something = async {

@@ -4,15 +4,16 @@ use std::time::{Duration, Instant};
 
 use crate::node::Node;
 
-/// Batching delay added per active watcher, and its maximum. Without batching, every change would cost one
-/// system call per watcher.
-const GATHER_EACH: Duration = Duration::from_micros(20);
-const GATHER_MOST: Duration = Duration::from_millis(20);
+/// Slot length per active stream, per further active watch in such a stream, and in all. Without
+/// batching, every change would cost one system call per stream.
+const GATHER_EACH: Duration = Duration::from_micros(100);
+const GATHER_EACH_FURTHER: Duration = Duration::from_micros(20);
+const GATHER_MOST: Duration = Duration::from_millis(100);
 /// Delays below the timer resolution are skipped.
 const GATHER_LEAST: Duration = Duration::from_millis(1);
 
-/// Divides time into slots of equal length. The changes made in one slot are sent during the next,
-/// so that all watchers get the same batch.
+/// Divides time into slots of equal length. A busy stream sends the changes of one slot during the
+/// next, so that such streams get the same batch. A quiet stream does not wait for a slot's end.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slots {
     pub(in crate::node) origin: Instant,
@@ -25,8 +26,8 @@ impl Node {
     /// batch.
     pub(super) fn slots(&self) -> Option<Slots> {
         let active = self.0.consensus.published().events().active_watches();
-        let watchers = self.0.options.metrics.watchers().min(active as u64);
-        let length = GATHER_EACH * u32::try_from(watchers).unwrap_or(u32::MAX);
+        let streams = self.0.options.metrics.watchers().min(active as u64) as u32;
+        let length = GATHER_EACH * streams + GATHER_EACH_FURTHER * (active as u32 - streams);
         let length = length.min(GATHER_MOST);
         (length >= GATHER_LEAST).then_some(Slots {
             origin: self.0.started,

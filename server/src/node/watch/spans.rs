@@ -14,6 +14,8 @@ use std::time::Instant;
 use super::PROGRESS;
 use super::archive_reads::{ArchiveRead, ArchiveReads};
 use super::batch_size::BatchSize;
+use super::round_pace::RoundPace;
+use super::slots::Slots;
 use crate::events::{
     ChangeKind, ChangeSearch, Events, Filter, MissingChanges, Subscription, WokenWatches,
 };
@@ -27,8 +29,6 @@ use crate::{clock, runtime};
 const WATCHES: usize = 65_536;
 /// Unanswered progress requests of one stream. Further ones share an answer.
 const PROGRESS_REQUESTS: usize = 64;
-/// Watches that are read without a result before the stream lets other tasks run.
-const READS_PER_CALL: usize = 32;
 
 /// What one watch selects.
 #[derive(Debug, Clone)]
@@ -102,6 +102,9 @@ pub struct SpanStream {
     /// When idle watches get their progress messages; `None` until a watch wants them.
     idle_check: Option<Instant>,
     round_began: Instant,
+    pace: RoundPace,
+    /// A request waits for this stream, so it is not background work.
+    pub is_urgent: bool,
     _counted: WatcherGauge,
 }
 
@@ -132,6 +135,8 @@ impl Node {
             progress_requests: VecDeque::new(),
             idle_check: None,
             round_began: clock::now(),
+            pace: RoundPace::default(),
+            is_urgent: false,
         })
     }
 }
@@ -198,6 +203,7 @@ impl SpanStream {
             archive_read: None,
         };
         self.watches.insert(id, watch);
+        self.pace.note_new_watch();
         self.woken.add(id);
         Ok(Ok((id, revision)))
     }
@@ -295,20 +301,20 @@ impl SpanStream {
         {
             return Some(SpanEvent::Progress { id: None, revision });
         }
-        let (mut reads, mut may_begin) = (0, true);
+        let mut may_begin = true;
         loop {
             if self.round.is_empty() && self.due.is_empty() {
                 self.add_progress();
             }
-            if !self.due.is_empty() || reads == READS_PER_CALL {
+            if !self.due.is_empty() || (!self.round.is_empty() && !self.pace.try_read()) {
                 return self.due.pop_front();
             }
             if let Some(id) = self.round.pop_first() {
-                reads += 1;
                 if let Some(event) = self.read(id) {
+                    self.pace.note_changes();
                     return Some(event);
                 }
-            } else if std::mem::take(&mut may_begin) {
+            } else if std::mem::take(&mut may_begin) && self.pace.try_begin(self.slots()) {
                 self.begin_round();
             } else {
                 return None;
@@ -317,28 +323,28 @@ impl SpanStream {
     }
 
     /// Waits until [`Self::next_event`] may have a message. Cancel safe.
-    pub async fn changed(&self) {
+    pub async fn changed(&mut self) {
         let wants_progress = !self.progress_requests.is_empty();
         let lags = self.progress_requests.front() > Some(&self.revision)
             && self.events.matched_upto() > self.target;
         if lags || !self.round.is_empty() || !self.unfinished.is_empty() {
-            return runtime::yield_now().await;
+            return self.pace.wait(self.slots(), true).await;
         }
         let until = |end: Instant| runtime::sleep(end.saturating_duration_since(clock::now()));
         tokio::select! {
             biased;
             () = self.woken.any() => {}
             () = self.events.changed(self.target), if wants_progress && self.catching_up.is_empty() => {}
-            () = until(self.idle_check.unwrap_or(self.round_began)), if self.idle_check.is_some() => return,
+            () = until(self.idle_check.unwrap_or(self.round_began)), if self.idle_check.is_some() => {}
         }
-        match self
-            .node
-            .slots()
-            .filter(|_| !wants_progress && self.catching_up.is_empty())
-        {
-            Some(slots) => until(slots.end(clock::now())).await,
-            None => runtime::yield_now().await,
-        }
+        let is_behind = !self.catching_up.is_empty();
+        self.pace.wait(self.slots(), is_behind).await;
+    }
+
+    /// Returns `None` if the stream reads at once. Kubernetes holds reads until it gets progress.
+    fn slots(&self) -> Option<Slots> {
+        let is_awaited = !self.progress_requests.is_empty() && self.catching_up.is_empty();
+        self.node.slots().filter(|_| !self.is_urgent && !is_awaited)
     }
 
     fn begin_round(&mut self) {
