@@ -1,6 +1,6 @@
 //! Metric labels of a request.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use http::{Request, Response};
 
@@ -26,15 +26,15 @@ impl RequestTimer {
         }
     }
 
-    /// Records the request's duration, labelled with the response's status and read level.
-    pub(crate) fn end<B>(self, metrics: &Metrics, response: &Response<B>) {
+    /// Records the request's duration less `waited`, labelled with the response's status and read level.
+    pub(crate) fn end<B>(self, metrics: &Metrics, response: &Response<B>, waited: Duration) {
         let labels = RequestLabels {
             route: self.route,
             method: self.method,
             level: Level::from(headers::level_of(response.headers())),
             status: Status::of(response.status().as_u16()),
         };
-        metrics.request(labels, clock::since(self.at));
+        metrics.request(labels, clock::since(self.at + waited));
     }
 }
 

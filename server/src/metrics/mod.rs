@@ -12,6 +12,7 @@ mod exposition;
 mod histogram;
 pub mod old_text;
 mod process;
+mod requested_wait;
 mod requests;
 mod series;
 
@@ -29,6 +30,7 @@ use requests::RequestCounters;
 use series::{CounterSample, Cumulative, SampleRing, Window};
 
 pub use exposition::CONTENT_TYPE;
+pub use requested_wait::RequestedWait;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
 
 /// The error codes with which a secured node denies access.

@@ -23,7 +23,7 @@ use crate::clock;
 use crate::http::access::SecuredClient;
 use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
-use crate::metrics::Route;
+use crate::metrics::{RequestedWait, Route};
 use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{ClientStream, ConnectionFlags, DefaultLabel, Edge, is_due};
 
@@ -228,8 +228,8 @@ async fn answer(
     begun: RequestTimer,
 ) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
 {
-    let response = service.call(request).await?;
-    begun.end(service.get_ref().metrics(), &response);
+    let (Ok(response), waited) = RequestedWait::summed(service.call(request)).await;
+    begun.end(service.get_ref().metrics(), &response, waited);
     Ok(response)
 }
 

@@ -19,6 +19,7 @@ use tokio::sync::{Notify, watch};
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
 use crate::clock;
 use crate::events::EventBatch;
+use crate::metrics::RequestedWait;
 use crate::runtime;
 use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
 
@@ -164,6 +165,7 @@ impl Node {
             let mut keeping = is_fresh
                 .then(|| self.keep(lock.clone(), session, ttl, confirmed, ClaimState::Waiting));
             if let Some(keeping) = &mut keeping {
+                let _wait = RequestedWait::begin();
                 // The local view may be stale. The renewal below returns the real state and
                 // restarts the TTL.
                 let (Ok(_) | Err(runtime::Elapsed)) =

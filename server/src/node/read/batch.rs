@@ -33,10 +33,10 @@ impl Node {
         bytes: usize,
         turn: impl Future<Output = Result<(), ServiceError>> + Send,
     ) -> Result<Answer<Result<BatchOutcome, Rejection>>, ServiceError> {
-        let options = ReadOptions {
-            min_revision: self.answered_index().filter(|_| level == ReadLevel::Stale),
-            ..ReadOptions::level(level)
-        };
+        let options = ReadOptions::level(level);
+        if let Some(index) = self.answered_index().filter(|_| level == ReadLevel::Stale) {
+            self.wait_applied(index, options.wait).await?;
+        }
         let quick = Allowance {
             visits: QUICK_VISITS,
             bytes,

@@ -28,6 +28,7 @@ use super::{
     ServiceError,
 };
 use crate::clock;
+use crate::metrics::RequestedWait;
 use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::Timeouts;
 use crate::runtime::{self, Elapsed};
@@ -232,8 +233,7 @@ impl Node {
         let (ReadLevel::Stale, Some(bound)) = (options.level, options.max_stale) else {
             return Ok(options.level);
         };
-        self.wait_applied(options.min_revision.unwrap_or(0), options.wait)
-            .await?;
+        self.wait_min_revision(options).await?;
         Ok(match self.is_fresh_within(bound) {
             true => ReadLevel::Stale,
             false => ReadLevel::Default,
@@ -282,9 +282,7 @@ impl Node {
                 }
             }
         }
-        if let Some(requested) = options.min_revision {
-            self.wait_applied(requested, options.wait).await?;
-        }
+        self.wait_min_revision(options).await?;
         let mut answer = self.answer(level, self.read_with_age(read));
         if level != ReadLevel::Stale {
             answer.meta.timing.read_index = Some(clock::since(began));
@@ -301,9 +299,7 @@ impl Node {
         read: impl Fn(&StateView) -> T + Send + Sync,
     ) -> Result<Answer<T>, ServiceError> {
         let announced = self.0.consensus.announced_commit();
-        if let Some(requested) = options.min_revision {
-            self.wait_applied(requested, options.wait).await?;
-        }
+        self.wait_min_revision(options).await?;
         // Read first, then check the lease: if the lease is still valid, no other leader had
         // committed anything when the state was read.
         let dated = self.read_with_age(&read);
@@ -391,7 +387,16 @@ impl Node {
             + options
                 .min_revision
                 .map_or(Duration::ZERO, |_| options.wait);
-        match self.0.peers.call(leader.id, request, limit).await {
+        // The leader does not say how long it has waited for the revision, so an answered call counts.
+        let is_ahead = |it: u64| it > self.0.consensus.published().position().applied_index;
+        let wait = min_revision
+            .is_some_and(is_ahead)
+            .then(RequestedWait::begin);
+        let reply = self.0.peers.call(leader.id, request, limit).await;
+        if let Some(wait) = wait.filter(|_| reply.is_err()) {
+            wait.discard();
+        }
+        match reply {
             Ok(Ok(PeerReply::Got(mut answer))) => {
                 answer.meta.forwarded = true;
                 answer.meta.timing.forward = Some(clock::since(began));
@@ -403,6 +408,14 @@ impl Node {
             Ok(Err(error)) => Err(error),
             Err(error) => Err(self.no_leader(&format!("`{}`: {error}", leader.name))),
         }
+    }
+
+    async fn wait_min_revision(&self, options: &ReadOptions) -> Result<(), ServiceError> {
+        let Some(requested) = options.min_revision else {
+            return Ok(());
+        };
+        let _wait = RequestedWait::begin();
+        self.wait_applied(requested, options.wait).await
     }
 
     /// Waits until this node has applied `requested`.
