@@ -13,9 +13,10 @@ use serde::de::DeserializeOwned;
 use tonic::{Code, Status};
 
 use super::connection::EtcdConnection;
-use super::error;
+use super::deadline::CallDeadline;
 use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
+use super::{error, grpc};
 use crate::gateway::{Need, ReadNeed};
 use crate::metrics::SlowClient;
 use crate::node::{Answer, NodeStamp, WriteRequest};
@@ -68,9 +69,17 @@ pub(super) struct EtcdCall {
     pub(super) encoding: MessageEncoding,
     /// The client wants a stream to end when this node has no leader.
     pub(super) needs_leader: bool,
+    pub(super) deadline: CallDeadline,
 }
 
 impl MessageEncoding {
+    pub(super) fn malformed(self, why: impl std::fmt::Display) -> Status {
+        match self {
+            Self::Protobuf => error::malformed(Code::Internal, why),
+            Self::Json | Self::JsonLines => error::malformed(Code::InvalidArgument, why),
+        }
+    }
+
     pub(super) fn decode<T: Message + DeserializeOwned + Default>(
         self,
         bytes: &[u8],
@@ -82,12 +91,7 @@ impl MessageEncoding {
                 json_form::read(bytes).map_err(|error| error.to_string())
             }
         };
-        let invalid = |why| {
-            error::own(
-                Code::InvalidArgument,
-                format_args!("the request is invalid: {why:.300}"),
-            )
-        };
+        let invalid = |why| self.malformed(format_args!("is invalid: {why:.300}"));
         match decoded.map_err(invalid)? {
             request
                 if self != Self::Protobuf && request.encoded_len() > limits::ETCD_REQUEST_BYTES =>
@@ -100,7 +104,7 @@ impl MessageEncoding {
 
     fn encode<T: Message + Serialize>(self, message: &T) -> Result<Bytes, Status> {
         let (start, end) = match self {
-            Self::Protobuf => return Ok(message.encode_to_vec().into()),
+            Self::Protobuf => return grpc::with_prefix(message),
             Self::Json => ("", ""),
             Self::JsonLines => ("{\"result\":", "}\n"),
         };

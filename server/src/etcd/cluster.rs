@@ -58,7 +58,8 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
     call.reply(&StatusResponse {
         header: present(call)?,
         version: VERSION.to_owned(),
-        db_size: status.bytes,
+        // etcdctl 3.6 divides by the size.
+        db_size: status.bytes.max(1),
         leader: leader.unwrap_or(0),
         raft_index: status.commit_index,
         raft_term: status.term,
@@ -68,7 +69,7 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
                 .is_none()
                 .then(|| error::no_leader().message().to_owned()),
         ),
-        db_size_in_use: status.bytes,
+        db_size_in_use: status.bytes.max(1),
         is_learner: status.role == Role::Learner,
     })
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_TYPE;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -27,11 +27,12 @@ use tracing::field::Empty;
 
 use super::access::{EtcdClient, certificate_end, refusal_code};
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream};
+use super::deadline::CallDeadline;
 use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::clock;
-use crate::metrics::{self, Level, Method, RequestLabels, Route, SlowClient};
+use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
 use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, DefaultLabel, Edge, Threads, accept_clients};
 
@@ -151,14 +152,21 @@ async fn handshake(
     let address = socket.peer_addr()?;
     let (from, is_tls) = (address.ip(), starts_with_tls(&socket).await?);
     let plain = ClientStream::new(socket, edge, Some(address));
+    let socket_options = plain.socket_options();
+    // A starting node holds HTTP/2 connections, so probes need HTTP/1.1. Later HTTP/2 comes first,
+    // because some gRPC clients offer both.
+    let prefers_http1 = !edge.has_started();
     let stream = match options.security.as_ref().filter(|_| is_tls) {
-        Some(security) => Box::pin(security.accept_etcd_client(plain, from)).await?,
+        Some(security) => Box::pin(security.accept_etcd_client(plain, from, prefers_http1)).await?,
         None => MaybeTls::Left(plain),
     };
     let security = options.security.clone();
     let client = security.map(|it| EtcdClient::new(it, from, &stream));
     let mut stream = BufReader::with_capacity(PREFACE.len(), stream);
     let is_http2 = PREFACE.starts_with(stream.fill_buf().await?);
+    if is_http2 {
+        socket_options.detect_dead_client(PING_TIMEOUT);
+    }
     let shared = EtcdConnection {
         edge: edge.clone(),
         client,
@@ -191,32 +199,15 @@ async fn answer_and_record(
     connection: Arc<EtcdConnection>,
     request: Request<RequestStream>,
 ) -> Response<Body> {
-    let mut edge = connection.edge.clone();
     let (began, headers, path) = (clock::now(), request.headers(), request.uri().path());
-    let is_grpc = headers
-        .get(CONTENT_TYPE)
-        .is_some_and(|it| it.as_bytes().starts_with(b"application/grpc"))
-        && request.version() == http::Version::HTTP_2;
+    let is_grpc = grpc::subtype(headers).is_some() && request.version() == http::Version::HTTP_2;
     let row = match is_grpc {
         true => MethodRow::of_grpc(path),
         false => MethodRow::of_json(path),
     };
-    let (mut audit, mut identified, mut is_open) = (None, Ok(()), true);
-    if let Some(client) = &connection.client {
-        let (caller, token) = client.identify(headers);
-        is_open = caller.is_open;
-        edge = edge.with_caller(caller);
-        audit = Some(AuditEntry::new(edge.clone(), &request));
-        if row.is_some_and(MethodRow::needs_token) {
-            identified = token;
-        }
-        if is_open && row.map_or(path == "/metrics", MethodRow::needs_token) {
-            client.report_open(&edge, headers);
-        }
-    }
-    if is_open && row.is_some_and(|row| row.class != Method::Read) {
-        edge.set_default_label(connection.label.of(headers));
-    }
+    let (edge, audit, identified) = identify(&connection, row, &request);
+    let grpc_type = is_grpc.then(|| grpc::response_type(headers));
+    let deadline = CallDeadline::of(headers, began);
     let has_flag = |name| headers.get(name).is_some_and(|value| value == "true");
     let call = EtcdCall {
         needs_leader: has_flag("hasleader") || has_flag("grpc-metadata-hasleader"),
@@ -228,22 +219,42 @@ async fn answer_and_record(
         edge: edge.clone(),
         connection,
         request_share: None,
+        deadline: deadline.unwrap_or_default(),
     };
+    let refusal = if deadline.is_none() {
+        let why = "has a `grpc-timeout` that is not a number and a unit, such as 5S";
+        Some((StatusCode::BAD_REQUEST, call.encoding.malformed(why)))
+    } else {
+        is_grpc.then(|| grpc::refusal(&request)).flatten()
+    };
+    let (refusal_status, refusal) = refusal.unzip();
     let handled = async {
-        identified?;
-        dispatch(call, row, request).await
+        refusal.map_or(identified, Err)?;
+        let deadline = call.deadline;
+        deadline
+            .limit(std::pin::pin!(dispatch(call, row, request)))
+            .await
     };
-    let handled = AssertUnwindSafe(handled).catch_unwind().await;
+    let (handled, waited) = RequestedWait::summed(AssertUnwindSafe(handled).catch_unwind()).await;
     let handled = handled.unwrap_or_else(|_panic| Err(error::internal("panic in a request")));
     let code = handled.as_ref().map_or_else(Status::code, |_| Code::Ok);
-    let status = error::http_status(code).as_u16();
+    let status = handled
+        .as_ref()
+        .err()
+        .map_or(200, |it| error::counted_status(it).as_u16());
     if let Some(audit) = audit {
         audit.finish(status, handled.as_ref().err().and_then(refusal_code));
     }
-    let (response, level) = handled.unwrap_or_else(|status| match is_grpc {
-        true => (status.into_http(), None),
+    let (mut response, level) = handled.unwrap_or_else(|status| match is_grpc {
+        true => (
+            grpc::failure(refusal_status.unwrap_or_default(), status),
+            None,
+        ),
         false => (json::failure(&status), None),
     });
+    if let Some(grpc_type) = grpc_type {
+        response.headers_mut().insert(CONTENT_TYPE, grpc_type);
+    }
     let class = row.map_or(Method::Other, |row| row.class);
     let labels = RequestLabels {
         route: Route::Etcd,
@@ -252,8 +263,34 @@ async fn answer_and_record(
         status: metrics::Status::of(status),
     };
     tracing::debug!("answered a call of the etcd API with {code:?}");
-    edge.metrics().request(labels, clock::since(began));
+    edge.metrics().request(labels, clock::since(began + waited));
     response
+}
+
+/// Returns the edge with the caller, the audit entry, and whether the caller's token is accepted.
+fn identify(
+    connection: &EtcdConnection,
+    row: Option<&MethodRow>,
+    request: &Request<RequestStream>,
+) -> (Edge, Option<AuditEntry>, Result<(), Status>) {
+    let (mut edge, headers) = (connection.edge.clone(), request.headers());
+    let (mut audit, mut identified, mut is_open) = (None, Ok(()), true);
+    if let Some(client) = &connection.client {
+        let (caller, token) = client.identify(headers);
+        is_open = caller.is_open;
+        edge = edge.with_caller(caller);
+        audit = Some(AuditEntry::new(edge.clone(), request));
+        if row.is_some_and(MethodRow::needs_token) {
+            identified = token;
+        }
+        if is_open && row.map_or(request.uri().path() == "/metrics", MethodRow::needs_token) {
+            client.report_open(&edge, headers);
+        }
+    }
+    if is_open && row.is_some_and(|row| row.class != Method::Read) {
+        edge.set_default_label(connection.label.of(headers));
+    }
+    (edge, audit, identified)
 }
 
 /// Holds a call while the node starts, and refuses one that needs a leader if there is none.

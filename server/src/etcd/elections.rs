@@ -14,7 +14,7 @@ use super::messages::locks::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ReturnedLeaderKey,
 };
-use super::queue::{self, QueueWatch};
+use super::queue::{self, QueueRequest, QueueWatch};
 use super::steps;
 use crate::node::watch::spans::SpanEvent;
 use crate::serving::{BudgetShare, SMALL_BYTES};
@@ -27,7 +27,12 @@ pub(super) async fn campaign(
     call: &EtcdCall,
     request: CampaignRequest,
 ) -> Result<EncodedReply, Status> {
-    let (name, stamp) = (request.name.clone(), call.stamp()?);
+    let (CampaignRequest { name, lease, value }, stamp) = (request, call.stamp()?);
+    let request = QueueRequest {
+        name: name.clone(),
+        lease,
+        value: Some(value),
+    };
     let (entry, revision) = queue::wait_for_turn(call, request).await?;
     call.reply(&CampaignResponse {
         header: header(call.stamp().unwrap_or(stamp), revision),

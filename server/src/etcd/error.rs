@@ -7,6 +7,8 @@ use crate::gateway::GatewayError;
 use crate::node::ServiceError;
 use crate::state::{InvalidBatch, LeaseRefusal, Rejection};
 
+const MALFORMED: &str = "conclave: the request ";
+
 /// Returns an error that etcd has too.
 pub(super) fn known(code: Code, text: &str) -> Status {
     Status::new(code, format!("etcdserver: {text}"))
@@ -20,6 +22,15 @@ pub(super) fn invalid(text: &str) -> Status {
 /// Returns an error that only Conclave has.
 pub(super) fn own(code: Code, text: impl std::fmt::Display) -> Status {
     Status::new(code, format!("conclave: {text}"))
+}
+
+/// Returns the error of a request that breaks the protocol. gRPC has the codes 2 and 13 for that.
+pub(super) fn malformed(code: Code, why: impl std::fmt::Display) -> Status {
+    Status::new(code, format!("{MALFORMED}{why}"))
+}
+
+pub(super) fn deadline_exceeded() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }
 
 pub(super) fn too_large() -> Status {
@@ -72,6 +83,16 @@ pub(super) fn internal(cause: impl std::fmt::Display) -> Status {
         Code::Internal,
         "internal error; see this node's log for the cause",
     )
+}
+
+/// Returns the status for metrics and the audit log, where a malformed request is no server error.
+pub(super) fn counted_status(status: &Status) -> StatusCode {
+    match status.code() {
+        Code::Unknown | Code::Internal if status.message().starts_with(MALFORMED) => {
+            StatusCode::BAD_REQUEST
+        }
+        code => http_status(code),
+    }
 }
 
 /// Returns the status that a JSON response with this code has.

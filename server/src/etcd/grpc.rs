@@ -10,20 +10,57 @@ use conclave_shared::limits;
 use flate2::bufread::MultiGzDecoder;
 use futures::future::ready;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Frame;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use prost::Message;
 use tonic::body::Body;
+use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
-use super::error;
+use super::error::{self, malformed};
 use super::methods::{MethodHandler, MethodRow};
 use crate::serving::SMALL_BYTES;
 
 /// A message begins with a flag for compression, and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
-/// The size from which responses are no longer gathered.
-const GATHERED_BYTES: usize = 16 << 10;
+/// The bytes that `grpc-message` escapes, besides those outside ASCII. Some clients show the raw text.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// Returns what follows `application/grpc` in the content type; `None` for another type.
+pub(super) fn subtype(headers: &HeaderMap) -> Option<&[u8]> {
+    headers
+        .get(CONTENT_TYPE)?
+        .as_bytes()
+        .strip_prefix(b"application/grpc")
+}
+
+/// Returns the content type of the response. As in etcd, it repeats a subtype such as `+proto`.
+pub(super) fn response_type(request: &HeaderMap) -> HeaderValue {
+    match subtype(request) {
+        Some([b'+', ..]) => request[CONTENT_TYPE].clone(),
+        _ => GRPC_CONTENT_TYPE,
+    }
+}
+
+/// Refuses a request that only looks like gRPC.
+pub(super) fn refusal<B>(request: &Request<B>) -> Option<(StatusCode, Status)> {
+    if !matches!(subtype(request.headers()), Some([] | [b'+' | b';', ..])) {
+        let status = malformed(
+            Code::InvalidArgument,
+            "must have the content type application/grpc",
+        );
+        return Some((StatusCode::UNSUPPORTED_MEDIA_TYPE, status));
+    }
+    (request.method() != Method::POST).then(|| {
+        (
+            StatusCode::METHOD_NOT_ALLOWED,
+            malformed(Code::Internal, "must have the method POST"),
+        )
+    })
+}
 
 pub(super) async fn answer(
     mut call: EtcdCall,
@@ -39,7 +76,9 @@ pub(super) async fn answer(
     };
     let mut level = None;
     let replies = match row.handler {
-        MethodHandler::Stream(handler) => handler(&call, messages(chunks, has_gzip))?,
+        MethodHandler::Stream(handler) => call
+            .deadline
+            .limit_stream(handler(&call, messages(chunks, has_gzip))?),
         MethodHandler::Unary(handler) | MethodHandler::Waiting(handler) => {
             let limit = call.edge.options().body_idle_timeout;
             let received = tokio::time::timeout(
@@ -53,20 +92,26 @@ pub(super) async fn answer(
             stream::once(ready(Ok(reply))).boxed()
         }
     };
-    let body = FramedReplies {
-        replies: Some(replies),
-        next: None,
-    };
-    let mut response = Response::new(Body::new(body));
-    response.headers_mut().insert(
-        http::header::CONTENT_TYPE,
-        tonic::metadata::GRPC_CONTENT_TYPE,
-    );
-    Ok((response, level))
+    Ok((
+        Response::new(Body::new(FramedReplies(Some(replies)))),
+        level,
+    ))
 }
 
-fn malformed(why: &str) -> Status {
-    error::own(Code::InvalidArgument, format_args!("the request {why}"))
+/// Returns the response of a call that failed before its first message.
+pub(super) fn failure(http: StatusCode, status: Status) -> Response<Body> {
+    let replies = stream::once(ready(Err(status))).boxed();
+    let mut response = Response::new(Body::new(FramedReplies(Some(replies))));
+    *response.status_mut() = http;
+    response
+}
+
+pub(super) fn with_prefix(message: &impl Message) -> Result<Bytes, Status> {
+    let length = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX_BYTES + length);
+    bytes.put_uint(length as u64, PREFIX_BYTES);
+    message.encode(&mut bytes).map_err(error::internal)?;
+    Ok(bytes.into())
 }
 
 /// Reads the messages of a request body.
@@ -101,7 +146,7 @@ impl MessageReader {
         let mut bytes = BytesMut::with_capacity(length);
         while bytes.len() < length {
             if !self.has_more().await? {
-                return Err(malformed("ends within a message"));
+                return Err(malformed(Code::Unknown, "ends within a message"));
             }
             bytes.put(
                 self.rest
@@ -119,6 +164,7 @@ impl MessageReader {
             Err(error::too_large())
         } else if flag > u8::from(self.has_gzip) {
             Err(malformed(
+                Code::Internal,
                 "has a compression flag that `grpc-encoding` does not explain",
             ))
         } else {
@@ -133,7 +179,7 @@ fn decompressed(message: &[u8], limit: usize) -> Result<Option<Bytes>, Status> {
     let read = MultiGzDecoder::new(message)
         .take(limit as u64 + 1)
         .read_to_end(&mut plain);
-    read.map_err(|error| malformed(&format!("is not valid gzip: {error}")))?;
+    read.map_err(|error| malformed(Code::Internal, format_args!("is not valid gzip: {error}")))?;
     Ok((plain.len() <= limit).then(|| plain.into()))
 }
 
@@ -154,11 +200,11 @@ pub(super) fn messages(chunks: RequestStream, has_gzip: bool) -> RequestStream {
 }
 
 /// Reads the message of a unary call, after reserving its memory. A compressed message that is not
-/// small reserves the limit.
+/// small reserves the limit. As in etcd, the call does not wait for the end of the request.
 async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<Bytes, Status> {
     const LIMIT: usize = limits::ETCD_REQUEST_BYTES;
     if !reader.has_more().await? {
-        return Err(malformed("has no message"));
+        return Err(malformed(Code::Unknown, "has no message"));
     }
     let (length, is_compressed) = reader.prefix(LIMIT).await?;
     let is_large = length > SMALL_BYTES;
@@ -173,10 +219,6 @@ async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<
         )
         .await?;
     let message = reader.take(length).await?;
-    // Unless the end of the request is read, the client sees its call reset.
-    if reader.has_more().await? {
-        return Err(malformed("has more than one message"));
-    }
     if !is_compressed {
         return Ok(message);
     }
@@ -189,27 +231,27 @@ async fn only_message(call: &mut EtcdCall, mut reader: MessageReader) -> Result<
     decompressed(&message, LIMIT)?.ok_or_else(error::too_large)
 }
 
-pub(super) fn trailers(status: &Status) -> HeaderMap {
-    let mut trailers = HeaderMap::with_capacity(2);
-    // Only the text can fail to be encoded, and the code is added before it.
-    drop(status.add_header(&mut trailers));
-    trailers
+/// Returns both trailers, also for a success: the Erlang client matches exactly these, in this order.
+pub(super) fn trailers(failure: Option<&Status>) -> HeaderMap {
+    let empty = || HeaderValue::from_static("");
+    let (code, text) = match failure {
+        None => (HeaderValue::from_static("0"), empty()),
+        Some(status) => {
+            let text = utf8_percent_encode(status.message().trim(), ESCAPED).to_string();
+            (
+                (status.code() as i32).into(),
+                text.try_into().unwrap_or_else(|_| empty()),
+            )
+        }
+    };
+    HeaderMap::from_iter([
+        (const { HeaderName::from_static("grpc-status") }, code),
+        (const { HeaderName::from_static("grpc-message") }, text),
+    ])
 }
 
-/// Returns the trailers of a call that succeeded, without allocating a `Status`.
-fn success() -> HeaderMap {
-    HeaderMap::from_iter([(
-        const { HeaderName::from_static("grpc-status") },
-        HeaderValue::from_static("0"),
-    )])
-}
-
-/// The body of a response. Small messages that are ready are sent together.
-struct FramedReplies {
-    replies: Option<ReplyStream>,
-    /// A large message whose prefix was sent, or the trailers.
-    next: Option<Frame<Bytes>>,
-}
+/// The body of a response. Messages never share a frame: the Erlang client reads one from each.
+struct FramedReplies(Option<ReplyStream>);
 
 impl http_body::Body for FramedReplies {
     type Data = Bytes;
@@ -219,37 +261,31 @@ impl http_body::Body for FramedReplies {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let mut gathered = Vec::new();
-        while self.next.is_none()
-            && gathered.len() < GATHERED_BYTES
-            && let Some(replies) = &mut self.replies
-        {
-            match replies.poll_next_unpin(cx) {
-                Poll::Pending if gathered.is_empty() => return Poll::Pending,
-                Poll::Pending => break,
-                Poll::Ready(Some(Ok(reply))) => {
-                    let length = reply.bytes.len();
-                    gathered.reserve(PREFIX_BYTES + length.min(GATHERED_BYTES));
-                    gathered.put_uint(length as u64, PREFIX_BYTES);
-                    if length > GATHERED_BYTES {
-                        self.next = Some(Frame::data(reply.share.hold(reply.bytes)));
-                    } else {
-                        gathered.extend_from_slice(&reply.bytes);
-                    }
-                }
-                Poll::Ready(end) => {
-                    let end = end
-                        .and_then(Result::err)
-                        .map_or_else(success, |it| trailers(&it));
-                    (self.replies, self.next) = (None, Some(Frame::trailers(end)));
-                }
-            }
-        }
-        let frame = if gathered.is_empty() {
-            self.next.take()
-        } else {
-            Some(Frame::data(gathered.into()))
+        let Some(replies) = &mut self.0 else {
+            return Poll::Ready(None);
         };
-        Poll::Ready(frame.map(Ok))
+        let frame = match std::task::ready!(replies.poll_next_unpin(cx)) {
+            Some(Ok(reply)) if reply.bytes.len() <= SMALL_BYTES => Frame::data(reply.bytes),
+            Some(Ok(reply)) => Frame::data(reply.share.hold(reply.bytes)),
+            end => {
+                self.0 = None;
+                Frame::trailers(trailers(end.and_then(Result::err).as_ref()))
+            }
+        };
+        Poll::Ready(Some(Ok(frame)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_text_escapes_only_what_grpc_demands() {
+        let status = Status::unknown("\"a\" `b` {c} 5% é\r\n\u{7f}. ");
+        assert_eq!(
+            trailers(Some(&status))["grpc-message"],
+            "\"a\" `b` {c} 5%25 %C3%A9%0D%0A%7F."
+        );
     }
 }

@@ -72,7 +72,8 @@ pub(super) async fn answer(
         MethodHandler::Stream(handler) => {
             call.encoding = MessageEncoding::JsonLines;
             // One frame per message, because some clients parse each HTTP chunk by itself.
-            let frames = handler(&call, objects(chunks))?.map(|reply| {
+            let replies = handler(&call, objects(chunks))?;
+            let frames = call.deadline.limit_stream(replies).map(|reply| {
                 Ok::<_, Status>(Frame::data(match reply {
                     Ok(reply) => reply.share.hold(reply.bytes),
                     Err(status) => last_line(&status),
@@ -142,7 +143,12 @@ pub(super) fn objects(chunks: RequestStream) -> RequestStream {
 pub(super) fn failure(status: &Status) -> Response<Body> {
     let (text, code) = (status.message(), status.code());
     let body = json!({"error": text, "code": code as i32, "message": text});
-    whole(error::http_status(code), body.to_string().into())
+    let http = if text == error::deadline_exceeded().message() {
+        StatusCode::GATEWAY_TIMEOUT
+    } else {
+        error::http_status(code)
+    };
+    whole(http, body.to_string().into())
 }
 
 /// Returns the message that ends a stream after its response has begun.

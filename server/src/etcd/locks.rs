@@ -5,15 +5,16 @@ use tonic::Status;
 use super::call::{EncodedReply, EtcdCall, header};
 use super::messages::cluster::EmptyResponse;
 use super::messages::keys::DeleteRangeRequest;
-use super::messages::locks::{CampaignRequest, LockRequest, LockResponse, UnlockRequest};
-use super::{keys, queue, steps};
+use super::messages::locks::{LockRequest, LockResponse, UnlockRequest};
+use super::queue::{self, QueueRequest};
+use super::{keys, steps};
 
 pub(super) async fn lock(call: &EtcdCall, request: LockRequest) -> Result<EncodedReply, Status> {
     let (LockRequest { name, lease }, stamp) = (request, call.stamp()?);
-    let request = CampaignRequest {
+    let request = QueueRequest {
         name,
         lease,
-        ..CampaignRequest::default()
+        value: None,
     };
     let (entry, revision) = queue::wait_for_turn(call, request).await?;
     call.reply(&LockResponse {

@@ -8,6 +8,7 @@ mod access;
 mod call;
 mod cluster;
 mod connection;
+mod deadline;
 mod elections;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]

@@ -10,9 +10,9 @@ use tonic::{Code, Status};
 
 use super::call::EtcdCall;
 use super::messages::keys::PutRequest;
-use super::messages::locks::CampaignRequest;
 use super::{error, keys, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
+use crate::metrics::RequestedWait;
 use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch};
 use crate::node::{Routing, ServiceError, WriteRequest};
 use crate::state::{
@@ -28,6 +28,14 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// for that.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(600);
 const REMOVAL_WAIT: Duration = Duration::from_secs(1);
+
+/// A call that joins a queue.
+pub(super) struct QueueRequest {
+    pub(super) name: Bytes,
+    pub(super) lease: i64,
+    /// `None` keeps the value of a key that exists.
+    pub(super) value: Option<Bytes>,
+}
 
 /// A caller's key in a queue.
 #[derive(Debug, Clone)]
@@ -146,7 +154,7 @@ impl QueueWatch {
 /// it was first. If this fails or the future is dropped, the key is removed.
 pub(super) async fn wait_for_turn(
     call: &EtcdCall,
-    request: CampaignRequest,
+    request: QueueRequest,
 ) -> Result<(QueueEntry, u64), Status> {
     call.edge
         .authorize(Need::Write(span(&request.name).common_prefix()))?;
@@ -176,7 +184,7 @@ pub(super) async fn wait_for_turn(
 /// Puts a caller's key, and removes it again unless `kept` gets its message.
 async fn own_entry(
     call: EtcdCall,
-    request: CampaignRequest,
+    request: QueueRequest,
     joined: oneshot::Sender<Result<QueueEntry, Status>>,
     kept: oneshot::Receiver<()>,
 ) {
@@ -237,14 +245,42 @@ pub(super) async fn lease_or_default(call: &EtcdCall, lease: i64) -> Result<i64,
     }
 }
 
+/// Returns the steps that create a caller's key, or write it again.
+fn put_steps(key: &Bytes, lease: i64, value: Option<Bytes>) -> Result<Vec<Step>, Status> {
+    let keeps_value = value.is_none();
+    let mut put = PutRequest {
+        key: key.clone(),
+        value: value.unwrap_or_default(),
+        lease,
+        prev_kv: true,
+        ..PutRequest::default()
+    };
+    let create = steps::put(&put)?;
+    if !keeps_value {
+        return Ok(vec![create]);
+    }
+    put.ignore_value = true;
+    let is_new = Comparison {
+        span: Span::Key(key.clone()),
+        relation: Relation::Equal,
+        operand: Operand::CreateRevision(0),
+    };
+    let choice = Step::If {
+        comparisons: vec![is_new],
+        then: 1,
+        or_else: 1,
+    };
+    Ok(vec![choice, create, steps::put(&put)?])
+}
+
 impl QueueEntry {
     /// Puts the key. One that exists keeps its place. If the outcome is unknown, the entry has no
     /// revisions, and comes with the id of the request.
     async fn put(
         call: &EtcdCall,
-        request: CampaignRequest,
+        request: QueueRequest,
     ) -> Result<(Self, Option<RequestId>), Status> {
-        let CampaignRequest { name, lease, value } = request;
+        let QueueRequest { name, lease, value } = request;
         let lease = lease_or_default(call, lease).await?;
         let suffix = format!(
             "/{}{:x}",
@@ -252,14 +288,7 @@ impl QueueEntry {
             lease.unsigned_abs()
         );
         let key = Bytes::from([&name, suffix.as_bytes()].concat());
-        let put = PutRequest {
-            key: key.clone(),
-            value,
-            lease,
-            prev_kv: true,
-            ..PutRequest::default()
-        };
-        let write = WriteRequest::own(Op::Batch(Batch::new(vec![steps::put(&put)?])?));
+        let write = WriteRequest::own(Op::Batch(Batch::new(put_steps(&key, lease, value)?)?));
         let mut entry = Self {
             queue: span(&name),
             key,
@@ -275,8 +304,9 @@ impl QueueEntry {
         {
             Ok(Outcome::Batch(outcome)) => {
                 entry.mod_revision = outcome.revision;
+                let previous = found(&outcome, outcome.results.len().saturating_sub(1));
                 entry.create_revision =
-                    found(&outcome, 0).map_or(outcome.revision, |(_, it)| it.create_revision);
+                    previous.map_or(outcome.revision, |(_, it)| it.create_revision);
                 Ok((entry, None))
             }
             Err(GatewayError::Service(ServiceError::OutcomeUnknown { request_id, .. })) => {
@@ -334,8 +364,10 @@ impl QueueEntry {
                     Some(watch) => watch,
                     none => none.insert(QueueWatch::new(call)?),
                 };
+                watch.stream.is_urgent = true;
                 let keys = [ahead.to_vec().into(), self.key.clone()].map(Span::Key);
                 watch.follow(&keys, outcome.revision).await?;
+                let _wait = RequestedWait::begin();
                 watch.next().await;
             }
         };

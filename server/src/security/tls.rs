@@ -275,8 +275,13 @@ impl NodeSecurity {
         &self,
         stream: S,
         from: IpAddr,
+        prefers_http1: bool,
     ) -> io::Result<MaybeTls<S>> {
-        let accepted = self.accept_with(&self.etcd, stream, from).await;
+        let mut config = self.etcd.clone();
+        if prefers_http1 {
+            Arc::make_mut(&mut config).alpn_protocols.reverse();
+        }
+        let accepted = self.accept_with(&config, stream, from).await;
         // Clients of etcd report only a timeout.
         if let Err(Some(rustls::Error::InvalidCertificate(reason))) =
             accepted.as_ref().map_err(tls_error)

@@ -13,7 +13,7 @@ use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -29,9 +29,6 @@ const LINGER_PAUSE: Duration = Duration::from_secs(2);
 const LINGER: Duration = Duration::from_secs(30);
 /// Size limit for discarding unread input.
 const LINGER_BYTES: usize = 64 << 20;
-
-/// How long sent bytes may stay unacknowledged when dead-client detection is on.
-const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection whose client may disappear without closing it.
 pub(crate) trait Socket {
@@ -51,15 +48,18 @@ pub(crate) struct ConnectionFlags(Arc<FlagValues>);
 
 #[derive(Debug, Default)]
 struct FlagValues {
-    detects_dead_client: AtomicBool,
+    /// The limit that the next write sets on the socket, or 0.
+    dead_client_seconds: AtomicU64,
     has_unread_body: AtomicBool,
 }
 
 impl ConnectionFlags {
-    /// Closes the connection when sent data stays unacknowledged for 10 s (`TCP_USER_TIMEOUT`, RFC
-    /// 5482).
-    pub(crate) fn detect_dead_client(&self) {
-        self.0.detects_dead_client.store(true, Ordering::Release);
+    /// Closes the connection when sent data stays unacknowledged for `limit` (`TCP_USER_TIMEOUT`,
+    /// RFC 5482).
+    pub(crate) fn detect_dead_client(&self, limit: Duration) {
+        self.0
+            .dead_client_seconds
+            .store(limit.as_secs(), Ordering::Release);
     }
 
     /// Records whether the client may still be sending the latest request's body.
@@ -187,10 +187,10 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
 
 impl<S: Socket> ClientStream<S> {
     fn apply_socket_options(&self) {
-        let is_wanted = &self.socket_options.0.detects_dead_client;
-        if is_wanted.load(Ordering::Acquire)
-            && is_wanted.swap(false, Ordering::AcqRel)
-            && let Err(error) = self.stream.limit_unacknowledged(DEAD_CLIENT_TIMEOUT)
+        let wanted = &self.socket_options.0.dead_client_seconds;
+        if wanted.load(Ordering::Acquire) > 0
+            && let limit = Duration::from_secs(wanted.swap(0, Ordering::AcqRel))
+            && let Err(error) = self.stream.limit_unacknowledged(limit)
         {
             tracing::warn!(%error, "cannot set TCP_USER_TIMEOUT: {error}");
         }

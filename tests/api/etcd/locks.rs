@@ -39,7 +39,7 @@ fn lock(grpc: &GrpcClient, name: &str, lease: i64) -> GrpcStream {
     call
 }
 
-async fn with_leases(ids: &[i64]) -> (ServedCluster, JsonClient, GrpcClient) {
+pub(super) async fn with_leases(ids: &[i64]) -> (ServedCluster, JsonClient, GrpcClient) {
     let served = ServedCluster::single().await;
     let mut client = served.client(0);
     for id in ids {
@@ -52,7 +52,7 @@ async fn with_leases(ids: &[i64]) -> (ServedCluster, JsonClient, GrpcClient) {
 }
 
 /// Waits until the number at `pointer` in a range below `prefix` is `wanted`.
-async fn reach(client: &mut JsonClient, prefix: &str, pointer: &str, wanted: u64) {
+pub(super) async fn reach(client: &mut JsonClient, prefix: &str, pointer: &str, wanted: u64) {
     wait_for(pointer, SOON, async || {
         let range = client
             .ok("kv/range", &with(&below(prefix), &json!({"limit": 5})))
@@ -241,4 +241,27 @@ async fn a_waiter_whose_token_ends_leaves_no_key() {
         jobs.refused("lock/lock", &request, (16, "invalid auth token")),
         revoke
     );
+}
+
+#[tokio::test]
+async fn a_repeated_lock_keeps_the_value_and_a_repeated_campaign_replaces_it() {
+    let (_served, mut client, _) = with_leases(&[1]).await;
+    let request = json!({"name": base64("job"), "lease": 1});
+    client.ok("lock/lock", &request).await;
+    client
+        .ok(
+            "kv/put",
+            &with(&pair("job/1", "host"), &json!({"lease": 1})),
+        )
+        .await;
+    for (call, value) in [
+        ("lock/lock", json!(base64("host"))),
+        ("election/campaign", Value::Null),
+    ] {
+        client.ok(call, &request).await;
+        assert_eq!(
+            client.ok("kv/range", &below("job/")).await["kvs"][0]["value"],
+            value
+        );
+    }
 }

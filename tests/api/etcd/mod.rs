@@ -1,5 +1,6 @@
 //! The etcd API in its JSON form, and its gRPC streams. `cargo xtask clients` runs real programs over gRPC.
 
+mod deadlines;
 mod format5;
 mod grpc_streams;
 mod keys;
@@ -10,6 +11,7 @@ mod revocations;
 mod scripted_source;
 mod security;
 mod streams;
+mod wire;
 
 use conclave_tests::etcd::JsonClient;
 use conclave_tests::etcd::json::{encode, number};

@@ -257,3 +257,20 @@ async fn only_a_watch_that_asks_for_it_gets_fragments() {
         .await;
     assert_eq!(negative.next().await["canceled"], true);
 }
+
+#[tokio::test]
+async fn an_empty_cluster_has_a_size_and_takes_whole_floats() {
+    let served = ServedCluster::single().await;
+    let mut client = served.client(0);
+    let status = client.ok("maintenance/status", &json!({})).await;
+    assert_eq!([&status["dbSize"], &status["dbSizeInUse"]], ["1", "1"]);
+    assert_eq!(
+        client.ok("lease/grant", &json!({"TTL": 60.0})).await["TTL"],
+        "60"
+    );
+    for inexact in [json!({"TTL": 60.5}), json!({"TTL": 60, "ID": 1e18})] {
+        client
+            .refused("lease/grant", &inexact, (3, "not a 64-bit integer"))
+            .await;
+    }
+}

@@ -1,6 +1,7 @@
 //! Slow, broken and abandoned connections, and proxies.
 
 mod distance;
+mod etcd_connections;
 mod fleets;
 mod forgotten_connections;
 mod half_open;

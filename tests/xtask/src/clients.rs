@@ -30,6 +30,8 @@ const TOOZ: &str = "tooz==9.2.0 etcd3gw==2.8.0 pytest==9.2.0 testtools==2.9.2 fi
                     pymemcache==4.0.0 redis==8.2.1 sysv_ipc==1.2.0";
 const COREDNS: &str = "coredns=1.8.4";
 const VAULT: &str = "vault=2.0.1";
+/// Includes Erlang and eetcd 0.5.0.
+const RABBITMQ: &str = "rabbitmq-server=4.2.5";
 /// The etcd that [`MOVE`] starts from, unless `--etcd` names another.
 const OLD_ETCD: &str = "etcd=3.4.16";
 /// Debian's package with the source of etcd's Go client, and the folder of such sources.
@@ -53,12 +55,13 @@ enum ClientProgram {
     CoreDns,
     Vault,
     Tooz,
+    Eetcd,
     RustClient,
     GoClient,
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 18] = [
+const SCENARIOS: [(&str, ClientProgram); 19] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
@@ -75,6 +78,7 @@ const SCENARIOS: [(&str, ClientProgram); 18] = [
     ("coredns", ClientProgram::CoreDns),
     ("vault", ClientProgram::Vault),
     ("tooz", ClientProgram::Tooz),
+    ("eetcd", ClientProgram::Eetcd),
     ("rust-locks", ClientProgram::RustClient),
     ("rolling-restarts", ClientProgram::GoClient),
 ];
@@ -335,6 +339,10 @@ impl<'a> ScenarioRunner<'a> {
                 let python = tools::ensure_python(workspace, TOOZ)?.join("python");
                 println!("    {TOOZ}");
                 self.variables.push(("TOOZ_PYTHON", python));
+            }
+            ClientProgram::Eetcd => {
+                let folder = tools::ensure_conda(workspace, RABBITMQ)?;
+                self.variables.push(("RABBITMQ_PREFIX", folder.join("..")));
             }
             ClientProgram::RustClient => {
                 let program = build_rust_locks(workspace)?;

@@ -270,7 +270,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for AnyAuthority<S> {
     }
 
     /// h2 first asks before the preface, to choose the size from which a frame gets a write of its own.
-    /// After `false` that size is 1 KiB instead of 256 bytes, so most responses take one write, not two.
+    /// After `false` that size is 1 KiB instead of 256 bytes, so most responses stay in its own buffer.
     fn is_write_vectored(&self) -> bool {
         self.filter.as_ref().is_none_or(|it| it.has_preface) && self.stream.is_write_vectored()
     }

@@ -42,6 +42,14 @@ impl IncomingBody {
         stream::poll_fn(move |cx| state.lock().poll_chunk(cx)).boxed()
     }
 
+    /// Waits for the end of the request, or for data that no handler will read.
+    pub(super) fn poll_end(&self, cx: &mut Context<'_>) -> Poll<()> {
+        match &mut self.0.lock().stream {
+            Ok(stream) => stream.poll_data(cx).map(drop),
+            Err(_) => Poll::Ready(()),
+        }
+    }
+
     /// Moves unread data out of h2, where each small frame would keep a large buffer alive.
     pub(super) fn take_backlog(&self, connection: &EtcdConnection, cx: &mut Context<'_>) {
         let state = &mut *self.0.lock();

@@ -3,13 +3,13 @@
 //! is not read (`outgoing`).
 
 pub(super) mod authority;
+mod gathered_writes;
 mod incoming;
 mod outgoing;
 
 use std::future::{pending, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use super::connection::{EtcdConnection, EtcdStream, answer};
 use crate::metrics::SlowClient;
 use crate::serving::with_account;
 use authority::AnyAuthority;
+use gathered_writes::GatheredWrites;
 use incoming::IncomingBody;
 
 /// Bytes that a client may send ahead on one call. A node with little memory takes the lower bound.
@@ -38,9 +39,12 @@ const SMALL_FRAME_BYTES: usize = 256 << 20;
 /// Bytes of one call that may wait for the socket.
 const SEND_BYTES: usize = 32 << 10;
 const HEADER_BYTES: u32 = 16 << 10;
-/// An idle connection is probed at this interval, and closed if no answer comes within the timeout.
+/// A connection is probed at this interval, and closed if the client's kernel acknowledges nothing
+/// within the timeout.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) const PING_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long an answered call waits for the end of its request. Without that end, the call is reset.
+const REQUEST_END_WAIT: Duration = Duration::from_millis(100);
 
 pub(super) async fn serve(
     stream: EtcdStream,
@@ -64,13 +68,13 @@ pub(super) async fn serve(
         .data_frame_budget(SMALL_FRAME_BYTES)
         .max_send_buffer_size(SEND_BYTES)
         .max_header_list_size(HEADER_BYTES)
-        .handshake(AnyAuthority::new(stream));
+        .handshake(AnyAuthority::new(GatheredWrites::new(stream)));
     let handshake = Box::pin(tokio::time::timeout(options.header_timeout, handshake));
     let Some(Ok(connection)) = stop.run_until_cancelled(handshake).await else {
         return Ok(());
     };
     let mut connection = connection?;
-    let (pings, is_active) = (connection.ping_pong(), AtomicBool::new(false));
+    let pings = connection.ping_pong();
     let accept = async {
         let mut stopped = pin!(stop.cancelled());
         let mut is_stopping = false;
@@ -79,7 +83,6 @@ pub(super) async fn serve(
                 biased;
                 call = connection.accept() => {
                     let Some((request, respond)) = call.transpose()? else { return Ok(()) };
-                    is_active.store(true, Ordering::Relaxed);
                     let call = run_call(shared.clone(), request, respond);
                     tokio::spawn(with_account(Some(quota.clone()), call));
                 }
@@ -92,13 +95,8 @@ pub(super) async fn serve(
         }
     };
     let must_close = async {
-        if stop
-            .run_until_cancelled(client_vanished(pings, &is_active))
-            .await
-            .is_none()
-        {
-            tokio::time::sleep(options.stop_grace).await;
-        }
+        stop.run_until_cancelled(keep_pinging(pings)).await;
+        tokio::time::sleep(options.stop_grace).await;
     };
     let ended: Result<(), h2::Error> = tokio::select! {
         biased;
@@ -112,23 +110,16 @@ pub(super) async fn serve(
     })
 }
 
-/// Completes when the client neither answers a ping nor begins a call.
-async fn client_vanished(pings: Option<PingPong>, is_active: &AtomicBool) {
-    let Some(mut pings) = pings else {
-        return pending().await;
-    };
-    loop {
+/// Gives the kernel something to time, and keeps proxies from closing an idle connection. The answer
+/// may take any time: a paused client keeps its calls. Never completes.
+async fn keep_pinging(mut pings: Option<PingPong>) {
+    while let Some(pings) = &mut pings {
         tokio::time::sleep(PING_INTERVAL).await;
-        let mut pong = pin!(pings.ping(Ping::opaque()));
-        if is_active.swap(false, Ordering::Relaxed) {
-            continue;
-        }
-        while tokio::time::timeout(PING_TIMEOUT, &mut pong).await.is_err() {
-            if !is_active.swap(false, Ordering::Relaxed) {
-                return tracing::debug!("an etcd client did not answer a ping");
-            }
+        if pings.ping(Ping::opaque()).await.is_err() {
+            break;
         }
     }
+    pending().await
 }
 
 /// Answers one call, unless the client cancels it.
@@ -159,4 +150,6 @@ async fn run_call(
         polled.map(drop)
     })
     .await;
+    let request_end = poll_fn(|cx| body.poll_end(cx));
+    let (Ok(()) | Err(_)) = tokio::time::timeout(REQUEST_END_WAIT, request_end).await;
 }

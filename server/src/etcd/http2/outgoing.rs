@@ -2,17 +2,16 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use bytes::{Buf as _, Bytes};
 use h2::server::SendResponse;
 use h2::{Reason, SendStream};
 use http::Response;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
-use http_body::Body as _;
+use http::header::CONTENT_LENGTH;
+use http_body::{Body as _, Frame};
 use tonic::Code;
 use tonic::body::Body;
-use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use crate::etcd::connection::EtcdConnection;
 use crate::etcd::{error, grpc};
@@ -25,22 +24,30 @@ pub(super) async fn send(
     response: Response<Body>,
 ) -> Result<(), h2::Error> {
     let (mut head, mut body) = response.into_parts();
-    let is_grpc = head.headers.get(CONTENT_TYPE) == Some(&GRPC_CONTENT_TYPE);
+    let is_grpc = grpc::subtype(&head.headers).is_some();
     if let Some(bytes @ 1..) = body.size_hint().exact() {
         head.headers.insert(CONTENT_LENGTH, bytes.into());
     }
-    let mut stream = respond.send_response(Response::from_parts(head, ()), body.is_end_stream())?;
-    if body.is_end_stream() {
+    // As in etcd, the headers wait for the first message. Without one, they include the trailers.
+    let mut first = None;
+    if is_grpc {
+        first = next_frame(&mut body, |cx| respond.poll_reset(cx)).await?;
+    }
+    let trailers = first.take_if(|it| it.is_trailers());
+    let is_complete = trailers.is_some() || body.is_end_stream();
+    if let Some(Ok(trailers)) = trailers.map(Frame::into_trailers) {
+        head.headers.extend(trailers);
+    }
+    let mut stream = respond.send_response(Response::from_parts(head, ()), is_complete)?;
+    if is_complete {
         return Ok(());
     }
     loop {
-        let frame = poll_fn(|cx| match Pin::new(&mut body).poll_frame(cx) {
-            Poll::Pending => stream.poll_reset(cx).map(|_| Err(Reason::CANCEL)),
-            Poll::Ready(frame) => {
-                Poll::Ready(frame.transpose().map_err(|_status| Reason::INTERNAL_ERROR))
-            }
-        });
-        let data = match frame.await?.map(http_body::Frame::into_data) {
+        let frame = match first.take() {
+            None => next_frame(&mut body, |cx| stream.poll_reset(cx)).await?,
+            first => first,
+        };
+        let data = match frame.map(Frame::into_data) {
             Some(Ok(data)) => data,
             Some(Err(frame)) => {
                 return stream.send_trailers(frame.into_trailers().unwrap_or_default());
@@ -59,10 +66,24 @@ pub(super) async fn send(
             "the client did not read this response in time",
         );
         stream.reserve_capacity(0);
-        return stream.send_trailers(grpc::trailers(&status));
+        return stream.send_trailers(grpc::trailers(Some(&status)));
     }
     stream.send_reset(Reason::CANCEL);
     Ok(())
+}
+
+/// Waits for the body's next frame, unless the client resets the call.
+async fn next_frame<T>(
+    body: &mut Body,
+    mut poll_reset: impl FnMut(&mut Context<'_>) -> Poll<T>,
+) -> Result<Option<Frame<Bytes>>, Reason> {
+    poll_fn(|cx| match Pin::new(&mut *body).poll_frame(cx) {
+        Poll::Pending => poll_reset(cx).map(|_| Err(Reason::CANCEL)),
+        Poll::Ready(frame) => {
+            Poll::Ready(frame.transpose().map_err(|_status| Reason::INTERNAL_ERROR))
+        }
+    })
+    .await
 }
 
 /// Passes to h2 only what the client's window has room for. Returns false if the client is too slow.
@@ -75,7 +96,12 @@ async fn send_data(
     let is_large = data.len() > SMALL_BYTES;
     while !data.is_empty() {
         stream.reserve_capacity(data.len().min(super::SEND_BYTES));
-        let bytes = stream.capacity().min(data.len());
+        let mut bytes = stream.capacity().min(data.len());
+        if !is_large && (1..data.len()).contains(&bytes) {
+            // Let the connection empty the send buffer. Some clients cannot read a split message.
+            tokio::task::yield_now().await;
+            bytes = stream.capacity().min(data.len());
+        }
         if bytes == 0 {
             let room = pace.wait(edge.budget(), poll_fn(|cx| stream.poll_capacity(cx)));
             let room = Box::pin(tokio::time::timeout(

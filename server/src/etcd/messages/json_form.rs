@@ -77,6 +77,13 @@ fn normalized(value: Value, names: &[&str]) -> Value {
             Some(number) => number.into(),
             None => Value::String(text),
         },
+        // Some clients write 60 as `60.0`. A larger float may have been rounded.
+        Value::Number(number) => match number.as_f64().filter(|_| number.is_f64()) {
+            Some(float) if float.fract() == 0.0 && float.abs() < 2_f64.powi(53) => {
+                (float as i64).into()
+            }
+            _ => Value::Number(number),
+        },
         other => other,
     }
 }

@@ -29,6 +29,9 @@ use crate::serving::browser::origin::is_from_a_browser;
 use crate::serving::{ConnectionFlags, Edge};
 use crate::state::{HolderInfo, Lock, LockName, Op, Outcome, Release, SessionId, StateView};
 
+/// How long bytes to the holder of a lock may stay unacknowledged.
+const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
 /// Interval of pings on a connection that holds a lock.
@@ -332,7 +335,7 @@ async fn hold(
     let label = edge.given_label(label.map(Arc::from));
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
     if let Some(socket_options) = request.extensions.get::<ConnectionFlags>() {
-        socket_options.detect_dead_client();
+        socket_options.detect_dead_client(DEAD_CLIENT_TIMEOUT);
     }
     edge.authorize(Need::Lock(&name))?;
     edge.check_changes()?;
