@@ -38,7 +38,8 @@ pub(crate) struct Target {
 /// Processes started by the bench, killed on drop.
 #[derive(Debug)]
 enum OwnedProcesses {
-    Conclave(Cluster),
+    /// With the address at which the bench drives each node.
+    Conclave(Cluster, Vec<String>),
     Etcd(Members),
     Consul(ConsulServers),
     /// An external cluster, which keeps running.
@@ -96,7 +97,7 @@ impl Target {
         if options.etcd_api {
             etcd::check(&addresses, options.value_bytes).await?;
         }
-        let own = OwnedProcesses::Conclave(cluster);
+        let own = OwnedProcesses::Conclave(cluster, addresses.clone());
         let mut target = Self {
             name: "Conclave",
             protocol,
@@ -145,7 +146,7 @@ impl Target {
     /// Returns Conclave's nodes, if the bench started them.
     pub(crate) fn cluster(&mut self) -> Option<&mut Cluster> {
         match &mut self.own {
-            OwnedProcesses::Conclave(cluster) => Some(cluster),
+            OwnedProcesses::Conclave(cluster, _) => Some(cluster),
             _ => None,
         }
     }
@@ -167,7 +168,7 @@ impl Target {
             match &mut self.own {
                 OwnedProcesses::Etcd(members) => members.check_alive()?,
                 OwnedProcesses::Consul(servers) => servers.check_alive()?,
-                OwnedProcesses::Conclave(_) | OwnedProcesses::Nothing => {}
+                OwnedProcesses::Conclave(_, _) | OwnedProcesses::Nothing => {}
             }
             anyhow::ensure!(Instant::now() < end, "no leader among {:?}", self.addresses);
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -194,7 +195,7 @@ impl Target {
     /// Returns each node's name and process id; empty for an external cluster.
     fn processes(&self) -> Vec<(String, u32)> {
         match &self.own {
-            OwnedProcesses::Conclave(cluster) => {
+            OwnedProcesses::Conclave(cluster, _) => {
                 let process = |node: &TestNode| (node.name().to_owned(), node.process_id());
                 cluster.nodes().iter().map(process).collect()
             }
@@ -215,12 +216,13 @@ impl Target {
 
     /// Returns the process id of the node at `address`, if the bench started it.
     pub(crate) fn process_at(&self, address: &str) -> Option<u32> {
-        let OwnedProcesses::Conclave(cluster) = &self.own else {
-            return None;
+        let addresses = match &self.own {
+            OwnedProcesses::Conclave(_, addresses) => addresses.clone(),
+            OwnedProcesses::Etcd(members) => members.addresses(),
+            OwnedProcesses::Consul(_) | OwnedProcesses::Nothing => return None,
         };
-        let mut nodes = cluster.nodes().iter();
-        let node = nodes.find(|node| node.http_address() == address)?;
-        Some(node.process_id())
+        let index = addresses.iter().position(|it| it == address)?;
+        Some(self.processes().get(index)?.1)
     }
 
     /// Returns the name and resident bytes of each node that the bench started.
