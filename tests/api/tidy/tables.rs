@@ -16,7 +16,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // Only records metrics, so any module may use it.
     ("metrics", &["clock", "platform"]),
     // The runtime abstraction for the modules that also run in the simulation.
-    ("runtime", &[]),
+    ("runtime", &["clock"]),
     ("raft", &["state", "runtime"]),
     // Pure logic, with no network or disk I/O.
     ("formation", &["raft", "state"]),

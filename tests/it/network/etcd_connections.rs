@@ -9,6 +9,7 @@ use conclave_tests::cluster::Ports;
 use conclave_tests::etcd::JsonClient;
 use conclave_tests::faults::far_host::{self, FarHost};
 use conclave_tests::report::skipped;
+use conclave_tests::wait::keep_fault_for;
 use conclave_tests::{Cluster, wait_for};
 use serde_json::json;
 
@@ -89,7 +90,7 @@ async fn a_paused_waiter_keeps_its_place_and_a_vanished_one_loses_it() {
     host.vanish();
     queue_becomes(&mut client, &["1", "2"], NOTICED_WITHIN).await;
     // Version 0.4.0 closed a paused client's connection after 40 s.
-    tokio::time::sleep(Duration::from_secs(15)).await;
+    keep_fault_for(Duration::from_secs(15)).await;
     queue_becomes(&mut client, &["1", "2"], SOON).await;
 }
 
