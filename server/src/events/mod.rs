@@ -24,6 +24,7 @@ mod subscriptions;
 #[cfg(test)]
 mod tests;
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
@@ -130,9 +131,10 @@ pub struct Events(Arc<EventsInner>);
 #[derive(Default)]
 struct EventsInner {
     ring: parking_lot::RwLock<Ring>,
-    /// Lock order: the ring first, then one of these two mutexes.
+    /// Lock order: the ring first, then one of these mutexes.
     watches: parking_lot::Mutex<WatchIndex>,
     selections: parking_lot::Mutex<Selections>,
+    past_counts: parking_lot::Mutex<VecDeque<past::PastCount>>,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
     /// Wakes the readers of all changes.
@@ -248,6 +250,7 @@ impl Events {
         let notify_watches = {
             let mut ring = self.0.ring.write();
             self.0.selections.lock().clear();
+            self.0.past_counts.lock().clear();
             let now = clock::now();
             ring.start_over(floor);
             for set in tail {

@@ -6,10 +6,12 @@
 
 use std::borrow::Cow;
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{Archive, ChangeSearch, Events, MissingChanges, NameRange, RangeEnd, RingEntry};
@@ -21,6 +23,18 @@ const WINDOW_KEYS: [usize; 2] = if cfg!(test) {
 } else {
     [1_024, 16_384]
 };
+
+/// Listings whose last count is kept.
+const KEPT_COUNTS: usize = 16;
+
+/// The number of keys that a range had at a past revision. etcd's API counts the rest of the range for
+/// each page, and the next page can subtract from that instead of counting again.
+#[derive(Debug)]
+pub(super) struct PastCount {
+    revision: u64,
+    range: NameRange,
+    keys: u64,
+}
 
 /// Where the archive stores one change.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -134,6 +148,7 @@ pub struct PastKeys<'a> {
     recent: Vec<Arc<RingEntry>>,
     window: RefCell<Option<Rc<PastWindow>>>,
     failure: RefCell<Option<MissingChanges>>,
+    counts: &'a Mutex<VecDeque<PastCount>>,
 }
 
 impl std::fmt::Debug for PastKeys<'_> {
@@ -164,6 +179,7 @@ impl Events {
             recent: Vec::new(),
             window: RefCell::default(),
             failure: RefCell::default(),
+            counts: &self.0.past_counts,
         };
         if revision < state.revision() {
             self.find_later_changes(&mut keys)?;
@@ -212,6 +228,34 @@ impl PastKeys<'_> {
         }
         replaced.add_entries(&self.recent, u64::MAX);
         Some(replaced)
+    }
+
+    fn count_range(&self, range: NameRange) -> u64 {
+        let present = self.state.span(&range.rest(&[]));
+        let unchanged = present
+            .filter(|(_, it)| it.mod_revision <= self.revision)
+            .count() as u64;
+        unchanged
+            + match &*self.window.borrow() {
+                Some(window) if window.range == range => window.records.len() as u64,
+                _ => self.replaced(range, 0).map_or(0, |replaced| replaced.count),
+            }
+    }
+
+    /// Takes the count of a range that differs only by an earlier start.
+    fn take_earlier_count(&self, range: &NameRange) -> Option<PastCount> {
+        if self.revision > self.state.revision()
+            || RangeEnd::Before(range.start.clone()) >= range.end
+        {
+            return None;
+        }
+        let mut counts = self.counts.lock();
+        let position = counts.iter().position(|it| {
+            it.revision == self.revision
+                && it.range.end == range.end
+                && it.range.start < range.start
+        });
+        counts.remove(position?)
     }
 
     /// Returns a window that contains `start`.
@@ -293,15 +337,25 @@ impl KeySource for PastKeys<'_> {
             start: start.max(self.range.start.clone()),
             end: end.min(self.range.end.clone()),
         };
-        let present = self.state.span(&range.rest(&[]));
-        let unchanged = present
-            .filter(|(_, it)| it.mod_revision <= self.revision)
-            .count() as u64;
-        unchanged
-            + match &*self.window.borrow() {
-                Some(window) if window.range == range => window.records.len() as u64,
-                _ => self.replaced(range, 0).map_or(0, |replaced| replaced.count),
-            }
+        let keys = match self.take_earlier_count(&range) {
+            Some(earlier) => earlier.keys.saturating_sub(self.count_range(NameRange {
+                start: earlier.range.start,
+                end: RangeEnd::Before(range.start.clone()),
+            })),
+            None => self.count_range(range.clone()),
+        };
+        let revision = self.revision;
+        let is_final = revision < self.state.revision() && self.failure.borrow().is_none();
+        if is_final && keys > WINDOW_KEYS[0] as u64 {
+            let mut counts = self.counts.lock();
+            counts.truncate(KEPT_COUNTS - 1);
+            counts.push_front(PastCount {
+                revision,
+                range,
+                keys,
+            });
+        }
+        keys
     }
 
     fn record(&self, handle: PastRecord<'_>) -> Option<Arc<Record>> {

@@ -1,6 +1,7 @@
 //! Keys, transactions, past revisions and limits.
 
 use conclave_tests::campaign::System as _;
+use conclave_tests::etcd::GrpcClient;
 use conclave_tests::etcd::{EtcdOracle, RandomCalls, RankedClient, ServedCluster};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Client, Cluster, Request};
@@ -283,4 +284,34 @@ async fn a_read_only_node_refuses_writes_of_this_api_too() {
         .await;
     let read = json!({"success": [{"request_range": below("a/")}]});
     assert!(revision(&client.ok("kv/txn", &read).await) >= 1);
+}
+
+#[tokio::test]
+async fn pages_of_past_revisions_count_the_rest_of_their_own_revision() {
+    let served = ServedCluster::single().await;
+    let (mut client, grpc) = (
+        served.client(0),
+        GrpcClient::connect(&served.addresses[0]).await,
+    );
+    let name = |number: usize| format!("k/{number:04}");
+    let mut revisions = Vec::new();
+    for step in [2, 1] {
+        let keys = Vec::from_iter((0..4_000).step_by(step).map(name));
+        revisions.push((step, grpc.load(&keys, 100, 1).await.into_iter().max()));
+    }
+    // The state changes between the pages, and the listing also repeats a page and goes back.
+    for start in [0, 300, 300, 900, 100, 1_500, 4_000] {
+        let deleted =
+            json!({"key": base64(&name(start + 50)), "range_end": base64(&name(start + 250))});
+        client.ok("kv/deleterange", &deleted).await;
+        put(&mut client, &format!("{}-new", name(start)), "").await;
+        for (step, revision) in &revisions {
+            let page = json!({"key": base64(&name(start)), "limit": 10, "revision": revision});
+            let page = client.ok("kv/range", &with(&below("k/"), &page)).await;
+            assert_eq!(
+                page["count"].as_str().unwrap_or("0"),
+                ((4_000 - start) / step).to_string()
+            );
+        }
+    }
 }
