@@ -242,7 +242,7 @@ impl PastKeys<'_> {
             }
     }
 
-    /// Takes the count of a range that differs only by an earlier start.
+    /// Takes the count of the nearest range that differs only by an earlier start.
     fn take_earlier_count(&self, range: &NameRange) -> Option<PastCount> {
         if self.revision > self.state.revision()
             || RangeEnd::Before(range.start.clone()) >= range.end
@@ -250,12 +250,13 @@ impl PastKeys<'_> {
             return None;
         }
         let mut counts = self.counts.lock();
-        let position = counts.iter().position(|it| {
+        let earlier = counts.iter().enumerate().filter(|(_, it)| {
             it.revision == self.revision
                 && it.range.end == range.end
                 && it.range.start < range.start
         });
-        counts.remove(position?)
+        let (position, _) = earlier.max_by_key(|(_, it)| &it.range.start)?;
+        counts.remove(position)
     }
 
     /// Returns a window that contains `start`.

@@ -1,8 +1,7 @@
 //! Keys, transactions, past revisions and limits.
 
 use conclave_tests::campaign::System as _;
-use conclave_tests::etcd::GrpcClient;
-use conclave_tests::etcd::{EtcdOracle, RandomCalls, RankedClient, ServedCluster};
+use conclave_tests::etcd::{EtcdOracle, GrpcClient, RandomCalls, RankedClient, ServedCluster};
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Client, Cluster, Request};
 use serde_json::{Value, json};
