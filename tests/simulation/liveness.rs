@@ -60,29 +60,8 @@ pub(crate) async fn heal_one_majority(cluster: &SimCluster) -> Option<String> {
     let within = STALL_TIMEOUT + FAILOVER_TIMEOUTS * cluster.election_timeout();
     let resumes = writes_resume(cluster, &healthy, within).await;
     // A membership change that had already begun may have taken the majority away.
-    (!resumes && can_commit(cluster, &healthy) && can_elect(cluster, &healthy))
+    (!resumes && can_commit(cluster, &healthy))
         .then(|| format!("the healthy majority {healthy:?} took no write for {within:?}"))
-}
-
-/// Returns whether the rules of Raft let these nodes elect one of them. A majority always can, unless
-/// its nodes have different memberships: see "An interrupted promotion" in `docs/internals/elections.md`.
-fn can_elect(cluster: &SimCluster, ids: &[NodeId]) -> bool {
-    let last_log = |id: &NodeId| {
-        let process = cluster.network.process(*id)?;
-        Some(process.raft.data_metrics().borrow_watched().last_log)
-    };
-    ids.iter().any(|candidate| {
-        // A node that should run but does not is no excuse.
-        let Some(process) = cluster.network.process(*candidate) else {
-            return true;
-        };
-        let metrics = process.raft.server_metrics();
-        let membership = metrics.borrow_watched().membership_config.clone();
-        let grants = |id: &&NodeId| ids.contains(id) && last_log(id) <= last_log(candidate);
-        let mut sides = membership.get_joint_config().iter();
-        membership.voter_ids().any(|id| id == *candidate)
-            && sides.all(|voters| 2 * voters.iter().filter(grants).count() > voters.len())
-    })
 }
 
 /// Returns whether these nodes are a majority of each membership that one of them has.
