@@ -19,8 +19,15 @@ const ROUNDS: usize = 2;
 async fn start(first: Option<&Path>, others: Option<&Path>) -> Cluster {
     let builder = Cluster::builder().args(&["-snapshot-log-keep", "0"]);
     let mut cluster = builder.binary(others).prepare().await;
-    cluster[0].set_binary(first);
+    // The earlier server founds the cluster, because it may not read the newest data format.
+    cluster[0].set_binary(first.or(others));
     cluster.form().await;
+    if first.is_none() {
+        cluster[0].stop().await;
+        cluster[0].set_binary(None);
+        cluster[0].start().await;
+        cluster.assert_converged().await;
+    }
     cluster
 }
 
