@@ -28,6 +28,12 @@ const FOLDER: &str = "CONCLAVE_UI_DIST";
 const PAGE: &str = "index.html";
 
 fn main() -> Result<()> {
+    // The main thread gets the 8 MiB that it has on Unix. Windows gives it only 1 or 2 MiB.
+    match env::var("TARGET")?.split_once("-windows-") {
+        Some((_, "msvc")) => println!("cargo::rustc-link-arg-bins=/STACK:8388608"),
+        Some(_) => println!("cargo::rustc-link-arg-bins=-Wl,--stack,8388608"),
+        None => {}
+    }
     let manifest = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").context("not under cargo")?);
     let out = PathBuf::from(env::var_os("OUT_DIR").context("not under cargo")?);
     let folder = env::var_os(FOLDER).filter(|folder| !folder.is_empty());

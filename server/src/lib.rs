@@ -44,8 +44,6 @@ pub mod gateway;
 pub mod history;
 #[cfg(not(feature = "simulation"))]
 pub mod http;
-#[cfg(not(feature = "simulation"))]
-mod listener;
 pub mod memory;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use tables::{EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
+use tables::{BY_SYSTEM, EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
 
 mod flags;
 mod gateway;
@@ -287,6 +287,13 @@ fn only_the_platform_module_needs_linux() {
             continue;
         }
         for (line, code) in source.code() {
+            let may_differ = source
+                .server_module()
+                .is_some_and(|module| BY_SYSTEM.iter().any(|it| is_within(&module, it)));
+            if !may_differ && (code.contains("(unix)") || code.contains("(windows)")) {
+                violations
+                    .push(source.violation(line, "code for one system belongs in `platform`"));
+            }
             for name in LINUX_ONLY.iter().filter(|name| code.contains(*name)) {
                 let rule = format!("`{name}` may only be used in `platform`");
                 violations.push(source.violation(line, rule));

@@ -41,6 +41,13 @@ are_gone
 CONCLAVE_TEST_PORTABLE=1 setsid conclave lock portable -- sh -c 'sh worker; :' & holder=$!
 eventually test -s workers; kill -9 $holder; eventually are_gone
 
+# On a terminal it finds the script's child, also once that is an orphan which ignores TERM.
+echo "(trap '' TERM HUP; sh worker); touch next-step" >stubborn
+CONCLAVE_TEST_PORTABLE=1 on_terminal 'conclave lock listed --ttl 6s -- sh stubborn' </dev/null >/dev/null & holder=$!
+eventually test -s workers; conclave unlock listed; ends 79 $holder; are_gone
+CONCLAVE_TEST_PORTABLE=1 conclave watch cleaned --since 0 -- sh worker & holder=$!
+eventually test -s workers; kill -9 $holder; eventually are_gone
+
 # A normal end leaves a daemon running, and the command has the caller's descriptors.
 setsid -w conclave lock daemon -- sh -c 'setsid sh worker >/dev/null 2>&1 & until [ -s workers ]; do sleep 0.1; done'
 kill "$(<workers)"; eventually are_gone

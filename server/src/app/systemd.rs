@@ -4,9 +4,8 @@
 //! A node is ready once it has read its own data, so `systemctl start` fails on damaged data. It
 //! must not wait for a leader: the first of three nodes would then block its machine's boot.
 
-use std::io;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::net::UnixDatagram;
+use std::fs::File;
+use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -74,7 +73,7 @@ impl ServiceManager {
 }
 
 struct ServiceNotifier {
-    socket: UnixDatagram,
+    socket: File,
     node: Arc<OnceLock<ListeningNode>>,
     /// The last status that was sent.
     status: String,
@@ -130,7 +129,7 @@ impl ServiceNotifier {
 
     /// Returns true if the message was sent.
     fn send(&self, message: &str) -> bool {
-        let sent = self.socket.send(message.as_bytes());
+        let sent = (&self.socket).write_all(message.as_bytes());
         if let Err(error) = &sent {
             tracing::debug!(%error, "cannot send {message} to the service manager");
         }
@@ -139,23 +138,13 @@ impl ServiceNotifier {
 }
 
 /// Returns a socket to the service manager given by `NOTIFY_SOCKET`.
-fn manager() -> Option<UnixDatagram> {
+fn manager() -> Option<File> {
     #[expect(clippy::disallowed_methods, reason = "systemd's own variable")]
     let name = std::env::var_os(SOCKET).filter(|name| !name.is_empty())?;
-    let socket = connect(name.as_bytes());
+    let socket = platform::service_socket(&name);
     socket
         .inspect_err(|error| {
             tracing::warn!(%error, "cannot reach the service manager at {SOCKET}: {error}");
         })
         .ok()
-}
-
-fn connect(name: &[u8]) -> io::Result<UnixDatagram> {
-    let socket = UnixDatagram::unbound()?;
-    match name.strip_prefix(b"@") {
-        Some(name) => socket.connect_addr(&platform::abstract_socket(name)?)?,
-        None => socket.connect(std::ffi::OsStr::from_bytes(name))?,
-    }
-    socket.set_nonblocking(true)?;
-    Ok(socket)
 }

@@ -10,15 +10,9 @@ use clap::{Args, Command};
 use super::tool::{Status, ToolError};
 use crate::config::HostPort;
 use crate::etcd::source::{self, EtcdEndpoint, EtcdReadError};
+use crate::platform::SYSTEM_AUTHORITIES;
 use crate::security::{AuthorityFile, EtcdTls, read_text};
 use crate::storage::FullState;
-
-/// Where systems keep their authorities: Debian, Red Hat, and macOS or Alpine.
-const SYSTEM_AUTHORITIES: [&str; 3] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/cert.pem",
-];
 
 #[derive(Args)]
 pub(super) struct EtcdLoginFlags {

@@ -33,4 +33,4 @@ pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};
 pub use rpc::reverse::{Callbacks, offer_callbacks};
-pub use wire::LocalNode;
+pub use wire::{LocalNode, peek_caller};

@@ -22,7 +22,8 @@ use rustix::net::{
 };
 use rustix::process;
 
-use super::{Interface, ProcessEntry, SocketCounts};
+use super::processes::ProcessEntry;
+use super::{Interface, SocketCounts};
 
 /// Returns false when a test has selected the fallbacks.
 pub(super) fn is_selected() -> bool {
@@ -108,6 +109,10 @@ fn address(ip: IpAddr) -> [u8; 16] {
         IpAddr::V6(ip) => bytes = ip.octets(),
     }
     bytes
+}
+
+pub(super) const fn connection_advice(_: &str) -> &'static str {
+    ""
 }
 
 pub(super) fn abstract_socket(name: &[u8]) -> io::Result<UnixAddr> {
@@ -197,12 +202,16 @@ pub(super) fn end_with_parent() {
     let (Ok(()) | Err(_)) = process::set_parent_process_death_signal(Some(process::Signal::KILL));
 }
 
+pub(super) const fn tracks_children() -> bool {
+    true
+}
+
 pub(super) fn adopt_orphans() {
     // Where a sandbox forbids this, process 1 collects the orphans.
     let (Ok(()) | Err(_)) = process::set_child_subreaper(Some(process::getpid()));
 }
 
-pub(super) fn processes() -> Vec<ProcessEntry> {
+pub(super) fn list_processes() -> Vec<ProcessEntry> {
     // The `/proc` of another process namespace has other ids.
     if fs::read_link("/proc/self").ok() != Some(std::process::id().to_string().into()) {
         return Vec::new();

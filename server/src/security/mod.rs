@@ -26,7 +26,7 @@ pub use certificate::{certificate_names, missing_from_certificate, was_secured};
 pub use credentials::{Credentials, read_certificates};
 pub use custom::CustomCertificate;
 pub use etcd_tls::EtcdTls;
-pub use files::{keep_new_files_private, read_text};
+pub use files::read_text;
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
 pub use secret::{SECRET_FILE, Secret, SecretFileError};
 pub use tls::{

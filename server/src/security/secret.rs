@@ -150,9 +150,9 @@ impl Secret {
         let mut paths: Vec<_> = file.into_iter().chain(stored.as_deref()).collect();
         paths.dedup();
         for path in paths.iter().filter(|path| files::is_world_readable(path)) {
-            let path = path.display();
+            let command = crate::platform::files::privacy_command(path);
             warnings.push(format!(
-                "every user of this machine can read the secret: run chmod 600 {path}"
+                "every user of this machine can read the secret: run {command}"
             ));
         }
         let mut problems = Vec::new();

@@ -1,17 +1,19 @@
 //! The HTTP address at which a data directory was last started, stored in its lock file. A node
 //! started from a copy of the directory uses the address to find the original node.
+//!
+//! Windows allows reads and writes only through the handle that holds the lock.
 
-use std::{fs, io};
+use std::io::{self, Seek as _, Write as _};
 
 use super::DataDirectory;
-use super::directory::LOCK_FILE;
 
 impl DataDirectory {
     /// Returns the last recorded HTTP address; `None` for a directory written by an earlier
     /// version.
     #[must_use]
     pub fn last_address(&self) -> Option<String> {
-        let text = fs::read_to_string(self.path().join(LOCK_FILE)).ok()?;
+        let mut file = self.lock.as_ref()?;
+        let text = file.rewind().and_then(|()| io::read_to_string(file)).ok()?;
         let address = text.trim();
         (!address.is_empty()).then(|| address.to_owned())
     }
@@ -22,7 +24,10 @@ impl DataDirectory {
     ///
     /// The disk fails.
     pub fn note_address(&self, http: &str) -> io::Result<()> {
-        fs::write(self.path().join(LOCK_FILE), format!("{http}\n"))
+        let mut file = self.lock.as_ref().ok_or(io::ErrorKind::PermissionDenied)?;
+        file.set_len(0)?;
+        file.rewind()?;
+        file.write_all(format!("{http}\n").as_bytes())
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
+use crate::platform::files;
 
 const OWN_ENTRIES: [&str; 18] = [
     IDENTITY_FILE,
@@ -33,9 +34,6 @@ const SET_ASIDE: [&str; 2] = ["history.broken-", LEFT];
 
 /// Name prefix of the folder in which `restore` and `recover` build a data directory.
 pub const UNFINISHED_RESTORE: &str = "restore-unfinished-";
-/// Entries that the system puts into a directory: `lost+found` at the root of a file system, and
-/// `.DS_Store` from the Finder on macOS.
-pub const SYSTEM_ENTRIES: [&str; 2] = ["lost+found", ".DS_Store"];
 
 /// Refuses a directory that belongs to no node and contains files that are not Conclave's.
 pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
@@ -64,7 +62,7 @@ pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     }
     let is_known = |name: &str| {
         OWN_ENTRIES.contains(&name)
-            || SYSTEM_ENTRIES.contains(&name)
+            || files::is_added_by_system(name.as_ref())
             || SET_ASIDE.iter().any(|start| name.starts_with(start))
     };
     match names.into_iter().find(|name| !is_known(name)) {

@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use super::directory::{DirectoryError, IDENTITY_FILE};
+use crate::platform::files;
 
 /// The folders in which a running node creates files.
 const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
@@ -16,13 +16,13 @@ const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
 ///
 /// This process is root, and so far only another user has run the node.
 pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
-    let owner = fs::metadata(path.join(IDENTITY_FILE)).map_or(0, |it| it.uid());
-    if owner == 0 || !rustix::process::geteuid().is_root() {
+    let owner = fs::metadata(path.join(IDENTITY_FILE)).map_or(0, |it| files::owner_of(&it));
+    if owner == 0 || crate::platform::user_id() != 0 {
         return Ok(());
     }
     // Some mounted volumes give every file to one user.
     let new_file = tempfile::tempfile_in(path).and_then(|file| file.metadata());
-    if !new_file.is_ok_and(|it| it.uid() == 0)
+    if !new_file.is_ok_and(|it| files::owner_of(&it) == 0)
         || FOLDERS.iter().any(|it| has_file_of_root(&path.join(it)))
     {
         return Ok(());
@@ -47,7 +47,7 @@ fn has_file_of_root(folder: &Path) -> bool {
                 if it.is_dir() {
                     has_file_of_root(&entry.path())
                 } else {
-                    it.uid() == 0
+                    files::owner_of(&it) == 0
                 }
             })
         })

@@ -3,6 +3,8 @@
 use std::fs::File;
 use std::io::{self, Write};
 
+use crate::platform::files;
+
 pub(crate) const SYNC_STEP_BYTES: u64 = 4 << 20;
 
 /// Appends to a file, and syncs it whenever its length reaches a multiple of the step. The last sync is
@@ -18,8 +20,8 @@ impl Write for BulkWriter<'_> {
         let written = self.file.write(&bytes[..bytes.len().min(room)])?;
         *self.length += written as u64;
         // A backup may go to a pipe.
-        if written == room && self.file.metadata()?.is_file() {
-            self.file.sync_data()?;
+        if written == room && files::is_on_disk(self.file)? {
+            files::sync_shared(self.file, File::sync_data)?;
         }
         Ok(written)
     }

@@ -8,13 +8,13 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ("state", &[]),
     ("clock", &[]),
     ("util", &[]),
-    ("listener", &[]),
     ("memory", &[]),
+    // The calls of the operating system, which any module may use.
     ("platform", &[]),
     ("security", &["util"]),
     ("client", &["config", "network", "security"]),
     // Only records metrics, so any module may use it.
-    ("metrics", &["clock", "platform"]),
+    ("metrics", &["clock"]),
     // The runtime abstraction for the modules that also run in the simulation.
     ("runtime", &["clock"]),
     ("raft", &["state", "runtime"]),
@@ -36,7 +36,6 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "events",
             "formation",
             "util",
-            "platform",
         ],
     ),
     (
@@ -64,7 +63,6 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "multi",
             "security",
             "runtime",
-            "platform",
         ],
     ),
     // `node` declares the traits that `network` implements.
@@ -89,9 +87,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     (
         "serving",
-        &[
-            "gateway", "clock", "metrics", "security", "util", "platform",
-        ],
+        &["gateway", "clock", "metrics", "security", "util"],
     ),
     (
         "http",
@@ -107,7 +103,6 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "multi",
             "security",
             "util",
-            "platform",
         ],
     ),
     (
@@ -118,9 +113,7 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     (
         "config",
-        &[
-            "raft", "state", "util", "storage", "security", "memory", "platform",
-        ],
+        &["raft", "state", "util", "storage", "security", "memory"],
     ),
     ("telemetry", &["config"]),
     (
@@ -130,14 +123,14 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
-            "config", "storage", "raft", "clock", "multi", "security", "platform", "listener",
-            "memory", "util", "backup",
+            "config", "storage", "raft", "clock", "multi", "security", "memory", "util", "backup",
         ],
     ),
     ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
     // An export of a backup has the JSON of the API.
     ("cli/client/export", &["http"]),
     ("cli/client/key_name", &["state"]),
+    ("cli/client/demo/relay", &["network"]),
     ("fuzzing", &["etcd", "http", "network", "storage"]),
     ("app", EVERYTHING),
     ("cli/node_process", &["app", "config", "raft", "serving"]),
@@ -150,9 +143,7 @@ pub(super) const EVERYTHING: &[&str] = &[
     "state",
     "clock",
     "util",
-    "listener",
     "memory",
-    "platform",
     "security",
     "client",
     "runtime",
@@ -244,6 +235,14 @@ pub(super) const BEHIND_THE_GATEWAY: &[&str] = &[
     "multi::Multi",
     "attach",
     "set_multi",
+];
+
+/// The modules that may differ between Unix and Windows.
+pub(super) const BY_SYSTEM: &[&str] = &[
+    "platform",
+    "cli/signals",
+    "cli/client/child",
+    "cli/client/job",
 ];
 
 /// Calls and files that only Linux has.

@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
 
 use crate::faults::bridge::Host;
 use crate::settings;
@@ -45,6 +46,14 @@ pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     }
     command.envs(settings::secret().map(|file| ("CONCLAVE_SECRET", file)));
     command
+}
+
+/// Returns the signal that stops a node cleanly. Wine turns INT into Ctrl-C, but TERM kills.
+pub(super) fn stop_signal(binary: Option<&Path>) -> Signal {
+    let is_wine = binary
+        .unwrap_or_else(|| conclave())
+        .ends_with("conclave-wine");
+    if is_wine { Signal::INT } else { Signal::TERM }
 }
 
 fn locate() -> Result<PathBuf> {

@@ -320,7 +320,8 @@ impl TestNode {
     ///
     /// The process is down.
     pub fn terminate(&self) {
-        self.child.signal(Signal::TERM);
+        let signal = binary::stop_signal(self.binary.as_deref());
+        self.child.signal(signal);
     }
 
     /// Sends any signal.

@@ -27,17 +27,6 @@ impl BackgroundJob {
 /// and the later steps do the work.
 fn at_lowest_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
-    nice.args(["-n", "19"])
-        .arg(command.get_program())
-        .args(command.get_args());
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => nice.env(name, value),
-            None => nice.env_remove(name),
-        };
-    }
-    if let Some(folder) = command.get_current_dir() {
-        nice.current_dir(folder);
-    }
-    nice
+    nice.args(["-n", "19"]);
+    crate::process::wrap(nice, command)
 }

@@ -21,10 +21,10 @@ usage: cargo xtask run [-- SERVER_ARGUMENTS]
            Run what CI leaves out: all tests with faults and new random seeds, strict browser
            limits, upgrades, etcd and its clients, OpenAPI, packages, mutants and other builds.
            Run it before a release. It installs and then purges the .deb.
-       cargo xtask package [tar] [deb] [image] [--target TARGET] [--check]
+       cargo xtask package [tar] [deb] [image] [zip] [--target TARGET] [--check]
            Build packages (default: all) in target/package, for this machine or for a
-           Rust target. --check smoke-tests them; it needs Debian and root, and installs
-           and then purges the .deb.
+           Rust target. The zip is for Windows. --check smoke-tests them; it needs Debian
+           and root, and installs and then purges the .deb.
        cargo xtask cross [TARGET]... [--check]
            Build the server for other systems (default: aarch64-unknown-linux-musl and
            aarch64-apple-darwin). --check runs three Arm nodes under qemu-user.

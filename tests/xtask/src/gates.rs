@@ -17,11 +17,11 @@ use crate::{
     report::{StepReport, Tally},
     scripts,
     steps::{self, Step},
-    suites, timings, tools,
+    suites, timings, tools, windows,
     workspace::Workspace,
 };
 
-const STEPS: [Step; 12] = [
+const STEPS: [Step; 13] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock, and one build of each dependency", lock),
     ("deny", "licences and sources of dependencies", deny),
@@ -32,6 +32,11 @@ const STEPS: [Step; 12] = [
         check_dashboard,
     ),
     ("build", "compile and lint the server and the tests", build),
+    (
+        "windows",
+        "check and lint the server for Windows",
+        windows::check,
+    ),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
     ("test", "cargo test", quick_tests),

@@ -30,6 +30,7 @@ mod steps;
 pub mod suites;
 mod timings;
 mod tools;
+mod windows;
 pub mod workspace;
 
 pub use cli::main;

@@ -11,7 +11,7 @@ use crate::{
     process::path_with,
     report::{StepReport, Tally},
     steps::{self, Step},
-    suites, tools,
+    suites, tools, windows,
     workspace::Workspace,
 };
 
@@ -23,7 +23,7 @@ const RELEASES: &str = include_str!("../../released/releases.txt");
 const UPGRADED_RELEASES: usize = 2;
 const SCHEMATHESIS: &str = "schemathesis==4.32.5";
 
-const STEPS: [Step; 14] = [
+const STEPS: [Step; 15] = [
     ("doc", "documentation", gates::doc),
     ("rebuild", "the dashboard still builds", rebuild),
     ("units", "unit tests with more rounds", units),
@@ -39,6 +39,7 @@ const STEPS: [Step; 14] = [
     ("etcd", "the same tests against etcd", etcd),
     ("openapi", "generated requests and clients", openapi),
     ("package", "the packages install and run", package),
+    ("wine", "the Windows server under Wine", windows::test),
     ("mutants", "CI's tests catch every mutant", mutants),
     ("fuzz", "the fuzz targets compile", fuzz),
     (

@@ -9,6 +9,7 @@ use crate::{
     debian,
     process::{output_of, which},
     report::Tally,
+    windows,
     workspace::Workspace,
 };
 
@@ -17,10 +18,20 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 21] = [
+const NEEDS: [(&str, &str, &[&str]); 23] = [
     ("curl", "curl", &["test", "faults", "clients", "openapi"]),
     ("etcdctl", "etcd-client", &["clients"]),
-    ("ip", "iproute2", &["test", "faults", "clients", "openapi"]),
+    (
+        "ip",
+        "iproute2",
+        &["test", "faults", "clients", "openapi", "wine"],
+    ),
+    (
+        windows::COMPILER,
+        windows::COMPILER_PACKAGE,
+        &["windows", "wine"],
+    ),
+    ("patchelf", "patchelf", &["wine"]),
     (FAKETIME, "libfaketime", &["faults"]),
     ("docker-compose", "docker-compose", &["faults"]),
     ("haproxy", "haproxy", &["faults"]),

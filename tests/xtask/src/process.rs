@@ -130,6 +130,21 @@ pub(crate) fn become_it(mut command: Command) -> Error {
     Error::new(command.exec()).context(format!("cannot start {}", shown(&command)))
 }
 
+/// Makes `wrapper` run `command`, with its variables and working directory.
+pub(crate) fn wrap(mut wrapper: Command, command: &Command) -> Command {
+    wrapper.arg(command.get_program()).args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => wrapper.env(name, value),
+            None => wrapper.env_remove(name),
+        };
+    }
+    if let Some(folder) = command.get_current_dir() {
+        wrapper.current_dir(folder);
+    }
+    wrapper
+}
+
 /// Finds a program on PATH.
 pub fn which(program: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH")?;

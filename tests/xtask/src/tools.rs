@@ -304,7 +304,7 @@ pub(crate) fn rust_target(workspace: &Workspace, target: &str) -> Result<()> {
 }
 
 /// Returns the folder of this user's tools.
-fn cache() -> Result<PathBuf> {
+pub(crate) fn cache() -> Result<PathBuf> {
     let base = env::var_os("XDG_CACHE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());

@@ -41,7 +41,8 @@ impl Notices {
             }
             // A second refusal at one address means that all others have been tried.
             let is_round_over = error.known_cause() == Some(ErrorCause::NothingListens)
-                && !attempts.refused.insert(error.to_string());
+                && (!attempts.refused.insert(error.to_string())
+                    || crate::platform::REFUSAL_DELAY > NOTICE_AFTER);
             let notice = if is_round_over && attempts.refused.len() >= given.len() {
                 let given = Vec::from_iter(given.iter().cloned()).join(", ");
                 format!(

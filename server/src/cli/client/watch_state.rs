@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use crate::cli::tool::{Status, ToolError};
+use crate::platform::files;
 use crate::util::text::decode;
 
 /// The point after which a watch continues.
@@ -60,7 +61,7 @@ fn write_line(path: &Path, text: &str) -> Result<(), ToolError> {
     let saved = File::create(&unfinished).and_then(|mut file| {
         writeln!(file, "{text}")?;
         file.sync_data()?;
-        fs::rename(&unfinished, path)
+        files::rename(&unfinished, path)
     });
     saved.map_err(|error| ToolError::writing(path, &error))
 }

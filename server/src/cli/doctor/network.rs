@@ -136,7 +136,10 @@ pub(super) async fn ports(
             (Err(error), _) => Finding::fail(
                 what,
                 format!(
-                    "cannot be bound: {error}; stop the process using it, or choose another port"
+                    "cannot be bound: {error}; {}",
+                    crate::platform::bind_advice(&error)
+                        .filter(|_| error.kind() != io::ErrorKind::AddrInUse)
+                        .unwrap_or("stop the process using it, or choose another port")
                 ),
             ),
         });
@@ -169,7 +172,7 @@ async fn shared_port(config: &Config) -> Option<Finding> {
 fn bind(addresses: &[SocketAddr]) -> io::Result<()> {
     let mut bound = Vec::new();
     for address in addresses {
-        match crate::listener::bind(*address) {
+        match crate::platform::bind(*address) {
             Ok(listener) => bound.push(listener),
             // `localhost` may name ::1 on a machine without IPv6.
             Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {}

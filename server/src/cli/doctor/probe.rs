@@ -5,6 +5,7 @@ use std::time::Duration;
 use conclave_client::{Conclave, Error, ErrorCause, ErrorKind, Response};
 
 use crate::config::HostPort;
+use crate::platform::connection_advice;
 use crate::security::Secret;
 
 /// Logs in with the node's secret, if it has one.
@@ -79,7 +80,7 @@ impl MemberProbe {
             )),
             (Some(ErrorCause::NotANode), ..) | (_, Some(_), _) => ProbeFailure::BadResponse(text),
             _ if error.kind() == ErrorKind::Denied => ProbeFailure::Secret(text),
-            _ => ProbeFailure::NoResponse(text),
+            _ => ProbeFailure::NoResponse(format!("{text}{}", connection_advice(&text))),
         }
     }
 }

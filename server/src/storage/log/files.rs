@@ -5,13 +5,13 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 #[cfg(test)]
 use super::tests::disk::{DiskCall, observe};
 use crate::mutants::{self, Mutant};
 use crate::platform;
+use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
 
 /// The allocated size of a file, unless its first group needs more.
@@ -59,7 +59,7 @@ impl LogFolder {
     pub(super) fn lock(&self) -> io::Result<File> {
         named(&self.0, fs::create_dir_all(&self.0))?;
         if let Some(parent) = self.0.parent() {
-            File::open(parent)?.sync_all()?;
+            files::sync_directory(parent)?;
         }
         let LogFile { path, handle, .. } = self.file("LOCK", 0, true)?;
         named(&path, handle.try_lock().map_err(io::Error::from))?;
@@ -86,7 +86,9 @@ impl LogFolder {
             .write(true)
             .create(creates)
             .truncate(false);
-        let handle = named(&path, options.open(&path))?;
+        // Only the start opens existing files. A write must not wait for a successor.
+        let open = || options.open(&path);
+        let handle = named(&path, if creates { open() } else { files::retry(open) })?;
         Ok(LogFile {
             path,
             start,
@@ -99,8 +101,13 @@ impl LogFolder {
         self.file(SUCCESSOR, 0, true)
     }
 
+    /// Deletes an earlier run's successor, or empties it if the deletion is refused.
     pub(super) fn remove_successor(&self) -> io::Result<()> {
-        remove(&self.0.join(SUCCESSOR))
+        remove(&self.0.join(SUCCESSOR)).or_else(|_refused| {
+            let file = self.successor()?;
+            file.set_length(0)?;
+            file.sync(Mutant::DeletionUnsynced)
+        })
     }
 
     /// Gives the successor its name.
@@ -108,7 +115,7 @@ impl LogFolder {
         let path = self.0.join(name_of(start));
         #[cfg(test)]
         observe(&file.path, || DiskCall::Rename(name_of(start)));
-        named(&path, fs::rename(&file.path, &path))?;
+        named(&path, files::rename(&file.path, &path))?;
         Ok(LogFile {
             path,
             start,
@@ -122,10 +129,7 @@ impl LogFolder {
         }
         #[cfg(test)]
         observe(&self.0, || DiskCall::SyncFolder);
-        named(
-            &self.0,
-            File::open(&self.0).and_then(|folder| folder.sync_all()),
-        )
+        named(&self.0, files::sync_directory(&self.0))
     }
 }
 
@@ -133,7 +137,7 @@ impl LogFolder {
 pub(super) fn remove(path: &Path) -> io::Result<()> {
     #[cfg(test)]
     observe(path, || DiskCall::Remove);
-    match fs::remove_file(path) {
+    match files::retry(|| fs::remove_file(path)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => named(path, removed),
     }

@@ -1,12 +1,12 @@
 //! The fuzz target of a log file: it is refused unchanged, or it opens, takes a write, and opens again.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
 
 use super::files::LogFolder;
 use super::index;
 use super::record::{self, BadRecord, LogRecord};
 use super::writer::{FileLimits, LogWriter};
+use crate::platform::files::FileExt as _;
 use crate::storage::fuzzing::scratch;
 
 /// File system block size. All-zero blocks become holes, as after a power cut.

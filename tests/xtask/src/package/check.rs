@@ -36,9 +36,22 @@ pub(super) fn all(workspace: &Workspace, made: &[(Package, PathBuf)]) -> Result<
             Package::Tar => tar(workspace, path, &folder)?,
             Package::Deb => deb(workspace, path, &folder)?,
             Package::Image => image(workspace, path, &folder)?,
+            Package::Zip => zip(workspace, path, &folder)?,
         }
     }
     fs::remove_dir_all(&folder).context("removing what was unpacked")
+}
+
+/// Under Wine, the binary must serve the dashboard and pass raftdb's transcript.
+fn zip(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
+    let mut unzip = workspace.command("unzip");
+    unzip.arg(path).arg("-d").arg(folder);
+    run(unzip)?;
+    let tests = ["dashboard::", "compatibility::raftdb"];
+    if crate::windows::api_tests(workspace, &folder.join("conclave.exe"), &tests)?.failed > 0 {
+        bail!("the program of the zip fails under Wine");
+    }
+    Ok(())
 }
 
 /// The binary must run in an otherwise empty file system.

@@ -66,7 +66,7 @@ impl PackageContent {
             .env("LD_LIBRARY_PATH", libraries.join("../../.."))
             .arg("--strip-all")
             .arg(&self.program)
-            .arg(folder.join("conclave"));
+            .arg(folder.join(self.program.file_name().context("the program's name")?));
         run(strip)
     }
 }

@@ -1,5 +1,6 @@
 //! Builds the server's packages in `target/package/`: a tarball with a static binary, a Debian
-//! package and a container image. The tarball and the Debian package include manual pages, shell
+//! package, a container image and a zip for Windows.
+//! The tarball and the Debian package include manual pages, shell
 //! completions and an example configuration.
 
 mod build;
@@ -20,8 +21,8 @@ use self::build::PackageTarget;
 use self::files::PackageContent;
 use crate::debian;
 use crate::process::{run, which};
-use crate::tools;
 use crate::workspace::Workspace;
+use crate::{tools, windows};
 
 /// The image name used in the Kubernetes manifest.
 const IMAGE: &str = "conclave";
@@ -34,17 +35,19 @@ pub(crate) enum Package {
     Tar,
     Deb,
     Image,
+    Zip,
 }
 
 impl Package {
-    const ALL: [Self; 3] = [Self::Tar, Self::Deb, Self::Image];
+    const LINUX: [Self; 3] = [Self::Tar, Self::Deb, Self::Image];
 
     fn named(name: &str) -> Result<Self> {
         match name {
             "tar" => Ok(Self::Tar),
             "deb" => Ok(Self::Deb),
             "image" => Ok(Self::Image),
-            _ => bail!("unknown package `{name}`; choose from tar, deb, image"),
+            "zip" => Ok(Self::Zip),
+            _ => bail!("unknown package `{name}`; choose from tar, deb, image, zip"),
         }
     }
 }
@@ -64,8 +67,15 @@ pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
             name => wanted.push(Package::named(name)?),
         }
     }
-    if wanted.is_empty() {
-        wanted.extend(Package::ALL);
+    if triple.take_if(|it| *it == windows::TARGET).is_some() {
+        ensure!(
+            wanted.iter().all(|it| *it == Package::Zip),
+            "the only package for Windows is the zip"
+        );
+        wanted = vec![Package::Zip];
+    } else if wanted.is_empty() {
+        wanted.extend(Package::LINUX);
+        wanted.extend(triple.is_none().then_some(Package::Zip));
     }
     let target = PackageTarget::new(workspace, triple)?;
     ensure!(
@@ -80,15 +90,24 @@ pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
         println!("\n==> {package:?}");
         let content = PackageContent {
             program: match (package, triple) {
+                (Package::Zip, _) => windows::program(workspace)?,
                 (Package::Deb, None) => build::program(workspace)?,
                 _ => static_program(workspace, &target.triple)?,
             },
-            licences: licences::text(workspace, &target.triple)?,
+            licences: licences::text(
+                workspace,
+                if package == Package::Zip {
+                    windows::TARGET
+                } else {
+                    &target.triple
+                },
+            )?,
         };
         let make = match package {
             Package::Tar => tar,
             Package::Deb => deb,
             Package::Image => image,
+            Package::Zip => zip,
         };
         made.push((package, make(workspace, &folder, &target, &content)?));
     }
@@ -126,6 +145,37 @@ fn tar(
         .arg(&name);
     run(tar)?;
     Ok(path)
+}
+
+/// Builds the zip for Windows. It has no folder, because Windows makes one when it extracts the files.
+fn zip(
+    workspace: &Workspace,
+    folder: &Path,
+    _: &PackageTarget,
+    files: &PackageContent,
+) -> Result<PathBuf> {
+    if which("zip").is_none() || which("unzip").is_none() {
+        debian::install(workspace, "zip unzip")?;
+    }
+    let content = folder.join(concat!(
+        "conclave-",
+        env!("CARGO_PKG_VERSION"),
+        "-x86_64-windows"
+    ));
+    fs::create_dir_all(&content).context("the zip's content")?;
+    files.write(workspace, &content)?;
+    let path = content.with_added_extension("zip");
+    let mut zip = workspace.command("zip");
+    zip.args(["--junk-paths", "--filesync", "--recurse-paths"])
+        .arg(&path)
+        .arg(content);
+    zip.args([
+        "LICENSE-APACHE",
+        "LICENSE-MIT",
+        "CHANGELOG.md",
+        "docs/platforms.md",
+    ]);
+    run(zip).map(|()| path)
 }
 
 /// Makes the Debian package, as `package.metadata.deb` in the server's manifest describes it.

@@ -56,7 +56,10 @@ pub(super) fn has_both_cases(name: &str) -> bool {
 /// Ignores case, because programs also obey names such as `http_proxy` and zsh's `path`.
 pub(super) fn is_protected(name: &str) -> bool {
     let name = name.to_ascii_uppercase();
-    let mut patterns = PROTECTED.iter().flat_map(|group| group.split(' '));
+    let mut patterns = PROTECTED
+        .into_iter()
+        .chain([crate::platform::PROTECTED_VARIABLES])
+        .flat_map(str::split_whitespace);
     patterns.any(|pattern| {
         pattern
             .strip_suffix('*')

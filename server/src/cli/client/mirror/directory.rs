@@ -4,7 +4,6 @@
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
 use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError, cannot_make};
 use crate::clock;
+use crate::platform::files;
 
 const TREES: &str = ".conclave-mirror";
 /// A link to the tree for which the command has succeeded.
@@ -50,11 +50,11 @@ impl MirrorDirectory {
         {
             return Err(cannot_make(&trees, &error.to_string()));
         }
-        let lock = File::options()
-            .append(true)
-            .create(true)
-            .mode(0o600)
-            .open(trees.join("lock"));
+        let lock = trees.join("lock");
+        let lock = files::create(&lock, files::PRIVATE).or_else(|error| match error.kind() {
+            ErrorKind::AlreadyExists => File::options().write(true).open(&lock),
+            _ => Err(error),
+        });
         let lock = lock.map_err(cannot)?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => {
@@ -105,11 +105,7 @@ impl MirrorDirectory {
         drop(fs::remove_file(&path));
         let has_changed = self.swap(revision, files)?;
         self.origin = Some(origin.to_owned());
-        let file = File::options()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path);
+        let file = files::create(&path, files::PRIVATE);
         if let Err(error) = file.and_then(|mut it| it.write_all(origin.as_bytes())) {
             // A missing or cut record only makes the next start keep the files.
             say(&format!("warning: {}", ToolError::writing(&path, &error)));
@@ -134,7 +130,7 @@ impl MirrorDirectory {
         swapped.inspect_err(|_| drop(tree.remove()))?;
         self.new_trees += 1;
         self.published = None;
-        File::open(&self.root)?.sync_all()?;
+        files::sync_directory(&self.root)?;
         self.published = Some((tree, files));
         Ok(true)
     }
@@ -142,9 +138,9 @@ impl MirrorDirectory {
     fn set_link(&self, link: &Path, target: &Path) -> io::Result<()> {
         let next = self.trees.join("next");
         drop(fs::remove_file(&next));
-        symlink(target, &next)?;
-        File::open(&self.trees)?.sync_all()?;
-        fs::rename(next, link)
+        files::symlink(target, &next)?;
+        files::sync_directory(&self.trees)?;
+        files::rename(next, link)
     }
 
     fn published_name(&self) -> Option<&Path> {

@@ -4,26 +4,19 @@
 //! that others have added never are. The list's modification time says when the tree was replaced.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs::{self, DirBuilder, File, Permissions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{
-    DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _,
-};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use rustix::io::Errno;
-
 use super::MirrorFiles;
 use super::file_names::{parents, say_skipped};
+use crate::platform::files;
 use crate::{clock, platform};
 
 pub(super) const LIST_EXTENSION: &str = "files";
 /// Above this number of new files and directories, the whole file system is synced at once.
 const SINGLE_SYNCS: usize = 64;
-const SET_GROUP_ID: u32 = 0o2000;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct FileTree(pub(super) PathBuf);
@@ -34,7 +27,7 @@ impl FileTree {
     }
 
     fn path_of(&self, name: &[u8]) -> PathBuf {
-        self.0.join(OsStr::from_bytes(name))
+        self.0.join(platform::os_string(name))
     }
 
     /// Returns the files, unless one is missing or has another mode.
@@ -42,9 +35,9 @@ impl FileTree {
         let list = fs::read(self.list()).ok().filter(|_| self.0.is_dir())?;
         let read = |name: &[u8]| {
             let path = self.path_of(name);
-            path.symlink_metadata()
-                .ok()
-                .filter(|it| it.is_file() && it.mode() & 0o777 == mode)?;
+            path.symlink_metadata().ok().filter(|it| {
+                it.is_file() && files::mode_of(&path).is_ok_and(|found| found == mode)
+            })?;
             Some((name.to_vec(), fs::read(path).ok()?.into()))
         };
         names(&list).map(read).collect()
@@ -84,16 +77,20 @@ impl FileTree {
                 Ok(())
             };
             match add() {
-                Err(error) if is_name_refused(&error) => say_skipped(name, &error.to_string()),
+                Err(error) if files::is_name_refused(&error) => {
+                    say_skipped(name, &error.to_string())
+                }
                 added => added?,
             }
         }
         if unsynced.len() > SINGLE_SYNCS && platform::sync_file_system(&list)? {
             return Ok(());
         }
-        unsynced
-            .iter()
-            .try_for_each(|path| File::open(path)?.sync_all())
+        for path in &unsynced {
+            files::write_to_drive(&File::open(path)?)?;
+        }
+        // On macOS, only this slow sync empties the drive's cache.
+        list.sync_all()
     }
 
     pub(super) fn set_replaced(&self) -> io::Result<()> {
@@ -135,7 +132,7 @@ impl FileTree {
         let (mut removed, mut directories) = (Ok(()), Vec::new());
         for entry in fs::read_dir(self.path_of(prefix))? {
             let entry = entry?;
-            let name = [prefix, entry.file_name().as_bytes()].concat();
+            let name = [prefix, entry.file_name().as_encoded_bytes()].concat();
             if !own.contains(&name[..]) {
                 continue;
             }
@@ -157,34 +154,15 @@ fn names(list: &[u8]) -> impl Iterator<Item = &[u8]> {
         .filter(|name| !name.is_empty())
 }
 
-/// Some file systems ignore case, take only UTF-8, or have shorter names.
-fn is_name_refused(error: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(error),
-        Some(Errno::EXIST | Errno::ILSEQ | Errno::NAMETOOLONG)
-    )
-}
-
 fn create_file(path: &Path, content: &[u8], mode: u32) -> io::Result<File> {
-    let mut file = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(path)?;
-    file.set_permissions(Permissions::from_mode(mode))?;
+    let mut file = files::create(path, mode)?;
+    files::set_file_mode(&file, mode)?;
     file.write_all(content)?;
     Ok(file)
 }
 
 /// Creates a directory with this mode, whatever the umask. It passes on an inherited group.
 pub(super) fn create_directory(path: &Path, mode: u32) -> io::Result<()> {
-    DirBuilder::new().mode(mode).create(path)?;
-    let created = path.metadata()?.mode();
-    if created & 0o777 == mode {
-        return Ok(());
-    }
-    fs::set_permissions(
-        path,
-        Permissions::from_mode(mode | (created & SET_GROUP_ID)),
-    )
+    files::create_folder(path, mode)?;
+    files::set_mode(path, mode)
 }

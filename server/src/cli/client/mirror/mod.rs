@@ -15,8 +15,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel};
-use rustix::fs::Mode;
-use rustix::process::umask;
 
 use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
@@ -24,6 +22,7 @@ use super::folders::{folder_name, warn_of_empty};
 use super::{CommandResult, NO, say};
 use crate::cli::tool::{ToolError, cannot_make};
 use crate::clock;
+use crate::platform::files;
 use directory::MirrorDirectory;
 use feed::{FolderFeed, MirroredFolder};
 use file_names::FileNameFilter;
@@ -91,14 +90,11 @@ fn default_mode(connection: &ClusterFlags) -> u32 {
     if connection.credentials.logs_in() {
         return 0o600;
     }
-    // The mask can be read only by setting it.
-    let mask = umask(Mode::RWXG | Mode::RWXO);
-    umask(mask);
-    let unless = |masked, bits| if mask.contains(masked) { 0 } else { bits };
-    0o600 | unless(Mode::RGRP, 0o040) | unless(Mode::ROTH, 0o004)
+    files::default_mode()
 }
 
 pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
+    super::refuse_on_windows("conclave mirror")?;
     let _copies = flags.connection.credentials.copy_pipes()?;
     // A node that is behind would take the files back to an earlier revision.
     flags.connection.level = ReadLevel::Consistent;

@@ -1,9 +1,9 @@
 //! Signal handling.
 
-use std::fs::File;
 use std::io;
 
-use crate::platform::ignores_hangup;
+use crate::platform::processes::ignores_hangup;
+use crate::platform::terminal::has_terminal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -43,9 +43,4 @@ pub(crate) fn watch(stop: CancellationToken) -> io::Result<JoinHandle<()>> {
         tracing::info!("{name}: stopping");
         stop.cancel();
     }))
-}
-
-/// Returns whether this process has a controlling terminal.
-pub(super) fn has_terminal() -> bool {
-    File::open("/dev/tty").is_ok()
 }

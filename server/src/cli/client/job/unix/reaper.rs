@@ -35,8 +35,8 @@ struct Reaper {
 
 /// Runs `words`, and returns when the wrapper lets the job go, or when all its processes have ended.
 pub(in crate::cli::client) async fn run(words: &[OsString]) -> CommandResult {
-    platform::set_process_name(NAME);
-    platform::adopt_orphans();
+    platform::processes::set_process_name(NAME);
+    platform::processes::adopt_orphans();
     let (mut channel, input) = JobChannel::of_reaper().map_err(ToolError::system)?;
     let mut signals = Signals::listen()?;
     let deadline = match channel.receive().await {
@@ -127,7 +127,7 @@ impl Reaper {
 
     fn signal_descendants(&mut self, signal: Signal) {
         // A nested wrapper passes the signal on to its own job.
-        let mut all = Descendants::without(|it| it.name.as_bytes() == NAME.to_bytes());
+        let mut all = Descendants::to_end(|it| it.name.as_bytes() == NAME.to_bytes());
         // A signal to the group also reaches what has started since the search. It is all that a
         // system without a list of processes can do.
         let group = self.child.group();
@@ -151,8 +151,12 @@ impl Reaper {
 
     /// Sends KILL if that is due. Returns true when nothing is left to wait for.
     fn enforce_stop(&self, kill_at: Duration) -> bool {
-        let all = Descendants::all();
         let is_due = uptime() >= kill_at.min(self.deadline.kill_at);
+        let all = if is_due {
+            Descendants::to_end(|_| false)
+        } else {
+            Descendants::all()
+        };
         if is_due {
             self.child.signal(Signal::KILL);
             all.signal(Signal::KILL);

@@ -5,10 +5,14 @@ use std::collections::HashMap;
 use rustix::io::Errno;
 use rustix::process::{self, Pid, Signal};
 
-use crate::platform::{self, ProcessEntry};
+use crate::platform::processes::{ProcessEntry, list_processes, tracks_children};
+
+/// Limit of the searches for processes to pause. Those of another user cannot be paused.
+const PAUSE_ROUNDS: usize = 8;
 
 /// The descendants at one moment. Parents come first, so that a shell gets a signal before it can
 /// see the end of its running step and start the next.
+#[derive(PartialEq, Eq)]
 pub(super) struct Descendants(pub(super) Vec<ProcessEntry>);
 
 impl Descendants {
@@ -19,10 +23,7 @@ impl Descendants {
     /// Leaves out the processes that match, with all their descendants.
     pub(super) fn without(is_left_out: impl Fn(&ProcessEntry) -> bool) -> Self {
         let mut children: HashMap<Pid, Vec<ProcessEntry>> = HashMap::new();
-        for entry in platform::processes()
-            .into_iter()
-            .filter(|it| !is_left_out(it))
-        {
+        for entry in list_processes().into_iter().filter(|it| !is_left_out(it)) {
             children.entry(entry.parent).or_default().push(entry);
         }
         let (mut found, mut next) = (children.remove(&process::getpid()).unwrap_or_default(), 0);
@@ -31,6 +32,20 @@ impl Descendants {
             next += 1;
         }
         Self(found)
+    }
+
+    /// As [`Self::without`], before a signal that ends processes. Where orphans are not adopted, a child
+    /// that starts after the search would escape, so the processes are paused. They then need KILL or CONT.
+    pub(super) fn to_end(is_left_out: fn(&ProcessEntry) -> bool) -> Self {
+        let mut all = Self::without(is_left_out);
+        for _ in (0..PAUSE_ROUNDS).filter(|_| !tracks_children()) {
+            all.signal(Signal::STOP);
+            let paused = std::mem::replace(&mut all, Self::without(is_left_out));
+            if all == paused {
+                break;
+            }
+        }
+        all
     }
 
     pub(super) fn signal(&self, signal: Signal) {

@@ -1,0 +1,128 @@
+//! One node of the demo, and its ports.
+
+use std::fs::{self, File};
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
+
+use conclave_client::Conclave;
+use conclave_shared::NodeStatus;
+
+use super::CHECK_INTERVAL;
+use crate::cli::client::child::{self, IsolatedProcess};
+use crate::cli::tool::{Status, ToolError};
+use crate::{clock, platform};
+
+/// The distances from a node's HTTP port to its Raft port, where the relay listens, and to the port
+/// behind the relay.
+pub(super) const RAFT_OFFSET: u16 = 1_000;
+pub(super) const LISTEN_OFFSET: u16 = RAFT_OFFSET + 5;
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A node of the demo. Dropping it kills its process.
+pub(super) struct DemoNode {
+    pub(super) name: String,
+    /// The HTTP port.
+    pub(super) port: u16,
+    pub(super) join: Option<u16>,
+    pub(super) folder: PathBuf,
+    pub(super) process: Option<IsolatedProcess>,
+}
+
+impl DemoNode {
+    fn log(&self) -> PathBuf {
+        self.folder.with_extension("log")
+    }
+
+    pub(super) fn start(&mut self) -> Result<(), ToolError> {
+        let program = platform::own_program().map_err(ToolError::system)?;
+        let mut command = child::command(&[program.into()])?;
+        command.args([
+            "-id",
+            &self.name,
+            "-haddr",
+            &format!("localhost:{}", self.port),
+        ]);
+        command.args(["-raddr", &format!("localhost:{}", self.port + RAFT_OFFSET)]);
+        command.args([
+            "-rlisten",
+            &format!("127.0.0.1:{}", self.port + LISTEN_OFFSET),
+        ]);
+        command.args(
+            self.join
+                .iter()
+                .flat_map(|port| ["-join".to_owned(), format!(":{port}")]),
+        );
+        let log = File::options().create(true).append(true).open(self.log());
+        command
+            .arg(&self.folder)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log.map_err(ToolError::system)?);
+        self.process = Some(IsolatedProcess::start(command).map_err(ToolError::system)?);
+        Ok(())
+    }
+
+    /// Returns true once after the process has ended.
+    pub(super) fn has_just_ended(&mut self) -> bool {
+        self.process.take_if(IsolatedProcess::has_ended).is_some()
+    }
+
+    pub(super) async fn status(&self) -> Option<NodeStatus> {
+        let node = Conclave::builder(&format!(":{}", self.port)).direct();
+        let node = node.timeout(Duration::from_secs(1)).build().ok()?;
+        node.request("GET", "/api/status")
+            .send()
+            .await
+            .ok()?
+            .json()
+            .ok()
+    }
+
+    /// Starts the node, and waits until it is a voter.
+    pub(super) async fn start_as_voter(&mut self) -> Result<(), ToolError> {
+        self.start()?;
+        let began = clock::now();
+        let is_voter = |it: NodeStatus| {
+            !it.joint
+                && it
+                    .members
+                    .iter()
+                    .any(|member| member.id == it.id && member.voter)
+        };
+        while !self.status().await.is_some_and(is_voter) {
+            if self.has_just_ended() || clock::since(began) > START_TIMEOUT {
+                let log = fs::read_to_string(self.log()).unwrap_or_default();
+                let text = format!(
+                    "{} did not start: {}",
+                    self.name,
+                    log.lines().last().unwrap_or_default()
+                );
+                return Err(ToolError::new(Status::Unavailable, text));
+            }
+            tokio::time::sleep(CHECK_INTERVAL / 4).await;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first of three free HTTP ports whose Raft ports are free too.
+pub(super) fn free_ports() -> Result<u16, ToolError> {
+    let is_free = |port: u16| {
+        let is_used = |host| {
+            TcpListener::bind((host, port)).is_err_and(|it| platform::bind_advice(&it).is_some())
+        };
+        !is_used("127.0.0.1") && !is_used("::1")
+    };
+    let mut firsts = (11_000..11_990).step_by(10);
+    let first = firsts.find(|first| {
+        (0..3).all(|n| {
+            [0, RAFT_OFFSET, LISTEN_OFFSET]
+                .iter()
+                .all(|offset| is_free(first + n + offset))
+        })
+    });
+    first
+        .ok_or_else(|| ToolError::new(Status::Unavailable, "no free ports between 11000 and 12999"))
+}

@@ -1,0 +1,58 @@
+//! A job object holds the processes. Windows has no TERM, so they are killed without notice.
+
+use std::ffi::OsString;
+use std::process::{Command, ExitCode};
+use std::time::Duration;
+
+use super::KILL_MARGIN;
+pub(in crate::cli::client) use crate::cli::client::child::command;
+use crate::cli::client::child::{ChildProcess, Signal, Signals};
+use crate::cli::client::supervise::Supervised;
+use crate::cli::tool::ToolError;
+
+/// Longest wait for killed processes. One that hangs in a driver runs no code of its own.
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(in crate::cli) const fn run_helper(_: &[OsString]) -> Option<ExitCode> {
+    None
+}
+
+pub(in crate::cli) const fn is_reload(_: Signal) -> bool {
+    false
+}
+
+pub(in crate::cli) struct CommandJob {
+    child: ChildProcess,
+    margin: Duration,
+}
+
+impl CommandJob {
+    pub(in crate::cli) fn start(
+        mut command: Command,
+        kill_after: Duration,
+        _: bool,
+    ) -> Result<Self, ToolError> {
+        Ok(Self {
+            child: ChildProcess::start(&mut command)?,
+            margin: KILL_MARGIN.min(kill_after),
+        })
+    }
+
+    pub(in crate::cli) async fn run(
+        &mut self,
+        held: &impl Supervised,
+        _: &mut Signals,
+    ) -> Option<u8> {
+        tokio::select! {
+            code = self.child.exit_of_all() => return Some(code),
+            () = held.expiring(self.margin) => self.child.kill_all(),
+        }
+        drop(tokio::time::timeout(KILL_TIMEOUT, self.child.exit_of_all()).await);
+        None
+    }
+
+    /// No process is left after [`Self::run`].
+    pub(in crate::cli) fn dismiss(self, _: bool) -> impl Future<Output = ()> {
+        std::future::ready(())
+    }
+}
