@@ -31,6 +31,11 @@ class Terminal:
         self.shell.stdin.write(f"{command}\nprintf '{END}'\n".encode())
         self.shell.stdin.flush()
 
+    def press(self, key: str) -> None:
+        before = self.output()
+        os.write(self.screen, key.encode())
+        wait_for(f"an answer to {key}", lambda: self.output() != before)
+
     def output(self) -> str:
         while select.select([self.screen], [], [], 0)[0]:
             self.printed += os.read(self.screen, 4096)
@@ -61,13 +66,15 @@ def main() -> None:
         command, _, shown = step.partition("\n")
         if command.startswith(("conclave demo", "conclave watch")):
             terminal = demo if "demo" in command else watch
-            terminal.enter(command)
+            terminal.enter(f"{command} <&1")
             terminal.wait_until_shown(shown)
+        elif command.startswith("# press "):
+            demo.press(command[-1])
         elif command.startswith("kill "):
             client.check(re.findall(rf"kill {command.split()[1]} \d+", demo.output())[0], shown)
         else:
             client.check(command, shown)
-    written = ["color", "lamps", "lamps", "report", "color", "color", "color"]
+    written = ["color", "lamps", "lamps", "report", "color", "color", "color", "color"]
     watch.wait_until_shown("\n".join(f"put 99 shop/{key}" for key in written))
     # The row that the reader looks for in the dashboard.
     client.check("conclave history --prefix prod", "…3 changed  hotfix…")

@@ -227,11 +227,11 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
 
     fn selects(&self, set: &ChangeSet, change: &Change) -> bool {
         let query = self.query;
-        let client = match change {
-            Change::Lock(change) => Some(&*change.owner),
-            _ => set.client.as_deref(),
+        let labels = match change {
+            Change::Lock(change) => [Some(&*change.owner), set.breaker_of(change)],
+            _ => [set.client.as_deref(), None],
         };
-        let is_by = |text: &str| client.is_some_and(|label| label.contains(text));
+        let is_by = |text: &str| labels.iter().flatten().any(|label| label.contains(text));
         query.filter.matches(change)
             && query.times.contains(&set.wall_time_ms)
             && query.client.as_deref().is_none_or(is_by)

@@ -162,7 +162,7 @@ fn lease_routes() -> Vec<RouteRow> {
             .errors(&[Read, Lease]),
         delete("/api/leases/{id}", api::leases::revoke)
             .about(Leases, Needs::Write, "Revoke a lease and delete its keys")
-            .takes(&[p::WRITE])
+            .takes(&[p::WRITE, p::KEY_COUNT])
             .returns(200, json::<lease::LeaseRevoked>())
             .errors(&[Write, Lease]),
         post("/api/leases/{id}/renew", api::leases::renew)
@@ -281,16 +281,17 @@ fn cluster_routes() -> Vec<RouteRow> {
             .errors(&[Members]),
         delete("/api/cluster/members/{name}", api::cluster::remove)
             .about(Cluster, Needs::Admin, "Remove a member")
-            .takes(&[p::DRY_RUN, p::FORCE])
+            .takes(&[p::DRY_RUN, p::FORCE, p::MEMBER_ID])
             .returns(200, json::<cluster::MemberPlan>())
             .errors(&[Members]),
         post("/api/cluster/members/{name}/promote", api::cluster::promote)
             .about(Cluster, Needs::Admin, "Make a learner a voter")
-            .takes(&[p::DRY_RUN])
+            .takes(&[p::DRY_RUN, p::MEMBER_ID])
             .returns(200, json::<cluster::MemberPlan>())
             .errors(&[Members]),
         post("/api/cluster/transfer", api::cluster::transfer)
             .about(Cluster, Needs::Admin, "Transfer leadership")
+            .takes(&[p::FROM_LEADER])
             .body(Media::optional_json::<cluster::TransferRequest>())
             .returns(200, json::<cluster::TransferResult>())
             .errors(&[Members]),

@@ -150,6 +150,13 @@ pub struct ChangeSet {
 const RESTORED_AFTER: &str = "restored after ";
 
 impl ChangeSet {
+    /// Returns the label of the client that has broken a lock with this change.
+    #[must_use]
+    pub fn breaker_of(&self, change: &ClaimChange) -> Option<&str> {
+        let is_broken = change.kind == LockChangeKind::Broken && !self.origin.is_empty();
+        self.client.as_deref().filter(|_| is_broken)
+    }
+
     /// Returns the change set of a restore that skips the revisions between `last` and `revision`.
     /// No client can write a set without an origin, so its label can carry `last`: the stored
     /// format, which earlier versions read too, has no field for it.

@@ -33,6 +33,9 @@ pub struct KeyChange<S = String> {
     /// Revision of the previous write; null if the key is new.
     #[serde(default)]
     pub previous_revision: Option<u64>,
+    /// The old and the new record, as far as they exist, have a TTL or a lease.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub temporary: bool,
 }
 
 /// `lock`: a lock's holder or queue changed.
@@ -53,6 +56,9 @@ pub struct LockChange {
     pub revision: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wall_time_ms: Option<u64>,
+    /// The label of the client that has broken the lock; only with `broken`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
 }
 
 /// `member`: the membership changed.

@@ -68,19 +68,27 @@ fn row(lock: LockInfo) -> Option<[String; 6]> {
 pub(in crate::cli) struct UnlockFlags {
     /// The lock's name.
     name: String,
+    /// Break the lock only while it is held with this fencing token, as conclave locks shows it.
+    #[arg(long, value_name = "N")]
+    if_token: Option<u64>,
     #[command(flatten)]
     write: WriteFlags,
 }
 
 pub(super) async fn unlock(flags: UnlockFlags) -> CommandResult {
-    let write = flags
-        .write
-        .named(flags.write.open()?.break_lock(&flags.name));
+    let cluster = flags.write.open()?;
+    let write = flags.write.named(match flags.if_token {
+        Some(token) => cluster.break_grant(&flags.name, token),
+        None => cluster.break_lock(&flags.name),
+    });
     match write.send().await {
         Ok(written) if flags.write.json => print_line(&written.json)?,
         Ok(written) => print_line(&written.revision.to_string())?,
         Err(error) if error.code() == Some("lock_lost") => {
-            let text = format!("the lock `{}` is not held", flags.name);
+            let grant = flags
+                .if_token
+                .map_or(String::new(), |it| format!(" with token {it}"));
+            let text = format!("the lock `{}` is not held{grant}", flags.name);
             return Err(ToolError::new(Status::No, text));
         }
         Err(error) => return Err(error.into()),

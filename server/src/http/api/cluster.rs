@@ -5,7 +5,7 @@ use axum::response::Response;
 use conclave_shared::api::cluster::{
     DataFormat, MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
 };
-use conclave_shared::limits;
+use conclave_shared::{ErrorCode, limits};
 use http::{StatusCode, Uri};
 
 use crate::http::error::Failure;
@@ -80,15 +80,25 @@ async fn change(edge: &Edge, uri: &Uri, action: MemberAction) -> Result<Response
     let dry_run = params.is_on("dry_run")?;
     // `force` does not apply to a promotion.
     let force = action == MemberAction::Remove && params.is_on("force")?;
+    let id = params.take_number("id")?;
     params.finish()?;
-    let target = MemberRef::Name(member_name(uri.path())?);
-    let request = ChangeRequest {
+    let name = member_name(uri.path())?;
+    let request = |dry_run| ChangeRequest {
         action,
-        target,
+        target: id.map_or_else(|| MemberRef::Name(name.clone()), MemberRef::Id),
         force,
         dry_run,
     };
-    let plan = edge.change_member(request).await?;
+    // An id keeps its name and is never used again, so this check stays true.
+    if let Some(id) = id
+        && edge.change_member(request(true)).await?.node != name
+    {
+        return Err(Failure::new(
+            ErrorCode::MemberNotFound,
+            format!("no member `{name}` has the id {id}"),
+        ));
+    }
+    let plan = edge.change_member(request(dry_run)).await?;
     render::json(StatusCode::OK, &plan)
 }
 
@@ -110,7 +120,9 @@ pub(crate) async fn transfer(
     request: Request,
 ) -> Result<Response, Failure> {
     let (parts, body) = request.into_parts();
-    Params::parse(parts.uri.query())?.finish()?;
+    let mut params = Params::parse(parts.uri.query())?;
+    let from = params.take("from")?;
+    params.finish()?;
     let transfer: TransferRequest = body::read_optional_json(&edge, &parts.headers, body).await?;
     if transfer
         .to
@@ -119,7 +131,16 @@ pub(crate) async fn transfer(
     {
         return Err(Failure::invalid("`to` is longer than a node name can be"));
     }
-    let leader = edge.admin().await?.transfer_leader(transfer.to).await?;
+    let admin = edge.admin().await?;
+    if let Some(from) = from
+        && edge.status_view()?.status().leader.as_deref() != Some(&*from)
+    {
+        return Err(Failure::new(
+            ErrorCode::MembershipConflict,
+            format!("`{from}` is not the leader"),
+        ));
+    }
+    let leader = admin.transfer_leader(transfer.to).await?;
     render::json(StatusCode::OK, &TransferResult { leader })
 }
 

@@ -20,7 +20,9 @@ use crate::http::waiting::WaitPolicy;
 use crate::node::watch::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::serving::Edge;
-use crate::state::{Change, ChangeSet, ClaimChange, Key, Lock, LockChangeKind, LockName, Record};
+use crate::state::{
+    Change, ChangeSet, ClaimChange, Expiry, Key, Lock, LockChangeKind, LockName, Record,
+};
 
 /// Maximum number of prefixes per stream.
 const PREFIXES: usize = 32;
@@ -262,6 +264,10 @@ pub(super) fn key_event<'a, S: From<&'a str> + From<Cow<'a, str>>>(
         bytes: record.map(|record| record.value.len() as u64),
         previous_bytes: previous.map(|record| record.value.len() as u64),
         previous_revision: previous.map(|record| record.mod_revision),
+        temporary: record
+            .into_iter()
+            .chain(previous)
+            .all(|it| it.expiry != Expiry::Never),
     }
 }
 
@@ -297,6 +303,7 @@ pub(super) fn lock_event(change: &ClaimChange, set: &ChangeSet) -> events::LockC
         waiters: change.waiters,
         revision: set.revision,
         wall_time_ms: Some(set.wall_time_ms),
+        client: set.breaker_of(change).map(str::to_owned),
     }
 }
 
@@ -311,6 +318,7 @@ fn held_lock(name: &LockName, lock: &Lock) -> events::LockChange {
         waiters: lock.waiters.len() as u64,
         revision: lock.token,
         wall_time_ms: None,
+        client: None,
     }
 }
 

@@ -5,7 +5,7 @@ use axum::response::Response;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use conclave_shared::api::lease::{GrantLease, LeaseGrant, LeaseInfo, LeaseList, LeaseRevoked};
-use conclave_shared::limits;
+use conclave_shared::{ErrorCode, ReadLevel, limits};
 use http::{StatusCode, Uri};
 
 use crate::gateway::{Need, ReadNeed};
@@ -14,7 +14,7 @@ use crate::http::render;
 use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path};
-use crate::node::{Answer, ServiceError};
+use crate::node::{Answer, ReadOptions, ServiceError};
 use crate::serving::Edge;
 use crate::state::{self, Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
@@ -73,8 +73,12 @@ pub(crate) async fn revoke(
     let (parts, _) = request.into_parts();
     let mut params = Params::parse(parts.uri.query())?;
     let frame = WriteFrame::parse(&parts.headers, &mut params)?;
+    let key_count = params.take_number("key_count")?;
     params.finish()?;
     let id = id_in(parts.uri.path())?;
+    if let Some(expected) = key_count {
+        check_key_count(&edge, id, expected).await?;
+    }
     let op = Op::RevokeLease(LeaseAccess { id, user: None });
     let answer = render::applied("", edge.write(frame.request(op), None).await?)?;
     let Outcome::LeaseRevoked { revision, keys } = answer.value else {
@@ -86,6 +90,24 @@ pub(crate) async fn revoke(
         count: keys,
     };
     render::json_with_meta(StatusCode::OK, &revoked, &answer.meta)
+}
+
+/// The log has no conditional revocation, so a key that is attached during the request is not noticed.
+async fn check_key_count(edge: &Edge, id: LeaseId, expected: u64) -> Result<(), Failure> {
+    let options = ReadOptions::level(ReadLevel::Consistent);
+    let view = edge
+        .reader(ReadNeed::AnyData, &options)
+        .await?
+        .view(&options)
+        .await?
+        .value;
+    let count = view.state.lease_key_count(id) as u64;
+    // A repeated request finds the lease gone, and gets its first outcome from the log.
+    if count == expected || view.state.leases().get(id).is_none() {
+        return Ok(());
+    }
+    let detail = format!("the lease's number of keys is {count} now, not {expected}");
+    Err(Failure::new(ErrorCode::PreconditionFailed, detail).with_count(count))
 }
 
 /// `GET /api/leases/{id}`.

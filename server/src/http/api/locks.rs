@@ -23,11 +23,13 @@ use crate::http::request::params::{Params, decode_path, number};
 use crate::http::waiting::{self, WaitPolicy};
 use crate::http::{headers, render, sse};
 use crate::node::locks::{ClaimRequest, ClaimState, Hold};
-use crate::node::{Answer, ServiceError};
+use crate::node::{Answer, ServiceError, WriteRequest};
 use crate::serving::browser::cross_site;
 use crate::serving::browser::origin::is_from_a_browser;
 use crate::serving::{ConnectionFlags, Edge};
-use crate::state::{HolderInfo, Lock, LockName, Op, Outcome, Release, SessionId, StateView};
+use crate::state::{
+    Guard, HolderInfo, Lock, LockName, Op, Outcome, Rejection, Release, SessionId, StateView,
+};
 
 /// How long bytes to the holder of a lock may stay unacknowledged.
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -277,7 +279,7 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
     granted(&lock, answer)
 }
 
-/// `DELETE /api/locks/{name}?session=&token=`, or `?force=true`.
+/// `DELETE /api/locks/{name}?session=&token=`, or `?force=true&token=`.
 pub(crate) async fn release(
     State(edge): State<Edge>,
     request: Request,
@@ -292,7 +294,7 @@ pub(crate) async fn release(
     let force = params.is_on("force")?;
     params.finish()?;
     let by = match (by_session, token, force) {
-        (None, None, true) => Release::Break,
+        (None, _, true) => Release::Break,
         (None, None, false) => {
             return Err(Failure::invalid(
                 "a release needs `session`, `token` or both; `force=true` breaks the lock",
@@ -300,7 +302,7 @@ pub(crate) async fn release(
         }
         (_, _, true) => {
             return Err(Failure::invalid(
-                "`force=true` breaks the lock whoever holds it; omit `session` and `token`",
+                "`force=true` takes no `session`; name the holder with `token`",
             ));
         }
         (session, token, false) => Release::Claim { session, token },
@@ -309,7 +311,20 @@ pub(crate) async fn release(
         lock: lock.clone(),
         by,
     };
-    let answer = edge.write(frame.request(op), None).await?;
+    let answer = match token.filter(|_| force) {
+        Some(token) => {
+            break_grant(
+                &edge,
+                frame.request(op),
+                Guard {
+                    lock: lock.clone(),
+                    token,
+                },
+            )
+            .await?
+        }
+        None => edge.write(frame.request(op), None).await?,
+    };
     let Answer { value, meta } = render::applied(&lock, answer)?;
     let Outcome::LockReleased { revision } = value else {
         return Err(render::unexpected(&value));
@@ -319,6 +334,35 @@ pub(crate) async fn release(
         revision,
     };
     render::json_with_meta(StatusCode::OK, &released, &meta)
+}
+
+/// Breaks a lock only while `grant` holds it. The grant becomes the request's guard.
+async fn break_grant(
+    edge: &Edge,
+    mut request: WriteRequest,
+    grant: Guard,
+) -> Result<Answer<Outcome>, Failure> {
+    if request.guard.is_some() {
+        // A command has only one guard. The event then says `released` instead of `broken`.
+        let by = Release::Claim {
+            session: None,
+            token: Some(grant.token),
+        };
+        request.op = Op::ReleaseLock {
+            lock: grant.lock,
+            by,
+        };
+        return Ok(edge.write(request, None).await?);
+    }
+    request.guard = Some(grant);
+    let mut answer = edge.write(request, None).await?;
+    let token = match answer.value {
+        Outcome::Rejected(Rejection::TokenSuperseded { token }) => Some(token),
+        Outcome::Rejected(Rejection::LockNotHeld) => None,
+        _ => return Ok(answer),
+    };
+    answer.value = Outcome::Rejected(Rejection::LockLost { token });
+    Ok(answer)
 }
 
 /// Acquires or queues for a lock, and keeps the session alive while the connection is open.

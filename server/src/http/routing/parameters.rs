@@ -350,7 +350,7 @@ pub(crate) const LOCK_RELEASE: &[Parameter] = &[
     query(
         "force",
         Switch,
-        "Break the lock, without `session` and `token`.",
+        "Break the lock. With `token`, only while that grant holds it.",
     ),
 ];
 
@@ -375,6 +375,24 @@ pub(crate) const FORCE: &[Parameter] = &[query(
     "force",
     Switch,
     "Remove the member even if no healthy majority remains.",
+)];
+
+pub(crate) const MEMBER_ID: &[Parameter] = &[query(
+    "id",
+    Number,
+    "Refuse unless the member of this name has this Raft id.",
+)];
+
+pub(crate) const FROM_LEADER: &[Parameter] = &[query(
+    "from",
+    Text,
+    "Refuse unless this member is the leader.",
+)];
+
+pub(crate) const KEY_COUNT: &[Parameter] = &[query(
+    "key_count",
+    Number,
+    "Refuse unless the lease has this many keys when the request arrives.",
 )];
 
 pub(crate) const REPLACE: &[Parameter] = &[query(

@@ -1,11 +1,13 @@
 //! The sample data of `conclave demo`, and the clients that keep working on it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::{Conclave, Held, Result};
 use serde_json::{Value, json};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// Pause between the writes of the shop, and before a client tries again after an outage.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -66,6 +68,8 @@ const REVISIONS: [(&str, &str, SampleKeys); 7] = [
 
 /// The clients work until this is dropped.
 pub(super) struct DemoClients {
+    /// Makes the shop write at once.
+    pub(super) next_order: Arc<Notify>,
     _lock: Held,
     _tasks: JoinSet<()>,
 }
@@ -90,8 +94,10 @@ impl DemoClients {
             tasks.spawn(take_turns(client(worker)?, worker));
         }
         tasks.spawn(stay_registered(client("web-1")?));
-        tasks.spawn(count_orders(client("shop")?));
+        let next_order = Arc::<Notify>::default();
+        tasks.spawn(count_orders(client("shop")?, next_order.clone()));
         Ok(Self {
+            next_order,
             _lock: lock,
             _tasks: tasks,
         })
@@ -137,11 +143,11 @@ async fn stay_registered(cluster: Conclave) {
     }
 }
 
-async fn count_orders(cluster: Conclave) {
+async fn count_orders(cluster: Conclave, next_order: Arc<Notify>) {
     let mut orders = 1_u64;
     loop {
         let written = cluster.put("stats/orders", orders.to_string()).send().await;
         orders += u64::from(written.is_ok());
-        sleep(PAUSE).await;
+        drop(timeout(PAUSE, next_order.notified()).await);
     }
 }

@@ -52,7 +52,7 @@ pub(super) async fn run() -> CommandResult {
         process: None,
     });
     let relay = PeerRelay::start(&nodes).map_err(ToolError::system)?;
-    let _clients = tokio::select! {
+    let clients = tokio::select! {
         clients = set_up(&mut nodes, folder.path()) => clients?,
         _ = signals.next() => return Ok(0),
     };
@@ -62,6 +62,7 @@ pub(super) async fn run() -> CommandResult {
         print_line(KEYS)?;
     }
     let mut demo = DemoCluster {
+        clients,
         nodes,
         relay,
         keyboard,
@@ -104,6 +105,7 @@ async fn set_up(nodes: &mut [DemoNode; 3], folder: &Path) -> Result<DemoClients,
 }
 
 struct DemoCluster {
+    clients: DemoClients,
     nodes: [DemoNode; 3],
     relay: PeerRelay,
     keyboard: Option<Keyboard>,
@@ -197,6 +199,7 @@ impl DemoCluster {
             return print_line("\nNo follower is running.");
         };
         self.relay.cut_off.send_replace(Some(name.clone()));
+        self.clients.next_order.notify_one();
         print_line(&format!(
             "\n{name} is cut off from the other nodes, so its copy grows old. Press c to reconnect it.\n\
              Compare the read levels: http://localhost:{}/ui/lab?key=stats/orders",
