@@ -347,7 +347,7 @@ test('G-7 MO the screen breaks no rule of accessibility and fits a desk and a te
   await put('look/tail', 'first line\n');
   await put('look/tail', 'second line\n');
   await newest(page, 'look/tail');
-  assert.equal(await rows(page).filter({ hasText: 'broken' }).locator('.ev-by').textContent(), 'Held by job-7');
+  assert.match(await rows(page).filter({ hasText: 'broken' }).textContent(), /broken, held by job-7/);
   const opener = rows(page).last().getByRole('button');
   await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
     await following(page);

@@ -65,8 +65,9 @@ async function rollBack(site) {
   await shows('folder-revision', /deploy.*3 keys changed: debug, pool, tls/);
   await shows('folder-reach', /reaches back to \d{4}-/);
   await press(having('folder-point', 'ada'));
-  await shows('changes-summary', '3 keys differ. Changed by deploy.');
-  await shows('folder-difference', /pool.*10.*99/);
+  await press(by('folder-later'));
+  await shows('changes-summary', '3 keys differ.');
+  await shows('folder-difference', /pool.*by deploy.*10.*99/);
   await site.inspect?.(page, 'history');
 
   await press(by('folder-rollback'));
@@ -75,7 +76,7 @@ async function rollBack(site) {
   await press(by('confirm'));
   await shows('plan-conflict', 'prod/pool');
   assert.deepEqual(await read('prod/'), { debug: 'on', host: 'db1', pool: '50' });
-  await shows('changes-summary', 'Changed by bob, deploy.');
+  await shows('folder-difference', /pool.*by bob/);
   await confirm('3 keys');
   assert.deepEqual(await read('prod/'), GOOD);
   await shows('changes-summary', 'The folder is the same');

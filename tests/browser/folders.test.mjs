@@ -106,6 +106,7 @@ test('in data format 4, a folder is copied, and the top folder rolled back, in p
   await shows('folder-name', 'Top folder');
   await by('folder-history').click();
   await having('folder-point', 'a/last').click();
+  await by('folder-later').click();
   await by('folder-rollback').click();
   await confirm('129 keys: 129 to delete');
   assert.deepEqual([(await list('a/')).count, (await list('b/')).count], [129, 0]);

@@ -115,7 +115,9 @@ test('job 6: a conflict is ended without a majority, and a value written meanwhi
   await press(page.getByTestId('multi-value').filter({ hasText: 'pears' }).getByTestId('multi-keep'));
   await holds('pears');
   await press(page.getByTestId('nav-nodes'));
-  await shows(page, 'node-multi', '1 change only here');
+  await press(page.getByTestId('node-row').filter({ hasText: 'serves this page' }).getByTestId('node-open'));
+  await shows(page, 'node-facts', '1 change only here');
+  await page.goBack();
   await page.goBack();
   cluster.heal();
   await holds('pears', 'plums');

@@ -157,14 +157,14 @@ test('KV-3 the scope is said, and the search asks the node', async () => {
   await scope(/^\d+ keys/);
   await page.keyboard.press('/');
   await page.keyboard.type('app/con');
-  await scope(/^Searching keys starting with app\/con: 2 keys/);
+  await scope(/^Keys starting with app\/con: 2 keys/);
   assert.equal(query(page).get('prefix'), 'app/con');
   assert.deepEqual(await rows(), ['app/config/']);
 
   await page.getByTestId('key-search').fill('nowhere/');
   const empty = page.getByTestId('keys-empty');
   await empty.waitFor();
-  assert.match(await empty.textContent(), /No key starts with nowhere\/.*No match among \d+ keys \(node0, revision [\d,]+\)\./);
+  assert.match(await empty.textContent(), /No key found for nowhere\/.*node0 has \d+ keys\./);
   await page.keyboard.press('Escape');
   await key('lone').waitFor();
   assert.equal(query(page).get('prefix'), null);

@@ -1,7 +1,6 @@
 // The screen Lab against a cluster of real nodes: what each node answers at each level, whole and broken.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach } from 'node:test';
-import { readFileSync } from 'node:fs';
 import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
@@ -56,7 +55,6 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
   const { revision } = await cluster.api('PUT', '/api/keys/app/one', 'a value that is longer than a cell shows');
   for (const id of cluster.ids) await cluster.caughtUp(id);
   const { page, complaints, close } = await screen(followers[0], 'app/one');
-  const chips = new Set();
   for (const id of cluster.ids) {
     for (const level of LEVELS) {
       const answer = cell(page, id, level);
@@ -66,7 +64,6 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
       const text = (await answer.textContent()).replaceAll(',', '');
       assert.ok(text.includes(`revision ${revision}`), text);
       assert.match(text, /\d ms/);
-      chips.add(await answer.locator('.lab-chip').textContent());
     }
     const path = (level) => cell(page, id, level).getByTestId('lab-path').getAttribute('data-path');
     assert.equal(await path('stale'), 'its own state');
@@ -74,22 +71,8 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
     assert.equal(await path('consistent'), id === leader ? 'after a quorum round' : `its own state, after asking ${leader}`);
     assert.match(await cell(page, id, 'stale').textContent(), /at most .* old/);
   }
-  assert.deepEqual([...chips].map((letters) => letters.length), [3], 'equal values have equal letters');
-  await says(page.getByTestId('lab-verdict'), /All 3 nodes that responded return the newest value at every level/);
+  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest value at every level/);
   assert.deepEqual(complaints, []);
-  await close();
-});
-
-test('LAB-5 below each column stands what docs/reads.md promises', async () => {
-  const reads = readFileSync(new URL('../../docs/reads.md', import.meta.url), 'utf8');
-  const { page, close } = await screen(leader, 'app/one');
-  for (const level of LEVELS) {
-    const [, waits, servedBy, guarantee] = reads.match(new RegExp(`\\| \`${level}\` \\| (.*?) \\| (.*?) \\| (.*?) \\|`));
-    const shown = await page.locator(`[data-testid="lab-guarantee"][data-level="${level}"]`).textContent();
-    for (const words of [waits, servedBy, guarantee]) {
-      assert.ok(shown.toLowerCase().includes(words.replaceAll('`', '').toLowerCase()), `${words} in ${shown}`);
-    }
-  }
   await close();
 });
 
@@ -116,29 +99,12 @@ test('LAB-2 no other key than the probe is written, and no probe that is not a c
   await cluster.api('PUT', '/api/keys/app/limit', '200');
   await cluster.api('PUT', '/api/keys/lab/probe', 'precious');
   const { page, close } = await screen(leader, 'app/limit');
-  for (const control of ['lab-write', 'lab-run']) assert.ok(await page.getByTestId(control).isDisabled(), control);
+  assert.ok(await page.getByTestId('lab-write').isDisabled());
   await page.getByTestId('lab-only-probe').getByRole('link').click();
   await page.getByTestId('lab-write').click();
   await says(page.getByTestId('lab-said'), /is not a counter, so it was not overwritten/);
   assert.deepEqual([await stored('app/limit'), await stored('lab/probe')], ['200', 'precious']);
   await cluster.api('DELETE', '/api/keys/lab/probe');
-  await close();
-});
-
-test('LAB-2 a run of fifty writes draws a dot for each node and write', async () => {
-  const { page, complaints, close } = await screen(followers[0], 'lab/probe');
-  await page.getByTestId('lab-run').click();
-  for (const id of cluster.ids) {
-    await page.waitForSelector(`[data-testid="lab-strip"][data-node="${id}"][data-dots="50"]`, { timeout: 30_000 });
-    const strip = page.locator(`[data-testid="lab-strip"][data-node="${id}"]`);
-    assert.equal((await strip.locator('.lab-dot').getAttribute('d')).split('M').length - 1, 50);
-    await says(strip, /50 of 50 seen, median \d+(\.\d)? ms, slowest/);
-  }
-  await page.getByTestId('lab-stop').waitFor({ state: 'hidden' });
-  await answered(page);
-  const stored = await fetch(`${cluster.node(leader).url}/api/keys/lab/probe?level=consistent`);
-  assert.equal(await stored.text(), '50');
-  assert.deepEqual(complaints.filter((text) => !/status of 404/.test(text)), []);
   await close();
 });
 
@@ -157,20 +123,43 @@ test('LAB-4 the minority of a partition gives its old value at stale and refuses
     await says(cell(page, cutOff, 'stale').getByTestId('lab-value'), /^1$/);
     await says(cell(page, cutOff, 'stale').getByTestId('lab-behind'), /^1 write behind$/);
     for (const level of ['default', 'consistent']) {
-      await says(cell(page, cutOff, level).getByTestId('lab-failed'), /^Refused: no leader, after \d/);
+      assert.match(await cell(page, cutOff, level).innerText(), /^Refused\s+No leader right now\.[^()]*Details$/);
       assert.equal(await cell(page, cutOff, level).getAttribute('data-cell'), 'refused');
       assert.doesNotMatch(await cell(page, cutOff, level).textContent(), /changed/, 'a read changes nothing anyway');
     }
     await says(cell(page, leader, 'consistent').getByTestId('lab-value'), /^2$/);
-    await says(page.getByTestId('lab-verdict'), new RegExp(`^${cutOff} is cut off: stale reads still return an old value, consistent reads are refused`));
+    await says(page.getByTestId('lab-verdict'), new RegExp(`^${cutOff} returns an old value for stale reads, and refuses`));
+    await cell(page, cutOff, 'default').getByTestId('error-details').click();
+    assert.match(await cell(page, cutOff, 'default').innerText(), /Details\s*\(/);
   } finally {
     cluster.heal();
   }
   await cluster.caughtUp(cutOff);
   await page.getByTestId('lab-read').click();
-  await says(page.getByTestId('lab-verdict'), /All 3 nodes that responded return the newest/);
+  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest/);
   assert.deepEqual(complaints, []);
   await close();
+});
+
+test('a value is not called the newest when only a cut-off node has returned it', async (t) => {
+  const [cutOff] = followers;
+  const { page, close } = await screen(cutOff, 'app/one', { allow: [/./] });
+  t.after(() => Promise.all([close(), cluster.heal()]));
+  for (const id of [leader, followers[1]]) await page.route(`${cluster.node(id).url}/**`, (route) => route.abort());
+  cluster.cut(cutOff);
+  await page.getByTestId('lab-read').click();
+  await says(page.getByTestId('lab-verdict'), /This browser cannot reach/);
+  assert.doesNotMatch(await page.getByTestId('lab-verdict').textContent(), /No node|newest/);
+  assert.equal(await cell(page, cutOff, 'stale').getByTestId('lab-behind').textContent(), 'may be outdated');
+});
+
+test('nodes that refuse every read are not said to return a value', async (t) => {
+  const { page, close } = await screen(leader, 'app/one', { allow: [/./] });
+  t.after(close);
+  const refusal = { status: 401, headers: { 'access-control-allow-origin': '*' } };
+  for (const id of followers) await page.route(`${cluster.node(id).url}/**`, (route) => route.fulfill(refusal));
+  await page.getByTestId('lab-read').click();
+  await says(page.getByTestId('lab-verdict'), new RegExp(`^${leader} returns the newest value at every level. ${followers.join(' and ')} refused`));
 });
 
 test('LAB-6 a node that the browser cannot reach says so within two seconds', async () => {

@@ -160,8 +160,8 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
 
   await visit('nodes?node=node1', etcd);
   const port = address.split(':')[1];
-  await shows('node-etcd', port);
-  await shows('node-facts', new RegExp(`etcd API.*${port}Data format5`));
+  await shows('node-facts', new RegExp(`etcd API.*${port}`));
+  await shows('node-more', 'Data format5');
   await find('config', '/config');
   await shows('value-guess', 'JSON (application/octet-stream)');
   await find('web-0', '/registry/pods/default/web-0');

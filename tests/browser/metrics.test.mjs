@@ -188,7 +188,7 @@ test('ME-5 the range is in the address, each chart is a table too, and Prometheu
   assert.ok((await lines(page, 'keys')).some((d) => d.startsWith('M')));
 
   await page.getByTestId('copy-prometheus').click();
-  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), `${node.url}/metrics`);
+  assert.equal((await page.evaluate(() => navigator.clipboard.readText())).replaceAll("'", ''), `curl ${node.url}/metrics`);
   assert.ok((await fetch(`${node.url}/metrics`)).ok);
   assert.deepEqual(complaints, []);
   await close();

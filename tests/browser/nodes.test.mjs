@@ -1,4 +1,4 @@
-// The screen Nodes against a cluster of real nodes: two sources of evidence, and real changes of members.
+// The screen Nodes against a cluster of real nodes: the table, and real changes of members.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach } from 'node:test';
 import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
@@ -7,7 +7,7 @@ import { eventually, makeNode } from './node.mjs';
 import { freePort } from './ports.mjs';
 import { test } from './test.mjs';
 
-/** Longest time for a page to see what a node knows, and for a probe to be repeated. */
+/** Longest time for a page to see what a node knows. */
 const SEEN_WITHIN_MS = 15_000;
 
 /**
@@ -38,19 +38,18 @@ after(async () => {
   await Promise.all([cluster?.stop(), second?.stop()]);
 });
 
-/** Opens the screen of a node and waits until every member has answered this browser. */
+/** Opens the screen of a node and waits until every member has a role. */
 async function screen(id, { query = '', ...options } = {}) {
   const opened = await open(browser, `${cluster.node(id).url}/ui/nodes${query}`, options);
   await live(opened.page);
   await opened.page.waitForFunction(() => {
     const rows = [...document.querySelectorAll('[data-testid="node-row"]')];
-    return rows.length >= 2 && rows.every((row) => row.dataset.probe !== 'unknown');
+    return rows.length >= 2 && rows.every((row) => row.dataset.role !== 'unknown');
   });
   return opened;
 }
 
 const row = (page, id) => page.locator(`[data-testid="node-row"][data-node="${id}"]`);
-const note = (page, id) => page.locator(`tbody:has([data-node="${id}"]) [data-testid="node-note"]`);
 const says = (locator, pattern) =>
   eventually(`${pattern}`, async () => {
     const text = await locator.textContent({ timeout: 1_000 });
@@ -64,51 +63,42 @@ const has = (locator, name, value) =>
     throw new Error(`it is ${now}`);
   }, SEEN_WITHIN_MS);
 
-test('ND-1 every member has a row with its part, log, addresses and its own dashboard', async () => {
+test('ND-1 every member has a row with its role, lag, version and its own dashboard', async () => {
   const { page, complaints, close } = await screen(followers[0]);
   assert.equal(await page.getByTestId('node-row').count(), 3);
   for (const id of cluster.ids) {
     const status = await cluster.status(id);
-    const { http, raft } = status.members.find(({ node }) => node === id);
+    const { http } = status.members.find(({ node }) => node === id);
     await has(row(page, id), 'data-role', status.role);
     await has(row(page, id), 'data-reachable', 'true');
     const part = row(page, id).getByTestId('node-part');
     await says(part, status.role === 'leader' ? /^Leader$/ : /^Follower$/);
     const text = await row(page, id).textContent();
-    for (const said of [`voter, id ${status.id}`, http, raft, status.version]) assert.ok(text.includes(said), `${said} in ${text}`);
-    await eventually('its log', async () => {
-      // An election adds an entry at any time.
-      const { applied_index: applied } = await cluster.status(id);
-      return (await row(page, id).getByTestId('node-applied').textContent()).startsWith(`${applied}Up to date`);
-    }, SEEN_WITHIN_MS);
-    await says(row(page, id), /\d(\.\d)? ms, <?\d/);
+    for (const said of [http, status.version]) assert.ok(text.includes(said), `${said} in ${text}`);
+    assert.equal(text.match(/Leader|Follower/g).length, 1, text);
+    await says(row(page, id).getByTestId('node-applied'), /^Up to date$/);
     const link = row(page, id).getByTestId('node-dashboard');
     assert.equal(await link.getAttribute('href'), `http://${http}/ui/nodes`);
   }
-  await says(row(page, followers[1]), /<?0\.\d s ago/);
   assert.deepEqual(complaints, []);
   await close();
 });
 
-test('ND-2 a member that only the browser hears is shown as what it says, and the row says so', async () => {
+test('ND-2 a member that is cut off is unreachable, and falls behind', async () => {
   const [cutOff] = followers;
   const { page, complaints, allow, close } = await screen(leader);
   allow(...FAULTS);
   cluster.cut(cutOff);
   try {
-    await has(row(page, cutOff), 'data-heard', 'false');
-    await has(row(page, cutOff), 'data-probe', 'true');
-    await says(note(page, cutOff), new RegExp(`${leader} cannot reach ${cutOff}; your browser can\\.`));
-    await has(row(page, cutOff), 'data-reachable', 'true');
-    await has(row(page, followers[1]), 'data-heard', 'true');
+    await has(row(page, cutOff), 'data-reachable', 'false');
+    await has(row(page, followers[1]), 'data-reachable', 'true');
     for (let n = 0; n < 3; n += 1) await cluster.api('PUT', '/api/keys/while-cut', 'value', leader);
-    await says(row(page, cutOff).getByTestId('node-applied'), /[3-9] behind, <?\d+(\.\d)? s/);
+    await says(row(page, cutOff).getByTestId('node-applied'), /[3-9] behind/);
   } finally {
     cluster.heal();
   }
   await cluster.caughtUp(cutOff);
-  await has(row(page, cutOff), 'data-heard', 'true');
-  await eventually('the note goes', () => note(page, cutOff).isHidden(), SEEN_WITHIN_MS);
+  await has(row(page, cutOff), 'data-reachable', 'true');
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -119,12 +109,8 @@ test('F-2 a page of a node without leader shows what the others say of themselve
   allow(...FAULTS);
   cluster.cut(served);
   try {
-    for (const id of [leader, followers[1]]) {
-      await has(row(page, id), 'data-heard', 'false');
-      await has(row(page, id), 'data-probe', 'true');
-    }
+    await has(row(page, served), 'data-reachable', 'false');
     await has(row(page, leader), 'data-role', 'leader');
-    await says(note(page, leader), new RegExp(`${served} cannot reach ${leader}; your browser can\\.`));
     await says(page.getByTestId('done-by'), new RegExp(`${served} has no leader`));
     for (const id of ['member-remove', 'member-step-down']) {
       assert.equal(await page.getByTestId(id).isDisabled(), true, id);
@@ -139,49 +125,15 @@ test('F-2 a page of a node without leader shows what the others say of themselve
   await close();
 });
 
-test('ND-2 a member that the browser cannot reach is still what its node hears', async () => {
-  const [served, hidden] = followers;
-  const { page, allow, close } = await screen(served);
-  allow(...FAULTS, /ERR_FAILED/);
-  await page.route(`${cluster.node(hidden).url}/**`, (route) => route.abort());
-  await has(row(page, hidden), 'data-probe', 'unknown');
-  await has(row(page, hidden), 'data-heard', 'true');
-  await has(row(page, hidden), 'data-role', 'follower');
-  await says(note(page, hidden), new RegExp(`${served} reaches ${hidden}; your browser cannot reach it at localhost:`));
-  await close();
-});
-
-test('F-12 a node whose clock is off is marked on its row', async () => {
-  const [served, late] = followers;
-  const { page, complaints, close } = await screen(served, { allow: FAULTS });
-  await page.route(`${cluster.node(late).url}/api/status`, async (route) => {
-    const answer = await route.fetch();
-    const status = await answer.json();
-    await route.fulfill({ response: answer, json: { ...status, now_ms: status.now_ms - 9_000 } });
-  });
-  await page.reload();
-  await says(note(page, late), new RegExp(`The clock of ${late} is [89](\\.\\d)? s behind the others`));
-  assert.equal(await note(page, served).isHidden(), true);
-  assert.deepEqual(complaints, []);
-  await close();
-});
-
-test('ND-3 the details of a node have its facts, its log, its changes and its raw status', async () => {
+test('ND-3 the details of a node have its facts', async () => {
   const { page, complaints, close } = await screen(followers[0]);
   await row(page, leader).getByTestId('node-open').click();
   await page.waitForURL(`**/ui/nodes?node=${leader}`);
   const detail = page.getByTestId('node-detail');
   const status = await cluster.status(leader);
-  const facts = await detail.getByTestId('node-facts').textContent();
+  const facts = await detail.getByTestId('node-more').textContent();
   for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
-  await says(detail.getByTestId('node-position'), /^Up to date\.$/);
-  assert.ok((await detail.locator('.nodes-bar [data-part="applied"]').count()) > 0);
-  await says(detail.getByTestId('node-marks'), new RegExp(`${leader} became leader [(]term ${status.term}[)]`));
-  await detail.getByTestId('node-raw').locator('summary').click();
-  const raw = JSON.parse(await detail.getByTestId('node-raw').locator('pre').textContent());
-  assert.deepEqual([raw.node, raw.id], [leader, status.id]);
-  await detail.getByTestId('raw-copy').click();
-  await says(detail.getByTestId('raw-copy'), /^Copied$/);
+  await says(page.getByTestId('node-marks'), new RegExp(`${leader} became leader [(]term ${status.term}[)]`));
 
   await page.reload();
   await page.getByTestId('node-detail').waitFor();
@@ -189,6 +141,17 @@ test('ND-3 the details of a node have its facts, its log, its changes and its ra
   await page.getByTestId('node-detail').waitFor({ state: 'detached' });
   assert.deepEqual(complaints.filter((text) => !/ERR_ABORTED/.test(text)), []);
   await close();
+});
+
+test('on a telephone, the details of a node come into sight', async (t) => {
+  const { page, close } = await screen(leader, { viewport: { width: 390, height: 500 } });
+  t.after(close);
+  await row(page, 'node0').getByTestId('node-open').click();
+  const heading = page.getByTestId('node-detail').locator('h2');
+  await eventually('they are in sight', () => heading.evaluate((it) => {
+    const { x, y } = it.getBoundingClientRect();
+    return document.elementFromPoint(x + 5, y + 5) === it;
+  }), 5_000);
 });
 
 test('ND-4 a leader steps down and another voter is made to lead, from a page of any node', async () => {
@@ -202,7 +165,6 @@ test('ND-4 a leader steps down and another voter is made to lead, from a page of
   await says(page.getByTestId('toast').last(), new RegExp(`${next} is now the leader`));
   await has(row(page, next), 'data-role', 'leader');
   await has(row(page, leader), 'data-role', 'follower');
-  await says(page.getByTestId('node-changes'), /Became follower in term/);
 
   const other = next === chosen ? leader : chosen;
   await row(page, other).getByTestId('node-open').click();
@@ -210,7 +172,6 @@ test('ND-4 a leader steps down and another voter is made to lead, from a page of
   await page.getByTestId('confirm').click();
   await eventually(`${other} leads`, async () => (await cluster.leader()) === other, SEEN_WITHIN_MS);
   await has(row(page, other), 'data-role', 'leader');
-  await says(page.getByTestId('node-changes'), /Became leader in term/);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -219,13 +180,12 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
   const [dead] = followers;
   const { page, complaints, allow, close } = await screen(leader);
   allow(...FAULTS, ...STARTING);
-  const applied = (await cluster.status(dead)).applied_index;
   await cluster.kill(dead);
   try {
     await has(row(page, dead), 'data-reachable', 'false');
     await has(row(page, dead), 'data-role', 'unreachable');
-    await says(note(page, dead), /This status is \d.* old\./);
-    assert.match(await row(page, dead).getByTestId('node-applied').textContent(), new RegExp(`^${applied}`));
+    await row(page, dead).getByTestId('node-open').click();
+    await says(page.getByTestId('node-detail'), /These facts are \d.* old\./);
     assert.equal(await page.getByTestId('node-row').count(), 3);
     for (const id of [leader, followers[1]]) await has(row(page, id), 'data-reachable', 'true');
 
@@ -280,10 +240,8 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await says(page.getByTestId('join-advice'), /A fourth voter tolerates no further failure/);
   await page.getByTestId('cancel').click();
   await eventually('it votes', async () => (await cluster.status(leader)).members.filter(({ voter }) => voter).length === 3, SEEN_WITHIN_MS);
-  await says(note(page, gone), new RegExp(`Replaced id ${oldId}`));
   assert.equal(await page.getByTestId('node-row').count(), 3, 'one row for both ids');
-  await says(row(page, gone), /voter, id/);
-  await has(row(page, gone), 'data-probe', 'true');
+  await says(page.getByTestId('node-member'), new RegExp(`voter, id (?!${oldId}$)`));
   assert.deepEqual(complaints, []);
   await close();
 });

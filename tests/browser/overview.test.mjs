@@ -47,7 +47,6 @@ const says = (page, id, pattern) =>
     throw new Error(said);
   });
 const seat = (page, id) => page.locator(`[data-testid="seat"][data-node="${id}"]`);
-const ribbonRow = (page, id) => page.locator(`[data-testid="ribbon-row"][data-node="${id}"]`);
 const chord = (page, id) => page.locator(`[data-testid="chord"][data-node="${id}"]`);
 const beats = async (page, id) => Number(await chord(page, id).getAttribute('data-beats'));
 const hasRole = (page, id, role) => page.waitForSelector(`[data-testid="seat"][data-node="${id}"][data-role="${role}"]`);
@@ -101,14 +100,10 @@ test('OV-2 a reader who wants no motion gets none', async () => {
   await close();
 });
 
-test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, it falls off the ribbon', async () => {
+test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop and its lag grows', async () => {
   const [leader, shown, cut] = await roles();
   const { page, allow, complaints, close } = await overview(shown);
   await hasRole(page, cut, 'follower');
-  await eventually('a whole row', async () => {
-    const head = await ribbonRow(page, leader).getAttribute('data-stored');
-    return head === (await ribbonRow(page, cut).getAttribute('data-stored'));
-  });
   allow(...FAULTS);
   cluster.cut(cut);
   try {
@@ -130,27 +125,12 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop, its lag grows, 
     await eventually('the others go on', async () => (await beats(page, shown)) >= going + 2);
     assert.equal(await beats(page, cut), stopped, 'no tick without an acknowledgement');
 
-    const width = (part) => ribbonRow(page, cut).locator(part).evaluate((run) => run.getBoundingClientRect().width);
-    assert.ok((await width('.ov-missing')) >= 30, 'what it misses is hatched');
-    const early = Number(await ribbonRow(page, cut).getAttribute('data-stored'));
-    const writer = async (first) => {
-      for (let n = 0; n < 75; n += 1) await write((first + n) % 60, leader);
-    };
-    await Promise.all([0, 100, 200, 300].map(writer));
-    await eventually('it has left the ribbon', async () => {
-      const stored = Number(await ribbonRow(page, cut).getAttribute('data-stored'));
-      if (stored === 0) return true;
-      throw new Error(`${stored} columns of ${early}`);
-    });
     await eventually('5 s old', async () => (await seat(page, cut).getAttribute('data-age')) !== null);
   } finally {
     cluster.heal();
   }
   await hasRole(page, cut, 'follower');
-  await eventually('it has caught up', async () => {
-    const head = await ribbonRow(page, leader).getAttribute('data-applied');
-    return head === '256' && head === (await ribbonRow(page, cut).getAttribute('data-applied'));
-  });
+  await seat(page, cut).getByText('Up to date').waitFor();
   await says(page, 'headline', /^Healthy: 3 of 3 voters up/);
   assert.deepEqual(complaints, []);
   await close();
@@ -172,27 +152,6 @@ test('OV-4 the picture says term, rate, and since when the leader leads', async 
   })();
   await says(page, 'rate', /^(\d+\.\d|[1-9][\d,]*) writes\/s$/);
   await writing;
-  assert.deepEqual(complaints, []);
-  await close();
-});
-
-test('OV-5 a column names its index and its event, and leads to it', async () => {
-  const [leader, shown] = await roles();
-  const { page, complaints, close } = await overview(shown);
-  await page.waitForFunction(() => document.querySelectorAll('[data-testid="ribbon-row"]').length === 3);
-  assert.equal(await page.getByTestId('ribbon').isVisible(), false, 'equal logs need no bars');
-  await page.getByTestId('log-bars').locator('summary').click();
-  const { revision } = await write('pointed', leader);
-  await eventually('its column', async () => (await ribbonRow(page, leader).getAttribute('data-last')) === String(revision));
-  const track = ribbonRow(page, leader).locator('.ov-track');
-  const { width, height } = await track.boundingBox();
-  assert.equal(width % 256, 0, 'whole pixels per column');
-  const stored = Number(await ribbonRow(page, leader).getAttribute('data-stored'));
-  const position = { x: (stored - 0.5) * (width / 256), y: height / 2 };
-  await track.hover({ position });
-  await says(page, 'readout', new RegExp(`^${revision.toLocaleString('en')}: put jobs/pointed$`));
-  await track.click({ position });
-  await page.waitForURL(`**/ui/events?since=${revision - 1}`);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -349,8 +308,6 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   }
   await page.setViewportSize(TELEPHONE);
   await noSidewaysScroll(page);
-  const height = await page.locator('.ov-rows').evaluate((rows) => rows.getBoundingClientRect().height);
-  assert.ok(height <= 120, `a ribbon of ${height} px`);
 
   await page.setViewportSize(DESK);
   await page.evaluate(() => Object.assign(globalThis.heartbeat.status, { diverged: [2] }));
@@ -379,8 +336,6 @@ test('MO the screen fits a desk and a telephone in both themes', async () => {
       await page.setViewportSize(viewport);
       await noSidewaysScroll(page);
     }
-    const heights = await page.getByTestId('ribbon').locator('.ov-rows').evaluate((rows) => rows.getBoundingClientRect().height);
-    assert.ok(heights <= 120, `a ribbon of ${heights} px`);
     const targets = await page.locator('.overview a:visible, .overview button:visible').evaluateAll((all) =>
       all.map((element) => [element.textContent, element.getBoundingClientRect().height]));
     assert.deepEqual(targets.filter(([, height]) => height < 44), [], 'targets of 44 px');

@@ -102,8 +102,7 @@ test('the page asks for a token, writes, streams and asks another member, also a
     await api('PUT', `/api/keys/streamed-${value}`, 'x');
     await shows(page, 'key-list', `streamed-${value}`);
     await go(page, 'nodes');
-    await page.waitForSelector('[data-node="node0"][data-probe="true"]');
-    await page.waitForSelector(`[data-testid="certificate-hint"] a[href="${https(nodes[2])}/livez"]`);
+    await page.waitForSelector('[data-node="node0"][data-reachable="true"]');
     assert.equal(await page.locator('a[href^="http:"]').count(), 0);
     await page.goBack();
   };
@@ -148,6 +147,38 @@ test('the log-in screen says why a token is refused, and a revocation keeps an u
   await save(page, 'draft', 'unsaved');
 });
 
+test('a token for one folder searches without a refusal', async (t) => {
+  for (const name of ['host', 'pool']) await api('PUT', `/api/keys/prod/db/${name}`, '1');
+  const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/keys`);
+  await logIn(page, token('prod', 'write:prod/'));
+  for (const [text, found] of [['pool', '1 key matches'], ['db/', '2 keys match']]) {
+    await page.getByTestId('key-search').fill(text);
+    await shows(page, 'matches-count', found);
+    assert.doesNotMatch(await page.locator('.keys-left').innerText(), /not allowed/i);
+  }
+  assert.deepEqual(complaints, []);
+});
+
+test('Metrics offers a command with the token, and no link that would be refused', async (t) => {
+  const { page } = await visit(t, `${https(nodes[0])}/ui/metrics`);
+  await logIn(page, admin);
+  await page.getByTestId('copy-prometheus').waitFor();
+  assert.equal(await page.locator('main a[href$="/metrics"][rel=external]').count(), 0);
+});
+
+test('a value leaves the page when a token logs in that may not read it', async (t) => {
+  await api('PUT', '/api/keys/pay/ada', 'confidential');
+  const { page, allow } = await visit(t, `${https(nodes[0])}/ui/keys?key=pay/ada`);
+  allow(...FAULTS);
+  await logIn(page, token('wide', 'admin'));
+  await page.getByTestId('value-editor').fill('confidential draft');
+  conclave('token', 'revoke', 'wide', '-at', `localhost:${nodes[0].port}`, '-secret', secret);
+  await shows(page, 'login-reason', 'revoked');
+  await logIn(page, token('narrow', 'read:prod/'));
+  await page.getByTestId('value-editor').waitFor({ state: 'detached' });
+  await shows(page, 'value-denied', 'read:pay/ada');
+});
+
 test('a token for some prefixes asks only for these; logging out releases locks and reaches all tabs', async (t) => {
   await api('PUT', '/api/keys/docs/readme', 'x');
   const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/keys`);
@@ -156,7 +187,7 @@ test('a token for some prefixes asks only for these; logging out releases locks 
   await api('PUT', '/api/keys/jobs/first', 'x');
   await shows(page, 'key-list', 'first');
   await page.getByTestId('key-search').fill('other');
-  await shows(page, 'key-list', 'needs read:other');
+  await shows(page, 'keys-empty', 'Only the keys that this token may read');
   await go(page, 'locks');
   await page.getByTestId('lock-name').fill('cron/a');
   await page.getByTestId('lock-take').click();

@@ -12,7 +12,7 @@ import { eventually, startNode } from './node.mjs';
 
 const SCREENS = {
   overview: '',
-  nodes: 'nodes',
+  nodes: 'nodes?node=node0',
   keys: 'keys?key=config/prod/payments/database',
   folder: 'keys?prefix=config/&open=config/prod/%0Aconfig/prod/payments/&folder=config/prod/&tab=history',
   locks: 'locks',
@@ -130,7 +130,7 @@ async function takeState(browser, node, state) {
     await live(page);
     await page.evaluate(() => document.fonts.ready);
     if (screen === 'events' && state === 'healthy') await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
-    if (screen === 'folder' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'deploy' }).first().click();
+    if (screen === 'folder' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'hotfix' }).last().click();
     await page.mouse.move(0, 0);
     if (isForReadme && screen === 'overview') {
       await traffic(node);

@@ -8,7 +8,7 @@ use leptos_router::{
 use wasm_bindgen::JsCast;
 
 use crate::{
-    api::{Claims, Health, HistorySignal, Live, Login, plans::Plans},
+    api::{Claims, Health, Live, Login, plans::Plans},
     browser::{base, spawn_apart},
     model::address::Screen,
     pages::page,
@@ -38,7 +38,6 @@ fn App() -> impl IntoView {
     Login::of_tab().follow_other_tabs();
     let live = Live::start();
     Claims::start(live);
-    HistorySignal::start(live);
     Health::start(live);
     Plans::start();
     Toasts::start();

@@ -1,6 +1,7 @@
 //! Type names are unique in their crate, so that a search there finds one definition.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::{assert_none, first_word, sources};
 
@@ -34,9 +35,10 @@ fn no_two_types_share_a_name() {
             let Some(name) = defined_type(text) else {
                 continue;
             };
-            // One file may define a type twice, for different features.
+            // One file may define a type twice, for different features, and so may the code for Windows.
             let first = *files.entry((package, name)).or_insert(&source.path);
-            if *first != source.path {
+            let is_of_windows = |path: &Path| path.to_string_lossy().contains("/windows");
+            if *first != source.path && is_of_windows(first) == is_of_windows(&source.path) {
                 violations.push(
                     source.violation(line, format!("`{name}` is also in {}", first.display())),
                 );

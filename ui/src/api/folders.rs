@@ -1,6 +1,6 @@
 //! Reads of the folder pane. They use the serving node's own state, and so need no leader.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use conclave_shared::{
     KeyPage,
@@ -67,7 +67,7 @@ pub(crate) async fn page(
         let Some(&newest) = missing.iter().max() else {
             break;
         };
-        // Without the history, a row shows its revision.
+        // The remaining rows look their authors up one by one.
         let Ok(changes) = history(folder, Some(&(newest + 1).to_string()), FIRST_EVENTS).await
         else {
             break;
@@ -103,10 +103,12 @@ async fn history(folder: &str, before: Option<&str>, limit: usize) -> Result<Cha
 pub(crate) async fn timeline(
     folder: &str,
     before: Option<String>,
+    folds: bool,
     known: Option<&FolderTimeline>,
 ) -> Result<FolderTimeline, ApiError> {
     let mut timeline = FolderTimeline {
         next: before,
+        folds,
         ..FolderTimeline::default()
     };
     for request in 0..REQUESTS {
@@ -120,19 +122,24 @@ pub(crate) async fn timeline(
     Ok(timeline)
 }
 
-/// Reads the first keys that have changed since a revision or a time.
-pub(crate) async fn changes_since(folder: &str, point: &str) -> Result<ChangesSince, ApiError> {
+/// Reads the first keys that have changed after a revision or a time, up to `to` or now.
+pub(crate) async fn changes_since(
+    folder: &str,
+    point: &str,
+    to: Option<u64>,
+) -> Result<ChangesSince, ApiError> {
     let (mut changes, mut cursor, mut bytes) = (ChangesSince::default(), String::new(), 0);
+    let to = to.map(|it| format!("&to={it}")).unwrap_or_default();
     for _ in 0..REQUESTS {
         let target = format!(
-            "/api/diff?stale&from={}&limit={}{cursor}",
+            "/api/diff?stale&from={}{to}&limit={}{cursor}",
             escape(point),
             LISTED - changes.keys.len()
         );
         let reply = read_current(&target, folder).await?;
         let page: DiffPage = reply.json()?;
         bytes += reply.body.len();
-        (changes.from, changes.is_partial) = (page.from, page.next.is_some());
+        (changes.from, changes.to, changes.is_partial) = (page.from, page.to, page.next.is_some());
         changes
             .keys
             .extend(page.keys.into_iter().map(|it| Arc::new(it.into())));
@@ -147,8 +154,8 @@ pub(crate) async fn changes_since(folder: &str, point: &str) -> Result<ChangesSi
     Ok(changes)
 }
 
-/// Returns the folder at one revision, as `conclave export` prints it.
-pub(crate) async fn export(folder: &str) -> Result<Vec<u8>, ApiError> {
+/// Returns the folder at one revision, as `conclave export` prints it. If keys are `chosen`, only those.
+pub(crate) async fn export(folder: &str, chosen: &BTreeSet<String>) -> Result<Vec<u8>, ApiError> {
     if usage(folder).await?.bytes > EXPORT_BYTES {
         return Err(ApiError::NotAllowed(
             "The dashboard exports at most 64 MiB. Use the command conclave export.".to_owned(),
@@ -159,5 +166,16 @@ pub(crate) async fn export(folder: &str) -> Result<Vec<u8>, ApiError> {
             .header("accept", "application/x-ndjson")
             .timeout(EXPORT_MS)
     });
-    Ok(reply.await?.body)
+    let is_wanted = |line: &&[u8]| {
+        chosen.is_empty()
+            || serde_json::from_slice(line).is_ok_and(|it| chosen.contains(&key_id::of_record(&it)))
+    };
+    Ok(Vec::from_iter(
+        reply
+            .await?
+            .body
+            .split_inclusive(|byte| *byte == b'\n')
+            .filter(is_wanted),
+    )
+    .concat())
 }

@@ -31,8 +31,23 @@ pub(crate) async fn lease(id: &str) -> Result<Option<LeaseInfo>, ApiError> {
     }
 }
 
-/// Ends a lease, which deletes its keys.
-pub(crate) async fn revoke(id: &str) -> Result<(), ApiError> {
-    let write = ApiWrite::of(Method::DELETE, format!("/api/leases/{}", escape(id)));
-    write.send(|_| ()).await.map(drop)
+/// Ends a lease, which deletes its keys, unless their number is no longer `key_count`.
+pub(crate) async fn revoke(id: &str, key_count: u64) -> Result<(), ApiError> {
+    let target = format!("/api/leases/{}", escape(id));
+    let send = |target: String| ApiWrite::of(Method::DELETE, target).send(|_| ());
+    match send(format!("{target}?key_count={key_count}")).await {
+        Err(why) if why.is_of_older_node() => {}
+        result => return result.map(drop),
+    }
+    if FetchRequest::get(target.clone())
+        .json::<LeaseInfo>()
+        .await?
+        .key_count
+        != key_count
+    {
+        return Err(ApiError::NotAllowed(
+            "Not revoked: the lease's number of keys has changed.".to_owned(),
+        ));
+    }
+    send(target).await.map(drop)
 }

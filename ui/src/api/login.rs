@@ -22,6 +22,7 @@ thread_local! {
         token: RwSignal::new(None),
         prompt: RwSignal::new(None),
         is_checking: RwSignal::new(false),
+        narrowings: RwSignal::new(0),
     };
 }
 
@@ -33,6 +34,8 @@ pub(crate) struct Login {
     /// `Some` while the log-in screen is shown, with the reason if there is one. Requests pause meanwhile.
     pub(crate) prompt: RwSignal<Option<String>>,
     is_checking: RwSignal<bool>,
+    /// How often the token was replaced by one that may read less.
+    pub(crate) narrowings: RwSignal<u32>,
 }
 
 impl Login {
@@ -111,6 +114,11 @@ impl Login {
     }
 
     fn accept(self, token: Option<BrowserToken>) {
+        if let (Some(old), Some(new)) = (self.token.get_untracked(), &token)
+            && !new.reads_all_of(&old)
+        {
+            *self.narrowings.write() += 1;
+        }
         self.token.set(token);
         self.prompt.set(None);
     }

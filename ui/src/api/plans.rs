@@ -18,7 +18,7 @@ use crate::{
 };
 
 pub(crate) use job::PlanJob;
-pub(crate) use reading::read_folder;
+pub(crate) use reading::{read_folder, read_keys};
 
 /// The open action of the tab. It outlives the screen that opened it. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -26,7 +26,13 @@ pub(crate) struct Plans(pub(crate) RwSignal<Option<PlanJob>, LocalStorage>);
 
 impl Plans {
     pub(crate) fn start() {
-        provide_context(Self(RwSignal::new_local(None)));
+        let plans = Self(RwSignal::new_local(None));
+        provide_context(plans);
+        // A preview has values that the new token may not read.
+        Effect::new(move || {
+            super::Login::of_tab().narrowings.track();
+            plans.0.set(None);
+        });
     }
 
     pub(crate) fn from_context() -> Self {

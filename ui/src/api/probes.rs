@@ -1,14 +1,14 @@
 //! Direct status requests from this browser to the members, while a component wants them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use conclave_shared::{MemberAddress, NodeStatus};
 use leptos::prelude::*;
 
-use super::{HistorySignal, Live, members};
+use super::{Live, members};
 use crate::{
     browser::{is_hidden, monotonic_ms, pause, spawn},
-    model::nodes::{Probe, ProbeResult},
+    model::nodes::Probe,
 };
 
 /// How often the loop looks for members whose probe is due, milliseconds.
@@ -18,20 +18,34 @@ const LOOK_MS: u32 = 250;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Probes {
     pub(crate) all: RwSignal<BTreeMap<String, Probe>>,
-    /// The members that have ever responded to this browser.
-    reached: StoredValue<BTreeSet<String>>,
+    /// The members' addresses when the page was loaded. Its content security policy allows no others.
+    allowed: StoredValue<Vec<String>>,
+    /// The page's own address has led to another member than the serving node.
+    is_balanced: StoredValue<bool>,
     live: Live,
-    observed: HistorySignal,
 }
 
 impl Probes {
     pub(super) fn new(live: Live) -> Self {
+        let allowed = StoredValue::new(Vec::new());
+        Effect::new(move || {
+            if allowed.read_value().is_empty()
+                && let Some(status) = live.status.get()
+            {
+                allowed.set_value(status.members.iter().map(|it| it.http.clone()).collect());
+            }
+        });
         Self {
             all: RwSignal::default(),
-            reached: StoredValue::default(),
+            allowed,
+            is_balanced: StoredValue::new(false),
             live,
-            observed: HistorySignal::from_context(),
         }
+    }
+
+    /// Returns whether the page may send requests to this address.
+    pub(crate) fn may_ask(self, http: &str) -> bool {
+        self.allowed.read_value().iter().any(|it| it == http)
     }
 
     /// Probes each member every `every_ms` while the tab is visible, until the current owner is
@@ -66,32 +80,44 @@ impl Probes {
         let Some(serving) = self.live.status.get_untracked() else {
             return;
         };
-        let page_ms = move || self.live.now.get_untracked();
-        let address = Some(&*member.http).filter(|_| member.node != serving.node);
-        let mut probe = match address.is_none_or(|address| self.observed.may_ask(address)) {
-            true => members::probe(address, page_ms).await,
-            false => Probe::not_allowed(page_ms()),
-        };
-        let is_member = |status: &NodeStatus| status.cluster_id == serving.cluster_id;
-        let name = match probe.status() {
-            // A load balancer passes the request to any member.
-            Some(status) if is_member(status) => status.node.clone(),
-            Some(status) => {
-                probe.word = ProbeResult::Silent(format!("Address used by {}", status.node));
-                probe.misses = 1;
-                member.node.clone()
+        let record = move |mut probe: Probe, serving: &NodeStatus| {
+            probe
+                .status
+                .take_if(|it| it.cluster_id != serving.cluster_id);
+            probe.at_ms = self.live.now.get_untracked();
+            let name = probe.status().map_or(&member.node, |it| &it.node).clone();
+            let is_other = name != member.node;
+            if is_other {
+                let miss = Probe {
+                    at_ms: probe.at_ms,
+                    ..Probe::default()
+                };
+                self.all
+                    .write()
+                    .entry(member.node.clone())
+                    .or_default()
+                    .update(miss);
             }
-            None => member.node.clone(),
+            probe.was_reached &= !is_other;
+            self.all.write().entry(name).or_default().update(probe);
+            is_other
         };
-        // An error response shows too that the browser can reach the address.
-        if probe.status().is_some() || probe.was_reached {
-            self.reached.write_value().insert(name.clone());
+        if member.node != serving.node {
+            let probe = if self.may_ask(&member.http) {
+                members::probe(Some(&member.http)).await
+            } else {
+                Probe::default()
+            };
+            record(probe, &serving);
+            return;
         }
-        probe.was_reached = address.is_none() || self.reached.read_value().contains(&name);
-        self.observed.take(&probe, self.live);
-        self.all.update(|all| {
-            let probe = probe.after(all.get(&name));
-            all.insert(name, probe);
-        });
+        // A load balancer passes each request to any member, so several are needed to hear from all.
+        for _ in 0..2 * serving.members.len() {
+            let is_other = record(members::probe(None).await, &serving);
+            *self.is_balanced.write_value() |= is_other;
+            if !self.is_balanced.get_value() {
+                break;
+            }
+        }
     }
 }

@@ -10,8 +10,9 @@ use crate::{
     model::{
         address::escape,
         failure::ApiError,
-        lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::chip, cell::short},
+        lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::short},
         nodes::probe::micros,
+        value::secret::is_secret,
     },
 };
 
@@ -36,19 +37,13 @@ impl Replica {
     /// Reads the member's local state, which needs no leader.
     pub(crate) async fn stale(&self) -> Cell {
         let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
-        cell(request).await
+        cell(&self.key, request).await
     }
 
     /// Reads at `level`, which may block. `reach` aborts the request.
     pub(crate) async fn at(&self, level: ReadLevel, reach: &AbortController) -> Cell {
         let request = self.request(level).timeout(ANSWER_LIMIT_MS).abort(reach);
-        cell(request).await
-    }
-
-    /// Returns the member's local value; `Err` if the read fails.
-    pub(crate) async fn value(&self) -> Result<Option<String>, ApiError> {
-        let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
-        value_of(&request.exchange().await?).map(|(value, _)| value)
+        cell(&self.key, request).await
     }
 
     /// Returns the newest value and the revision of its write, 0 when there is no such key.
@@ -75,20 +70,19 @@ fn value_of(answer: &HttpReply) -> Result<(Option<String>, u64), ApiError> {
     }
 }
 
-async fn cell(request: FetchRequest) -> Cell {
+async fn cell(key: &str, request: FetchRequest) -> Cell {
     let begun = monotonic_ms();
     let answer = request.exchange().await;
     let took_us = micros(monotonic_ms() - begun);
     match answer {
         Ok(answer) if matches!(answer.status, 200..=299 | 404) => {
-            Cell::Read(Box::new(read(&answer, took_us)))
+            Cell::Read(Box::new(read(key, &answer, took_us)))
         }
         Ok(answer) => {
             let failure = answer.refusal();
             Cell::Refused {
                 code: failure.code(),
                 reason: failure.sentence(),
-                took_us,
             }
         }
         Err(ApiError::TimedOut(ms)) => Cell::OutOfReach {
@@ -100,17 +94,17 @@ async fn cell(request: FetchRequest) -> Cell {
     }
 }
 
-fn read(answer: &HttpReply, took_us: u64) -> LabRead {
+fn read(key: &str, answer: &HttpReply, took_us: u64) -> LabRead {
     let is_there = answer.status != 404;
-    let (letters, hue) = if is_there {
-        chip(&answer.body)
-    } else {
-        (String::new(), 0)
-    };
     LabRead {
-        value: is_there.then(|| short(&answer.body)),
-        letters,
-        hue,
+        value: is_there.then(|| {
+            if is_secret(key, &answer.body) {
+                "(hidden)".to_owned()
+            } else {
+                short(&answer.body)
+            }
+        }),
+        created: answer.number("conclave-create-revision"),
         revision: answer.revision().ok().filter(|_| is_there),
         version: answer.number("conclave-version").filter(|_| is_there),
         state: answer.number("conclave-revision").unwrap_or_default(),

@@ -18,6 +18,7 @@ const BYTES: usize = 8 << 20;
 const MULTI_PAGES: usize = 25;
 
 const MORE: &str = "More keys match. Add a word to narrow the search.";
+pub(crate) const MORE_STARTING: &str = "More keys start with this text.";
 const PARTIAL: &str = "Not all keys were searched, so more may match.";
 
 /// What to search for.
@@ -27,8 +28,8 @@ pub(crate) struct SearchRequest {
     /// A search ends early once this text changes.
     pub(crate) text: Memo<String>,
     pub(crate) most: usize,
-    /// Leaves out the agreed keys that start with the text, because a list shows them.
-    pub(crate) skips_prefix: bool,
+    /// Puts up to `most` keys that start with the text before the others.
+    pub(crate) lists_prefix: bool,
 }
 
 impl SearchRequest {
@@ -75,6 +76,9 @@ impl RunningSearch<'_> {
         if !self.in_values && prefixes.iter().any(|it| self.text.starts_with(it.as_str())) {
             self.exact(has_multi).await?;
         }
+        if !self.in_values && self.request.lists_prefix {
+            self.list_starting(&prefixes).await?;
+        }
         for prefix in &prefixes {
             if self.in_values && has_multi {
                 self.scan_multi(prefix).await;
@@ -117,13 +121,33 @@ impl RunningSearch<'_> {
     }
 
     fn skips(&self, id: &str) -> bool {
-        self.request.skips_prefix && id.starts_with(self.text)
+        self.request.lists_prefix && id.starts_with(self.text)
     }
 
     async fn page(&mut self, prefix: &str, parameters: &str) -> Result<KeyPage, ApiError> {
         let reply = read_current(&format!("/api/keys?stale&{parameters}"), prefix).await?;
         self.bytes += reply.body.len();
         reply.json()
+    }
+
+    async fn list_starting(&mut self, prefixes: &[String]) -> Result<(), ApiError> {
+        let (text, most) = (self.text, self.request.most);
+        for prefix in prefixes
+            .iter()
+            .filter(|it| it.starts_with(text) || text.starts_with(it.as_str()))
+        {
+            let page = self
+                .page(text.max(prefix), &format!("keys=true&limit={most}"))
+                .await?;
+            self.request.most += page.keys.len();
+            for record in &page.keys {
+                self.add(key_id::of_record(record), false, String::new());
+            }
+            if page.next.is_some() {
+                self.found.note = MORE_STARTING.to_owned();
+            }
+        }
+        Ok(())
     }
 
     async fn exact(&mut self, has_multi: bool) -> Result<(), ApiError> {

@@ -181,6 +181,25 @@ pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
     Some((holder.owner, holder.token))
 }
 
+/// Reads the newest versions up to a revision, for one row of a list. Rows take turns, and need no leader.
+pub(crate) async fn versions_for_row(
+    key: &str,
+    revision: u64,
+    limit: usize,
+) -> Result<Vec<KeyVersion>, ApiError> {
+    static TURN: futures::lock::Mutex<()> = futures::lock::Mutex::new(());
+    let _turn = TURN.lock().await;
+    let target = format!(
+        "{}&history=true&limit={limit}&before={}&min_revision={revision}&level=stale",
+        key_id::target(key),
+        revision + 1
+    );
+    Ok(FetchRequest::get(target)
+        .json::<KeyHistory>()
+        .await?
+        .versions)
+}
+
 /// Looks up the change of a key at a revision. The history may no longer have it.
 pub(crate) async fn version(key: String, revision: Option<u64>) -> Option<KeyVersion> {
     let mut found = history(&key, Some(revision? + 1), 1).await.ok()?;

@@ -97,6 +97,20 @@ impl BrowserToken {
         is_within(prefix, &self.prefixes(names))
     }
 
+    /// Returns true when this token may read all that `other` may.
+    #[must_use]
+    pub fn reads_all_of(&self, other: &Self) -> bool {
+        let covers = |names| {
+            other
+                .prefixes(names)
+                .iter()
+                .all(|it| self.may_list(names, it))
+        };
+        covers(ListedNames::Keys)
+            && covers(ListedNames::Locks)
+            && (self.claims.allows(Permission::Admin) || !other.claims.allows(Permission::Admin))
+    }
+
     /// Returns true when the token may see locks outside the prefixes of its keys. One stream
     /// cannot carry both these locks and key events.
     #[must_use]

@@ -2,6 +2,26 @@
 
 use conclave_shared::{Applied, ErrorCode, Problem};
 
+/// An invisible character on both sides of the technical part of a message.
+const DETAIL_MARK: char = '\u{2063}';
+const UNCHANGED: &str = " Nothing was changed.";
+
+/// Joins a sentence and its technical text, which the page shows only on request.
+fn with_detail(sentence: &str, detail: &str) -> String {
+    format!(
+        "{sentence}.{DETAIL_MARK} ({}){DETAIL_MARK}",
+        detail.trim_end_matches('.')
+    )
+}
+
+/// Splits a text into its plain and its technical part, if it has one.
+#[must_use]
+pub fn split_detail(text: &str) -> Option<(String, String)> {
+    let (before, rest) = text.split_once(DETAIL_MARK)?;
+    let (detail, after) = rest.rsplit_once(DETAIL_MARK)?;
+    Some(([before, after].concat(), detail.to_owned()))
+}
+
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ApiError {
@@ -35,6 +55,12 @@ impl ApiError {
             Self::Refused { problem, .. } => problem.as_ref().map(|problem| problem.code),
             _ => None,
         }
+    }
+
+    /// Returns true for the refusal that a node gives to a parameter that its version lacks.
+    #[must_use]
+    pub const fn is_of_older_node(&self) -> bool {
+        self.status() == 400
     }
 
     /// Returns the HTTP status of an error response; 0 for all other failures.
@@ -82,7 +108,8 @@ impl ApiError {
         {
             let reason = problem.detail.trim_end_matches('.').len();
             problem.detail.truncate(reason);
-            problem.detail.push_str(". Nothing was changed.");
+            problem.detail.push('.');
+            problem.detail.push_str(UNCHANGED);
         }
         self
     }
@@ -97,10 +124,13 @@ impl ApiError {
                 body,
             } => match problem {
                 Some(problem) => refusal(problem),
-                None => format!("The node returned HTTP {status}: {}", first_line(body)),
+                None => with_detail(
+                    &format!("The node returned HTTP {status}"),
+                    &first_line(body),
+                ),
             },
             Self::NotAllowed(message) => message.clone(),
-            Self::Unreachable(why) => format!("The node is unreachable ({why})."),
+            Self::Unreachable(why) => with_detail("The node is unreachable", why),
             Self::TimedOut(ms) => format!("No response within {} s.", f64::from(*ms) / 1_000.0),
             Self::Malformed(why) => format!("Invalid response from the node: {why}"),
             Self::Withdrawn => {
@@ -128,7 +158,14 @@ fn refusal(problem: &Problem) -> String {
     let Some(meaning) = meaning(problem.code) else {
         return reason.clone();
     };
-    let mut message = format!("{meaning}: {}.", reason.trim_end_matches('.'));
+    // These reasons tell the user what to change.
+    let mut message = if matches!(problem.code.status(), 401 | 403 | 412 | 413) {
+        format!("{meaning}: {}.", reason.trim_end_matches('.'))
+    } else if let Some(reason) = reason.strip_suffix(UNCHANGED) {
+        with_detail(meaning, reason) + UNCHANGED
+    } else {
+        with_detail(meaning, reason)
+    };
     if let Some(ms) = problem.retry_after_ms {
         let seconds = ms.div_ceil(1_000).max(1);
         message.push_str(&format!(" Try again in {seconds} s."));
@@ -249,7 +286,7 @@ pub(crate) mod tests {
             problem.retry_after_ms = Some(1_200);
         });
         assert!(
-            late.ends_with("what the node said. Try again in 2 s."),
+            split_detail(&late).unwrap().0 == "No leader right now. Try again in 2 s.",
             "{late}"
         );
         let unknown = with(ErrorCode::OutcomeUnknown, |problem| {
@@ -273,7 +310,10 @@ pub(crate) mod tests {
             );
             let write = refused(code).of_write().sentence();
             assert!(
-                write.ends_with("what the node said. Nothing was changed."),
+                split_detail(&write)
+                    .unwrap()
+                    .0
+                    .ends_with(". Nothing was changed."),
                 "{write}"
             );
         }
@@ -290,8 +330,11 @@ pub(crate) mod tests {
             body: "<html>Bad gateway\nfrom a proxy".to_owned(),
         };
         assert_eq!(
-            failure.sentence(),
-            "The node returned HTTP 502: <html>Bad gateway"
+            split_detail(&failure.sentence()).unwrap(),
+            (
+                "The node returned HTTP 502.".into(),
+                " (<html>Bad gateway)".into()
+            )
         );
     }
 }

@@ -47,8 +47,6 @@ pub struct MemberView {
     pub status: Option<(Arc<NodeStatus>, u64)>,
     /// The member's data differs from that of others at the same log index.
     pub data_differs: bool,
-    /// Time since the member's last response to the leader.
-    pub leader_contact_ms: Option<u64>,
     /// The member's log positions; `None` if never reported.
     pub log: Option<LogSpan>,
     /// Time of the last contact, if any.
@@ -106,7 +104,7 @@ impl MemberView {
             .is_some_and(|it| it.disk_stalled_ms.or(it.slow_sync_ms).is_some())
     }
 
-    fn current_status(&self) -> Option<&NodeStatus> {
+    pub(super) fn current_status(&self) -> Option<&NodeStatus> {
         let (status, _) = self.status.as_ref()?;
         (!matches!(self.seat, NodeRole::Unreachable | NodeRole::Unknown)).then_some(status)
     }
@@ -162,7 +160,6 @@ pub(super) fn view_of(
         raft: member.address.raft.clone(),
         status: own.or_else(|| old?.status.clone()),
         data_differs: false,
-        leader_contact_ms,
         seat,
         voter: member.address.voter,
         serving,

@@ -14,14 +14,12 @@ use conclave_shared::{
     verdict::{differing_members, is_cut_off},
 };
 
-use crate::model::member::{LogSpan, MemberView, Span, view_of};
+use crate::model::member::{MemberView, Span, view_of};
 use crate::model::nodes::Probe;
 use crate::model::order::sort;
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
-/// Number of term boundaries kept.
-const TERMS: usize = 4;
 
 /// The current leader's tenure.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,17 +39,12 @@ pub struct Topology {
     pub nodes: Vec<MemberView>,
     pub serving: String,
     pub term: u64,
-    /// Highest known log index of any member; the log ribbon ends there.
-    pub head: u64,
     /// Highest known commit index, including the serving node's own, more recent status.
     pub commit: u64,
     /// `None` while the serving node has no leader.
     pub tenure: Option<TermInfo>,
     /// Since when the serving node has had no leader.
     pub leaderless: Option<u64>,
-    /// `(approximate first log index, term)` for the latest terms that began while the page was
-    /// open.
-    pub terms: Vec<(u64, u64)>,
     /// Time of the last heartbeat.
     pub last_contact: u64,
     /// Time of each poll of the members, and the highest commit index reported.
@@ -62,11 +55,6 @@ impl Topology {
     /// Records a heartbeat received at `now`.
     pub fn observe(&mut self, status: &NodeStatus, cluster: &ClusterStatus, now: u64) {
         let term = cluster.term.max(status.term);
-        if term > self.term && self.term > 0 {
-            self.terms.push((self.head + 1, term));
-            let surplus = self.terms.len().saturating_sub(TERMS);
-            self.terms.drain(..surplus);
-        }
         self.term = self.term.max(term);
         self.serving.clone_from(&status.node);
         let is_new = self.last_contact == 0;
@@ -143,14 +131,6 @@ impl Topology {
         }
     }
 
-    /// Returns true when a member's log is unknown, or has lagged for a second.
-    #[must_use]
-    pub fn logs_differ(&self) -> bool {
-        let lags =
-            |it: &MemberView| it.lag.is_none() || it.behind.is_some_and(|span| span.ms >= 1_000);
-        self.nodes.iter().any(lags)
-    }
-
     /// Returns the member that is leader.
     #[must_use]
     pub fn leader(&self) -> Option<&MemberView> {
@@ -182,12 +162,8 @@ impl Topology {
 
     /// Computes each member's lag.
     fn measure(&mut self, polled_at: u64) {
-        let known = |pick: fn(&LogSpan) -> u64| {
-            let logs = self.nodes.iter().filter_map(|member| member.log.as_ref());
-            logs.map(pick).max().unwrap_or_default()
-        };
-        self.head = known(|log| log.last);
-        self.commit = known(|log| log.commit);
+        let logs = self.nodes.iter().filter_map(|member| member.log);
+        self.commit = logs.map(|log| log.commit).max().unwrap_or_default();
         // Reports from different nodes can make the commit index appear to fall.
         let last = self.samples.back().copied().unwrap_or_default();
         if polled_at > last.0 {
@@ -379,7 +355,6 @@ pub(crate) mod tests {
         let newer = at(1_900, 60);
         topology.observe(&newer, &cluster(&at(1_000, 41)), 1_900);
         assert_eq!(topology.commit, 60);
-        assert_eq!(topology.head, 41, "the ribbon uses a single poll");
         assert!(topology.nodes.iter().all(|member| member.lag == Some(0)));
         assert_eq!(topology.nodes[1].last_contact, Some(1_000));
     }
@@ -408,7 +383,6 @@ pub(crate) mod tests {
                 at_least: false
             })
         );
-        assert!(topology.logs_differ());
     }
 
     #[test]
@@ -517,6 +491,5 @@ pub(crate) mod tests {
             (tenure.since, tenure.at_least, tenure.term),
             (4_000, false, 9)
         );
-        assert_eq!(topology.terms, [(42, 9)]);
     }
 }

@@ -20,7 +20,7 @@ pub(crate) fn start() {
 }
 
 /// Shows a screen if the token allows any of it. The first log-in rebuilds the screen; later ones
-/// keep it, with its open forms.
+/// keep it, with its open forms, unless the new token may read less.
 pub(crate) fn page(screen: Screen) -> AnyView {
     ViewState::provide(Some(screen));
     let refusal = Memo::new(move |_| Login::of_tab().read(|token| access::refusal(screen, token)));
@@ -34,9 +34,12 @@ pub(crate) fn page(screen: Screen) -> AnyView {
         Screen::Lab => lab::LabPage().into_any(),
         Screen::Metrics => metrics::MetricsPage().into_any(),
     };
-    let guarded = move || match refusal.get().flatten() {
-        None => view! { <access::TokenLimit screen /> {content()} }.into_any(),
-        Some(text) => view! { <access::NotAllowed screen text /> }.into_any(),
+    let guarded = move || {
+        Login::of_tab().narrowings.track();
+        match refusal.get().flatten() {
+            None => view! { <access::TokenLimit screen /> {content()} }.into_any(),
+            Some(text) => view! { <access::NotAllowed screen text /> }.into_any(),
+        }
     };
     guarded.into_any()
 }

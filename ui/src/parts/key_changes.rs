@@ -101,14 +101,6 @@ async fn value(key: &str, source: ValueSource) -> Result<Option<PlanValue>, ApiE
     Ok(match source {
         ValueSource::Absent => None,
         ValueSource::Known(value) => Some(value),
-        ValueSource::At(revision) => {
-            let record = values::earlier(key, revision).await?;
-            Some(PlanValue {
-                bytes: record.bytes.clone(),
-                content_type: record.content_type.clone(),
-                revision: record.revision,
-                is_temporary: record.ttl_ms.is_some() || record.lease.is_some(),
-            })
-        }
+        ValueSource::At(revision) => Some(values::earlier(key, revision).await?.plan_value()),
     })
 }

@@ -24,7 +24,7 @@ pub(crate) use key_changes::{ChangeDiff, KeyChanges};
 pub(crate) use plan_preview::PlanPreview;
 pub(crate) use polled::{POLL_MS, Polled, use_polled};
 pub(crate) use rows::Rows;
-pub(crate) use search::{KeyMatches, KeySearch, MatchText};
+pub(crate) use search::{KeySearch, MatchText};
 pub(crate) use secret::{SecretGate, SecretSwitch};
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;

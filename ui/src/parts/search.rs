@@ -2,21 +2,16 @@
 
 use leptos::prelude::*;
 
-use super::{Line, Span, ViewState, href};
+use super::Span;
 use crate::{
     api::{Live, search::SearchRequest},
     browser::pause,
-    model::{
-        search::{KeyMatch, SearchOutcome},
-        text::count,
-    },
+    model::search::SearchOutcome,
 };
 
 /// Pauses in typing after which names and values are searched, milliseconds.
 const NAMES_MS: u32 = 60;
 const VALUES_MS: u32 = 250;
-/// Maximum number of keys that Keys lists for their names, and for their values.
-const MATCHES: usize = 100;
 
 /// The latest outcome, with the text that was searched.
 type SearchResource = LocalResource<(String, SearchOutcome)>;
@@ -31,13 +26,13 @@ pub(crate) struct KeySearch {
 
 impl KeySearch {
     /// Finds the first `most` keys by name, and as many by value. An empty text finds none.
-    pub(crate) fn start(text: Memo<String>, most: usize, skips_prefix: bool) -> Self {
+    pub(crate) fn start(text: Memo<String>, most: usize, lists_prefix: bool) -> Self {
         let live = Live::from_context();
         let request = SearchRequest {
             live,
             text,
             most,
-            skips_prefix,
+            lists_prefix,
         };
         let follow = |in_values, pause_ms| {
             LocalResource::new(move || {
@@ -98,35 +93,4 @@ pub(crate) fn MatchText(label: String, excerpt: String) -> impl IntoView {
         </span>
     }
     .into_any()
-}
-
-/// Links to the keys that match a text, but do not start with it.
-#[component]
-pub(crate) fn KeyMatches(text: Memo<String>) -> impl IntoView {
-    let (search, route) = (
-        KeySearch::start(text, MATCHES, true),
-        ViewState::from_context(),
-    );
-    let keys = Memo::new(move |_| search.found().keys);
-    let heading = move || {
-        let SearchOutcome { keys, note } = search.found();
-        match keys.len() as u64 {
-            0 => note,
-            found => format!(
-                "{} by name or value. {note}",
-                count(found, "key matches", "keys match")
-            ),
-        }
-    };
-    let line = move |key: KeyMatch| {
-        let (label, excerpt) = (key.label(), key.excerpt.clone());
-        let link = move || href(&key.address(route.address.get()));
-        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link><MatchText label excerpt /></a></li> }
-    };
-    view! {
-        <Line class="keys-scope" testid="matches-count" role="status" text=heading />
-        <ul class="keys-matches" hidden=move || keys.read().is_empty()>
-            {move || keys.get().into_iter().map(line).collect_view()}
-        </ul>
-    }
 }

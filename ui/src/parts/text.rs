@@ -2,11 +2,11 @@
 
 use leptos::prelude::*;
 
-use super::Button;
+use super::{Button, aria};
 use crate::{
     api::Live,
     browser::time_of,
-    model::{seats::NodeRole, text::age},
+    model::{failure::split_detail, seats::NodeRole, text::age},
 };
 
 /// An icon from the sprite in `index.html`. It needs a label beside it.
@@ -54,7 +54,24 @@ pub(crate) fn Line(
     #[prop(optional)]
     role: Option<&'static str>,
 ) -> impl IntoView {
-    view! { <p class=class data-testid=testid id=id role=role>{text}</p> }.into_any()
+    view! { <p class=class data-testid=testid id=id role=role>{message(text)}</p> }.into_any()
+}
+
+/// A text. If it has the technical part of an error, a button shows that.
+pub(super) fn message(text: Signal<String>) -> impl IntoView {
+    let is_open = ArcRwSignal::new(false);
+    move || {
+        let text = text.get();
+        let Some((plain, detail)) = split_detail(&text) else {
+            return text.into_any();
+        };
+        let (is_shown, switch) = (is_open.get(), is_open.clone());
+        view! {
+            {plain + " "}
+            <button type="button" class="link-button" data-testid="error-details" aria-expanded=aria(is_shown) on:click=move |_| switch.set(!is_shown)>"Details"</button>
+            <span hidden=!is_shown>{detail}</span>
+        }.into_any()
+    }
 }
 
 /// An inline text.
@@ -110,7 +127,7 @@ pub(crate) fn ProblemBox(
         <Show when=move || !text.read().is_empty()>
             <div class="problem" role="alert">
                 <Icon name="warn" />
-                <Span class="problem-text" testid text />
+                <span class="problem-text" data-testid=testid>{message(text)}</span>
                 {retry.map(|retry| view! { <Button label="Try again" testid="retry" on_click=retry /> })}
             </div>
         </Show>

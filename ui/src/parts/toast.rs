@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-use super::{Button, Rows, Span};
+use super::{Button, Rows, text::message};
 use crate::{
     api::plans::{PlanJob, Plans},
     browser::{pause, spawn_apart},
@@ -100,7 +100,7 @@ pub(crate) fn ToastList() -> impl IntoView {
         });
         view! {
             <div class="toast" data-testid="toast">
-                <Span text />
+                <span>{message(text.into())}</span>
                 {link.map(|(label, href)| view! { <a href=href>{label}</a> })}
                 {undo}
                 <Button class="quiet-button" label="Close" on_click=move || toasts.remove(number) />

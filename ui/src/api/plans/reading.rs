@@ -8,7 +8,12 @@ use conclave_shared::{
 };
 
 use crate::{
-    api::{Login, http::FetchRequest, keys::read_current_as, values::is_leader_gone},
+    api::{
+        Login,
+        http::FetchRequest,
+        keys::read_current_as,
+        values::{self, is_leader_gone},
+    },
     model::{access::ListedNames, address::escape, failure::ApiError, key_id, plan::value_of},
 };
 
@@ -49,6 +54,21 @@ pub(crate) async fn read_folder(
         .is_whole
         .then_some((listed.keys, listed.revision))
         .ok_or_else(too_large)
+}
+
+/// Reads those of the keys that exist.
+pub(crate) async fn read_keys(ids: &[String]) -> Result<KeySet, ApiError> {
+    let (mut keys, mut bytes) = (KeySet::new(), 0);
+    for id in ids {
+        if let Ok(record) = values::value(id).await? {
+            bytes += record.bytes.len();
+            keys.insert(key_id::bytes(id).into_owned(), record.plan_value());
+        }
+        if bytes > MOST_BYTES {
+            return Err(too_large());
+        }
+    }
+    Ok(keys)
 }
 
 /// Lists a prefix up to the limits. `options` are further query parameters.

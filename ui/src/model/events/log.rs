@@ -109,6 +109,21 @@ impl ChangeLog {
         self.next = next;
     }
 
+    /// Returns the newest rows, newest first. A row is left out if a newer one repeats it.
+    #[must_use]
+    pub fn newest_distinct(&self) -> Vec<Arc<EventRow>> {
+        let mut found = Vec::<Arc<EventRow>>::new();
+        for row in self.rows.iter().rev() {
+            if found.len() == FEWEST_ROWS {
+                break;
+            }
+            if !found.iter().any(|newer| newer.repeats(row)) {
+                found.push(Arc::clone(row));
+            }
+        }
+        found
+    }
+
     /// Returns true when no older page fits.
     #[must_use]
     pub const fn is_full(&self) -> bool {

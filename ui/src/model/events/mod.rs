@@ -4,4 +4,5 @@ pub mod export;
 pub mod filter;
 pub mod log;
 pub mod row;
+pub mod short_values;
 pub mod window;

@@ -6,6 +6,7 @@ use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberCh
 
 use crate::model::{
     address::{Address, Screen},
+    folder::names::folder_of,
     invisible::visible,
     key_id,
     news::{KeyEvent, LiveEvent},
@@ -86,6 +87,16 @@ impl EventRow {
         format!("{}{more}", visible(&self.common_prefix()))
     }
 
+    /// Returns true for the same kind of change of the same keys by the same client, or of the same lock.
+    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+        match (&self.events[0], &earlier.events[0]) {
+(LiveEvent::Lock(one), LiveEvent::Lock(other)) => one.lock == other.lock && other.change != "broken",
+_ => self.events.len() == earlier.events.len() && self.events.iter().zip(&earlier.events).all(|pair| {
+matches!(pair, (LiveEvent::Key(kind, one), LiveEvent::Key(was, other)) if kind == was && one.key == other.key && one.client == other.client)
+}),
+}
+    }
+
     /// Returns the screen that shows what has changed.
     #[must_use]
     pub fn target(&self) -> Address {
@@ -99,6 +110,11 @@ impl EventRow {
         let first = exact(&self.events[0]);
         if self.events.iter().all(|it| exact(it) == first) {
             Address::of(screen).with(one, first.as_deref())
+        } else if let (Screen::Keys, Some(revision)) = (screen, self.revision()) {
+            Address::of(screen)
+                .with("folder", Some(folder_of(&self.common_prefix())))
+                .with("tab", Some("history"))
+                .with("revision", Some(&revision.to_string()))
         } else {
             Address::of(screen).with("prefix", Some(&self.common_prefix()))
         }
@@ -129,7 +145,7 @@ impl EventRow {
 
 /// The page's own words for who made a change. The node cannot search them.
 pub(super) const UNNAMED: &str = "an unnamed client";
-pub(super) const EXPIRY: &str = "its TTL or lease";
+pub const EXPIRY: &str = "its TTL or lease";
 pub(super) const HELD_BY: &str = "Held by ";
 
 /// Names a client by its label. Writes through version 0.3.0 may have none.
@@ -138,15 +154,16 @@ pub fn author(client: Option<&str>) -> String {
     client.unwrap_or(UNNAMED).to_owned()
 }
 
-/// Returns who made a change. A lock's event does not say who has broken the lock.
+/// Returns who made a change. Version 0.4.0 does not say who has broken a lock.
 #[must_use]
 pub fn made_by(event: &LiveEvent) -> String {
     match event {
         LiveEvent::Key(KeyEvent::Expire, _) => EXPIRY.to_owned(),
         LiveEvent::Key(_, change) => author(change.client.as_deref()),
-        LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => {
-            format!("{HELD_BY}{}", change.owner)
-        }
+        LiveEvent::Lock(change) if matches!(&*change.change, "broken" | "expired") => change
+            .client
+            .clone()
+            .unwrap_or_else(|| format!("{HELD_BY}{}", change.owner)),
         LiveEvent::Lock(change) => change.owner.clone(),
         LiveEvent::Member(_) | LiveEvent::Leader(_) | LiveEvent::Gap { .. } => String::new(),
     }
@@ -183,6 +200,9 @@ fn size_change(event: KeyEvent, change: &KeyChange) -> String {
 
 fn lock_words(change: &LockChange) -> String {
     let mut words = change.change.clone();
+    if change.client.is_some() {
+        words += &format!(", held by {}", change.owner);
+    }
     if let Some(token) = change.token {
         words.push_str(", token ");
         words.push_str(&grouped(token));
@@ -229,6 +249,7 @@ pub(super) mod tests {
             bytes: Some(12),
             previous_bytes: None,
             previous_revision: None,
+            temporary: false,
         };
         LiveEvent::Key(KeyEvent::Put, change)
     }
@@ -261,6 +282,6 @@ pub(super) mod tests {
             [row.name(), row.words(), row.by()],
             ["app/…", "2 keys written", "deploy"]
         );
-        assert_eq!(row.target().get("prefix"), Some("app/"));
+        assert_eq!(row.target().get("folder"), Some("app/"));
     }
 }

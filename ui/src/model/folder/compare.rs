@@ -38,6 +38,7 @@ impl From<KeyDiff> for ComparedValues {
 #[derive(Debug, Default)]
 pub struct ChangesSince {
     pub from: u64,
+    pub to: u64,
     pub keys: Vec<Arc<ComparedValues>>,
     /// The comparison ended before the folder's last key.
     pub is_partial: bool,

@@ -1,5 +1,6 @@
-//! Turns an export or a nested JSON object into the keys that `conclave apply` makes of it.
+//! Turns an export, a nested JSON object or a `.env` file into the keys that `conclave apply` makes of it.
 
+use adotenv::{DiagnosticCode, Severity};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use conclave_shared::{
     limits,
@@ -11,10 +12,13 @@ use crate::model::{key_id, plan::counted, text::count};
 
 /// Largest file, and most bytes of all its names and values.
 pub const FILE_BYTES: u32 = 64 << 20;
+const DOTENV_BYTES: usize = 4 << 20;
+/// Maximum number of source folders that are offered.
+const OFFERS: usize = 12;
 const FILE_KEYS: usize = 200_000;
 const TOO_LARGE: &str =
     "the dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply";
-const OTHER_FORMAT: &str = "it is neither a Conclave export nor a JSON object. For TOML, .env files and exports of etcd or Consul, use the command conclave apply";
+const OTHER_FORMAT: &str = "it is not a Conclave export, a JSON object or a .env file. For YAML, TOML, INI, .properties and exports of etcd or Consul, use the command conclave apply";
 const EXPORT_FIELDS: &str = "key key_base64 value value_base64 value_bytes content_type ttl_ms lease flags origin create_revision mod_revision version";
 
 #[derive(Debug, Default)]
@@ -42,18 +46,20 @@ impl ImportFile {
     /// # Errors
     ///
     /// A message for the user if the file has another format, is damaged or has no keys.
-    pub fn parse(bytes: &[u8]) -> Result<Self, String> {
-        Self::read(bytes).map_err(|why| format!("The file cannot be imported: {why}."))
+    pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, String> {
+        Self::read(&name.to_ascii_lowercase(), bytes)
+            .map_err(|why| format!("The file cannot be imported: {why}."))
     }
 
-    fn read(bytes: &[u8]) -> Result<Self, String> {
+    fn read(name: &str, bytes: &[u8]) -> Result<Self, String> {
         if bytes.len() > FILE_BYTES as usize {
             return Err(TOO_LARGE.to_owned());
         }
-        let text = decode(bytes)
-            .ok_or("it is not text in UTF-8 or UTF-16. Choose an export or a JSON file")?;
+        let text = decode(bytes).ok_or(
+            "it is not text in UTF-8 or UTF-16. Choose an export, a JSON file or a .env file",
+        )?;
         if text.trim_start().starts_with(|first| first != '{') {
-            return Err(OTHER_FORMAT.to_owned());
+            return Self::of_dotenv(name, &text);
         }
         let (mut documents, mut file) = (JsonSlice::documents(&text), Self::default());
         if let Some(first) = documents.next() {
@@ -71,6 +77,54 @@ impl ImportFile {
             return Err("it has no keys".to_owned());
         }
         Ok(file)
+    }
+
+    /// Names stay as they are written, and nothing is substituted.
+    fn of_dotenv(name: &str, text: &str) -> Result<Self, String> {
+        // Files of these formats can be valid `.env` files with another meaning.
+        if is_among(
+            name.rsplit('.').next().unwrap_or_default(),
+            "json jsonc yaml yml toml ini properties",
+        ) {
+            return Err(OTHER_FORMAT.to_owned());
+        }
+        if text.len() > DOTENV_BYTES {
+            return Err(
+                "the dashboard imports .env files of at most 4 MiB. Use the command conclave apply"
+                    .to_owned(),
+            );
+        }
+        let ((document, diagnostics), mut file) = (adotenv::parse(text), Self::default());
+        let is_fault = |code: DiagnosticCode| {
+            code != DiagnosticCode::UnknownEscape
+                && (code.severity() == Severity::Error
+                    || matches!(
+                        code,
+                        DiagnosticCode::InvalidKey
+                            | DiagnosticCode::BareKey
+                            | DiagnosticCode::UnterminatedQuote
+                    ))
+        };
+        if let Some(fault) = diagnostics.into_iter().find(|it| is_fault(it.code())) {
+            return Err(if name.contains("env") {
+                format!(
+                    "line {} is not NAME=value, or lacks a closing quote",
+                    fault.line()
+                )
+            } else {
+                OTHER_FORMAT.to_owned()
+            });
+        }
+        for entry in document.entries() {
+            file.add(FileKey {
+                name: entry.key().into(),
+                bytes: entry.value().unwrap_or_default().as_bytes().to_vec(),
+                ..FileKey::default()
+            })?;
+        }
+        Some(file)
+            .filter(|it| !it.keys.is_empty())
+            .ok_or_else(|| "it has no keys".to_owned())
     }
 
     fn add(&mut self, key: FileKey) -> Result<(), String> {
@@ -97,28 +151,54 @@ impl ImportFile {
         })
     }
 
-    /// Proposes the part of the file that belongs in `folder`. An export does not record its
-    /// folder, so this is the one that all keys share, at most as deep as `folder`.
+    /// Returns the folders of the file that may be meant for `folder`: those that all keys share, and
+    /// `folder` itself. Each comes with the name that one key would get.
     #[must_use]
-    pub fn source_folder(&self, folder: &str) -> String {
-        let has_all = |prefix: &str| {
+    pub fn source_folders(&self, folder: &str) -> Vec<(String, String)> {
+        let first = key_id::of(&self.keys[0].name);
+        let above = first.match_indices('/').map(|(at, _)| &first[..=at]);
+        let is_shared = |prefix: &&str| {
             self.keys
                 .iter()
                 .all(|it| it.name.starts_with(prefix.as_bytes()))
         };
-        if !self.is_export {
-            return String::new();
+        let mut sources =
+            Vec::from_iter([""].into_iter().chain(above).take(OFFERS).filter(is_shared));
+        if !sources.contains(&folder) {
+            sources.push(folder);
         }
-        let within = |it: &FileKey| it.name.starts_with(folder.as_bytes());
-        if self.keys.iter().any(within) {
-            return folder.to_owned();
-        }
-        let first = key_id::of(&self.keys[0].name);
-        let mut shared = names::folder_of(&first);
-        while !has_all(shared) || shared.split('/').count() > folder.split('/').count() {
-            shared = names::parent(shared);
-        }
-        shared.to_owned()
+        let with_example = |source: &str| {
+            let key = names::moved(&self.used(source, folder).next()?.name, source, folder);
+            Some((source.to_owned(), key_id::label(&key_id::of(&key))))
+        };
+        sources.into_iter().filter_map(with_example).collect()
+    }
+
+    /// Proposes the source folder whose keys match most of the target's `present` keys, which are sorted.
+    /// An export does not record its folder, but its file name may.
+    #[must_use]
+    pub fn source_folder(&self, file_name: &str, folder: &str, present: &[Vec<u8>]) -> String {
+        let rank = |source: &String| {
+            let is_present = |it: &&FileKey| {
+                present
+                    .binary_search(&names::moved(&it.name, source, folder))
+                    .is_ok()
+            };
+            let hints = match self.is_export {
+                true => (
+                    source == folder,
+                    !source.is_empty() && file_name.starts_with(&names::export_stem(source)),
+                ),
+                false => (source.is_empty(), false),
+            };
+            (self.used(source, folder).filter(is_present).count(), hints)
+        };
+        // Of equal folders, the last and so the deepest wins.
+        self.source_folders(folder)
+            .into_iter()
+            .map(|it| it.0)
+            .max_by_key(rank)
+            .unwrap_or_default()
     }
 
     /// Returns the keys below `source`, without those that would belong to Conclave itself.

@@ -9,7 +9,7 @@ pub const RESERVED: &str = "The keys below conclave/ belong to Conclave itself."
 /// Returns the address of a folder's pane. The list and the tab stay as they are.
 #[must_use]
 pub fn address_of(address: Address, folder: Option<&str>) -> Address {
-    ["key", "start", "before", "since", "with"]
+    ["key", "start", "before", "since", "revision", "with"]
         .into_iter()
         .fold(address, |address, name| address.with(name, None))
         .with("folder", folder)
@@ -32,6 +32,15 @@ pub fn relative(folder: &str, id: &str) -> String {
         id.strip_prefix(folder)
             .filter(|rest| !rest.is_empty())
             .unwrap_or(id),
+    )
+}
+
+/// Returns the name of a folder's export, without its extension.
+#[must_use]
+pub fn export_stem(folder: &str) -> String {
+    format!(
+        "{:.100}export",
+        folder.trim_start_matches('/').replace('/', "-")
     )
 }
 

@@ -41,7 +41,7 @@ impl FolderKey {
     }
 }
 
-pub(super) fn value_start(id: &str, value: &[u8]) -> Result<String, &'static str> {
+pub(in crate::model) fn value_start(id: &str, value: &[u8]) -> Result<String, &'static str> {
     if is_secret(id, value) {
         return Err("secret");
     }

@@ -6,8 +6,8 @@ use serde_json::json;
 use super::{compare, import::ImportFile, names, rows::value_start, timeline::FolderTimeline};
 
 fn import(bytes: &[u8], folder: &str) -> Result<KeySet, String> {
-    let file = ImportFile::parse(bytes)?;
-    file.wanted(&file.source_folder(folder), folder, &KeySet::new())
+    let file = ImportFile::parse("", bytes)?;
+    file.wanted(&file.source_folder("", folder, &[]), folder, &KeySet::new())
 }
 
 fn lines(keys: &KeySet) -> Vec<String> {
@@ -58,7 +58,7 @@ fn an_export_keeps_bytes_types_and_subfolders() {
         ]
     );
     assert!(keys[b"p/db/a".as_slice()].is_temporary);
-    let untyped = ImportFile::parse(br#"{"db":{"a":2}}"#).unwrap();
+    let untyped = ImportFile::parse("a.json", br#"{"db":{"a":2}}"#).unwrap();
     assert_eq!(
         lines(&untyped.wanted("", "p/", &keys).unwrap()),
         ["p/db/a=2 x/y"]
@@ -70,7 +70,7 @@ fn an_export_keeps_bytes_types_and_subfolders() {
 fn an_export_of_all_keys_is_imported_without_those_of_conclave() {
     let export = br#"{"key":"a","value":"1"} {"key":"conclave/b","value":"2"}"#;
     assert_eq!(lines(&import(export, "").unwrap()), ["a=1 text/plain"]);
-    let summary = ImportFile::parse(export).unwrap().summary("", "");
+    let summary = ImportFile::parse("a.json", export).unwrap().summary("", "");
     assert!(
         summary.contains("Left out: 1 key below conclave/"),
         "{summary}"
@@ -159,7 +159,6 @@ fn a_revision_is_counted_across_pages_and_read_only_once() {
     assert_eq!(known.revisions[0].summary("p/"), "3 keys added: k, k, k");
     assert!(newer.add(page([9, 7], Some("7.2")), Some(&known)));
     assert_eq!(newer.revisions[1..], known.revisions);
-    assert_eq!(newer.authors_since(5, true), "Changed by c9, c7.");
 }
 
 #[test]
@@ -170,8 +169,4 @@ fn an_incomplete_time_line_says_so() {
     cut.add(page([7], Some("7.1")), None);
     cut.cut_off();
     assert_eq!(cut.revisions[0].summary("p/"), "At least 1 key added: k");
-    assert_eq!(
-        cut.authors_since(2, true),
-        "Changed by c7 and possibly others."
-    );
 }

@@ -8,19 +8,25 @@ use crate::model::{
     key_id,
     news::{KeyEvent, LiveEvent},
     plan::counted,
+    text::grouped,
 };
 
 /// Revisions on one page of the time line.
 pub const REVISIONS: usize = 100;
-/// Keys that a revision names, and authors that a summary names.
+/// Keys that a revision names.
 const NAMED: usize = 4;
 
-/// What one revision did to a folder.
+/// What one revision did to a folder, or several in a row that wrote only temporary keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimelineRevision {
     pub revision: u64,
     pub time_ms: u64,
     pub author: String,
+    /// The oldest of the folded revisions, and their number.
+    pub first: u64,
+    pub revisions: u64,
+    /// All changed keys have a TTL or a lease.
+    is_temporary: bool,
     verb: &'static str,
     keys: u64,
     /// Reading ended within this revision.
@@ -32,6 +38,12 @@ impl TimelineRevision {
     /// Returns a text such as `2 keys changed: host, pool`.
     #[must_use]
     pub fn summary(&self, folder: &str) -> String {
+        if self.revisions > 1 {
+            return format!(
+                "{} writes of keys with a TTL or lease",
+                grouped(self.revisions)
+            );
+        }
         let names: Vec<String> = self.ids.iter().map(|id| relative(folder, id)).collect();
         let bound = if self.is_partial { "At least " } else { "" };
         let rest = if self.keys > names.len() as u64 {
@@ -52,6 +64,8 @@ impl TimelineRevision {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct FolderTimeline {
     pub revisions: Vec<TimelineRevision>,
+    /// Neighbouring revisions of temporary keys share one entry.
+    pub folds: bool,
     /// The `before` of the following page.
     pub next: Option<String>,
     /// The first revision that the node keeps, and the time of its oldest change.
@@ -87,9 +101,10 @@ impl FolderTimeline {
             }
             self.count(kind, &change);
         }
+        self.fold(is_done);
         if self.revisions.len() > REVISIONS {
             self.revisions.truncate(REVISIONS);
-            self.next = self.revisions.last().map(|it| it.revision.to_string());
+            self.next = self.revisions.last().map(|it| it.first.to_string());
             return true;
         }
         is_done
@@ -113,12 +128,14 @@ impl FolderTimeline {
             KeyEvent::Expire => "expired",
         };
         let id = key_id::of_change(change);
+        let is_temporary = change.temporary || kind == KeyEvent::Expire;
         if let Some(last) = self
             .revisions
             .last_mut()
             .filter(|it| it.revision == change.revision)
         {
             last.keys += 1;
+            last.is_temporary &= is_temporary;
             if last.verb != verb {
                 last.verb = "changed";
             }
@@ -136,32 +153,27 @@ impl FolderTimeline {
             },
             verb,
             keys: 1,
+            first: change.revision,
+            revisions: 1,
+            is_temporary,
             is_partial: false,
             ids: vec![id],
         });
     }
 
-    /// Names those who wrote after a revision, as a sentence. `is_newest` is true on the first page.
-    #[must_use]
-    pub fn authors_since(&self, revision: u64, is_newest: bool) -> String {
-        let mut names: Vec<&str> = Vec::new();
-        for one in self.revisions.iter().filter(|it| it.revision > revision) {
-            if !names.contains(&one.author.as_str()) {
-                names.push(&one.author);
+    /// The last revision may go on in the next page, unless `is_done`.
+    fn fold(&mut self, is_done: bool) {
+        let unfinished = self.revisions.pop_if(|_| !is_done);
+        self.revisions.dedup_by(|older, newer| {
+            let is_folded = self.folds && older.is_temporary && newer.is_temporary;
+            if is_folded {
+                (newer.first, newer.revisions) = (older.first, newer.revisions + older.revisions);
+                if newer.author != older.author {
+                    "several clients".clone_into(&mut newer.author);
+                }
             }
-        }
-        let reaches_back = self.next.is_none()
-            || self
-                .revisions
-                .last()
-                .is_some_and(|it| it.revision - 1 <= revision);
-        let rest = match names.len() {
-            0 => return String::new(),
-            1..=NAMED if is_newest && reaches_back => "",
-            1..=NAMED => " and possibly others",
-            _ => " and others",
-        };
-        names.truncate(NAMED);
-        format!("Changed by {}{rest}.", names.join(", "))
+            is_folded
+        });
+        self.revisions.extend(unfinished);
     }
 }

@@ -9,25 +9,16 @@ use crate::model::{
 
 /// Characters of a value that a cell shows.
 const SHORT: usize = 24;
-/// Number of hash chip colours. The chip's letters identify the value without colour.
-const HUES: u32 = 8;
 
-/// Describes a read level's guarantee, as worded in `docs/reads.md`.
+/// Describes a read level's guarantee.
 #[must_use]
 pub const fn guarantee(level: ReadLevel) -> &'static str {
     match level {
-        ReadLevel::Stale => {
-            "Waits for nothing. Served by any node, also without a leader. Guarantee: the node's own \
-             state; Conclave-Last-Contact bounds its age in ms."
-        }
+        ReadLevel::Stale => "The node's own copy, with a limit on its age. Works without a leader.",
         ReadLevel::Default => {
-            "Waits for nothing, if a majority has just confirmed the leader. Served by the leader; a \
-             follower forwards. Guarantee: linearizable while clocks run at the same rate."
+            "The newest value, from the leader, as long as clocks run at the same rate."
         }
-        ReadLevel::Consistent => {
-            "Waits for a quorum round that began after the request arrived. Served by any node. Guarantee: \
-             linearizable."
-        }
+        ReadLevel::Consistent => "The newest value, confirmed by a majority for this read.",
     }
 }
 
@@ -36,11 +27,10 @@ pub const fn guarantee(level: ReadLevel) -> &'static str {
 pub struct LabRead {
     /// The value's beginning; none when there is no such key.
     pub value: Option<String>,
-    /// The value's hash as letters; equal values have equal letters.
-    pub letters: String,
-    pub hue: u32,
     /// Revision of the key's last write; none when there is no such key.
     pub revision: Option<u64>,
+    /// Revision at which the key was created.
+    pub created: Option<u64>,
     /// Number of writes to the key since it was created.
     pub version: Option<u64>,
     /// The store's revision at the time of the read.
@@ -67,7 +57,6 @@ pub enum Cell {
     Refused {
         code: Option<ErrorCode>,
         reason: String,
-        took_us: u64,
     },
     /// This browser got no answer.
     OutOfReach {
@@ -99,23 +88,21 @@ impl Cell {
 }
 
 impl LabRead {
-    /// Describes the lag behind the newest response: `newest`, `2 writes behind`.
+    /// Compares with the newest read that a majority has confirmed: `newest`, `2 writes behind`.
     #[must_use]
-    pub fn behind(&self, newest: &Self) -> String {
-        if self.revision == newest.revision {
-            return "newest".to_owned();
-        }
-        match (self.revision, newest.revision, self.version, newest.version) {
-            (Some(_), Some(_), Some(own), Some(last)) if last > own => {
+    pub fn behind(&self, confirmed: Option<&Self>, level: ReadLevel) -> String {
+        let Some(newest) = confirmed else {
+            return "may be outdated".to_owned();
+        };
+        match (self.version, newest.version) {
+            _ if self.revision == newest.revision => "newest".to_owned(),
+            _ if level != ReadLevel::Stale || self.state > newest.state => {
+                "changed meanwhile".to_owned()
+            }
+            (Some(own), Some(last)) if last > own && self.created == newest.created => {
                 format!("{} behind", count(last - own, "write"))
             }
-            (Some(own), Some(last), _, _) if last > own => {
-                format!("{} behind", count(last - own, "revision"))
-            }
-            (None, Some(_), _, _) if self.state < newest.state => {
-                format!("{} behind", count(newest.state - self.state, "revision"))
-            }
-            _ => "changed meanwhile".to_owned(),
+            _ => "outdated".to_owned(),
         }
     }
 
@@ -149,13 +136,6 @@ impl LabRead {
     }
 }
 
-/// Returns the successful read with the highest revision.
-#[must_use]
-pub fn newest<'a>(cells: impl IntoIterator<Item = &'a Cell>) -> Option<&'a LabRead> {
-    let reads = cells.into_iter().filter_map(Cell::read);
-    reads.max_by_key(|read| (read.revision, read.state))
-}
-
 /// Returns the start of a value as one line of text; invalid UTF-8 is replaced.
 #[must_use]
 pub fn short(value: &[u8]) -> String {
@@ -171,38 +151,6 @@ pub fn short(value: &[u8]) -> String {
     short
 }
 
-/// Returns the letters and the hue of a value's hash (FNV-1a, 32 bits).
-#[must_use]
-pub fn chip(value: &[u8]) -> (String, u32) {
-    let mix = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619);
-    let hash = value.iter().fold(2_166_136_261, mix);
-    // The low bits depend on the last byte, so consecutive counter values get different hues.
-    let hue = hash % HUES;
-    let hash = hash ^ (hash >> 15);
-    let letter = |position: u32| {
-        let digit = hash / 26_u32.pow(position) % 26;
-        char::from(b'A' + u8::try_from(digit).unwrap_or(0))
-    };
-    ((0..3).map(letter).collect(), hue)
-}
-
-/// Formats a refusal: `no leader, after 2.0 s`.
-#[must_use]
-pub fn refused(code: Option<ErrorCode>, took_us: u64) -> String {
-    let word = code.map_or_else(
-        || "refused".to_owned(),
-        |code| code.as_str().replace('_', " "),
-    );
-    format!("{word}, after {}", seconds(took_us))
-}
-
-fn seconds(micros: u64) -> String {
-    match micros {
-        ..1_000_000 => millis(micros),
-        _ => age(micros / 1_000),
-    }
-}
-
 fn count(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
     format!("{} {noun}{plural}", grouped(number))
@@ -213,11 +161,8 @@ pub(super) mod tests {
     use super::*;
 
     pub(in crate::model::lab) fn read(revision: u64, version: u64, value: &str) -> LabRead {
-        let (letters, hue) = chip(value.as_bytes());
         LabRead {
             value: Some(value.to_owned()),
-            letters,
-            hue,
             revision: Some(revision),
             version: Some(version),
             state: revision,
@@ -231,29 +176,21 @@ pub(super) mod tests {
     #[test]
     fn behind_counts_writes_of_the_key() {
         let (old, new) = (read(10, 2, "2"), read(17, 5, "5"));
-        assert_eq!(new.behind(&new), "newest");
-        assert_eq!(old.behind(&new), "3 writes behind");
-        let absent = LabRead {
-            state: 9,
-            ..LabRead::default()
-        };
-        assert_eq!(absent.behind(&read(10, 1, "1")), "1 revision behind");
-        // The key was deleted and recreated, so its version restarted.
+        let behind = |read: &LabRead, newest| read.behind(newest, ReadLevel::Stale);
+        assert_eq!(behind(&new, Some(&new)), "newest");
+        assert_eq!(behind(&old, Some(&new)), "3 writes behind");
+        assert_eq!(behind(&new, Some(&old)), "changed meanwhile");
+        assert_eq!(behind(&new, None), "may be outdated");
         assert_eq!(
-            read(10, 7, "7").behind(&read(17, 1, "1")),
-            "7 revisions behind"
+            new.behind(
+                Some(&LabRead {
+                    state: 18,
+                    ..LabRead::default()
+                }),
+                ReadLevel::Stale
+            ),
+            "outdated"
         );
-    }
-
-    #[test]
-    fn the_newest_answer_is_that_of_the_highest_revision() {
-        let cells = [
-            Cell::Asking,
-            Cell::Read(Box::new(read(10, 1, "1"))),
-            Cell::Read(Box::new(read(12, 2, "2"))),
-        ];
-        assert_eq!(newest(&cells).unwrap().revision, Some(12));
-        assert!(newest(&[Cell::Empty]).is_none());
     }
 
     #[test]
@@ -279,27 +216,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn neighbours_of_a_counter_have_other_letters() {
-        let chips: Vec<_> = (0..200)
-            .map(|n: u32| chip(n.to_string().as_bytes()).0)
-            .collect();
-        assert!(chips.windows(2).all(|pair| pair[0] != pair[1]));
-        assert_ne!(chip(b"1").1, chip(b"2").1);
-        assert_eq!(chip(b"7"), chip(b"7"));
-    }
-
-    #[test]
     fn a_long_value_is_cut_and_lines_are_one() {
         assert_eq!(short(b"a\nb"), "a b");
         assert_eq!(short("ü".repeat(30).as_bytes()).chars().count(), SHORT + 1);
-    }
-
-    #[test]
-    fn a_refusal_says_its_reason_and_its_time() {
-        assert_eq!(
-            refused(Some(ErrorCode::NoLeader), 2_040_000),
-            "no leader, after 2.0 s"
-        );
-        assert_eq!(refused(None, 1_900), "refused, after 1.9 ms");
     }
 }

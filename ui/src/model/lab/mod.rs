@@ -1,11 +1,9 @@
 //! The Lab screen's logic: each member's result at each read level, its lag, and a summary.
 
 pub mod cell;
-pub mod strip;
 pub mod verdict;
 
 pub use cell::{Cell, LabRead, guarantee};
-pub use strip::Strip;
 pub use verdict::{MemberReads, verdict};
 
 /// The only key that this screen writes.
@@ -16,8 +14,6 @@ pub const REACH_LIMIT_MS: u32 = 2_000;
 /// Response timeout for a reachable member, milliseconds. A node without a leader returns an error
 /// sooner.
 pub const ANSWER_LIMIT_MS: u32 = 6_000;
-/// Number of writes per run.
-pub const RUN: usize = 50;
 
 /// Returns the key's counter plus one; `None` if the value is not a counter, so the lab must not
 /// overwrite it.

@@ -1,14 +1,14 @@
 //! Summarizes the results of all reads.
 
+use std::collections::BTreeMap;
+
 use conclave_shared::ErrorCode;
 
-use super::{
-    cell::{Cell, newest},
-    strip::Strip,
-};
+use super::cell::{Cell, LabRead};
 
 /// Indexes into `MemberReads::cells`.
 const STALE: usize = 0;
+const DEFAULT: usize = 1;
 const CONSISTENT: usize = 2;
 
 /// One member's answers.
@@ -18,7 +18,6 @@ pub struct MemberReads {
     pub http: String,
     /// The results of the `stale`, `default` and `consistent` reads, in that order.
     pub cells: [Cell; 3],
-    pub strip: Strip,
 }
 
 impl MemberReads {
@@ -32,7 +31,7 @@ impl MemberReads {
                 ..
             }
         );
-        refuses && self.cells[STALE].read().is_some()
+        refuses && self.cells[STALE].read().is_some() && self.cells[DEFAULT].read().is_none()
     }
 
     fn is_out_of_reach(&self) -> bool {
@@ -40,94 +39,93 @@ impl MemberReads {
     }
 }
 
-/// Summarizes the responses; `None` while some are missing.
+/// Returns the latest default or consistent read. A stale read proves nothing about the newest value.
+#[must_use]
+pub fn confirmed(lines: &[MemberReads]) -> Option<&LabRead> {
+    lines
+        .iter()
+        .flat_map(|line| &line.cells[DEFAULT..])
+        .filter_map(Cell::read)
+        .max_by_key(|read| read.state)
+}
+
+/// Summarizes the responses, with one sentence for each kind of them; `None` while some are missing.
 #[must_use]
 pub fn verdict(lines: &[MemberReads]) -> Option<String> {
-    let all = || lines.iter().flat_map(|line| &line.cells);
-    let is_waiting = all().any(|cell| matches!(cell, Cell::Empty | Cell::Asking));
+    let is_waiting = lines
+        .iter()
+        .flat_map(|line| &line.cells)
+        .any(|cell| matches!(cell, Cell::Empty | Cell::Asking));
     if lines.is_empty() || is_waiting {
         return None;
     }
-    let names = |of: fn(&MemberReads) -> bool| {
-        let named = lines.iter().filter(|line| of(line));
-        named.map(|line| line.node.as_str()).collect::<Vec<_>>()
-    };
-    let cut_off = names(MemberReads::is_cut_off);
-    let gone = names(MemberReads::is_out_of_reach);
-    let Some(newest) = newest(all()) else {
-        return Some(if gone.len() == lines.len() {
-            "No node is reachable from this browser, so the results prove nothing about the \
-             cluster."
-                .to_owned()
-        } else {
-            "No node could read the key.".to_owned()
-        });
-    };
-    let is_old = |line: &&MemberReads| {
-        let stale = line.cells[STALE].read();
-        stale.is_some_and(|read| read.revision < newest.revision)
-    };
-    let outdated = lines.iter().filter(is_old);
-    let old: Vec<&str> = outdated.map(|line| line.node.as_str()).collect();
-    let mut sentence = if !cut_off.is_empty() && cut_off.len() + gone.len() == lines.len() {
-        format!(
-            "No node can reach a majority: {} {} stale reads from what {} last applied and \
-             refuse{} consistent reads, because that value may be outdated.",
-            and(&cut_off),
-            verb(&cut_off, "answer"),
-            its(&cut_off),
-            singular(&cut_off)
-        )
-    } else if !cut_off.is_empty() {
-        let what = if cut_off.iter().any(|node| old.contains(node)) {
-            "an old value"
-        } else {
-            "the last applied value"
-        };
-        format!(
-            "{} {} cut off: stale reads still return {what}, consistent reads are refused \
-             because the value may be outdated. The majority keeps working.",
-            and(&cut_off),
-            if cut_off.len() == 1 { "is" } else { "are" }
-        )
-    } else if old.is_empty() {
-        match lines.len() - gone.len() {
-            1 => format!(
-                "{} returns the newest value at every level.",
-                answering(lines)
-            ),
-            n => format!("All {n} nodes that responded return the newest value at every level."),
-        }
-    } else {
-        format!(
-            "For stale reads, {} {} an older value. Default and consistent reads involve the \
-             leader and return the newest.",
-            and(&old),
-            verb(&old, "return")
-        )
-    };
-    if !gone.is_empty() {
-        let gone = and(&gone);
-        sentence.push_str(&format!(" This browser cannot reach {gone}."));
+    let newest = confirmed(lines);
+    let mut groups = BTreeMap::<ReadPattern, Vec<&str>>::new();
+    for line in lines {
+        groups
+            .entry(ReadPattern::of(line, newest))
+            .or_default()
+            .push(&line.node);
     }
-    Some(sentence)
+    Some(
+        Vec::from_iter(
+            groups
+                .iter()
+                .map(|(pattern, nodes)| pattern.sentence(nodes)),
+        )
+        .join(" "),
+    )
 }
 
-fn answering(lines: &[MemberReads]) -> &str {
-    let mut answering = lines.iter().filter(|line| !line.is_out_of_reach());
-    answering.next().map_or("It", |line| &line.node)
+/// What the three reads of one member show.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ReadPattern {
+    CutOffAndOld,
+    CutOff,
+    Old,
+    Changing,
+    Newest,
+    SomeFailed,
+    Refused,
+    OutOfReach,
 }
 
-fn verb(nodes: &[&str], word: &str) -> String {
-    format!("{word}{}", singular(nodes))
-}
+impl ReadPattern {
+    fn of(line: &MemberReads, newest: Option<&LabRead>) -> Self {
+        let reads = || line.cells.iter().filter_map(Cell::read);
+        let differs = |read: &LabRead| newest.is_some_and(|it| it.revision != read.revision);
+        let is_old = line.cells[STALE]
+            .read()
+            .is_some_and(|it| differs(it) && Some(it.state) < newest.map(|it| it.state));
+        match reads().count() {
+            0 if line.is_out_of_reach() => Self::OutOfReach,
+            0 => Self::Refused,
+            _ if line.is_cut_off() && is_old => Self::CutOffAndOld,
+            _ if line.is_cut_off() => Self::CutOff,
+            1 | 2 => Self::SomeFailed,
+            _ if is_old => Self::Old,
+            _ if reads().any(differs) => Self::Changing,
+            _ => Self::Newest,
+        }
+    }
 
-const fn singular(nodes: &[&str]) -> &'static str {
-    if nodes.len() == 1 { "s" } else { "" }
-}
-
-const fn its(nodes: &[&str]) -> &'static str {
-    if nodes.len() == 1 { "it" } else { "they" }
+    fn sentence(self, nodes: &[&str]) -> String {
+        let (names, s) = (and(nodes), if nodes.len() == 1 { "s" } else { "" });
+        match self {
+            Self::CutOffAndOld => format!(
+                "{names} return{s} an old value for stale reads, and refuse{s} the other levels."
+            ),
+            Self::CutOff => {
+                format!("{names} answer{s} only stale reads, whose value may be outdated.")
+            }
+            Self::Old => format!("{names} return{s} an old value for stale reads."),
+            Self::Changing => format!("The key changed while it was read from {names}."),
+            Self::Newest => format!("{names} return{s} the newest value at every level."),
+            Self::SomeFailed => format!("Some reads failed on {names}."),
+            Self::Refused => format!("{names} refused the reads."),
+            Self::OutOfReach => format!("This browser cannot reach {names}."),
+        }
+    }
 }
 
 /// Joins names: `n1`, `n1 and n2`, `n1, n2 and n3`.
@@ -160,7 +158,6 @@ mod tests {
         Cell::Refused {
             code: Some(ErrorCode::NoLeader),
             reason: "no leader".to_owned(),
-            took_us: 2_000_000,
         }
     }
 
@@ -178,62 +175,22 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_cluster_gives_the_newest_everywhere() {
-        let lines = ["n1", "n2"].map(|node| line(node, [value(7), value(7), value(7)]));
-        let summary = verdict(&lines).unwrap();
+    fn each_node_is_described_by_its_own_answers() {
+        let lines = [
+            line("n1", [value(7), value(7), value(7)]),
+            line("n2", [value(5), value(7), value(7)]),
+            line("n3", [refused(), refused(), refused()]),
+            line("n4", [value(5), refused(), refused()]),
+            line("n5", [out_of_reach(), out_of_reach(), out_of_reach()]),
+        ];
         assert_eq!(
-            summary,
-            "All 2 nodes that responded return the newest value at every level."
+            verdict(&lines[..4]).unwrap(),
+            "n4 returns an old value for stale reads, and refuses the other levels. n2 returns an old value \
+             for stale reads. n1 returns the newest value at every level. n3 refused the reads."
         );
-    }
-
-    #[test]
-    fn a_stale_copy_that_lags_is_named() {
-        let lines = [
-            line("n1", [value(7), value(7), value(7)]),
-            line("n2", [value(6), value(7), value(7)]),
-        ];
-        assert!(
-            verdict(&lines)
-                .unwrap()
-                .starts_with("For stale reads, n2 returns an older value")
+        assert_eq!(
+            verdict(&lines[3..]).unwrap(),
+            "n4 answers only stale reads, whose value may be outdated. This browser cannot reach n5."
         );
-    }
-
-    #[test]
-    fn the_minority_of_a_partition_says_no_rather_than_something_old() {
-        let lines = [
-            line("n1", [value(7), value(7), value(7)]),
-            line("n2", [value(6), refused(), refused()]),
-        ];
-        let summary = verdict(&lines).unwrap();
-        assert!(
-            summary.starts_with("n2 is cut off: stale reads still return an old value"),
-            "{summary}"
-        );
-        assert!(summary.contains("The majority keeps working"), "{summary}");
-    }
-
-    #[test]
-    fn without_any_majority_nobody_claims_to_have_the_newest() {
-        let lines = [
-            line("n1", [value(7), refused(), refused()]),
-            line("n2", [out_of_reach(), out_of_reach(), out_of_reach()]),
-        ];
-        let summary = verdict(&lines).unwrap();
-        assert!(
-            summary.starts_with("No node can reach a majority: n1 answers"),
-            "{summary}"
-        );
-        assert!(
-            summary.ends_with("This browser cannot reach n2."),
-            "{summary}"
-        );
-    }
-
-    #[test]
-    fn a_browser_without_network_proves_nothing() {
-        let lines = [line("n1", [out_of_reach(), out_of_reach(), out_of_reach()])];
-        assert!(verdict(&lines).unwrap().contains("prove nothing"));
     }
 }

@@ -172,7 +172,7 @@ mod tests {
         assert_eq!(kind(again, true, Some(502)), "refused");
         assert_eq!(kind(again, true, Some(401)), "healthy");
 
-        let probes = BTreeMap::from([("node1".to_owned(), answered("node1", Role::Leader, 0))]);
+        let probes = BTreeMap::from([("node1".to_owned(), answered("node1", Role::Leader))]);
         let lost = PageView {
             connection: again,
             probes: &probes,

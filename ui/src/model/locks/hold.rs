@@ -399,6 +399,7 @@ mod tests {
 
     fn news(change: &str, session: &str, token: Option<u64>) -> LockChange {
         LockChange {
+            client: None,
             lock: "jobs".into(),
             change: change.into(),
             session: session.into(),

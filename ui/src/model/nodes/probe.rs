@@ -1,76 +1,34 @@
 //! Probes: direct status requests from this browser to a member.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use conclave_shared::{NodeStatus, verdict::is_cut_off};
 
-use crate::model::{
-    order::sort,
-    seats::{NodeRole, own_seat},
-};
+use crate::model::seats::{NodeRole, own_seat};
 
-/// Interval between probes of a member while the screen is visible, milliseconds.
-pub const EVERY_MS: u64 = 5_000;
 /// Longest wait for a member's answer to this browser, milliseconds.
 pub const LIMIT_MS: u32 = 2_000;
-/// Consecutive failed probes after which a member counts as unreachable, if the cluster cannot
-/// reach it either.
-pub const MISSES: u32 = 3;
-/// Clock skew above which a node's row shows a warning, milliseconds.
-pub const SKEW_MS: u64 = 2_000;
-
-/// Result of a probe.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ProbeResult {
-    /// The member's self-reported status.
-    Answered(Arc<NodeStatus>),
-    /// No usable response, with the reason.
-    Silent(String),
-    /// The member joined after the page was loaded, so the content security policy blocks its
-    /// address.
-    NotAllowed,
-}
+/// Time for which a member's answer outweighs failed probes, milliseconds. A failure shows only that this
+/// browser cannot reach one address.
+const ANSWER_KEPT_MS: u64 = 5_000;
 
 /// One probe of one member.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Probe {
-    pub word: ProbeResult,
-    /// Consecutive failed probes, including this one.
-    pub misses: u32,
-    /// The member has responded to this browser at some time.
+    pub status: Option<Arc<NodeStatus>>,
+    /// The member's address has responded to this browser at some time.
     pub was_reached: bool,
     /// When the result arrived, on the page's clock, milliseconds since 1970.
     pub at_ms: u64,
-    /// Round-trip time, microseconds.
-    pub took_us: u64,
-    /// The node's wall clock minus this browser's at the midpoint of the request, milliseconds.
-    pub offset_ms: i64,
-    /// The raw response body.
-    pub raw: Arc<str>,
 }
 
 impl Probe {
-    /// The probe of a member that the page may not contact.
-    #[must_use]
-    pub fn not_allowed(at_ms: u64) -> Self {
-        Self {
-            word: ProbeResult::NotAllowed,
-            misses: 0,
-            was_reached: false,
-            at_ms,
-            took_us: 0,
-            offset_ms: 0,
-            raw: "".into(),
+    /// Takes a newer result, unless that is a failure soon after an answer.
+    pub fn update(&mut self, newer: Self) {
+        self.was_reached |= newer.was_reached;
+        if newer.status.is_some() || newer.at_ms.abs_diff(self.at_ms) > ANSWER_KEPT_MS {
+            (self.status, self.at_ms) = (newer.status, newer.at_ms);
         }
-    }
-
-    /// Carries over the count of consecutive failures.
-    #[must_use]
-    pub fn after(mut self, before: Option<&Self>) -> Self {
-        if self.misses > 0 {
-            self.misses = before.map_or(0, |before| before.misses).saturating_add(1);
-        }
-        self
     }
 
     /// Describes the member: `leader of term 9`, `follower`, `no response`.
@@ -89,33 +47,8 @@ impl Probe {
     /// Returns the status that the member reported, if it responded.
     #[must_use]
     pub const fn status(&self) -> Option<&Arc<NodeStatus>> {
-        match &self.word {
-            ProbeResult::Answered(status) => Some(status),
-            ProbeResult::Silent(_) | ProbeResult::NotAllowed => None,
-        }
+        self.status.as_ref()
     }
-}
-
-/// Returns the clock skew, in milliseconds, of each node that is off by more than [`SKEW_MS`] plus
-/// half a round trip. The reference is the median clock, or the serving node's clock if there are
-/// fewer than three.
-#[must_use]
-pub fn skews(serving: &str, probes: &BTreeMap<String, Probe>) -> BTreeMap<String, i64> {
-    let answered = || probes.iter().filter(|(_, probe)| probe.status().is_some());
-    let mut offsets: Vec<i64> = answered().map(|(_, probe)| probe.offset_ms).collect();
-    sort(&mut offsets, Ord::cmp);
-    let of_serving = answered().find(|(name, _)| *name == serving);
-    let reference = match (offsets.len(), of_serving) {
-        (3.., _) => offsets[offsets.len() / 2],
-        (_, Some((_, probe))) => probe.offset_ms,
-        _ => return BTreeMap::new(),
-    };
-    let skew = |(name, probe): (&String, &Probe)| {
-        let skew = probe.offset_ms - reference;
-        let certain = SKEW_MS + probe.took_us / 2_000;
-        (skew.unsigned_abs() > certain).then(|| (name.clone(), skew))
-    };
-    answered().filter_map(skew).collect()
 }
 
 /// Turns a browser's milliseconds into whole microseconds.
@@ -146,68 +79,27 @@ pub(crate) mod tests {
     use super::*;
     use crate::model::seats::tests::status;
 
-    pub(crate) fn answered(name: &str, role: Role, offset_ms: i64) -> Probe {
+    pub(crate) fn answered(name: &str, role: Role) -> Probe {
         let mut status = status(role, 3);
         status.node = name.to_owned();
         Probe {
-            word: ProbeResult::Answered(Arc::new(status)),
-            misses: 0,
+            status: Some(Arc::new(status)),
             was_reached: true,
             at_ms: 1_000,
-            took_us: 1_200,
-            offset_ms,
-            raw: "{}".into(),
         }
     }
 
-    fn probes(offsets: &[(&str, i64)]) -> BTreeMap<String, Probe> {
-        let probe = |(name, offset): &(&str, i64)| {
-            let probe = answered(name, Role::Follower, *offset);
-            ((*name).to_owned(), probe)
-        };
-        offsets.iter().map(probe).collect()
-    }
-
     #[test]
-    fn of_three_clocks_the_odd_one_is_marked_and_not_the_browsers() {
-        let off = skews(
-            "n1",
-            &probes(&[("n1", 60_000), ("n2", 60_010), ("n3", 63_000)]),
-        );
-        assert_eq!(off, BTreeMap::from([("n3".to_owned(), 2_990)]));
-    }
-
-    #[test]
-    fn the_serving_nodes_own_clock_is_marked_when_the_others_agree() {
-        let off = skews("n1", &probes(&[("n1", -9_000), ("n2", 5), ("n3", 0)]));
-        assert_eq!(off.keys().collect::<Vec<_>>(), ["n1"]);
-    }
-
-    #[test]
-    fn of_two_clocks_the_other_one_is_compared_with_the_serving_node() {
-        let off = skews("n1", &probes(&[("n1", 0), ("n2", 2_500)]));
-        assert_eq!(off, BTreeMap::from([("n2".to_owned(), 2_500)]));
-        assert!(skews("n9", &probes(&[("n1", 0), ("n2", 2_500)])).is_empty());
-    }
-
-    #[test]
-    fn only_misses_in_a_row_are_counted() {
-        let miss = || Probe {
-            misses: 1,
-            ..answered("n1", Role::Follower, 0)
-        };
-        let second = miss().after(Some(&miss().after(None)));
-        assert_eq!(second.misses, 2);
-        let answer = answered("n1", Role::Follower, 0).after(Some(&second));
-        assert_eq!(answer.misses, 0);
-        assert_eq!(miss().after(Some(&answer)).misses, 1);
-    }
-
-    #[test]
-    fn half_a_slow_round_trip_is_no_skew() {
-        let mut probes = probes(&[("n1", 0), ("n2", 2_500)]);
-        probes.get_mut("n2").unwrap().took_us = 1_500_000;
-        assert!(skews("n1", &probes).is_empty());
+    fn an_answer_outlasts_failures_for_five_seconds() {
+        let mut probe = answered("n1", Role::Follower);
+        for (at_ms, is_kept) in [(2_000, true), (6_000, true), (6_001, false)] {
+            probe.update(Probe {
+                at_ms,
+                ..Probe::default()
+            });
+            assert_eq!(probe.status().is_some(), is_kept);
+        }
+        assert_eq!(probe.summary(), "no response");
     }
 
     #[test]

@@ -150,6 +150,7 @@ mod tests {
                 bytes: None,
                 previous_bytes: None,
                 previous_revision: None,
+                temporary: false,
             };
             LiveEvent::Key(KeyEvent::Put, change)
         };

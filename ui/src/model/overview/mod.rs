@@ -2,7 +2,6 @@
 
 pub mod activity;
 pub mod backups;
-pub mod ribbon;
 pub mod spark;
 pub mod table;
 pub mod words;

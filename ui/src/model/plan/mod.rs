@@ -11,7 +11,7 @@ use conclave_shared::{
     plan::{Difference, PlanValue},
 };
 
-use super::{key_id, news::LiveEvent, text::count};
+use super::{key_id, news::LiveEvent, text::count, value::record::KeyRecord};
 
 pub use outline::{PlanOutline, PlanStep, RollbackReply, RollbackScope};
 pub use progress::PlanProgress;
@@ -85,6 +85,18 @@ pub fn value_of(record: Envelope) -> PlanValue {
         content_type: record.content_type,
         revision: record.mod_revision,
         is_temporary: record.ttl_ms.is_some() || record.lease.is_some(),
+    }
+}
+
+impl KeyRecord {
+    #[must_use]
+    pub fn plan_value(&self) -> PlanValue {
+        PlanValue {
+            bytes: self.bytes.clone(),
+            content_type: self.content_type.clone(),
+            revision: self.revision,
+            is_temporary: self.ttl_ms.is_some() || self.lease.is_some(),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Recognises Kubernetes Secrets, and describes them without their data.
+//! Recognises Kubernetes Secrets and keys named like a password, and describes them without their data.
 //!
 //! Everything is hidden that is not known to be harmless. That includes all annotations, because
 //! `kubectl apply` and other tools copy the data into them.
@@ -14,7 +14,37 @@ use super::{
 /// Bytes of a masked value that are shown.
 const SHOWN_BYTES: usize = 256 << 10;
 
-/// Returns true for what may be a Secret: by its name in etcd, or by its kind in protobuf, JSON or
+/// Endings of a word that names a secret, as in `PGPASSWORD`, and words that must stand alone.
+const SECRET_ENDINGS: &str =
+    "password passwd passphrase secret token credential apikey secretkey privatekey accesskey";
+const SECRET_WORDS: [&str; 3] = ["pass", "pwd", "pw"];
+
+/// Matches `db/password`, `API_KEY` and `clientSecret2`, but not `tokenizer`.
+fn is_named_like_secret(key: &str) -> bool {
+    let (mut letters, mut start) = (String::new(), 0);
+    let mut rest = key.chars().peekable();
+    while let Some(letter) = rest.next() {
+        if !letter.is_ascii_alphabetic() {
+            continue;
+        }
+        letters.push(letter.to_ascii_lowercase());
+        if rest.peek().is_some_and(|next| {
+            next.is_ascii_lowercase() || (next.is_ascii_uppercase() && letter.is_ascii_uppercase())
+        }) {
+            continue;
+        }
+        let singular = letters.strip_suffix('s').unwrap_or(&letters);
+        if SECRET_WORDS.contains(&&letters[start..])
+            || SECRET_ENDINGS.split(' ').any(|it| singular.ends_with(it))
+        {
+            return true;
+        }
+        start = letters.len();
+    }
+    false
+}
+
+/// Returns true for what may be a secret: by its name, or by its kind in protobuf, JSON or
 /// YAML. The kind may be at any depth, as in a list or a quoted manifest.
 #[must_use]
 pub fn is_secret(key: &str, value: &[u8]) -> bool {
@@ -26,7 +56,7 @@ pub fn is_secret(key: &str, value: &[u8]) -> bool {
             .split(|it: char| !it.is_ascii_alphabetic());
         matches!(words.next(), Some("Secret" | "SecretList"))
     };
-    (key.starts_with('/') && key.contains("/secrets/"))
+    is_named_like_secret(key)
         || (value.starts_with(kubernetes::MAGIC) && text.contains("\x12\x06Secret"))
         || text.split("kind").skip(1).any(names_secret)
 }
@@ -127,6 +157,18 @@ mod tests {
             object("Secret", &fields),
             json.replace('X', password).into(),
         ]
+    }
+
+    #[test]
+    fn a_name_hides_a_value_by_whole_words() {
+        for name in "db/password PGPASSWORD DB_PASS api-key clientSecret2 tokens/ci secret_key.pem"
+            .split(' ')
+        {
+            assert!(is_secret(name, b"1"), "{name}");
+        }
+        for name in "tokenizer/model secretary bypass passenger db/pool key".split(' ') {
+            assert!(!is_secret(name, b"1"), "{name}");
+        }
     }
 
     #[test]

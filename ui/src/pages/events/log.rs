@@ -10,9 +10,11 @@ use web_sys::{Element, HtmlElement, MouseEvent};
 
 use super::{Choice, detail::Detail};
 use crate::{
-    browser::time_of,
+    api::values,
+    browser::{is_hidden, pause, spawn, time_of},
     model::{
-        events::{filter::RowFilter, row::EventRow, window::List},
+        events::{filter::RowFilter, row::EventRow, short_values, window::List},
+        key_id,
         news::LiveEvent,
         text::grouped,
     },
@@ -25,6 +27,8 @@ const ROW: f64 = 32.0;
 const NARROW_ROW: f64 = 56.0;
 /// Distance from the top at which older rows are loaded, pixels.
 const NEAR_TOP: f64 = 300.0;
+/// Time for which a row must be in sight before its values are read, milliseconds.
+const VALUES_AFTER_MS: u32 = 400;
 const HEADINGS: [&str; 6] = ["Revision", "Time", "Type", "Key or lock", "Change", "By"];
 
 /// The state of the list.
@@ -117,7 +121,7 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
     }
 }
 
-/// One row, and its details while it is expanded. Events never change, so its text is not reactive.
+/// One row, and its details while it is expanded.
 #[component]
 fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
     if let LiveEvent::Gap { .. } = row.events[0] {
@@ -138,18 +142,42 @@ fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
         }
     };
     let link = (!name.is_empty()).then(|| view! { <a href=href(&row.target())>{name}</a> });
+    let words = words_of(&row);
     let summary = view! {
         <div class="ev-row" data-testid="event-row" data-kind=row.kind() data-revision=row.revision().map(|it| it.to_string()) on:click=toggle>
             <span class="ev-revision mono">{row.revision().map(grouped).unwrap_or_default()}</span>
             <time class="ev-time mono" title=time.clone()>{time[..19].to_owned()}</time>
             <span class="ev-word">{row.kind()}</span>
             <span class="ev-name mono">{link}</span>
-            <span class="ev-words">{row.words()}</span>
+            <span class="ev-words" title=words>{words}</span>
             <span class="ev-by">{row.by()}</span>
             <button type="button" class="ev-open" aria-label="Show what changed" aria-expanded=move || aria(is_open())></button>
         </div>
     };
     view! { {summary} <Show when=is_open><Detail choice row=row.clone() /></Show> }.into_any()
+}
+
+/// Describes a row's change: by its short values once they are read, and else by their sizes.
+fn words_of(row: &EventRow) -> RwSignal<String> {
+    let words = RwSignal::new(row.words());
+    if let [LiveEvent::Key(_, change)] = &row.events[..]
+        && short_values::are_short(change)
+    {
+        let change = change.clone();
+        spawn(async move {
+            pause(VALUES_AFTER_MS).await;
+            while is_hidden() {
+                pause(VALUES_AFTER_MS).await;
+            }
+            let limit = 1 + usize::from(change.previous_revision.is_some());
+            let versions =
+                values::versions_for_row(&key_id::of_change(&change), change.revision, limit).await;
+            if let Some(text) = short_values::describe(&change, &versions.unwrap_or_default()) {
+                words.set(text);
+            }
+        });
+    }
+    words
 }
 
 /// Sets the height of the list, the offset of its rendered rows, and the scroll offset.

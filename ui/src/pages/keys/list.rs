@@ -29,7 +29,7 @@ use crate::{
 };
 
 #[component]
-pub(super) fn KeyList(keys: Keys) -> impl IntoView {
+pub(super) fn KeyList(keys: Keys, hidden: Signal<bool>) -> impl IntoView {
     let list = NodeRef::<html::Div>::new();
     let size = use_element_size(list);
     Effect::new(move || {
@@ -44,9 +44,8 @@ pub(super) fn KeyList(keys: Keys) -> impl IntoView {
         list.track();
         keys.settle();
     });
-    let is_empty = move || keys.look(Tree::is_empty);
     view! {
-        <div class="keys-table" hidden=is_empty>
+        <div class="keys-table" hidden=hidden>
             <div class="keys-heads" aria-hidden="true">
                 <span class="keys-name">"Name"</span>
                 <span>"Size"</span>

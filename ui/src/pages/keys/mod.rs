@@ -6,6 +6,9 @@ mod folder;
 mod head;
 mod list;
 mod multi;
+mod path;
+mod plan_form;
+mod results;
 mod state;
 mod value;
 
@@ -49,10 +52,9 @@ fn AgreedKeys() -> impl IntoView {
             <div class="keys-panes">
                 <div class="keys-left">
                     <head::Search keys />
-                    <list::KeyList keys />
-                    <head::Nothing keys />
+                    <results::Results keys />
                 </div>
-                <Pane hint="Select a key to see its value, or a folder to see its space and history." on_close=move || keys.focus()>
+                <Pane hint="Select a key to see its value, or a folder to see its keys and history." on_close=move || keys.focus()>
                     {move || keys.selected.get().map(|key| view! { <value::ValuePane key /> })}
                     {move || folder.get().map(|prefix| view! { <folder::FolderPane prefix /> })}
                 </Pane>
@@ -92,7 +94,7 @@ fn Spaces(is_multi: bool) -> impl IntoView {
     let show = move |space| route.go(&Address::of(Screen::Keys).with("space", space), false);
     view! {
         <div class="segments" role="group" aria-label="Kind of keys">
-            <Button label="Agreed" testid="space-agreed" pressed=!is_multi on_click=move || show(None) />
+            <Button label="Ordinary" testid="space-agreed" pressed=!is_multi on_click=move || show(None) />
             <Button label="Multi-master" testid="space-multi" pressed=is_multi on_click=move || show(Some("multi")) />
         </div>
     }

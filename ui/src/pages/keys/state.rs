@@ -15,6 +15,7 @@ use crate::{
     model::{
         access::ListedNames,
         address::Address,
+        key_id,
         keys::{
             KeyUpdate,
             tree::{PageRequest, Tree},
@@ -160,6 +161,34 @@ impl Keys {
     /// Returns `None` after the user has left the screen.
     fn inner(self) -> Option<Rc<RefCell<KeysInner>>> {
         self.inner.try_get_value()
+    }
+
+    /// Returns how the name of a new key starts: with the folder that the user is in, or the search text.
+    pub(super) fn new_name(self) -> String {
+        let (root, delimiter) = scope(&self.route.address.get_untracked());
+        let delimiter = if delimiter.is_empty() {
+            "/"
+        } else {
+            &delimiter
+        };
+        let of_key = self.selected.get_untracked().map(|id| {
+            let name = key_id::text(&id);
+            name[..name.rfind(delimiter).map_or(0, |at| at + delimiter.len())].to_owned()
+        });
+        // On a narrow screen, a tap opens a folder without selecting it.
+        let tapped = || {
+            let inner = self.inner()?;
+            let inner = inner.borrow();
+            inner
+                .tree
+                .open_folders()
+                .into_iter()
+                .find(|it| inner.active.0.strip_prefix('f') == Some(it))
+        };
+        of_key
+            .or_else(|| self.folder.get_untracked())
+            .or_else(tapped)
+            .unwrap_or(root)
     }
 
     /// Reads the tree with reactive tracking.

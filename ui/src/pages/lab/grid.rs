@@ -6,14 +6,10 @@ use leptos::prelude::*;
 use super::reads::{Lab, level_index};
 use crate::{
     model::{
-        lab::{
-            Cell, LabRead, MemberReads,
-            cell::{newest, refused},
-            guarantee,
-        },
+        lab::{Cell, LabRead, MemberReads, guarantee, verdict::confirmed},
         text::grouped,
     },
-    parts::{Icon, Rows, Span},
+    parts::{Icon, Line, Rows, Span},
 };
 
 const LABEL: &str = "Results by node and level";
@@ -58,7 +54,7 @@ fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoVie
     let failed = |what: String, why: String| {
         view! {
             <span class="lab-failed"><Icon name="warn" /><strong data-testid="lab-failed">{what}</strong></span>
-            <Span class="hint" text=why />
+            <Line class="hint" text=why />
         }
         .into_any()
     };
@@ -66,16 +62,10 @@ fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoVie
         Cell::Empty => ().into_any(),
         Cell::Asking => view! { <Span class="waiting" text="Reading…" /> }.into_any(),
         Cell::Read(read) => {
-            let lines = lab.lines.read();
-            let newest = newest(lines.iter().flat_map(|line| &line.cells));
-            let behind = newest.map(|newest| read.behind(newest)).unwrap_or_default();
+            let behind = read.behind(confirmed(&lab.lines.read()), level);
             answer(*read, behind, &line.read().node, level).into_any()
         }
-        Cell::Refused {
-            code,
-            reason,
-            took_us,
-        } => failed(format!("Refused: {}", refused(code, took_us)), reason),
+        Cell::Refused { reason, .. } => failed("Refused".to_owned(), reason),
         Cell::OutOfReach { reason } => failed("Not reachable from this browser".to_owned(), reason),
     };
     view! {
@@ -98,21 +88,20 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
         None => format!("at revision {}", grouped(read.state)),
     };
     let way = read.path(node, level);
-    let mut took = vec![read.took(), way.clone()];
-    took.extend(read.bound(level));
+    let (took, bound) = (
+        [read.took(), way.clone()],
+        read.bound(level).unwrap_or_default(),
+    );
     let tone = if behind == "newest" { "" } else { "warn" };
     let value = match read.value {
         Some(value) => view! {
-            <span class="lab-chip mono" data-hue=read.hue.to_string() title="Short hash of the value: equal values show the same letters">
-                {read.letters}
-            </span>
             <Span class="mono lab-value" testid="lab-value" text=value />
         }
         .into_any(),
         None => view! { <Span class="quiet" text="no such key" /> }.into_any(),
     };
     view! {
-        <span class="lab-line">{value}</span>
+        <span class="lab-line">{value} <Span class="quiet" testid="lab-age" text=bound /></span>
         <span class="lab-line">
             <span class="badge" data-tone=tone data-testid="lab-behind">{behind}</span>
             <Span class="number" text=revision />

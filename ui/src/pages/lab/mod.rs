@@ -3,7 +3,7 @@
 
 mod grid;
 mod reads;
-mod run;
+mod write;
 
 use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
@@ -29,7 +29,6 @@ pub(super) fn LabPage() -> impl IntoView {
     Effect::new(move || {
         // Changing the key resets the experiment.
         if let (Some(key), false) = (lab.key.get(), members.read().is_empty()) {
-            lab.is_running.set(false);
             lab.lines.set(Vec::new());
             spawn(lab.read_all(key));
         }
@@ -47,7 +46,7 @@ pub(super) fn LabPage() -> impl IntoView {
             <div class="empty">
                 <Icon name="lab" />
                 <h2>"Choose a key"</h2>
-                <p>"The grid shows the value each node returns, how fresh it is, and how the read was served."</p>
+                <p>"Your browser reads it from every node at every level. The levels differ while a node is cut off: in conclave demo, press c."</p>
                 <a class="button primary" data-testid="lab-begin" href=|| link_to(Screen::Lab, "key", &probe_key())>
                     {|| format!("Use the key {}", probe_key())}
                 </a>
@@ -57,17 +56,19 @@ pub(super) fn LabPage() -> impl IntoView {
     view! {
         <div class="screen lab">
             <Title text=Screen::Lab.word() />
-            <p class="quiet lab-about">"Read one key from every node at every read level, directly from your browser."</p>
+            <p class="quiet lab-about">
+                "Choose stale when an old answer is better than none, default for everyday reads, "
+                "and consistent when you cannot rely on the machines' clocks."
+            </p>
             <form class="lab-tools" on:submit=submit>
                 <Field label="Key" testid="lab-key" placeholder=PROBE_KEY value=typed />
                 <Button label="Read all" testid="lab-read" />
-                <run::WriteButtons lab />
+                <write::WriteButton lab />
             </form>
             <Show when=move || lab.key.read().is_some() fallback=begin>
                 <Outcome lab />
                 <grid::Grid lab />
                 <CertificateHint unreachable=move || lab.unreachable() />
-                <run::Strips lab />
             </Show>
         </div>
     }

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use web_sys::AbortController;
 
 use crate::{
-    api::{HistorySignal, Live, replicas::Replica},
+    api::{Health, Live, Probes, replicas::Replica},
     browser::{LocalTask, all},
     model::{
         lab::{Cell, MemberReads},
@@ -18,7 +18,7 @@ use crate::{
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lab {
     pub(super) live: Live,
-    pub(super) observed: HistorySignal,
+    probes: Probes,
     pub(super) key: Memo<Option<String>>,
     pub(super) lines: RwSignal<Vec<MemberReads>>,
     /// Number of the current round of reads. Responses from earlier rounds are ignored.
@@ -28,22 +28,19 @@ pub(super) struct Lab {
     /// The last action's result.
     pub(super) message: RwSignal<String>,
     pub(super) is_busy: RwSignal<bool>,
-    /// True during a run; clearing it stops the run.
-    pub(super) is_running: RwSignal<bool>,
 }
 
 impl Lab {
     pub(super) fn start() -> Self {
         Self {
             live: Live::from_context(),
-            observed: HistorySignal::from_context(),
+            probes: Health::from_context().probes,
             key: ViewState::from_context().param("key"),
             lines: RwSignal::new(Vec::new()),
             round: RwSignal::new(0),
             read_ms: RwSignal::new(None),
             message: RwSignal::new(String::new()),
             is_busy: RwSignal::new(false),
-            is_running: RwSignal::new(false),
         }
     }
 
@@ -86,7 +83,7 @@ impl Lab {
         })
     }
 
-    pub(super) fn replica(key: &str, line: &MemberReads) -> Replica {
+    fn replica(key: &str, line: &MemberReads) -> Replica {
         Replica {
             address: Some(line.http.clone()).filter(|http| !http.is_empty()),
             key: key.to_owned(),
@@ -106,19 +103,12 @@ impl Lab {
         self.round.set(round);
         self.read_ms.set(Some(self.live.now.get_untracked()));
         let members = untrack(|| self.members());
-        self.lines.update(|lines| {
-            let kept = std::mem::take(lines);
-            let line = |(node, http): (String, String)| {
-                let old = kept.iter().find(|line| line.node == node);
-                MemberReads {
-                    strip: old.map(|line| line.strip.clone()).unwrap_or_default(),
-                    cells: [Cell::Asking, Cell::Asking, Cell::Asking],
-                    node,
-                    http,
-                }
-            };
-            *lines = members.into_iter().map(line).collect();
-        });
+        let line = |(node, http)| MemberReads {
+            node,
+            http,
+            cells: [Cell::Asking, Cell::Asking, Cell::Asking],
+        };
+        self.lines.set(members.into_iter().map(line).collect());
         let lines = self.lines.get_untracked();
         let tasks = lines.iter().map(|line| self.read_line(round, &key, line));
         all(tasks.collect()).await;
@@ -128,7 +118,7 @@ impl Lab {
         let (node, http) = (line.node.clone(), line.http.clone());
         let replica = Self::replica(key, line);
         Box::pin(async move {
-            if !http.is_empty() && !self.observed.may_ask(&http) {
+            if !http.is_empty() && !self.probes.may_ask(&http) {
                 let reason =
                     "This node joined after the page was opened: reload the page.".to_owned();
                 for level in ReadLevel::ALL {

@@ -95,7 +95,7 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
             <ProblemBox text=open.problem />
             <AllKeys open />
             <Show when=move || open.is_asking.get() && open.lease.read().is_some()>
-                <RevokeDialog open keys=of(|it| counted(it.key_count)) />
+                <RevokeDialog open keys=open.lease.get_untracked().map_or(0, |it| it.key_count) />
             </Show>
         </section>
     }
@@ -136,19 +136,19 @@ fn AllKeys(open: OpenLease) -> impl IntoView {
 }
 
 #[component]
-fn RevokeDialog(open: OpenLease, keys: Signal<String>) -> impl IntoView {
+fn RevokeDialog(open: OpenLease, keys: u64) -> impl IntoView {
     let (close, toasts) = (move || open.is_asking.set(false), Toasts::from_context());
     view! {
         <Dialog label="Revoke a lease" on_close=close>
             <h2>"Revoke this lease?"</h2>
             <dl class="value-asked">
                 <Fact label="Lease" class="mono" value=open.id.get_value() />
-                <Fact label="Deletes" class="mono" testid="revoke-count" value=keys />
+                <Fact label="Deletes" class="mono" testid="revoke-count" value=counted(keys) />
             </dl>
             <p class="quiet">"All keys under the lease are deleted at once, and its client can no longer renew it. This cannot be undone."</p>
             <div class="dialog-actions">
                 <Button label="Cancel" testid="cancel" on_click=close />
-                <Button class="danger-button" label="Revoke lease" testid="confirm" writes=true on_click=move || open.revoke(toasts) />
+                <Button class="danger-button" label="Revoke lease" testid="confirm" writes=true on_click=move || open.revoke(toasts, keys) />
             </div>
         </Dialog>
     }
@@ -179,13 +179,13 @@ impl OpenLease {
     }
 
     /// The write goes on if the user leaves, and then reports by a toast.
-    fn revoke(self, toasts: Toasts) {
+    fn revoke(self, toasts: Toasts, keys: u64) {
         let id = self.id.get_value();
         self.is_asking.set(false);
         self.is_busy.set(true);
         self.problem.set(String::new());
         spawn_apart(async move {
-            match leases::revoke(&id).await {
+            match leases::revoke(&id, keys).await {
                 Ok(()) => {
                     toasts.show(format!("Revoked lease {id}."), None);
                     self.polled.refetch();

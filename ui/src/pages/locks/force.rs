@@ -1,6 +1,6 @@
 //! Force-releasing a held lock.
 
-use conclave_shared::LockList;
+use conclave_shared::{ErrorCode, LockList};
 use gloo_net::http::Method;
 use leptos::prelude::*;
 
@@ -14,8 +14,8 @@ use crate::{
 /// The confirmation, and then the result.
 #[component]
 pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
-    let holder = page.lock(&name).and_then(|lock| lock.holder);
-    let token = holder.as_ref().map(|holder| holder.token);
+    let holder = untrack(|| page.lock(&name)).and_then(|lock| lock.holder);
+    let token = holder.as_ref().map_or(0, |holder| holder.token);
     let warning = format!(
         "{} is not notified and may act as if it still held {name}. Only the fencing token protects \
          your data: writes with the old token are refused, writes without a token are not.",
@@ -24,11 +24,7 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
     let (name, typed) = (StoredValue::new(name), RwSignal::new(String::new()));
     let force = Action::new_local(move |(): &()| {
         let name = name.get_value();
-        async move {
-            release(&name)
-                .await
-                .map_or_else(|why| why.sentence(), |list| words(&name, token, &list))
-        }
+        async move { release(&name, token).await }
     });
     let is_sent = move || force.pending().get() || force.value().read().is_some();
     let is_off = move || is_sent() || *typed.read() != *name.read_value();
@@ -70,28 +66,38 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
     }
 }
 
-/// Force-releases the lock and reads its new state.
-async fn release(name: &str) -> Result<LockList, ApiError> {
-    let target = format!("/api/locks?name={}&force=true", escape(name));
-    ApiWrite::of(Method::DELETE, target).send(|_| ()).await?;
-    FetchRequest::get(format!("/api/locks?limit=1&prefix={}", escape(name)))
+/// Breaks the lock if it is still held with `token`, and describes the result.
+async fn release(name: &str, token: u64) -> String {
+    let target = format!("/api/locks?name={}&token={token}", escape(name));
+    let send = |target: String| ApiWrite::of(Method::DELETE, target).send(|_| ());
+    let mut result = send(format!("{target}&force=true")).await;
+    if result.as_ref().is_err_and(ApiError::is_of_older_node) {
+        // This is bound to the token too, but its event says `released`.
+        result = send(target).await;
+    }
+    let outcome = match result {
+        Ok(_) => format!("Token {} is now invalid. ", grouped(token)),
+        Err(why) if why.code() == Some(ErrorCode::LockLost) => {
+            "Nothing was released, because that holder has ended meanwhile. ".to_owned()
+        }
+        Err(why) => return why.sentence(),
+    };
+    let list = FetchRequest::get(format!("/api/locks?limit=1&prefix={}", escape(name)))
         .json()
-        .await
+        .await;
+    outcome + &list.map(|list| holder_now(name, &list)).unwrap_or_default()
 }
 
-fn words(name: &str, old: Option<u64>, list: &LockList) -> String {
-    let old = old.map_or_else(String::new, |old| {
-        format!("Token {} is now invalid. ", grouped(old))
-    });
+fn holder_now(name: &str, list: &LockList) -> String {
     let lock = list.locks.iter().find(|lock| lock.name == name);
     match lock.and_then(|lock| lock.holder.as_ref()) {
         Some(holder) => format!(
-            "{old}Token {} is current, held by {}.",
+            "Token {} is current, held by {}.",
             grouped(holder.token),
             holder.owner
         ),
         None => format!(
-            "{old}Nobody holds the lock now; the next token is above {}.",
+            "Nobody holds the lock now; the next token is above {}.",
             grouped(list.revision)
         ),
     }

@@ -1,11 +1,13 @@
 //! A chart with its legend, and its plot or table.
 
+use conclave_shared::Role;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, MouseEvent};
 
 use super::{clock_of, state::MetricsScreen, table::ChartTable};
 use crate::{
+    api::Live,
     model::metrics::{
         catalogue::{Chart, ChartLine},
         chart::{COLUMNS, ROWS},
@@ -50,8 +52,12 @@ pub(super) fn ChartPanel(
         let tables: Vec<_> = others.chain((!is_table()).then_some(chart.id)).collect();
         state.route.set("table", &tables.join(","));
     };
+    // Only the leader measures commits.
+    let status = Live::from_context().status;
+    let is_hidden =
+        move || chart.id == "commit" && status.get().is_none_or(|it| it.role != Role::Leader);
     view! {
-        <section class="metrics-chart" data-testid="chart" data-chart=chart.id>
+        <section class="metrics-chart" data-testid="chart" data-chart=chart.id hidden=is_hidden>
             <div class="metrics-head">
                 <h2>{chart.title}</h2>
                 <Button class="quiet-button metrics-table-button" label="Table" testid="as-table" pressed=is_table on_click=toggle />

@@ -8,9 +8,11 @@ use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
 use crate::{
+    api::Login,
     browser::{node_url, time_of},
     model::{
         metrics::{catalogue::CHARTS, plot::PlotFrame},
+        nodes::join::quoted,
         text::age,
     },
     parts::{Button, CopyButton, Line, ProblemBox, Span, Title},
@@ -23,6 +25,8 @@ const FAR: u64 = 10;
 #[component]
 pub(super) fn MetricsPage() -> impl IntoView {
     let state = MetricsScreen::new();
+    // A link cannot carry the token.
+    let login = Login::of_tab();
     let polled = state.follow();
     let range = move |word: &'static str, value: Option<&'static str>, range_s: u64| {
         view! {
@@ -56,8 +60,8 @@ pub(super) fn MetricsPage() -> impl IntoView {
             <div class="metrics-sources quiet">
                 <Span text=measured />
                 <span class="metrics-prometheus">
-                    "Prometheus: " <a class="mono" rel="external" href=node_url("/metrics")>"/metrics"</a>
-                    <CopyButton testid="copy-prometheus" text=node_url("/metrics") />
+                    "Prometheus: " <a class="mono" rel="external" href=move || login.name().is_none().then(|| node_url("/metrics"))>"/metrics"</a>
+                    <CopyButton label="Copy curl" testid="copy-prometheus" text=move || format!("{} {}", login.curl(), quoted(&node_url("/metrics"))) />
                 </span>
             </div>
             <ProblemBox text=move || polled.failure().map(|why| why.sentence()).unwrap_or_default() retry=move || polled.refetch() />

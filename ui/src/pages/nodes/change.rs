@@ -163,17 +163,11 @@ impl DialogState {
 
     async fn send(self) -> Result<String, ApiError> {
         let node = self.node.get_value();
-        let plan = match self.action {
-            MemberCommand::Hand | MemberCommand::StepDown => {
-                let to = Some(&*node).filter(|_| self.action == MemberCommand::Hand);
-                return Ok(format!(
-                    "{} is now the leader.",
-                    members::hand_over(to).await?
-                ));
-            }
-            _ if self.needs_force.get_untracked() => members::remove_by_force(&node).await?,
-            action => members::change(action, &node).await?,
+        let Some(shown) = self.plan.get_untracked() else {
+            let leader = members::hand_over(&node, self.action == MemberCommand::StepDown).await?;
+            return Ok(format!("{leader} is now the leader."));
         };
+        let plan = members::change(self.action, &shown, self.needs_force.get_untracked()).await?;
         let verb = match plan.action {
             MemberAction::Remove => "was removed",
             MemberAction::Promote => "is now a voter",

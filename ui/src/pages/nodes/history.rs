@@ -1,76 +1,46 @@
-//! A member's history: the changes that this page has observed, and the marks in its metrics.
+//! The leader and member changes that the serving node has recorded in its metrics.
 
+use conclave_shared::api::metrics::{Mark, RANGE_S};
 use leptos::prelude::*;
 
-use super::Nodes;
 use crate::{
-    api::members,
+    api::{Live, metrics},
     browser::{is_hidden, pause, spawn},
-    model::nodes::RoleChange,
     parts::{Age, Line, Span},
 };
 
-/// Polling interval for the leader and membership changes ("marks"), milliseconds.
-const MARKS_EVERY_MS: u32 = 10_000;
-/// Maximum number of marks shown.
-const MARKS: usize = 20;
+/// Polling interval, milliseconds.
+const EVERY_MS: u32 = 5_000;
+/// Maximum number of changes shown.
+const SHOWN: usize = 20;
 
 #[component]
-pub(super) fn MemberChanges(nodes: Nodes, node: StoredValue<String>) -> impl IntoView {
-    let observed = Memo::new(move |_| {
-        nodes
-            .observed
-            .with(|story| story.changes(&node.read_value()))
-    });
-    let (marks, message) = (RwSignal::new(Vec::new()), RwSignal::new("Loading…"));
+pub(super) fn ClusterChanges() -> impl IntoView {
+    let (live, marks, note) = (
+        Live::from_context(),
+        RwSignal::new(Vec::new()),
+        RwSignal::new("Loading…".to_owned()),
+    );
     spawn(async move {
         loop {
-            let Some(row) = untrack(|| nodes.row(&node.read_value())).filter(|_| !is_hidden())
-            else {
-                pause(250).await;
-                continue;
-            };
-            let address = Some(&*row.http).filter(|_| !row.serving);
-            if !address.is_none_or(|address| nodes.observed.may_ask(address)) {
-                message.set("Reload the page to check this node from your browser.");
-            } else if let Ok(series) = members::marks(address).await {
-                message.set("None.");
-                let newest = series.marks.into_iter().rev().take(MARKS);
-                marks.set(
-                    newest
-                        .map(|mark| RoleChange {
-                            at_ms: mark.time_ms,
-                            text: mark.text,
-                        })
-                        .collect(),
-                );
-            } else {
-                message.set("Your browser got no response from this node.");
+            if !is_hidden() {
+                note.set(match metrics::series(live, RANGE_S, 60).await {
+                    Ok(series) => {
+                        marks.set(series.marks);
+                        format!("What {} has seen in the last 15 minutes.", series.node)
+                    }
+                    Err(why) => why.sentence(),
+                });
             }
-            pause(MARKS_EVERY_MS).await;
+            pause(EVERY_MS).await;
         }
     });
+    let line = |mark: Mark| view! { <li><Span text=mark.text /><span class="hint"><Age moment_ms=mark.time_ms /></span></li> };
     view! {
-        <div class="nodes-columns">
-            <ChangeList heading="Changes since you opened this page" testid="node-changes" changes=observed empty="None." />
-            <ChangeList heading="Leader and member changes, last 15 minutes" testid="node-marks" changes=marks empty=move || message.get() />
-        </div>
-    }
-}
-
-#[component]
-fn ChangeList(
-    heading: &'static str,
-    testid: &'static str,
-    #[prop(into)] changes: Signal<Vec<RoleChange>>,
-    #[prop(into)] empty: Signal<String>,
-) -> impl IntoView {
-    let line = |change: RoleChange| view! { <li><Span text=change.text /><span class="hint"><Age moment_ms=change.at_ms /></span></li> };
-    view! {
-        <div class="nodes-list">
-            <h3>{heading}</h3>
-            <ol data-testid=testid>{move || changes.get().into_iter().map(line).collect_view()}</ol>
-            <Line class="quiet" text=move || if changes.read().is_empty() { empty.get() } else { String::new() } />
-        </div>
+        <details class="nodes-list nodes-fold">
+            <summary>"Leader and member changes"</summary>
+            <ol data-testid="node-marks">{move || marks.get().into_iter().rev().take(SHOWN).map(line).collect_view()}</ol>
+            <Line class="hint" text=note />
+        </details>
     }
 }

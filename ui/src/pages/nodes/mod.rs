@@ -10,83 +10,41 @@ use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 
 use crate::{
-    api::{Health, HistorySignal, Live, Login, Probes, follow_topology},
-    model::member::MemberView,
-    model::nodes::{
-        CrossCheck, MemberCommand,
-        cross_check::{Sources, cross_check},
-        join::quoted,
-        probe::EVERY_MS,
+    api::{Live, Login, follow_topology},
+    model::{
+        member::MemberView,
+        nodes::{MemberCommand, join::quoted},
+        topology::Topology,
     },
-    parts::{Button, CertificateHint, Command, Line, Title, ViewState},
+    parts::{Button, Command, Line, Title, ViewState},
 };
 
 /// What the parts of this screen share.
 #[derive(Debug, Clone, Copy)]
 struct Nodes {
     live: Live,
-    observed: HistorySignal,
-    probes: Probes,
-    rows: Memo<Vec<CrossCheck>>,
+    topology: RwSignal<Topology>,
     /// The action that the open dialog confirms, and its member.
     ask: RwSignal<Option<(MemberCommand, String)>>,
 }
 
 impl Nodes {
     fn start() -> Self {
-        let (live, observed) = (Live::from_context(), HistorySignal::from_context());
-        let probes = Health::from_context().probes;
-        probes.follow(EVERY_MS);
-        let topology = follow_topology();
-        let made = move || {
-            let (status, cluster) = (live.status.get()?, live.cluster.get()?);
-            let (probes, topology) = (probes.all.read(), topology.read());
-            Some(observed.with(|story| {
-                let sources = Sources {
-                    status: &status,
-                    cluster: &cluster,
-                    probes: &probes,
-                    story,
-                    now_ms: live.now.get(),
-                };
-                topology
-                    .nodes
-                    .iter()
-                    .map(|it| cross_check(sources, it))
-                    .collect()
-            }))
-        };
-        let rows = Memo::new(move |_| made().unwrap_or_default());
         Self {
-            live,
-            observed,
-            probes,
-            rows,
+            live: Live::from_context(),
+            topology: follow_topology(),
             ask: RwSignal::new(None),
         }
     }
 
     /// Returns a member, with reactive tracking.
     fn row(self, name: &str) -> Option<MemberView> {
-        self.rows
+        self.topology
             .read()
+            .nodes
             .iter()
-            .map(|row| &row.member)
             .find(|row| row.node == name)
             .cloned()
-    }
-
-    /// The names and addresses of the other members whose last probe got no status.
-    fn unreachable(self) -> Vec<(String, String)> {
-        let (rows, probes) = (self.rows.read(), self.probes.all.read());
-        let is_silent = |row: &&MemberView| {
-            !row.serving && probes.get(&row.node).is_some_and(|it| it.misses > 0)
-        };
-        rows.iter()
-            .map(|row| &row.member)
-            .filter(is_silent)
-            .map(|row| (row.node.clone(), row.http.clone()))
-            .collect()
     }
 }
 
@@ -107,11 +65,8 @@ pub(super) fn NodesPage() -> impl IntoView {
     };
     let backup = move || {
         let own = nodes
-            .rows
-            .get()
-            .into_iter()
-            .find(|row| row.member.serving)
-            .map(|row| row.member.http);
+            .row(&nodes.topology.read().serving)
+            .map(|row| row.http);
         let secret = if Login::of_tab().name().is_some() {
             " --secret FILE"
         } else {
@@ -129,8 +84,8 @@ pub(super) fn NodesPage() -> impl IntoView {
             </Title>
             <Line class="warn" text=joint />
             <table::NodeTable nodes />
-            <CertificateHint unreachable=move || nodes.unreachable() />
             {move || selected.get().map(|name| view! { <detail::NodeDetail nodes name /> })}
+            <history::ClusterChanges />
             <section class="nodes-backup" aria-labelledby="nodes-backup">
                 <h2 id="nodes-backup">"Back up the cluster"</h2>
                 <Command testid="backup-command" text=backup />

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Events of one request for earlier changes.
-const PAGE: usize = 1_000;
+pub(super) const PAGE: usize = 1_000;
 
 #[component]
 pub(super) fn ActivityCard(shared: OverviewState) -> impl IntoView {

@@ -5,11 +5,12 @@ mod figures;
 mod first;
 mod members;
 mod recent;
-mod ribbon;
 mod storage;
 mod table;
 
 use leptos::prelude::*;
+
+pub(super) use table::role_label;
 
 use crate::{
     api::{ChangeFeed, Health, Live, Login, follow_topology},
@@ -128,7 +129,6 @@ fn ClusterCard(shared: OverviewState) -> impl IntoView {
             <Show when=move || !shared.topology.read().nodes.is_empty()>
                 <table::RoundTable shared />
                 <members::MemberTable shared />
-                <ribbon::Ribbon shared />
             </Show>
         </Card>
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 
-use super::{Card, OverviewState};
+use super::{Card, OverviewState, activity::PAGE};
 use crate::{
     model::{
         address::{Address, Screen},
@@ -17,24 +17,14 @@ use crate::{
 #[component]
 pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
     let (changes, now) = (shared.changes, shared.now);
-    // A few large revisions can fill the first request.
+    let newest = Memo::new(move |_| changes.log.read().newest_distinct());
+    // A few large revisions, or one busy key, can fill the first request.
     Effect::new(move || {
-        let is_short = changes.log.read().rows.len() < FEWEST_ROWS;
+        let is_short = newest.read().len() < FEWEST_ROWS;
         if is_short && !changes.is_loading.get() && changes.failure.read().is_none() {
-            changes.load_older();
+            changes.load_older_by(PAGE);
         }
     });
-    let newest = move || {
-        changes
-            .log
-            .read()
-            .rows
-            .iter()
-            .rev()
-            .take(FEWEST_ROWS)
-            .cloned()
-            .collect::<Vec<_>>()
-    };
     let row = move |row: Memo<Arc<EventRow>>| {
         let row = row.get();
         let (name, by, time_ms) = (row.name(), row.by(), row.time_ms);
@@ -61,10 +51,13 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
         }
         None => String::new(),
     };
-    let aside = view! { <a href=href(&Address::of(Screen::Events))>"All events"</a> };
+    let aside = view! {
+        <Span class="ov-note" text="Without repeats" />
+        <a href=href(&Address::of(Screen::Events))>"All events"</a>
+    };
     view! {
         <Card name="ov-recent" title="Recent changes" aside=aside.into_any()>
-            <ol><Rows each=newest key=|row| row.key() children=row /></ol>
+            <ol><Rows each=move || newest.get() key=|row| row.key() children=row /></ol>
             <Line class="quiet" text=note />
         </Card>
     }

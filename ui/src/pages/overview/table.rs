@@ -10,7 +10,6 @@ use crate::{
     model::{
         member::MemberView,
         overview::{
-            ribbon::COLUMNS,
             table::{Layout, SEAT},
             words,
         },
@@ -18,6 +17,9 @@ use crate::{
     },
     parts::{Rows, aria},
 };
+
+/// Lag in entries from which a member is drawn as far behind.
+const FAR_BEHIND: u64 = 256;
 
 fn px(length: f64) -> String {
     format!("{length:.1}")
@@ -159,7 +161,7 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<MemberView>) -
                     pathLength="100"
                     transform="rotate(-90)"
                     data-lag=move || member.read().lag.map(|lag| lag.to_string())
-                    data-far={move || member.read().lag >= Some(COLUMNS)}
+                    data-far={move || member.read().lag >= Some(FAR_BEHIND)}
                     stroke-dasharray=move || px(arc()) + " 100"
                     hidden={move || arc() <= 0.0}
                 />
@@ -182,7 +184,7 @@ fn Seat(shared: OverviewState, layout: Memo<Layout>, member: Memo<MemberView>) -
 }
 
 /// A member's role. While the page's data is stale, the panel has the one age and the one leader.
-pub(super) fn role_label(member: Memo<MemberView>, now: RwSignal<u64>) -> Signal<String> {
+pub(in crate::pages) fn role_label(member: Memo<MemberView>, now: RwSignal<u64>) -> Signal<String> {
     let health = Health::from_context();
     let is_cut_off = move || {
         member.read().serving && health.verdict.get().is_some_and(|it| it.kind == "cut-off")

@@ -1,40 +1,34 @@
 //! What can be done with a whole folder: export, import, copy, rename and delete.
 
-use conclave_shared::{api::access::Permission, plan::Plan};
-use leptos::prelude::*;
-use web_sys::SubmitEvent;
+use std::collections::BTreeSet;
 
-use super::{OpenFolder, import};
+use conclave_shared::{
+    api::access::Permission,
+    plan::{KeySet, Plan},
+};
+use leptos::prelude::*;
+
+use super::{OpenFolder, differences::ChosenKeys, import};
 use crate::{
     api::{
         Login, folders,
-        plans::{PlanJob, read_folder},
+        plans::{PlanJob, read_folder, read_keys},
     },
-    browser::{TaskScope, after, download},
-    model::folder::names,
-    parts::{Button, Dialog, Field, Line, ProblemBox},
+    browser::{TaskScope, download},
+    model::{folder::names, plan::counted},
+    pages::keys::plan_form::{COPY, PlanForm, RENAME, dialog},
+    parts::{Button, Field, Line, ProblemBox},
 };
 
 const IMPORT: &str = "Import";
-const COPY: &str = "Copy";
-const RENAME: &str = "Rename";
 
-/// The content of a dialog that leads to the preview.
-pub(super) struct PlanForm {
-    pub(super) title: String,
-    pub(super) fields: AnyView,
-    /// The reason why there is no plan yet, which may be empty.
-    pub(super) problem: Signal<Option<String>>,
-    pub(super) job: Box<dyn Fn() -> Option<PlanJob> + Send>,
-}
-
-pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>) -> AnyView {
-    let (open, problem, is_exporting) = (
-        RwSignal::new(""),
-        RwSignal::new(String::new()),
-        RwSignal::new(false),
-    );
-    let scope = TaskScope::current();
+fn export_button(
+    folder: OpenFolder,
+    chosen: ChosenKeys,
+    hidden: Signal<bool>,
+    problem: RwSignal<String>,
+) -> AnyView {
+    let (scope, is_exporting) = (TaskScope::current(), RwSignal::new(false));
     let export = move || {
         if is_exporting.get_untracked() {
             return;
@@ -43,21 +37,38 @@ pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>) -> AnyView {
         problem.set(String::new());
         scope.spawn(async move {
             let prefix = folder.prefix();
-            match folders::export(&prefix).await {
-                Ok(bytes) => download(
-                    &format!(
-                        "{:.100}export.jsonl",
-                        prefix.trim_start_matches('/').replace('/', "-")
-                    ),
-                    &bytes,
-                ),
+            match folders::export(&prefix, &chosen.get_untracked()).await {
+                Ok(bytes) => download(&(names::export_stem(&prefix) + ".jsonl"), &bytes),
                 Err(why) => problem.set(format!("Not exported. {why}")),
             }
             is_exporting.set(false);
         });
     };
+    let label = move || match chosen.read().len() as u64 {
+        _ if is_exporting.get() => "Exporting…".to_owned(),
+        0 => "Export".to_owned(),
+        keys => format!("Export {}", counted(keys)),
+    };
+    view! { <Button icon="download" label testid="folder-export" hidden on_click=export /> }
+        .into_any()
+}
+
+fn delete_chosen(chosen: ChosenKeys) -> PlanJob {
+    let ids = Vec::from_iter(chosen.get_untracked());
+    let title = format!("Delete {}", counted(ids.len() as u64));
+    let plan = move || {
+        let ids = ids.clone();
+        async move { Ok(Plan::between(read_keys(&ids).await?, KeySet::new(), true)) }
+    };
+    PlanJob::planned(title, "Delete", plan).on_done(move || chosen.update(BTreeSet::clear))
+}
+
+/// While keys are chosen, the buttons are for those.
+pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>, chosen: ChosenKeys) -> AnyView {
+    let (open, problem) = (RwSignal::new(""), RwSignal::new(String::new()));
+    let is_whole = move || chosen.read().is_empty();
     let (hidden, off) = (
-        Signal::derive(move || is_empty.get() || folder.prefix().is_empty()),
+        Signal::derive(move || is_empty.get() || folder.prefix().is_empty() || !is_whole()),
         folder.denied,
     );
     let read_only =
@@ -66,55 +77,30 @@ pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>) -> AnyView {
         let verb = open.get();
         untrack(|| match verb {
             "" => ().into_any(),
-            IMPORT => dialog(folder, open, import::form(folder)),
-            _ => dialog(folder, open, copy_form(folder, verb)),
+            IMPORT => dialog(folder.scope, open, import::form(folder)),
+            _ => dialog(folder.scope, open, copy_form(folder, verb)),
         })
     };
     view! {
         <div class="toolbar">
-            <Button icon="download" label=move || if is_exporting.get() { "Exporting…" } else { "Export" } testid="folder-export" hidden=is_empty on_click=export />
-            <Button icon="upload" label="Import…" testid="folder-import" writes=true off on_click=move || open.set(IMPORT) />
+            {export_button(folder, chosen, is_empty, problem)}
+            <Button
+                class="danger-button"
+                label=move || format!("Delete {}…", counted(chosen.read().len() as u64))
+                testid="chosen-delete"
+                writes=true
+                off=read_only
+                hidden=is_whole
+                on_click=move || folder.scope.run(&mut || folder.plans.open(delete_chosen(chosen)))
+            />
+            <Button label="Choose none" hidden=is_whole on_click=move || chosen.update(BTreeSet::clear) />
+            <Button icon="upload" label="Import…" testid="folder-import" hidden=move || !is_whole() writes=true off on_click=move || open.set(IMPORT) />
             <Button label="Copy…" testid="folder-copy" writes=true off=read_only hidden on_click=move || open.set(COPY) />
             <Button label="Rename…" testid="folder-rename" writes=true off hidden on_click=move || open.set(RENAME) />
             <Button class="danger-button" label="Delete…" testid="folder-erase" writes=true off hidden on_click=move || folder.plans.open(PlanJob::delete(&folder.prefix())) />
         </div>
         <ProblemBox testid="folder-problem" text=problem />
         {shown}
-    }
-    .into_any()
-}
-
-fn dialog(folder: OpenFolder, open: RwSignal<&'static str>, form: PlanForm) -> AnyView {
-    let PlanForm {
-        title,
-        fields,
-        problem,
-        job,
-    } = form;
-    let submit = move |event: SubmitEvent| {
-        event.prevent_default();
-        folder.scope.run(&mut || {
-            if problem.get_untracked().is_none()
-                && let Some(job) = job()
-            {
-                open.set("");
-                // This dialog first returns the focus to its button, and the preview later does too.
-                after(0, move || folder.plans.open(job));
-            }
-        });
-    };
-    view! {
-        <Dialog label=open.get_untracked() on_close=move || open.set("")>
-            <form on:submit=submit>
-                <h2>{title}</h2>
-                {fields}
-                <ProblemBox testid="form-problem" text=move || problem.get().unwrap_or_default() />
-                <div class="dialog-actions">
-                    <Button label="Cancel" on_click=move || open.set("") />
-                    <Button class="primary" label="Preview" testid="folder-preview" off=problem />
-                </div>
-            </form>
-        </Dialog>
     }
     .into_any()
 }

@@ -136,7 +136,7 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         {found.status()}
         <Line class="keys-wrap" testid="compare-summary" role="status" text=summary />
         {toolbar(folder, stored, found, chosen)}
-        {differences::list(folder, Arc::new(listed), ["missing here", "different", "only here: a copy deletes it"], Some(chosen))}
+        {differences::list(folder, Arc::new(listed), ["missing here", "different", "only here: a copy deletes it"], Some(chosen), None)}
         <Button label=turn testid="compare-next" hidden={move || total() <= LISTED} on_click=move || page.set(page.get_untracked() + 1) />
     }
     .into_any()
@@ -156,6 +156,29 @@ fn toolbar(
     };
     Effect::new(move || choose(&|id| chosen.read_untracked().contains(id)));
     let number = move || chosen.read().len();
+    let label = move || {
+        let (mut copied, mut deleted, name) = (0, 0, names::shown(&folder.prefix()));
+        for key in found
+            .look(Vec::clone)
+            .iter()
+            .filter(|it| !it.is_skipped && chosen.read().contains(&it.id))
+        {
+            *if key.new.is_some() {
+                &mut copied
+            } else {
+                &mut deleted
+            } += 1;
+        }
+        match (copied, deleted) {
+            (_, 0) => format!("Copy {} to {name}", counted(copied)),
+            (0, _) => format!("Delete {} from {name}", counted(deleted)),
+            _ => format!(
+                "Copy {} to {name} and delete {}",
+                counted(copied),
+                grouped(deleted)
+            ),
+        }
+    };
     let swap = move || {
         let address = names::address_of(
             folder.route.address.get_untracked(),
@@ -171,7 +194,7 @@ fn toolbar(
             <Button label="Swap folders" testid="compare-swap" on_click=swap />
             <Button
                 class="primary"
-                label=move || format!("Copy {} to {}", counted(number() as u64), names::shown(&folder.prefix()))
+                label
                 testid="compare-copy"
                 writes=true
                 off=move || folder.denied.get().or_else(|| (number() == 0).then(|| "Choose the keys to copy.".to_owned()))

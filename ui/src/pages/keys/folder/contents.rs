@@ -3,7 +3,11 @@
 use conclave_shared::api::folders::Usage;
 use leptos::prelude::*;
 
-use super::{OpenFolder, actions, resource::FolderResource};
+use super::{
+    OpenFolder, actions,
+    differences::{ChosenKeys, checkbox, last_change},
+    resource::FolderResource,
+};
 use crate::{
     api::folders,
     model::{
@@ -12,7 +16,7 @@ use crate::{
             rows::{FolderKey, FolderPage, SpaceBar, bars},
         },
         plan::counted,
-        text::{count, grouped, size},
+        text::{count, size},
     },
     parts::{Age, Button, Line, Rows, Span, href},
 };
@@ -30,6 +34,7 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
             size(usage.bytes)
         ),
     };
+    let chosen = ChosenKeys::default();
     let contents = folder.by_param("start", move |start| {
         let start = start.unwrap_or_default();
         let page = FolderResource::<FolderPage>::new(vec![folder.prefix()], async move |prefix, known| {
@@ -39,12 +44,16 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
             usage.status_with(page),
             view! { <Line class="quiet" testid="folder-total" text=move || usage.look(total) /> }.into_any(),
             view! { <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div> }.into_any(),
-            table(folder, page),
+            table(folder, page, chosen),
         ]
         .into_any()
     });
     let is_empty = Signal::derive(move || usage.look(|it| it.keys == 0));
-    vec![actions::toolbar(folder, is_empty), contents.into_any()].into_any()
+    vec![
+        actions::toolbar(folder, is_empty, chosen),
+        contents.into_any(),
+    ]
+    .into_any()
 }
 
 /// A link to a subfolder or a key.
@@ -91,14 +100,14 @@ fn chart(folder: OpenFolder, usage: FolderResource<Usage>, of_folders: bool) -> 
     .into_any()
 }
 
-fn table(folder: OpenFolder, page: FolderResource<FolderPage>) -> AnyView {
+fn table(folder: OpenFolder, page: FolderResource<FolderPage>, chosen: ChosenKeys) -> AnyView {
     let is_first = folder.route.address.read().get("start").is_none();
     let next = move || page.look(|it| it.next.clone());
     let turn = move |start: Option<String>| folder.show("start", start.as_deref(), "#folder-keys");
     view! {
         <table class="folder-table" aria-label="Keys of the folder" hidden=move || page.look(|it| it.keys.len()) == 0>
             <thead><tr><th>"Name"</th><th>"Value"</th><th>"Size"</th><th>"Last change"</th></tr></thead>
-            <tbody><Rows each=move || page.look(|it| it.keys.clone()) key=|key| key.id.clone() children=move |key| row(folder, key) /></tbody>
+            <tbody><Rows each=move || page.look(|it| it.keys.clone()) key=|key| key.id.clone() children=move |key| row(folder, key, chosen) /></tbody>
         </table>
         <div class="toolbar">
             <Button label="First keys" hidden=is_first on_click=move || turn(None) />
@@ -108,7 +117,7 @@ fn table(folder: OpenFolder, page: FolderResource<FolderPage>) -> AnyView {
     .into_any()
 }
 
-fn row(folder: OpenFolder, key: Memo<FolderKey>) -> AnyView {
+fn row(folder: OpenFolder, key: Memo<FolderKey>, chosen: ChosenKeys) -> AnyView {
     let cell = |content: AnyView| view! { <td>{content}</td> }.into_any();
     let span = |class, text: String| view! { <Span class text /> }.into_any();
     let facts = move || {
@@ -123,7 +132,7 @@ fn row(folder: OpenFolder, key: Memo<FolderKey>) -> AnyView {
                 span("quiet", format!(" by {author}")),
             ]
             .into_any(),
-            None => span("quiet", format!("revision {}", grouped(key.revision))),
+            None => last_change(key.id, key.revision),
         };
         vec![
             cell(value),
@@ -132,6 +141,8 @@ fn row(folder: OpenFolder, key: Memo<FolderKey>) -> AnyView {
         ]
         .into_any()
     };
-    view! { <tr data-testid="folder-key">{cell(link(folder, key.get().id, false))} {facts}</tr> }
+    let id = key.get().id;
+    let check = checkbox(chosen, id.clone(), names::relative(&folder.prefix(), &id));
+    view! { <tr data-testid="folder-key"><td><div class="folder-difference">{check} {link(folder, id, false)}</div></td> {facts}</tr> }
         .into_any()
 }

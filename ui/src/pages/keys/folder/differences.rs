@@ -6,8 +6,13 @@ use leptos::prelude::*;
 
 use super::OpenFolder;
 use crate::{
-    model::folder::{compare::ComparedValues, names},
-    parts::{Check, Icon, Rows, Span, ValueDiff, aria},
+    api::values,
+    browser::spawn,
+    model::{
+        events::row::{EXPIRY, author},
+        folder::{compare::ComparedValues, names},
+    },
+    parts::{Age, Check, Icon, Rows, Span, ValueDiff, aria},
 };
 
 /// In a list of at most this length, the rows begin open.
@@ -16,12 +21,14 @@ const OPEN_ROWS: usize = 5;
 /// The ids of the keys whose checkbox is set.
 pub(super) type ChosenKeys = RwSignal<BTreeSet<String>>;
 
-/// `words` describe a key that has only the new value, both values, and only the old value.
+/// `words` describe a key that has only the new value, both values, and only the old value. With
+/// `until`, which gives the revision of the new values, each key names its last change.
 pub(super) fn list(
     folder: OpenFolder,
     keys: Arc<dyn Fn() -> Vec<Arc<ComparedValues>> + Send + Sync>,
     words: [&'static str; 3],
     chosen: Option<ChosenKeys>,
+    until: Option<Signal<u64>>,
 ) -> AnyView {
     let each = Arc::clone(&keys);
     let row = move |key: Memo<Arc<ComparedValues>>| {
@@ -41,6 +48,13 @@ pub(super) fn list(
                 }
             )
         };
+        let written = move || {
+            let (key, until) = (key.get(), until?.get_untracked());
+            Some(last_change(
+                key.id.clone(),
+                key.new.as_ref().map_or(until, |it| it.revision),
+            ))
+        };
         let diff = move || {
             is_open.get().then(|| {
                 let key = key.get();
@@ -56,6 +70,7 @@ pub(super) fn list(
                         <Icon name="chevron-right" />
                         <Span class="mono" text=name />
                         <Span class="badge" text=word />
+                        {written}
                     </button>
                 </div>
                 {diff}
@@ -65,7 +80,25 @@ pub(super) fn list(
     view! { <ul class="folder-differences"><Rows each=move || each() key=|key| key.id.clone() children=row /></ul> }.into_any()
 }
 
-fn checkbox(chosen: ChosenKeys, id: String, label: String) -> AnyView {
+/// The time and the author of a key's last change up to a revision.
+pub(super) fn last_change(id: String, revision: u64) -> AnyView {
+    let (time, text) = (RwSignal::new(None), RwSignal::new(String::new()));
+    spawn(async move {
+        let version = values::versions_for_row(&id, revision, 1)
+            .await
+            .ok()
+            .and_then(|mut it| it.pop());
+        time.set(version.as_ref().map(|it| it.wall_time_ms));
+        text.set(match version {
+            Some(it) if it.change == "expire" => format!(" by {EXPIRY}"),
+            Some(it) => format!(" by {}", author(it.client.as_deref())),
+            None => "author unknown".to_owned(),
+        });
+    });
+    view! { <span class="quiet" data-testid="last-change">{move || time.get().map(|moment_ms| view! { <Age moment_ms /> })} {text}</span> }.into_any()
+}
+
+pub(super) fn checkbox(chosen: ChosenKeys, id: String, label: String) -> AnyView {
     let own = id.clone();
     let change = move |is_on: bool| {
         if is_on {

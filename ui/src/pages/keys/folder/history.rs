@@ -24,7 +24,12 @@ const CHANGES: &str = "[data-testid=folder-changes]";
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
     folder
-        .by_param("before", move |before| page(folder, before))
+        .by_param("unfold", move |unfold| {
+            let folds = unfold.is_none();
+            folder
+                .by_param("before", move |before| page(folder, before, folds))
+                .into_any()
+        })
         .into_any()
 }
 
@@ -46,44 +51,51 @@ fn reach(timeline: &FolderTimeline) -> String {
     let advice = match (timeline.revisions.len(), &timeline.next) {
         (0, None) => "It has no changes of this folder.",
         (0, Some(_)) => "The part that was searched has no changes of this folder.",
-        _ => "Choose a point to see what changed after it.",
+        _ => "Choose a revision to see what it did.",
     };
     format!("The history reaches back to {}. {advice}", time(oldest_ms))
 }
 
-fn page(folder: OpenFolder, before: Option<String>) -> AnyView {
+fn page(folder: OpenFolder, before: Option<String>, folds: bool) -> AnyView {
     let is_newest = before.is_none();
     let timeline =
         FolderResource::<FolderTimeline>::new(vec![folder.prefix()], async move |prefix, known| {
-            folders::timeline(prefix, before.clone(), known).await
+            folders::timeline(prefix, before.clone(), folds, known).await
         });
     let next = move || timeline.look(|it| it.next.clone());
     let turn =
         move |before: Option<String>| folder.show("before", before.as_deref(), "#folder-history");
-    let start = move || timeline.look(|it| it.revisions.last().map(|it| it.revision - 1));
+    let start = move || timeline.look(|it| it.revisions.last().map(|it| it.first - 1));
     let first = point(
         folder,
+        "since",
         Arc::new(move || start().unwrap_or(0)),
-        view! { <Span text="Before these changes" /> }.into_any(),
+        view! { <Span text="All changes of this list" /> }.into_any(),
     );
-    let changes = folder.by_param("since", move |since| {
-        since
-            .map(|since| changes(folder, since, timeline, is_newest))
+    let since = folder.by_param("since", move |since| {
+        since.map(|since| changes(folder, since, None)).into_any()
+    });
+    let one = folder.by_param("revision", move |text| {
+        let revision = text.and_then(|it| it.parse::<u64>().ok());
+        revision
+            .map(|it| changes(folder, it.saturating_sub(1).to_string(), Some(it)))
             .into_any()
     });
     view! {
         {timeline.status()}
         <Line class="quiet" testid="folder-reach" text=move || timeline.look(reach) />
         <ol class="folder-timeline" aria-label="Revisions, the newest first" hidden=move || start().is_none()>
-            <Rows each=move || timeline.look(|it| it.revisions.clone()) key=|it| it.revision.to_string() children=move |it| row(folder, it) />
+            <Rows each=move || timeline.look(|it| it.revisions.clone()) key={|it| format!("{} {}", it.first, it.revisions > 1)} children=move |it| row(folder, it) />
             <li>{first}</li>
         </ol>
         <div class="toolbar folder-form">
             {time_form(folder)}
             <Button label="Newest revisions" hidden=is_newest on_click=move || turn(None) />
             <Button label="Older revisions" testid="folder-older" hidden=move || next().is_none() on_click=move || turn(next()) />
+            <Button label="Fold writes with a TTL or lease" hidden=folds on_click=move || folder.show("unfold", None, "#folder-history") />
         </div>
-        {changes}
+        {since}
+        {one}
     }
     .into_any()
 }
@@ -94,10 +106,10 @@ fn time_form(folder: OpenFolder) -> AnyView {
     let typed = RwSignal::new(format!("{first:.16}"));
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
-        folder.show(
+        choose(
+            folder,
             "since",
-            moment(&typed.read()).map(iso_time).as_deref(),
-            CHANGES,
+            &moment(&typed.read()).map(iso_time).unwrap_or_default(),
         );
     };
     view! {
@@ -109,16 +121,28 @@ fn time_form(folder: OpenFolder) -> AnyView {
     .into_any()
 }
 
-/// The button that chooses the folder as it was at a revision.
+/// Shows the changes `since` a point, or those of one `revision`.
+fn choose(folder: OpenFolder, name: &str, value: &str) {
+    let address = folder
+        .route
+        .address
+        .get_untracked()
+        .with("since", None)
+        .with("revision", None);
+    folder.route.go(&address.with(name, Some(value)), false);
+    folder.focus(CHANGES);
+}
+
+/// The button that sets the parameter `name` to a revision.
 fn point(
     folder: OpenFolder,
+    name: &'static str,
     revision: Arc<dyn Fn() -> u64 + Send + Sync>,
     label: AnyView,
 ) -> AnyView {
     let own = Arc::clone(&revision);
-    let is_chosen =
-        move || aria(folder.route.address.read().get("since") == Some(&own().to_string()));
-    let choose = move |_| folder.show("since", Some(&revision().to_string()), CHANGES);
+    let is_chosen = move || aria(folder.route.address.read().get(name) == Some(&own().to_string()));
+    let choose = move |_| choose(folder, name, &revision().to_string());
     view! { <button type="button" class="folder-point" data-testid="folder-point" aria-pressed=is_chosen on:click=choose>{label}</button> }.into_any()
 }
 
@@ -127,8 +151,19 @@ fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
         revision,
         time_ms,
         author,
+        revisions,
         ..
     } = item.get();
+    if revisions > 1 {
+        let label = move || {
+            format!(
+                "{}, by {}. Unfold",
+                item.read().summary(""),
+                item.read().author
+            )
+        };
+        return view! { <li><Button class="folder-point quiet" testid="folder-folded" label on_click=move || folder.show("unfold", Some("true"), "#folder-history") /></li> }.into_any();
+    }
     let label = view! {
         <Span class="age" text=time(time_ms) />
         <Span class="strong" text=author />
@@ -137,7 +172,7 @@ fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
     };
     view! {
         <li data-testid="folder-revision">
-            {point(folder, Arc::new(move || revision), label.into_any())}
+            {point(folder, "revision", Arc::new(move || revision), label.into_any())}
             <Button
                 class="quiet-button"
                 label="Undo…"
@@ -152,33 +187,37 @@ fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
     .into_any()
 }
 
-fn changes(
-    folder: OpenFolder,
-    since: String,
-    timeline: FolderResource<FolderTimeline>,
-    is_newest: bool,
-) -> AnyView {
-    let point = match since.parse() {
-        Ok(revision) => format!("revision {}", grouped(revision)),
-        Err(_) => moment(&since).map_or_else(|| since.clone(), time),
+/// The keys that differ after the point `since`: until now, or in the one revision `only`.
+fn changes(folder: OpenFolder, since: String, only: Option<u64>) -> AnyView {
+    let title = match (only, since.parse()) {
+        (Some(revision), _) => format!("What revision {} did", grouped(revision)),
+        (None, Ok(revision)) => format!("Changes after revision {}", grouped(revision)),
+        (None, Err(_)) => format!(
+            "Changes after {}",
+            moment(&since).map_or_else(|| since.clone(), time)
+        ),
     };
     let changes =
         FolderResource::<ChangesSince>::new(vec![folder.prefix()], async move |prefix, _| {
-            folders::changes_since(prefix, &since).await
+            folders::changes_since(prefix, &since, only).await
         });
     let differs = |it: &ChangesSince| it.is_partial || !it.keys.is_empty();
     let summary = move |it: &ChangesSince| {
         if !differs(it) {
-            return "The folder is the same as at this point. To see a change, choose the point below it.".to_owned();
+            return only
+                .map_or(
+                    "The folder is the same as at this point.",
+                    |_| "This revision changed no value in this folder.",
+                )
+                .to_owned();
         }
         let (bound, rest) = if it.is_partial {
             ("At least ", " The preview of the rollback counts all keys.")
         } else {
             ("", "")
         };
-        let authors = timeline.look(|timeline| timeline.authors_since(it.from, is_newest));
         format!(
-            "{bound}{}. {authors}{rest}",
+            "{bound}{}.{rest}",
             count(it.keys.len() as u64, "key differs", "keys differ")
         )
     };
@@ -197,12 +236,13 @@ fn changes(
     };
     view! {
         <div class="folder-head folder-changes">
-            <h3 tabindex="-1" data-testid="folder-changes">{format!("Changes after {point}")}</h3>
-            <Button class="primary" label="Roll back to here" testid="folder-rollback" writes=true off on_click=roll_back />
+            <h3 tabindex="-1" data-testid="folder-changes">{title}</h3>
+            <Button label="Show later changes" testid="folder-later" hidden=only.is_none() on_click=move || choose(folder, "since", &only.unwrap_or(0).to_string()) />
+            <Button class="primary" label=only.map_or("Roll back to here", |_| "Roll back to before it") testid="folder-rollback" writes=true off on_click=roll_back />
         </div>
         {changes.status()}
         <Line class="keys-wrap" testid="changes-summary" role="status" text=move || changes.look(summary) />
-        {differences::list(folder, Arc::new(move || changes.look(|it| it.keys.clone())), ["added", "changed", "deleted"], None)}
+        {differences::list(folder, Arc::new(move || changes.look(|it| it.keys.clone())), ["added", "changed", "deleted"], None, Some(Signal::derive(move || changes.look(|it| it.to))))}
     }
     .into_any()
 }

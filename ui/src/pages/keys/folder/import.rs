@@ -2,12 +2,18 @@
 
 use std::sync::Arc;
 
-use conclave_shared::plan::{KeySet, Plan};
+use conclave_shared::{
+    limits::PAGE_ENTRIES,
+    plan::{KeySet, Plan},
+};
 use leptos::prelude::*;
 
-use super::{OpenFolder, actions::PlanForm};
+use super::OpenFolder;
 use crate::{
-    api::plans::{PlanJob, read_folder},
+    api::{
+        self,
+        plans::{PlanJob, read_folder},
+    },
     browser::{chosen_file, spawn},
     model::{
         failure::ApiError,
@@ -15,8 +21,10 @@ use crate::{
             import::{FILE_BYTES, ImportFile},
             names,
         },
+        key_id,
     },
-    parts::{Check, Field, Line, Span},
+    pages::keys::plan_form::PlanForm,
+    parts::{Button, Check, Field, Line, Span},
 };
 
 /// The chosen file, or why it cannot be used. The reason is empty until a file is chosen.
@@ -35,13 +43,10 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
             let Some(chosen) = chosen_file(event, FILE_BYTES + 1).await else {
                 return file.set(Err("The file cannot be read. Choose it again.".to_owned()));
             };
-            let parsed = ImportFile::parse(&chosen.bytes);
-            typed.set(
-                parsed
-                    .as_ref()
-                    .map(|it| it.source_folder(&folder.prefix()))
-                    .unwrap_or_default(),
-            );
+            let parsed = ImportFile::parse(&chosen.name, &chosen.bytes);
+            if let Ok(parsed) = &parsed {
+                typed.set(propose(parsed, &chosen.name, &folder.prefix()).await);
+            }
             name.set(chosen.name);
             file.set(parsed.map(Arc::new));
         });
@@ -57,11 +62,12 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
             .unwrap_or_default()
     };
     let fields = view! {
-        <Line class="quiet" text="Choose an export, or a JSON object. Inner objects become subfolders." />
+        <Line class="quiet" text="Choose an export, a JSON object or a .env file. Inner objects become subfolders. Variables such as $HOME are not replaced." />
         <div class="toolbar">
             <label class="button folder-file">"Choose file" <input type="file" data-testid="import-file" on:change=choose /></label>
             <Span class="mono keys-wrap" text=name />
         </div>
+        <div class="folder-sources" role="group" aria-label="Folders of the file">{move || file.get().ok().map(|it| offers(&it, &folder.prefix(), typed))}</div>
         <Field label="Use only this folder of the file (optional)" testid="import-source" value=typed />
         <Check label="Delete keys that the file lacks" testid="import-prune" checked=prunes on_change=move |is_on| prunes.set(is_on) />
         <Line class="keys-wrap" testid="import-summary" role="status" text=summary />
@@ -80,6 +86,32 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
             ))
         }),
     }
+}
+
+async fn propose(file: &ImportFile, name: &str, folder: &str) -> String {
+    let page = api::keys::first(folder, "", PAGE_ENTRIES).await;
+    let present = page
+        .iter()
+        .flat_map(|it| &it.keys)
+        .map(|it| key_id::bytes(&key_id::of_record(it)).into_owned());
+    file.source_folder(name, folder, &Vec::from_iter(present))
+}
+
+/// A button for each folder of the file that may be meant, if there is a choice.
+fn offers(file: &ImportFile, folder: &str, typed: RwSignal<String>) -> AnyView {
+    let offer = |(source, example): (String, String)| {
+        let name = if source.is_empty() {
+            "The whole file".to_owned()
+        } else {
+            names::shown(&source)
+        };
+        let own = source.clone();
+        view! { <Button testid="import-offer" label=format!("{name} gives {example}") pressed=move || *typed.read() == own on_click=move || typed.set(source.clone()) /> }
+    };
+    let all = file.source_folders(folder);
+    (all.len() > 1)
+        .then(|| all.into_iter().map(offer).collect_view())
+        .into_any()
 }
 
 fn job(file: Arc<ImportFile>, name: &str, source: String, prefix: String, prunes: bool) -> PlanJob {

@@ -14,7 +14,7 @@ use leptos::prelude::*;
 use crate::{
     api::{Login, plans::Plans},
     browser::{TaskScope, after, focus},
-    model::{folder::names, invisible::visible},
+    model::folder::names,
     parts::{Button, Tabs, ViewState, WhyOff},
 };
 
@@ -54,6 +54,10 @@ impl OpenFolder {
     /// Sets a parameter, and focuses the element that then shows its result.
     fn show(self, name: &str, value: Option<&str>, selector: &'static str) {
         self.route.open(name, value);
+        self.focus(selector);
+    }
+
+    fn focus(self, selector: &'static str) {
         self.scope.run(&mut || {
             after(0, move || {
                 focus(selector);
@@ -83,9 +87,9 @@ pub(super) fn FolderPane(prefix: String) -> impl IntoView {
         reserved.or_else(|| Login::of_tab().lacks(Permission::Write(&needed)))
     });
     let title = if prefix.is_empty() {
-        "Top folder".to_owned()
+        "Top folder".into_any()
     } else {
-        visible(&prefix)
+        super::path::path_links(&prefix)
     };
     let folder = OpenFolder {
         prefix: StoredValue::new(prefix),

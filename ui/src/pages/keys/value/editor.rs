@@ -340,6 +340,7 @@ fn Actions(work: KeyEditor, is_diff: RwSignal<bool>) -> impl IntoView {
                 "Replace from file" <input type="file" data-testid="value-replace" on:change=choose />
             </label>
             <Button label="Download" testid="value-download" hidden=is_absent on_click=save_file />
+            <super::copying::CopyButtons work />
             <Button
                 class="danger-button"
                 label="Delete…"

@@ -10,7 +10,6 @@ use crate::{
     model::{
         address::Screen,
         events::row::author,
-        invisible::visible,
         key_id,
         nodes::join::quoted,
         text::{age, grouped, size},
@@ -20,6 +19,7 @@ use crate::{
             record::{KeyRecord, LineEndings},
         },
     },
+    pages::keys::path::path_links,
     parts::{Button, CopyButton, Fact, Line, ViewState, link_to},
 };
 
@@ -46,7 +46,7 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
         ))
     };
     let object = move || kubernetes::title(&work.state.read().opened()?.bytes);
-    let name = visible(&key_id::shown(&key));
+    let name = path_links(&key);
     let note = key_id::why_not_editable(&key).unwrap_or_default();
     view! {
         <div class="value-head">
@@ -94,9 +94,10 @@ pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
         let has_any = hash.read().is_some();
         spawn(async move { is_multi.set(has_any && multi::exists(&work.key()).await) });
     });
-    let text = move || match work.state.read().found {
+    let text = move || {
+        match work.state.read().found {
         _ if is_multi.get() => {
-            "This is a multi-master key. A value saved here creates an agreed key of the same name."
+            "This is a multi-master key. A value saved here creates an ordinary key of the same name."
                 .to_owned()
         }
         KeyState::Absent(revision) => {
@@ -112,6 +113,7 @@ pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
             )
         }
         _ => String::new(),
+    }
     };
     view! {
         <Line class="quiet" testid="value-absent" text />
@@ -172,6 +174,7 @@ pub(super) fn LevelSwitch(work: KeyEditor) -> impl IntoView {
     );
     view! {
         <div class="toolbar">
+            <span class="hint">"Read level"</span>
             <div class="segments" role="group" aria-label="Read level" data-testid="value-levels">
                 {ReadLevel::ALL.map(choice)}
             </div>

@@ -6,6 +6,7 @@
 
 mod bars;
 mod compare;
+mod copying;
 mod editor;
 mod editors;
 mod facts;
@@ -16,15 +17,16 @@ pub(super) mod questions;
 mod text_area;
 mod write;
 
-use conclave_shared::ReadLevel;
+use conclave_shared::{ReadLevel, api::access::Permission};
 use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
 pub(in crate::pages) use editors::start;
 
 use crate::{
+    api::Login,
     model::value::{editing::KeyState, secret},
-    parts::{Line, Tabs, ViewState},
+    parts::{Line, ProblemBox, Tabs, ViewState},
 };
 use editors::KeyEditor;
 
@@ -32,7 +34,17 @@ const TABS: &[(&str, &str)] = &[("value-tab", "Value"), ("value-history", "Histo
 
 #[component]
 pub(super) fn ValuePane(key: String) -> impl IntoView {
-    let work = editors::open(&key);
+    let own = key.clone();
+    // A draft keeps the value in memory, also after a token has logged in that may not read it.
+    let denied = Memo::new(move |_| Login::of_tab().lacks(Permission::Read(&own)));
+    move || match denied.get() {
+        Some(text) => view! { <ProblemBox testid="value-denied" text /> }.into_any(),
+        None => untrack(|| pane(&key)),
+    }
+}
+
+fn pane(key: &str) -> AnyView {
+    let work = editors::open(key);
     work.question.set(None);
     focus::keep_focus(
         ".value [role=tab][aria-selected=true]",

@@ -1,0 +1,168 @@
+//! The one list below the search field: the tree of the keys that start with the text, or all matches
+//! if some are outside that tree.
+
+use conclave_shared::api::access::Permission;
+use leptos::prelude::*;
+
+use super::{
+    list::KeyList,
+    state::{Keys, scope},
+};
+use crate::{
+    api::{
+        Live, Login,
+        plans::{PlanJob, Plans},
+        search::MORE_STARTING,
+    },
+    model::{
+        folder::names,
+        invisible::visible,
+        keys::tree::Tree,
+        plan::counted,
+        search::KeyMatch,
+        text::{count, grouped},
+    },
+    parts::{Button, Icon, KeySearch, Line, MatchText, Span, href},
+};
+
+/// Maximum number of matches by the start of the name, by the rest of it, and by the value.
+const MATCHES: usize = 100;
+
+#[component]
+pub(super) fn Results(keys: Keys) -> impl IntoView {
+    let (route, prefix, only) = (
+        keys.route,
+        keys.route.param("prefix"),
+        keys.route.param("only"),
+    );
+    let root = Memo::new(move |_| scope(&route.address.read()).0);
+    let has_tree = Memo::new(move |_| {
+        !keys.look(Tree::is_empty) && Login::of_tab().allows(Permission::Read(&root.read()))
+    });
+    // A text that ends in `/` opens a folder. If there is none, `pods/` still finds `/registry/pods/a`.
+    let is_prefix = move |text: &String| {
+        has_tree.get() && (text.ends_with('/') || only.read().as_ref() == Some(text))
+    };
+    let text = Memo::new(move |_| prefix.get().filter(|it| !is_prefix(it)).unwrap_or_default());
+    let search = KeySearch::start(text, MATCHES, true);
+    let matches = Memo::new(move |_| {
+        let found = search.found().keys;
+        let is_outside = |it: &KeyMatch| it.is_multi || !it.id.starts_with(&*root.read());
+        if found.iter().any(is_outside) {
+            found
+        } else {
+            Vec::new()
+        }
+    });
+    let is_list = move || !matches.read().is_empty();
+    let heading = move || match (matches.read().len() as u64, search.found().note) {
+        (0, _) if !search.is_done() && !has_tree.get() => "Searching…".to_owned(),
+        (0, note) if note == MORE_STARTING => String::new(),
+        (0, note) => note,
+        (found, note) => format!(
+            "{} by name or value. {note}",
+            count(found, "key matches", "keys match")
+        ),
+    };
+    let line = move |key: KeyMatch| {
+        let (label, excerpt) = (key.label(), key.excerpt.clone());
+        let link = move || href(&key.address(route.address.get()));
+        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link><MatchText label excerpt /></a></li> }
+    };
+    view! {
+        <div class="keys-summary">
+            <Line class="keys-scope" testid="matches-count" role="status" text=heading />
+            <Show when=move || has_tree.get() && !is_list()><Summary keys /></Show>
+            <Button
+                class="link-button"
+                testid="search-prefix"
+                label="Only names that start so"
+                hidden=move || !is_list() || !has_tree.get()
+                on_click=move || route.open("only", prefix.get_untracked().as_deref())
+            />
+            <Button class="link-button" testid="folder-top" label="Folder details" hidden=is_list on_click=move || keys.show_folder(names::folder_of(&root.get_untracked()), None) />
+        </div>
+        <ul class="keys-matches" hidden=move || !is_list()>{move || matches.get().into_iter().map(line).collect_view()}</ul>
+        <KeyList keys hidden=Signal::derive(move || is_list() || !has_tree.get()) />
+        <Nothing keys root=Memo::new(move |_| (search.is_done() && !is_list() && !has_tree.get()).then(|| root.get())) />
+    }
+}
+
+/// Summarizes the listing and its loading progress.
+#[component]
+fn Summary(keys: Keys) -> impl IntoView {
+    let root = move || scope(&keys.route.address.read()).0;
+    let plans = Plans::from_context();
+    let around = move |word: &'static str| move || if root().is_empty() { "" } else { word };
+    let count = move || keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0));
+    view! {
+        <p class="keys-scope" data-testid="key-scope">
+            <Span text=around("Keys starting with ") />
+            <bdi class="mono">{move || visible(&root())}</bdi>
+            <Span text=move || format!("{}{}{}", around(": ")(), keys.look(loaded), around(". ")()) />
+            <Button
+                class="link-button keys-erase"
+                testid="prefix-delete"
+                label="Delete these keys"
+                writes=true
+                off=move || Login::of_tab().lacks(Permission::Write(&root()))
+                hidden=move || root().is_empty() || count() == 0
+                on_click=move || plans.open(PlanJob::delete(&untrack(root)))
+            />
+        </p>
+    }
+}
+
+/// Describes the loading progress of the open folders.
+fn loaded(tree: &Tree) -> String {
+    let Some(count) = tree.top().and_then(|top| top.count()) else {
+        return "loading keys".to_owned();
+    };
+    let Some(level) = tree.unfinished() else {
+        return counted(count);
+    };
+    let Some(all) = level.count() else {
+        return format!("{}; loading {}", counted(count), level.prefix());
+    };
+    let loaded = format!("{} of {} loaded", grouped(level.loaded()), grouped(all));
+    if level.prefix() == tree.root() {
+        loaded
+    } else {
+        format!("{}; in {}: {loaded}", counted(count), level.prefix())
+    }
+}
+
+/// The empty state: what was searched, and the next step.
+#[component]
+fn Nothing(keys: Keys, root: Memo<Option<String>>) -> impl IntoView {
+    let live = Live::from_context();
+    let body = move |root: String| {
+        let (is_all, name) = (root.is_empty(), root.clone());
+        let explanation = move || match live.status.get() {
+            _ if !Login::of_tab().allows(Permission::Read("")) => {
+                "Only the keys that this token may read were searched.".to_owned()
+            }
+            Some(status) if !is_all => format!("{} has {}.", status.node, counted(status.keys)),
+            _ => "Keys appear here when somebody writes them.".to_owned(),
+        };
+        let needed = root.clone();
+        view! {
+            <div class="empty" data-testid="keys-empty">
+                <Icon name=if is_all { "keys" } else { "search" } />
+                <h2>{if is_all { "No keys yet" } else { "No key found for " }} <bdi class="mono">{visible(&root)}</bdi></h2>
+                <Line text=explanation />
+                <div class="toolbar">
+                    <Button label="Clear the search" hidden=is_all on_click=move || keys.route.set("prefix", "") />
+                    <Button
+                        label="Create a key"
+                        testid="empty-create"
+                        writes=true
+                        off=move || Login::of_tab().lacks(Permission::Write(&needed))
+                        on_click=move || keys.creating.set(Some(name.clone()))
+                    />
+                </div>
+            </div>
+        }
+    };
+    view! { <div role="status">{move || root.get().map(body)}</div> }
+}
