@@ -24,7 +24,7 @@ after(async () => {
 async function visit(t, path, isOld = false) {
   const { page, close } = await open(browser, `${cluster.nodes[0].url}/ui/${path}`);
   t.after(close);
-  if (isOld) await page.route(/token=.*force|key_count=|\?id=|\?from=/, (route) => route.fulfill({ status: 400 }));
+  if (isOld) await page.route(/force=.*token|key_count=|\?id=|\?from=/, (route) => route.fulfill({ status: 400, body: 'is not supported by this route' }));
   await live(page);
   return page;
 }

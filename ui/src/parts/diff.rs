@@ -19,6 +19,10 @@ const CONTEXT: usize = 3;
 /// Maximum rows rendered; the rest are only counted.
 const MOST: usize = 2_000;
 
+/// In this context, all values are hidden until asked for.
+#[derive(Clone, Copy)]
+pub(super) struct SecretValues;
+
 /// Shows how two values of the key `id` differ. `None` stands for a key that does not exist.
 #[component]
 pub(crate) fn ValueDiff(
@@ -28,7 +32,8 @@ pub(crate) fn ValueDiff(
 ) -> impl IntoView {
     let sides = || new.iter().chain(&old);
     let title = sides().find_map(|it| kubernetes::title(&it.bytes));
-    let has_secret = sides().any(|it| is_secret(&id, &it.bytes));
+    let has_secret =
+        use_context::<SecretValues>().is_some() || sides().any(|it| is_secret(&id, &it.bytes));
     let is_shown = RwSignal::new(!has_secret);
     let body = move || {
         let compare = if is_shown.get() {

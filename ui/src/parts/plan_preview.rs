@@ -23,6 +23,9 @@ pub(crate) fn PlanPreview() -> impl IntoView {
 
 fn preview(job: PlanJob) -> AnyView {
     let (title, verb, prefix) = (job.title.clone(), job.verb, job.deleted_prefix());
+    if job.copies_secret {
+        provide_context(super::diff::SecretValues);
+    }
     let run = PlanRun::start(job.clone());
     follow(run, job);
     let (is_deletion, typed) = (prefix.is_some(), RwSignal::new(String::new()));

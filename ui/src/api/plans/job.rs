@@ -10,7 +10,7 @@ use conclave_shared::{
 use gloo_net::http::Method;
 use leptos::prelude::*;
 
-use super::reading::{READ_MS, list, undo_except};
+use super::reading::{READ_MS, list, read_keys, undo_except};
 use crate::{
     api::{Live, Login, http::FetchRequest},
     model::{
@@ -21,6 +21,7 @@ use crate::{
         key_id,
         plan::{PlanOutline, RollbackReply, RollbackScope, ValueSource, counted},
         text::grouped,
+        value::secret::is_secret,
     },
 };
 
@@ -32,6 +33,7 @@ enum PlanOrigin {
     /// Revisions to take back, oldest first.
     Revisions(Vec<u64>),
     Deletion(String),
+    ChosenDeletion(Vec<String>),
     Screen(Rc<dyn Fn() -> PendingPlan>),
 }
 
@@ -42,6 +44,8 @@ pub(crate) struct PlanJob {
     /// The start of the confirming button's label.
     pub(crate) verb: &'static str,
     pub(crate) on_done: Option<Callback<()>>,
+    /// The values come from keys that are named like a secret.
+    pub(crate) copies_secret: bool,
     origin: PlanOrigin,
 }
 
@@ -51,6 +55,7 @@ impl PlanJob {
             title,
             verb,
             on_done: None,
+            copies_secret: false,
             origin,
         }
     }
@@ -93,6 +98,15 @@ impl PlanJob {
         )
     }
 
+    /// Deletes the keys with these ids, also those with a TTL or a lease.
+    pub(crate) fn delete_chosen(ids: Vec<String>) -> Self {
+        Self::new(
+            format!("Delete {}", counted(ids.len() as u64)),
+            "Delete",
+            PlanOrigin::ChosenDeletion(ids),
+        )
+    }
+
     /// Writes the plan of `make`, which reads the keys anew after each conflict.
     pub(crate) fn planned<F>(
         title: String,
@@ -112,6 +126,12 @@ impl PlanJob {
     /// Calls `run` once the whole plan is written, unless the current owner is cleaned up first.
     pub(crate) fn on_done(mut self, run: impl Fn() + Send + Sync + 'static) -> Self {
         self.on_done = Some(run.into());
+        self
+    }
+
+    /// Names the key or folder that the values come from.
+    pub(crate) fn source(mut self, name: &str) -> Self {
+        self.copies_secret = is_secret(name, &[]);
         self
     }
 
@@ -136,6 +156,15 @@ impl PlanJob {
             }
             PlanOrigin::Deletion(prefix) => {
                 add_deletion(&mut outline, prefix, takes_temporary).await?
+            }
+            PlanOrigin::ChosenDeletion(ids) => {
+                let mut keys = read_keys(ids).await?;
+                for value in keys.values_mut().filter(|it| it.is_temporary) {
+                    value.is_temporary = false;
+                    outline.note =
+                        "Undo will not bring back the keys with a TTL or lease.".to_owned();
+                }
+                add_permitted(&mut outline, Plan::between(keys, KeySet::new(), true))?
             }
             PlanOrigin::Screen(make) => add_permitted(&mut outline, make().await?)?,
         }

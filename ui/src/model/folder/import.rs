@@ -191,7 +191,16 @@ impl ImportFile {
                 ),
                 false => (source.is_empty(), false),
             };
-            (self.used(source, folder).filter(is_present).count(), hints)
+            let (all, matching) = (
+                self.used(source, folder).count(),
+                self.used(source, folder).filter(is_present).count(),
+            );
+            // A few equal names may be chance.
+            (
+                self.is_export && hints.0,
+                if matching * 2 > all { matching } else { 0 },
+                hints,
+            )
         };
         // Of equal folders, the last and so the deepest wins.
         self.source_folders(folder)

@@ -170,3 +170,11 @@ fn an_incomplete_time_line_says_so() {
     cut.cut_off();
     assert_eq!(cut.revisions[0].summary("p/"), "At least 1 key added: k");
 }
+
+#[test]
+fn one_equal_name_does_not_choose_the_source_folder() {
+    let file = ImportFile::parse("", br#"{"db":{"host":"h","port":1}}"#).unwrap();
+    let present = [b"app/host".to_vec(), b"app/port".to_vec()];
+    assert_eq!(file.source_folder("", "app/", &present[1..]), "");
+    assert_eq!(file.source_folder("", "app/", &present), "db/");
+}

@@ -106,11 +106,18 @@ impl LabRead {
         }
     }
 
+    /// Returns true if a proxy has passed the read for `node` to another node.
+    #[must_use]
+    pub fn is_diverted(&self, node: &str) -> bool {
+        !self.forwarded && !self.served_by.is_empty() && self.served_by != node
+    }
+
     /// Describes how the read was served.
     #[must_use]
     pub fn path(&self, node_id: &str, level: ReadLevel) -> String {
         let leader = self.leader.as_deref().unwrap_or("the leader");
         match level {
+            _ if self.is_diverted(node_id) => format!("a proxy sent it to {}", self.served_by),
             _ if self.forwarded && self.served_by != node_id => {
                 format!("forwarded to {}", self.served_by)
             }
@@ -166,7 +173,6 @@ pub(super) mod tests {
             revision: Some(revision),
             version: Some(version),
             state: revision,
-            served_by: "n1".to_owned(),
             leader: Some("n1".to_owned()),
             took_us: 1_200,
             ..LabRead::default()
@@ -209,6 +215,8 @@ pub(super) mod tests {
             answer.path("n1", ReadLevel::Default),
             "under the leader lease"
         );
+        answer.served_by = "n1".to_owned();
+        assert_eq!(answer.path("n2", ReadLevel::Stale), "a proxy sent it to n1");
         answer.forwarded = true;
         assert_eq!(answer.path("n2", ReadLevel::Default), "forwarded to n1");
         answer.served_by = "n2".to_owned();

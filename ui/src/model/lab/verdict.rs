@@ -86,6 +86,7 @@ enum ReadPattern {
     Changing,
     Newest,
     SomeFailed,
+    Diverted,
     Refused,
     OutOfReach,
 }
@@ -100,6 +101,7 @@ impl ReadPattern {
         match reads().count() {
             0 if line.is_out_of_reach() => Self::OutOfReach,
             0 => Self::Refused,
+            _ if reads().any(|it| it.is_diverted(&line.node)) => Self::Diverted,
             _ if line.is_cut_off() && is_old => Self::CutOffAndOld,
             _ if line.is_cut_off() => Self::CutOff,
             1 | 2 => Self::SomeFailed,
@@ -122,6 +124,7 @@ impl ReadPattern {
             Self::Changing => format!("The key changed while it was read from {names}."),
             Self::Newest => format!("{names} return{s} the newest value at every level."),
             Self::SomeFailed => format!("Some reads failed on {names}."),
+            Self::Diverted => format!("A proxy sent reads for {names} to other nodes."),
             Self::Refused => format!("{names} refused the reads."),
             Self::OutOfReach => format!("This browser cannot reach {names}."),
         }

@@ -14,14 +14,14 @@ use super::{
 /// Bytes of a masked value that are shown.
 const SHOWN_BYTES: usize = 256 << 10;
 
-/// Endings of a word that names a secret, as in `PGPASSWORD`, and words that must stand alone.
+/// Endings of a word that names a secret, as in `PGPASS`, and ordinary words that end so.
 const SECRET_ENDINGS: &str =
-    "password passwd passphrase secret token credential apikey secretkey privatekey accesskey";
-const SECRET_WORDS: [&str; 3] = ["pass", "pwd", "pw"];
+    "pass pwd pw passphrase secret token credential apikey secretkey privatekey accesskey";
+const ORDINARY_WORDS: &str = "bypass compass proxypass";
 
 /// Matches `db/password`, `API_KEY` and `clientSecret2`, but not `tokenizer`.
 fn is_named_like_secret(key: &str) -> bool {
-    let (mut letters, mut start) = (String::new(), 0);
+    let mut letters = String::new();
     let mut rest = key.chars().peekable();
     while let Some(letter) = rest.next() {
         if !letter.is_ascii_alphabetic() {
@@ -34,14 +34,16 @@ fn is_named_like_secret(key: &str) -> bool {
             continue;
         }
         let singular = letters.strip_suffix('s').unwrap_or(&letters);
-        if SECRET_WORDS.contains(&&letters[start..])
-            || SECRET_ENDINGS.split(' ').any(|it| singular.ends_with(it))
-        {
+        let ends_with_any = |words: &str| {
+            words
+                .split(' ')
+                .any(|it| letters.ends_with(it) || singular.ends_with(it))
+        };
+        if ends_with_any(SECRET_ENDINGS) && !ends_with_any(ORDINARY_WORDS) {
             return true;
         }
-        start = letters.len();
     }
-    false
+    letters.contains("password") || letters.contains("passwd")
 }
 
 /// Returns true for what may be a secret: by its name, or by its kind in protobuf, JSON or
@@ -161,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_name_hides_a_value_by_whole_words() {
-        for name in "db/password PGPASSWORD DB_PASS api-key clientSecret2 tokens/ci secret_key.pem"
+        for name in "db/password PGPASSWORD DB_PASS DBPass rootpw passwordhash api-key clientSecret2 tokens/ci secret_key.pem"
             .split(' ')
         {
             assert!(is_secret(name, b"1"), "{name}");

@@ -41,7 +41,9 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     });
     // A text that ends in `/` opens a folder. If there is none, `pods/` still finds `/registry/pods/a`.
     let is_prefix = move |text: &String| {
-        has_tree.get() && (text.ends_with('/') || only.read().as_ref() == Some(text))
+        has_tree.get()
+            && ((text.ends_with('/') && *root.read() == *text)
+                || only.read().as_ref() == Some(text))
     };
     let text = Memo::new(move |_| prefix.get().filter(|it| !is_prefix(it)).unwrap_or_default());
     let search = KeySearch::start(text, MATCHES, true);

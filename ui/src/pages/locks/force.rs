@@ -1,6 +1,6 @@
 //! Force-releasing a held lock.
 
-use conclave_shared::{ErrorCode, LockList};
+use conclave_shared::LockList;
 use gloo_net::http::Method;
 use leptos::prelude::*;
 
@@ -68,16 +68,26 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
 
 /// Breaks the lock if it is still held with `token`, and describes the result.
 async fn release(name: &str, token: u64) -> String {
-    let target = format!("/api/locks?name={}&token={token}", escape(name));
-    let send = |target: String| ApiWrite::of(Method::DELETE, target).send(|_| ());
-    let mut result = send(format!("{target}&force=true")).await;
+    let request = || {
+        ApiWrite::of(
+            Method::DELETE,
+            format!("/api/locks?name={}&force=true", escape(name)),
+        )
+    };
+    let mut result = request()
+        .query("token", &token.to_string())
+        .send(|_| ())
+        .await;
     if result.as_ref().is_err_and(ApiError::is_of_older_node) {
-        // This is bound to the token too, but its event says `released`.
-        result = send(target).await;
+        // A guard binds the request to the token too, but its refusals have other codes.
+        result = request()
+            .header("conclave-lock", format!("{};token={token}", escape(name)))
+            .send(|_| ())
+            .await;
     }
     let outcome = match result {
         Ok(_) => format!("Token {} is now invalid. ", grouped(token)),
-        Err(why) if why.code() == Some(ErrorCode::LockLost) => {
+        Err(why) if matches!(why.status(), 409 | 423) => {
             "Nothing was released, because that holder has ended meanwhile. ".to_owned()
         }
         Err(why) => return why.sentence(),

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use conclave_shared::{
-    api::access::Permission,
-    plan::{KeySet, Plan},
-};
+use conclave_shared::{api::access::Permission, plan::Plan};
 use leptos::prelude::*;
 
 use super::{OpenFolder, differences::ChosenKeys, import};
 use crate::{
     api::{
         Login, folders,
-        plans::{PlanJob, read_folder, read_keys},
+        plans::{PlanJob, read_folder},
     },
     browser::{TaskScope, download},
     model::{folder::names, plan::counted},
@@ -55,12 +52,7 @@ fn export_button(
 
 fn delete_chosen(chosen: ChosenKeys) -> PlanJob {
     let ids = Vec::from_iter(chosen.get_untracked());
-    let title = format!("Delete {}", counted(ids.len() as u64));
-    let plan = move || {
-        let ids = ids.clone();
-        async move { Ok(Plan::between(read_keys(&ids).await?, KeySet::new(), true)) }
-    };
-    PlanJob::planned(title, "Delete", plan).on_done(move || chosen.update(BTreeSet::clear))
+    PlanJob::delete_chosen(ids).on_done(move || chosen.update(BTreeSet::clear))
 }
 
 /// While keys are chosen, the buttons are for those.
@@ -140,7 +132,8 @@ fn copy_form(folder: OpenFolder, verb: &'static str) -> PlanForm {
                     ))
                 }
             },
-        );
+        )
+        .source(&folder.prefix());
         Some(if moves {
             job.on_done(move || folder.go(&shown_next))
         } else {

@@ -24,6 +24,7 @@ use crate::{
     pages::keys::value::{
         focus::keep_focus,
         forms::{FormDrafts, MultiDraft},
+        if_readable,
         questions::{json_warning, warning},
     },
     parts::{Age, Button, Dialog, Line, ProblemBox, SecretGate, toast},
@@ -47,7 +48,11 @@ struct MultiEditor {
 
 #[component]
 pub(super) fn MultiPane(key: String, hash: Memo<Option<String>>) -> impl IntoView {
-    let editor = MultiEditor::new(&key);
+    if_readable(key, move |key| pane(key, hash).into_any())
+}
+
+fn pane(key: &str, hash: Memo<Option<String>>) -> impl IntoView + use<> {
+    let editor = MultiEditor::new(key);
     let has_draft = Memo::new(move |_| editor.draft().is_some());
     keep_focus("#value-key", Box::new(move || editor.shown.track()));
     // The values stay as they are while the user decides.
@@ -71,7 +76,7 @@ pub(super) fn MultiPane(key: String, hash: Memo<Option<String>>) -> impl IntoVie
     let create = move || editor.edit("", "text/plain");
     view! {
         <section class="value" data-testid="multi-pane" aria-labelledby="value-key">
-            <h2 class="value-key mono" id="value-key" tabindex="-1"><bdi>{invisible::visible(&key)}</bdi></h2>
+            <h2 class="value-key mono" id="value-key" tabindex="-1"><bdi>{invisible::visible(key)}</bdi></h2>
             <Line testid="multi-summary" role="status" text=summary />
             <Line class="hint" testid="why-off" text=move || editor.refusal.get().unwrap_or_default() />
             <ProblemBox text=editor.problem />

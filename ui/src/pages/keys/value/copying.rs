@@ -22,12 +22,17 @@ use crate::{
 pub(super) fn CopyButtons(work: KeyEditor) -> impl IntoView {
     let (scope, open) = (TaskScope::current(), RwSignal::new(""));
     let hidden = Signal::derive(move || work.state.read().opened().is_none());
-    let unsaved = move || {
-        work.state
-            .read()
+    let unfit = move || {
+        let state = work.state.read();
+        let is_temporary = state
+            .opened()
+            .is_some_and(|it| it.ttl_ms.is_some() || it.lease.is_some());
+        let why = is_temporary.then_some("A key with a TTL or lease belongs to a running program.");
+        why.or(state
             .draft
-            .is_some()
-            .then(|| "Save or discard your changes first.".to_owned())
+            .as_ref()
+            .map(|_| "Save or discard your changes first."))
+            .map(str::to_owned)
     };
     let read_only =
         || Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX");
@@ -36,8 +41,8 @@ pub(super) fn CopyButtons(work: KeyEditor) -> impl IntoView {
         verb => untrack(|| dialog(scope, open, form(work.key(), verb))),
     };
     view! {
-        <Button label="Copy to…" testid="key-copy" hidden writes=true off=move || read_only().or_else(unsaved) on_click=move || open.set(COPY) />
-        <Button label="Rename…" testid="key-rename" hidden writes=true off=move || work.write_off().or_else(unsaved) on_click=move || open.set(RENAME) />
+        <Button label="Copy to…" testid="key-copy" hidden writes=true off=move || read_only().or_else(unfit) on_click=move || open.set(COPY) />
+        <Button label="Rename…" testid="key-rename" hidden writes=true off=move || work.write_off().or_else(unfit) on_click=move || open.set(RENAME) />
         {shown}
     }.into_any()
 }
@@ -71,7 +76,11 @@ fn form(from: String, verb: &'static str) -> PlanForm {
                 ))
             }
         };
-        Some(PlanJob::planned(title, verb, plan).on_done(move || route.open("key", Some(&to))))
+        Some(
+            PlanJob::planned(title, verb, plan)
+                .source(&from)
+                .on_done(move || route.open("key", Some(&to))),
+        )
     };
     let fields = view! {
         <Field label="New name (whole path)" testid="key-target" value=typed autofocus=true />

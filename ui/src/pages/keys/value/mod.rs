@@ -34,8 +34,15 @@ const TABS: &[(&str, &str)] = &[("value-tab", "Value"), ("value-history", "Histo
 
 #[component]
 pub(super) fn ValuePane(key: String) -> impl IntoView {
+    if_readable(key, pane)
+}
+
+/// A draft keeps the value in memory, also after a token has logged in that may not read it.
+pub(super) fn if_readable(
+    key: String,
+    pane: impl Fn(&str) -> AnyView + Send + 'static,
+) -> impl IntoView {
     let own = key.clone();
-    // A draft keeps the value in memory, also after a token has logged in that may not read it.
     let denied = Memo::new(move |_| Login::of_tab().lacks(Permission::Read(&own)));
     move || match denied.get() {
         Some(text) => view! { <ProblemBox testid="value-denied" text /> }.into_any(),
