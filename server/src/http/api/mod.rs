@@ -9,6 +9,7 @@ mod history;
 pub(super) mod keys;
 pub(super) mod leases;
 mod list;
+mod lock_connection;
 pub(super) mod locks;
 pub(super) mod multi;
 pub(super) mod requests;

@@ -5,5 +5,6 @@
 
 pub(super) mod consens;
 pub(super) mod raftdb;
+pub(super) mod routes;
 pub(super) mod tansu;
 pub(super) mod yzma;
