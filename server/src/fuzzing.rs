@@ -88,10 +88,10 @@ mod tests {
         }
     }
 
-    /// To replay a failure, set `CONCLAVE_FUZZ_SEED` to the random seed that was printed.
+    /// To replay a failure, set `CONCLAVE_TEST_SEED` to the random seed that was printed.
     #[test]
     fn no_target_panics_on_its_seeds_and_on_what_is_made_of_them() {
-        let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
+        let mut random = Xorshift::from_environment();
         for (name, target) in TARGETS {
             let seeds = seeds(name);
             for seed in &seeds {

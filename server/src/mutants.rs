@@ -143,15 +143,14 @@ pub fn choose(mutant: Option<Mutant>) {
     CHOSEN.set(mutant);
 }
 
-/// Puts items into an order that differs between processes.
+/// With [`Mutant::HashOrder`], puts items into an order that differs between processes.
 #[cfg(feature = "mutants")]
-pub fn disorder<T: std::hash::Hash>(items: &mut [T]) {
-    items.sort_by_cached_key(|item| chosen::hash(item));
+pub fn disordered<T: std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {
+    if is(Mutant::HashOrder) {
+        items.sort_by_cached_key(chosen::hash);
+    }
+    items
 }
-
-/// Keeps the order: this build has no `mutants` feature.
-#[cfg(not(feature = "mutants"))]
-pub const fn disorder<T: std::hash::Hash>(_items: &mut [T]) {}
 
 #[cfg(feature = "mutants")]
 mod chosen {

@@ -6,6 +6,7 @@ use std::process::Command;
 use conclave_tests::Cluster;
 use conclave_tests::api::watch::put;
 use conclave_tests::cluster::run::{Exit, run_in};
+use conclave_tests::report::skipped;
 use conclave_tests::tools::DONE_WITHIN;
 
 /// Runs `conclave env`, with `script` as its command unless that is empty.
@@ -25,7 +26,12 @@ async fn env(cluster: &Cluster, line: &str, script: &str) -> Exit {
 }
 
 fn shells() -> impl Iterator<Item = &'static str> {
-    let is_installed = |shell: &&str| Command::new(shell).args(["-c", ":"]).status().is_ok();
+    let is_installed = |shell: &&str| {
+        let status = Command::new(shell).args(["-c", ":"]).status();
+        status
+            .inspect_err(|_| skipped(&format!("{shell} is not installed")))
+            .is_ok()
+    };
     ["bash", "zsh"]
         .into_iter()
         .filter(is_installed)

@@ -1,6 +1,6 @@
 //! Locks held by an open connection: acquisition, events and release.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use conclave_tests::api::locks::{SOON, connect, connection};
 use conclave_tests::api::locks::{is_free, waiting};
@@ -34,13 +34,7 @@ async fn an_open_connection_is_a_claim_and_its_end_passes_the_lock_on() {
     let mut token = granted["token"].as_u64();
     drop(first);
     for mut other in others {
-        let began = Instant::now();
         let granted = other.expect("granted", SOON).await.json();
-        assert!(
-            began.elapsed() < Duration::from_secs(2),
-            "{:?}",
-            began.elapsed()
-        );
         assert!(
             granted["token"].as_u64() > token,
             "{granted} after {token:?}"

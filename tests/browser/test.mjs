@@ -6,7 +6,7 @@ import { test as nodeTest } from 'node:test';
 import { fileURLToPath } from 'node:url';
 
 /** Set by `cargo xtask long`, which runs one file at a time against an optimised server. */
-export const IS_LONG = !['', '0'].includes(process.env.CONCLAVE_TEST_LONG ?? '');
+export const IS_LONG = ['long', 'full'].includes(process.env.CONCLAVE_TEST_TIER ?? '');
 
 /** Where pictures go: CONCLAVE_ARTEFACTS, or `target/browser`. */
 export const artefacts =

@@ -22,8 +22,12 @@ def blocks(page: str, language: str) -> list[tuple[str, str]]:
 
 
 def is_shown(output: str, shown: str) -> bool:
-    """`…` stands for any text. Numbers of two digits or more may differ, except for ports."""
-    pattern = re.sub(r"(?<!localhost:)\b\d\d+\b", r"\\d+", re.escape(shown.strip()))
+    """`…` stands for any text. Revisions, contexts, sessions and tokens in JSON may differ.
+
+    So may other numbers of two digits or more, except for ports and JSON values.
+    """
+    shown = re.sub(r'((?:revision|context|session|token)":)[^,}]*', r"\1…", shown.strip())
+    pattern = re.sub(r'(?<!localhost:)(?<!":)\b\d\d+\b', r"\\d+", re.escape(shown))
     return re.fullmatch(pattern.replace("…", ".*"), output.strip(), re.DOTALL) is not None
 
 

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use crate::defects::Sabotage;
-use crate::{first_seed, setting, simulate};
+use crate::{SEEDS, first_seed, seed_count, simulate};
 
 #[test]
 fn a_seed_always_gives_the_same_run() {
@@ -16,11 +16,11 @@ fn a_seed_always_gives_the_same_run() {
 /// Addresses and the keys of hash maps differ between processes.
 #[test]
 fn two_processes_print_the_same_trace() {
-    let count = setting("CONCLAVE_TEST_LONG").map_or(3, |_| 200);
+    let count = if seed_count() > SEEDS { 200 } else { 3 };
     for seed in (first_seed()..).take(count) {
         let mut run = Command::new(std::env::current_exe().unwrap());
         run.args(["every_promise_holds_for_every_seed", "--nocapture"])
-            .env("CONCLAVE_SIM_SEED", seed.to_string())
+            .env("CONCLAVE_TEST_SEED", seed.to_string())
             .stdout(Stdio::piped());
         let [one, two] = [run.spawn(), run.spawn()].map(|process| {
             let output = process.unwrap().wait_with_output().unwrap();

@@ -1,4 +1,4 @@
-//! Prints the course of a single run, which `CONCLAVE_SIM_SEED` selects. Printing draws no random
+//! Prints the course of a single run, which `CONCLAVE_TEST_SEED` selects. Printing draws no random
 //! number and starts no task, so the run stays the same.
 
 use std::fmt::Debug;
@@ -9,7 +9,7 @@ use conclave_server::clock;
 
 use crate::cluster::SimCluster;
 
-static IS_ON: LazyLock<bool> = LazyLock::new(|| crate::setting("CONCLAVE_SIM_SEED").is_some());
+static IS_ON: LazyLock<bool> = LazyLock::new(|| crate::single_seed().is_some());
 static START: OnceLock<Instant> = OnceLock::new();
 
 /// Prints an event, and each running node's role, term, and last, committed and applied index.

@@ -4,27 +4,23 @@
 //! in a single write. `cargo xtask test` counts the skip notices, and in CI fails on them.
 
 use std::io::Write;
-use std::time::Duration;
 
 /// Reports that the test is skipped, and why. The caller should then return.
 pub fn skipped(why: &str) {
-    line("skipped", &format!("{}: {why}", test_name()));
+    let notice = format!("{}: {why}", test_name());
+    line("skipped", &notice);
+    // nextest hides the output of a test that passes.
+    if let Some(path) = std::env::var_os("CONCLAVE_TEST_SKIP_LOG") {
+        let file = std::fs::File::options().append(true).open(path);
+        file.and_then(|mut it| it.write_all(format!("{notice}\n").as_bytes()))
+            .expect("a writable log of skipped tests");
+    }
 }
 
 /// Reports that only `command` runs the test. Unlike a skip, this does not fail CI. The caller should
 /// then return.
 pub fn left_out(command: &str) {
     line("left out", &format!("{}: runs in `{command}`", test_name()));
-}
-
-/// Reports a wait for node slots, which `cargo xtask test` subtracts from the test's time.
-pub(crate) fn queued(waited: Duration) {
-    if std::env::var_os("CONCLAVE_TEST_TIMES").is_some() {
-        line(
-            "queued",
-            &format!("{} {:.3}", test_name(), waited.as_secs_f64()),
-        );
-    }
 }
 
 /// The test runner names each thread after its test.

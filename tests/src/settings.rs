@@ -1,4 +1,4 @@
-//! Reads the tests' environment variables. `docs/development.md` describes each one.
+//! Reads the tests' environment variables. `tests/README.md` describes each one.
 
 use std::env;
 use std::path::PathBuf;
@@ -9,23 +9,14 @@ use crate::random::fresh_seed;
 pub const SEED: &str = "CONCLAVE_TEST_SEED";
 /// The random seed of `cargo test` and CI.
 const USUAL_SEED: u64 = 1;
-const FULL: &str = "CONCLAVE_TEST_FULL";
-const LONG: &str = "CONCLAVE_TEST_LONG";
-pub const READS: &str = "CONCLAVE_TEST_READS";
-pub const REQUESTS: &str = "CONCLAVE_TEST_REQUESTS";
-pub const CAMPAIGN_SECONDS: &str = "CONCLAVE_TEST_CAMPAIGN_SECONDS";
-pub const LOCK_SECONDS: &str = "CONCLAVE_TEST_LOCK_SECONDS";
-pub const PAUSES: &str = "CONCLAVE_TEST_PAUSES";
-pub const SNAPSHOT_KILLS: &str = "CONCLAVE_TEST_SNAPSHOT_KILLS";
-pub const CHAOS_SECONDS: &str = "CONCLAVE_TEST_CHAOS_SECONDS";
-pub(crate) const NODES: &str = "CONCLAVE_TEST_NODES";
+const TIER: &str = "CONCLAVE_TEST_TIER";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
 /// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
-/// fixed, unless `CONCLAVE_TEST_SEED` or `CONCLAVE_TEST_FULL` is set.
+/// fixed, except in the longer tiers or with `CONCLAVE_TEST_SEED`.
 ///
 /// # Panics
 ///
@@ -46,7 +37,7 @@ pub fn seeds(once_failed: &[u64]) -> Vec<u64> {
     let seeds = match env::var(SEED).as_deref() {
         Ok("new") => vec![fresh_seed()],
         Ok(_) => Vec::from_iter(set(SEED)),
-        Err(_) if rounds(0, 1) == 1 => vec![fresh_seed()],
+        Err(_) if by_tier(false, true) => vec![fresh_seed()],
         Err(_) => once_failed.to_vec(),
     };
     for seed in &seeds {
@@ -55,29 +46,30 @@ pub fn seeds(once_failed: &[u64]) -> Vec<u64> {
     seeds
 }
 
-/// Returns the number in a variable, or `usual` if it is unset.
-///
-/// # Panics
-///
-/// The variable is set but is not a valid number.
-#[must_use]
-pub fn number<T: FromStr>(variable: &str, usual: T) -> T {
-    set(variable).unwrap_or(usual)
-}
-
-/// Returns `full` if `CONCLAVE_TEST_FULL` is enabled, else `usual`.
+/// Returns `full` in the tier of that name, else `usual`.
 #[must_use]
 pub fn rounds(usual: usize, full: usize) -> usize {
-    if is_on(FULL) { full } else { usual }
+    if is_full() { full } else { usual }
 }
 
-/// Returns `long` if `CONCLAVE_TEST_LONG` or `CONCLAVE_TEST_FULL` is enabled, else `ci`.
+/// Returns whether campaigns run at full length.
+#[must_use]
+pub fn is_full() -> bool {
+    tier() == "full"
+}
+
+/// Returns `ci` in the tier of that name, else `long`.
 pub fn by_tier<T>(ci: T, long: T) -> T {
-    if is_on(LONG) || is_on(FULL) { long } else { ci }
+    if tier() == "ci" { ci } else { long }
 }
 
-fn is_on(variable: &str) -> bool {
-    env::var(variable).is_ok_and(|text| !matches!(text.as_str(), "" | "0"))
+fn tier() -> String {
+    let tier = env::var(TIER).unwrap_or_else(|_| "ci".to_owned());
+    assert!(
+        matches!(&*tier, "ci" | "long" | "full"),
+        "{TIER}=`{tier}` is not ci, long or full"
+    );
+    tier
 }
 
 /// Finds a program on PATH.

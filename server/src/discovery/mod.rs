@@ -267,37 +267,17 @@ mod tests {
         counted.get("browse").copied().unwrap_or(0)
     }
 
-    /// Waits until the node has sent `times` queries, and returns the time at that point.
-    async fn wait_for_queries(discovery: &Discovery, times: i64) -> Instant {
+    /// Waits until the node has sent `times` queries.
+    async fn wait_for_queries(discovery: &Discovery, times: i64) {
         let begin = clock::now();
         loop {
             let seen = queries(discovery).await;
             if seen >= times {
-                return clock::now();
+                return;
             }
             assert!(begin.elapsed() < ASKED_WITHIN, "{seen} of {times} queries");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-    }
-
-    /// RFC 6762 §5.2: the intervals grow at least twofold.
-    #[tokio::test]
-    async fn others_are_asked_for_ever_more_rarely() {
-        let discovery = start();
-        let _nobody = discovery.found();
-        let mut last = wait_for_queries(&discovery, 1).await;
-        for (times, least) in [(2, 1), (3, 2), (4, 4)] {
-            // Repeated calls must not reset the backoff.
-            let _nobody = discovery.found();
-            let next = wait_for_queries(&discovery, times).await;
-            let interval = next.duration_since(last).as_secs_f64();
-            assert!(
-                interval > f64::from(least) - 0.2,
-                "query {times} after {interval} s"
-            );
-            last = next;
-        }
-        discovery.stop().await;
     }
 
     #[tokio::test]

@@ -9,9 +9,6 @@ use super::*;
 use crate::clock;
 use crate::util::testing::{Xorshift, rounds};
 
-/// Environment variable that sets the random seed, to reproduce an earlier run.
-const SEED: &str = "CONCLAVE_FORMATION_SEED";
-
 /// The simulated disk: the state that survives a crash.
 #[derive(Debug, Default)]
 struct SeekerDisk {
@@ -330,7 +327,7 @@ fn one_cluster(seed: u64) {
 
 #[test]
 fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
-    let mut seeds = Xorshift::from_environment(SEED);
+    let mut seeds = Xorshift::from_environment();
     for _ in 0..rounds(10_000) {
         let seed = seeds.below(1 << 30) as u64 * 2;
         one_cluster(seed);
@@ -339,7 +336,7 @@ fn there_is_one_cluster_whatever_crashes_and_whatever_is_late() {
 
 #[test]
 fn a_list_forms_one_cluster_and_never_another_while_one_has_data() {
-    let mut seeds = Xorshift::from_environment(SEED);
+    let mut seeds = Xorshift::from_environment();
     for _ in 0..1_000 {
         let seed = seeds.below(1 << 30) as u64 * 2;
         let list = (0..3).map(|index| format!("n{index}:1")).collect();

@@ -1,6 +1,6 @@
 //! Random requests and texts: no input may cause a panic, and every error must be `problem+json`.
 //!
-//! Replay a failure with `CONCLAVE_FUZZ_SEED=<seed>`, as the failing test printed it.
+//! Replay a failure with `CONCLAVE_TEST_SEED=<seed>`, as the failing test printed it.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -178,7 +178,7 @@ impl Xorshift {
 async fn no_request_panics_and_every_refusal_is_a_problem() {
     const ONCE_FAILED: [u64; 1] = [7_758_703_976_840_148_528];
     let service = starting();
-    for mut random in Xorshift::each("CONCLAVE_FUZZ_SEED", &ONCE_FAILED) {
+    for mut random in Xorshift::each(&ONCE_FAILED) {
         for _ in 0..20_000 {
             if let Some(request) = random.request() {
                 answer(service.clone(), request).await;
@@ -189,7 +189,7 @@ async fn no_request_panics_and_every_refusal_is_a_problem() {
 
 #[test]
 fn no_text_makes_a_parser_panic() {
-    let mut random = Xorshift::from_environment("CONCLAVE_FUZZ_SEED");
+    let mut random = Xorshift::from_environment();
     for _ in 0..50_000 {
         let joined = random.joined(8);
         let bytes = random.bytes(40);

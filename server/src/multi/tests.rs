@@ -16,10 +16,10 @@ use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, State
 use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::state::{TextKey, shared};
-use crate::util::testing::{Xorshift, rounds};
+use crate::util::testing::{Xorshift, by_tier, rounds};
 
 const SCHEDULES: u64 = 2_000;
-/// Number of schedules when `CONCLAVE_TEST_FULL` is set.
+/// Number of schedules in the full tier.
 const ALL_SCHEDULES: u64 = 1_000_000;
 const KEYS: [&str; 3] = ["x", "y", "z"];
 const START_MS: u64 = 10_000_000;
@@ -435,14 +435,8 @@ fn broken_rules_are_noticed() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a test that can be long")]
 fn every_schedule_leaves_what_follows_from_the_changes() {
-    let is_full = std::env::var_os("CONCLAVE_TEST_FULL").is_some();
-    let schedules = if is_full {
-        ALL_SCHEDULES
-    } else {
-        rounds(SCHEDULES)
-    };
+    let schedules = by_tier(rounds(SCHEDULES), SCHEDULES, ALL_SCHEDULES);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         for first in 0..threads as u64 {

@@ -17,7 +17,7 @@ use crate::clock;
 const MIN_TURNS: usize = 8;
 const MAX_TURNS: usize = 64;
 const TIME_PER_TURN: Duration = Duration::from_micros(100);
-/// A queue that was busy for `WORK` pauses, which leaves a third of the core to other threads.
+/// A queue that was busy for `WORK` pauses, so that other threads get the core.
 const WORK: Duration = Duration::from_millis(2);
 const PAUSE: Duration = Duration::from_millis(1);
 /// Each stream waits for one turn at most. Beyond this limit, a turn comes at once.

@@ -11,9 +11,7 @@ use super::recent_hashes::RecentHashes;
 use super::start_cost::{AppliedTotals, StartPoint};
 use crate::events::{Events, TAIL_BYTES};
 use crate::raft::{Membership, NodeId, SnapshotMeta};
-use crate::state::{
-    self, ChangeSet, Command, Position, RequestId, Requests, SettledRequest, State, StateView,
-};
+use crate::state::{Position, RequestId, Requests, SettledRequest, State, StateView};
 
 /// Estimated maximum overhead of a snapshot record, bytes.
 const RECORD_BYTES: u64 = 256;
@@ -161,7 +159,10 @@ impl PublishedState {
 
     /// Injected defect: publishes a command's changes to watchers before it is committed. See
     /// [`crate::mutants::Mutant::EventBeforeCommit`].
-    pub fn announce(&self, command: &Command) {
+    #[cfg(feature = "mutants")]
+    pub fn announce(&self, command: &crate::state::Command) {
+        use crate::state::{self, ChangeSet};
+
         let (mut state, mut requests) = self.freeze();
         let before = self.position().applied_index;
         let applied = state::apply(&mut state, &mut requests, before + 1, command);

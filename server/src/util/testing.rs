@@ -3,40 +3,45 @@
 /// The random seed of `cargo test` and CI.
 const USUAL_SEED: u64 = 1;
 
-/// Returns the rounds of a random test: `long` in the long tier, and a fifth of that otherwise.
+const SEED: &str = "CONCLAVE_TEST_SEED";
+
+/// Returns the value for the tier that `CONCLAVE_TEST_TIER` names.
 #[expect(clippy::disallowed_methods, reason = "a test that can be long")]
-pub(crate) fn rounds(long: u64) -> u64 {
-    let is_set = |variable| std::env::var_os(variable).is_some();
-    if is_set("CONCLAVE_TEST_LONG") || is_set("CONCLAVE_TEST_FULL") {
-        long
-    } else {
-        long / 5
+pub(crate) fn by_tier<T>(ci: T, long: T, full: T) -> T {
+    match std::env::var("CONCLAVE_TEST_TIER").as_deref() {
+        Err(_) | Ok("ci") => ci,
+        Ok("long") => long,
+        Ok("full") => full,
+        Ok(other) => panic!("CONCLAVE_TEST_TIER=`{other}` is not ci, long or full"),
     }
+}
+
+/// Returns the rounds of a random test: a fifth of `long` in CI.
+pub(crate) fn rounds(long: u64) -> u64 {
+    by_tier(long / 5, long, long)
 }
 
 /// xorshift64*: enough to vary inputs, and the same on every machine.
 pub(crate) struct Xorshift(u64);
 
 impl Xorshift {
-    /// Uses the usual random seed, unless `variable` has a number, or `new` to draw one.
-    /// `CONCLAVE_TEST_FULL=1` draws one too. Prints the seed.
-    pub(crate) fn from_environment(variable: &str) -> Self {
-        Self::announced(variable, given_seed(variable).unwrap_or(USUAL_SEED))
+    /// Uses the usual random seed, unless `CONCLAVE_TEST_SEED` has a number, or `new` to draw one.
+    /// The longer tiers draw one too. Prints the seed.
+    pub(crate) fn from_environment() -> Self {
+        Self::announced(given_seed().unwrap_or(USUAL_SEED))
     }
 
-    /// As [`Self::from_environment`]. Without `variable`, the seeds that once failed follow.
-    pub(crate) fn each(variable: &str, once_failed: &[u64]) -> impl Iterator<Item = Self> {
-        let seeds = match given_seed(variable) {
+    /// As [`Self::from_environment`]. Without `CONCLAVE_TEST_SEED`, the seeds that once failed follow.
+    pub(crate) fn each(once_failed: &[u64]) -> impl Iterator<Item = Self> + use<> {
+        let seeds = match given_seed() {
             Some(seed) => vec![seed],
             None => [&[USUAL_SEED], once_failed].concat(),
         };
-        seeds
-            .into_iter()
-            .map(|seed| Self::announced(variable, seed))
+        seeds.into_iter().map(Self::announced)
     }
 
-    fn announced(variable: &str, seed: u64) -> Self {
-        println!("{variable}={seed}");
+    fn announced(seed: u64) -> Self {
+        println!("{SEED}={seed}");
         Self::new(seed)
     }
 
@@ -66,13 +71,13 @@ impl Xorshift {
     clippy::disallowed_methods,
     reason = "replays a seed of an earlier run"
 )]
-fn given_seed(variable: &str) -> Option<u64> {
-    let is_long = std::env::var("CONCLAVE_TEST_FULL").is_ok_and(|full| full == "1");
-    let text = std::env::var(variable).ok();
+fn given_seed() -> Option<u64> {
+    let is_long = by_tier(false, true, true);
+    let text = std::env::var(SEED).ok();
     let text = text.or_else(|| is_long.then(|| "new".to_owned()))?;
     if text == "new" {
         return Some(rand::random());
     }
     let seed = text.parse();
-    Some(seed.unwrap_or_else(|_| panic!("{variable}=`{text}` is neither a number nor `new`")))
+    Some(seed.unwrap_or_else(|_| panic!("{SEED}=`{text}` is neither a number nor `new`")))
 }

@@ -3,7 +3,7 @@
 //! rejoins with an empty directory. No acknowledged write is lost and no node panics.
 //!
 //! Log files are not truncated, because a node cannot distinguish that from a torn, unacknowledged
-//! write. CI runs 6 rounds; `CONCLAVE_TEST_FULL=1` runs 300.
+//! write. CI runs 6 rounds; `CONCLAVE_TEST_TIER=full` runs 300.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -238,4 +238,8 @@ async fn damage_on_a_stopped_follower_is_refused_by_name_or_without_effect() {
          refused by name, {} without effect; 0 of {acknowledged} acknowledged writes lost",
         rounds - refused
     ));
+    assert!(
+        refused >= settings::rounds(0, 100),
+        "too few damages had an effect"
+    );
 }

@@ -2,7 +2,7 @@
 //! to recover. No acknowledged write is lost and no node exits, whichever disks fill up.
 //!
 //! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as
-//! skipped. CI fills the disks 4 times, `CONCLAVE_TEST_FULL=1` 20 times.
+//! skipped. CI fills the disks 4 times, `CONCLAVE_TEST_TIER=full` 20 times.
 
 use std::time::{Duration, Instant};
 

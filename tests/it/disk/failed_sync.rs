@@ -2,7 +2,7 @@
 //! then unreliable. The other nodes continue, and no acknowledged write is lost.
 //!
 //! Needs a C compiler; without one the test is reported as skipped. CI injects 4 failures,
-//! `CONCLAVE_TEST_FULL=1` 20.
+//! `CONCLAVE_TEST_TIER=full` 20.
 
 use std::fs;
 use std::path::PathBuf;

@@ -8,8 +8,8 @@ use conclave_tests::cluster::usage::peak_resident_bytes;
 use conclave_tests::cluster::{RECOVERED_WITHIN, TestNode};
 use conclave_tests::http::Client;
 use conclave_tests::load::marks::{self, Marks};
-use conclave_tests::report::measured;
-use conclave_tests::settings::{self, SNAPSHOT_KILLS, rounds, seed};
+use conclave_tests::report::{left_out, measured};
+use conclave_tests::settings::{self, rounds, seed};
 use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_for};
 
 const VALUE_BYTES: usize = 256 << 10;
@@ -36,9 +36,21 @@ struct KillCounts {
 
 #[tokio::test]
 async fn a_large_snapshot_arrives_whole_or_not_at_all() {
+    kill_during_transfers(rounds(80, 2_000), rounds(2, 20)).await;
+}
+
+#[tokio::test]
+async fn two_hundred_kills_leave_no_partial_snapshot() {
+    if !settings::is_full() {
+        return left_out("cargo xtask reliability");
+    }
+    let met = kill_during_transfers(80, 200).await;
+    assert!(met.under_way >= 100, "too few kills interrupted a transfer");
+}
+
+/// Kills the receiver and the sender of a snapshot with `large` values, in turns.
+async fn kill_during_transfers(large: usize, kills: usize) -> KillCounts {
     let mut random = Random::new(seed());
-    let large = rounds(80, 2_000);
-    let kills = settings::number(SNAPSHOT_KILLS, rounds(2, 20));
     let mut cluster = Cluster::builder().args(&FLAGS).start().await;
     load(&cluster, large).await;
     let addresses = cluster.addresses();
@@ -109,6 +121,7 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
         met.looks,
         peak >> 20,
     ));
+    met
 }
 
 /// Kills and removes new nodes during their first snapshot transfer, until one has received nothing

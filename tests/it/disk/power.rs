@@ -4,7 +4,7 @@
 //!
 //! Needs root, loop devices, `mkfs.ext4` and a C compiler; without them the tests are reported as
 //! skipped. `CONCLAVE_TEST_SEED` replays the intervals between cuts. CI cuts one node and all nodes
-//! 4 times; `CONCLAVE_TEST_FULL=1` 500 and 100 times.
+//! 4 times; `CONCLAVE_TEST_TIER=full` 500 and 100 times.
 
 use std::time::{Duration, Instant};
 
@@ -202,8 +202,8 @@ async fn a_power_cut_finds_a_server_that_does_not_sync() {
 #[tokio::test]
 async fn power_cuts_find_acknowledgements_before_the_sync() {
     // A cut must come within 20 ms of an acknowledgement, which takes minutes on a busy machine.
-    if rounds(0, 1) == 0 {
-        return left_out("CONCLAVE_TEST_FULL=1 cargo test --test it");
+    if by_tier(true, false) {
+        return left_out("cargo xtask long");
     }
     if let Some(what) = loop_disk::missing() {
         return skipped(&format!("power cuts with late syncs need {what}"));

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
-use conclave_tests::load::strict_reads::StrictReads;
+use conclave_tests::load::observers::Observers;
 use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Writers};
 
 const HOUR: i64 = 3_600;
 /// Number of responses that each client must receive between two clock jumps.
-const BETWEEN: u64 = 20;
+const BETWEEN: usize = 20;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test]
@@ -29,7 +29,7 @@ async fn a_clock_that_jumps_by_an_hour_changes_no_read_and_no_outcome() {
     let leader = cluster.leader().await;
     let term = cluster[leader].status_number("term").await;
     let writers = Writers::start(&cluster.addresses(), 2);
-    let reads = StrictReads::start(&cluster.addresses());
+    let reads = Observers::without_faults(&cluster.addresses());
     reads.wait_answers(BETWEEN, ANSWERED_WITHIN).await;
 
     let mut jumps = 0;
@@ -48,9 +48,8 @@ async fn a_clock_that_jumps_by_an_hour_changes_no_read_and_no_outcome() {
     }
     reads.wait_answers(BETWEEN, ANSWERED_WITHIN).await;
 
-    let counts = reads.stop().await;
+    let requests = reads.assert_right().await;
     let history = writers.stop().await;
-    assert!(counts.wrong.is_empty(), "{:#?}", counts.wrong);
     assert_eq!(
         history.acknowledged(),
         history.attempts.len(),
@@ -62,8 +61,7 @@ async fn a_clock_that_jumps_by_an_hour_changes_no_read_and_no_outcome() {
         history.assert_kept(node, "stale").await;
     }
     measured(&format!(
-        "{jumps} clock jumps of an hour: 0 of {} reads and 0 of {} writes wrong, no leader change",
-        counts.reads,
-        counts.writes + history.acknowledged() as u64,
+        "{jumps} clock jumps of an hour: 0 of {} requests wrong, no leader change",
+        requests + history.acknowledged(),
     ));
 }

@@ -14,7 +14,7 @@ use conclave_tests::etcd::{
 use conclave_tests::faults::plan::Class;
 use conclave_tests::history::{self, SearchLimits};
 use conclave_tests::report::{left_out, measured};
-use conclave_tests::settings::{CAMPAIGN_SECONDS, number, rounds, seed};
+use conclave_tests::settings::{is_full, seed};
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 
@@ -36,10 +36,10 @@ const KINDS: [Class; 4] = [
 #[tokio::test]
 async fn etcd_is_judged_as_its_documents_say() {
     let binary = match etcd::binary() {
-        Some(binary) if rounds(0, 1) == 1 => binary,
+        Some(binary) if is_full() => binary,
         _ => return left_out("cargo xtask etcd"),
     };
-    let seconds = number(CAMPAIGN_SECONDS, 60);
+    let seconds = 60;
     let seed = seed();
     consistent_reads_and_writes_are_linearizable(&binary, seconds, seed).await;
     serializable_reads_are_found_not_linearizable(&binary, seed).await;
@@ -69,7 +69,7 @@ async fn random_calls_get_the_same_answers_from_conclave(binary: &Path, seed: u6
 }
 
 fn campaign(seconds: u64, answers_a_second: u64, seed: u64) -> Campaign {
-    let answers = usize::try_from(answers_a_second * seconds).expect(CAMPAIGN_SECONDS);
+    let answers = usize::try_from(answers_a_second * seconds).expect("a small number");
     Campaign::new(seed)
         .kinds(&KINDS)
         .length(Duration::from_secs(seconds))

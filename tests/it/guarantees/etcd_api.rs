@@ -1,6 +1,6 @@
 //! Conclave's etcd API under faults, and beside the real etcd.
 //!
-//! `CONCLAVE_TEST_CAMPAIGN_SECONDS` extends the campaign.
+//! The full tier extends the campaign.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::load::crowd;
 use conclave_tests::report::measured;
-use conclave_tests::settings::{CAMPAIGN_SECONDS, number, seed};
+use conclave_tests::settings::{rounds, seed};
 use conclave_tests::wait::wait_for;
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ fn watch_all(more: &str) -> [Value; 1] {
 
 #[tokio::test]
 async fn the_checkers_of_etcd_find_no_violation_under_kills_pauses_and_cuts() {
-    let (seconds, seed) = (number(CAMPAIGN_SECONDS, 10), seed());
+    let (seconds, seed) = (rounds(10, 600) as u64, seed());
     let answers = usize::try_from(WATCHED_ANSWERS_A_SECOND * seconds).unwrap();
     let campaign = Campaign::new(seed)
         .length(Duration::from_secs(seconds))

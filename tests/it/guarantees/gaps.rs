@@ -1,6 +1,6 @@
 //! How long writes pause when the leader is killed.
 //!
-//! CI kills 8 leaders; `CONCLAVE_TEST_FULL=1` kills 200. If `CONCLAVE_EARLIER_BIN` names an older
+//! CI kills 8 leaders; `CONCLAVE_TEST_TIER=full` kills 200. If `CONCLAVE_EARLIER_BIN` names an older
 //! Conclave binary, the test measures that binary too and compares the median pauses.
 
 use std::path::Path;
@@ -27,6 +27,7 @@ async fn writes_pause_only_briefly_when_the_leader_is_killed() {
         pauses.count()
     ));
     assert!(pauses.percentile(99) <= PAUSE, "{pauses:?}");
+    assert_brief(&pauses);
     if let Some(earlier) = settings::earlier_binary() {
         let before = measure_pauses(Some(&earlier)).await;
         let ratio = pauses
@@ -37,6 +38,14 @@ async fn writes_pause_only_briefly_when_the_leader_is_killed() {
         ));
         assert!(ratio <= RELATIVE_PAUSE, "{pauses:?}, {before:?}");
     }
+}
+
+/// Checks the pauses of a campaign at full length, which has the machine alone.
+pub(super) fn assert_brief(pauses: &Spread) {
+    let is_brief = pauses.percentile(50) <= Duration::from_secs(1)
+        && pauses.percentile(99) <= PAUSE
+        && pauses.longest() <= Duration::from_secs(5);
+    assert!(is_brief || !settings::is_full(), "{pauses}");
 }
 
 async fn measure_pauses(binary: Option<&Path>) -> Spread {

@@ -1,7 +1,7 @@
 //! Compare-and-set increments, retried until they succeed: each is applied exactly once despite
 //! faults.
 //!
-//! CI makes 5,000 increments; `CONCLAVE_TEST_FULL=1` makes 100,000.
+//! CI makes 5,000 increments; `CONCLAVE_TEST_TIER=full` makes 100,000.
 
 use std::time::Duration;
 

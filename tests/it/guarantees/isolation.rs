@@ -1,5 +1,5 @@
 //! Partitioned nodes: which reads they still serve, and how stale. `CONCLAVE_TEST_SEED` replays the
-//! faults; `CONCLAVE_TEST_READS` extends the run.
+//! faults.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use conclave_tests::campaign::Nemesis;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::plan::{Class, Schedule};
 use conclave_tests::http::assert_is_problem;
-use conclave_tests::load::stale_reads::{Readers, RegisterWriter, age_of, judge};
+use conclave_tests::load::observers::{ObservationKind::StaleRead, Observers, age_of, violations};
 use conclave_tests::report::measured;
 use conclave_tests::spread::Spread;
 use conclave_tests::sse::{EventStream, Subscription};
@@ -24,8 +24,6 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(3);
 const WATCHED: Duration = Duration::from_millis(4_500);
 /// Allowed difference between the reported age and the clock.
 const CLOCK_SLACK: Duration = Duration::from_millis(100);
-/// How far a stale read may exceed its reported age: one message delay plus harness overhead.
-const AGE_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
 async fn an_isolated_leader_is_replaced_and_takes_over_what_it_missed() {
@@ -291,71 +289,60 @@ const FAULTS: [Class; 9] = [
 
 #[tokio::test]
 async fn no_stale_read_is_older_than_it_says() {
-    const KEY: &str = "counter";
-    const READERS_PER_NODE: usize = 4;
     const CALM_READS: usize = 1_000;
-    let goal = settings::number(settings::READS, settings::by_tier(5_000, 20_000));
+    let goal = settings::rounds(settings::by_tier(5_000, 20_000), 200_000);
     let min_faults = settings::by_tier(1, 4) * FAULTS.len();
     let seed = settings::seed();
     let mut cluster = Cluster::builder().links().alone().start().await;
     cluster.links().seed(seed);
-    let addresses = cluster.addresses();
-    let started = Instant::now();
-    let writer = RegisterWriter::start(KEY, &addresses);
     let mut faults = Nemesis::default();
     let mut schedule = Schedule::new(seed, &FAULTS, (100, 500)).max_duration_ms(1_500);
-    let readers = Readers::start(KEY, &addresses, READERS_PER_NODE, &faults.is_unsettled);
+    let clients = Observers::of_stale_reads(&cluster.addresses(), faults.is_unsettled.clone());
+    let answered = || clients.counts(StaleRead).iter().sum::<usize>();
     wait_for("reads before any fault", RECOVERED_WITHIN, async || {
-        let answered = readers.answered();
-        match answered >= CALM_READS {
-            true => Ok(()),
-            false => Err(answered.to_string()),
-        }
+        (answered() >= CALM_READS)
+            .then_some(())
+            .ok_or_else(|| answered().to_string())
     })
     .await;
     let calm = Instant::now();
     // Continue until the run has covered the cases under test.
-    while readers.answered() < goal
-        || readers.fewest() <= goal / 10
-        || writer.acknowledged() <= goal / 40
+    while answered() < goal
+        || clients.counts(StaleRead).iter().any(|it| *it <= goal / 10)
+        || clients.acknowledged() <= goal as u64 / 40
         || faults.done.len() < min_faults
     {
-        let fault = schedule.next().expect("an endless schedule");
-        faults.perform(fault, &mut cluster).await;
-        let (answers, writes) = (readers.answered(), writer.acknowledged());
+        faults
+            .perform(schedule.next().expect("an endless schedule"), &mut cluster)
+            .await;
         assert!(
             faults.done.len() < min_faults + goal / 100,
-            "{answers} answers and {writes} writes through {} faults",
-            faults.done.len()
+            "only {} reads and {} writes",
+            answered(),
+            clients.acknowledged()
         );
     }
-    let reads = readers.stop().await;
-    let written = writer.stop().await;
-    let took = started.elapsed();
-    let verdict = judge(&written, &reads, AGE_SLACK);
-    let silent = reads.len() - verdict.claims;
-    let before_faults = reads.iter().filter(|read| read.began < calm);
-    measured(&format!(
-        "{} stale reads, {silent} without an age, {} writes, {} faults in {took:.0?}; oldest {:.0?}, older \
-         than said by {} ms at most, {} older than they said by more than {AGE_SLACK:?}; ages before \
-         the faults: {}",
-        reads.len(),
-        written.len(),
-        faults.done.len(),
-        verdict.oldest,
-        verdict.worst_ms,
-        verdict.lies.len(),
-        Spread::of(before_faults.filter_map(|read| read.age)),
-    ));
-    assert!(verdict.oldest > AGE_SLACK * 4, "{:?}", verdict.oldest);
-    assert!(silent * 10 < reads.len() * 3, "{silent} of {}", reads.len());
-    assert!(
-        verdict.lies.is_empty(),
-        "seed {seed}: {} of {} reads were older than they said, by {} ms at most:\n{}",
-        verdict.lies.len(),
-        verdict.claims,
-        verdict.worst_ms,
-        verdict.report(|moment| faults.before(moment)),
+    let mut history = clients.stop().await;
+
+    let reads = || history.iter().filter(|it| it.kind == StaleRead);
+    let (count, silent) = (
+        reads().count(),
+        reads().filter(|it| it.age.is_none()).count(),
     );
+    let calm_ages = Spread::of(reads().filter(|it| it.sent < calm).filter_map(|it| it.age));
+    let wrong = violations(&history);
+    measured(&format!(
+        "{count} stale reads through {} faults: {silent} without an age, {} too old; ages before the faults: {calm_ages}",
+        faults.done.len(),
+        wrong.len()
+    ));
+    assert!(wrong.is_empty(), "seed {seed}: {}", wrong[0]);
+    assert!(silent * 10 < count * 3);
+    assert!(!settings::is_full() || calm_ages.percentile(99) <= Duration::from_millis(100));
+    // Control: some reads were really old.
+    history
+        .iter_mut()
+        .for_each(|it| it.age = Some(Duration::from_millis(200)));
+    assert!(!violations(&history).is_empty());
     cluster.assert_converged().await;
 }

@@ -1,25 +1,25 @@
 //! Repeated `kill -9` of the leader, a follower or all nodes: no acknowledged write is lost and
 //! every data directory opens. A five-node cluster also keeps working with two nodes down.
 //!
-//! CI kills 6 times. `CONCLAVE_TEST_FULL=1` kills 1,000 times over a million
+//! CI kills 6 times. `CONCLAVE_TEST_TIER=full` kills 1,000 times over a million
 //! writes, in three concurrent clusters to add contention. `CONCLAVE_TEST_SEED`
 //! replays the intervals between kills.
 
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::load::strict_reads::StrictReads;
+use conclave_tests::load::observers::Observers;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
 use conclave_tests::spread::Spread;
-use conclave_tests::{Cluster, Random, Writers, wait_for};
+use conclave_tests::{Cluster, Random, Writers};
 use tokio::task::{JoinSet, LocalSet};
 
 const CLIENTS: usize = 8;
 /// Number of kills between checks. Each check deletes the keys to keep the state small.
 const BETWEEN_CHECKS: usize = 50;
 /// Number of responses that each client must receive while two of five nodes are down.
-const QUIET_ANSWERS: u64 = 50;
+const QUIET_ANSWERS: usize = 50;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Victim {
@@ -141,6 +141,14 @@ async fn kills_of_the_leader_of_another_and_of_all_lose_no_acknowledged_write() 
         Spread::of(pauses),
         Spread::of(outages),
     ));
+    assert!(
+        leaders.min(others).min(every) >= rounds(2, 300),
+        "too few kills"
+    );
+    assert!(
+        total(|killed| killed.acknowledged) >= rounds(1, 1_000_000),
+        "too few writes"
+    );
 }
 
 #[tokio::test]
@@ -165,34 +173,20 @@ async fn five_nodes_answer_everything_with_two_of_them_dead() {
 
         // From here on, the two dead nodes are the only fault.
         cluster.leader().await;
-        let reads = StrictReads::start(&cluster.addresses_of(&alive));
+        let reads = Observers::without_faults(&cluster.addresses_of(&alive));
         reads.wait_answers(QUIET_ANSWERS, RECOVERED_WITHIN).await;
-        let seen = reads.stop().await;
-        assert!(seen.wrong.is_empty(), "{:#?}", seen.wrong);
-        answers += seen.reads + seen.writes;
+        answers += reads.assert_right().await;
         for node in dead {
             cluster[node].start().await;
         }
         cluster.assert_converged().await;
         history.assert_kept(&cluster[leader], "consistent").await;
         acknowledged += history.acknowledged();
-        takes_a_new_counter(&cluster).await;
     }
+    let pauses = Spread::of(pauses);
     measured(&format!(
         "{deaths} times two of five nodes dead, the leader one of them: all of {answers} operations \
-         answered well, 0 of {acknowledged} acknowledged writes lost; writes paused: {}",
-        Spread::of(pauses)
+         answered well, 0 of {acknowledged} acknowledged writes lost; writes paused: {pauses}"
     ));
-}
-
-/// Deletes the counter key of `StrictReads`, so that the next round starts afresh.
-async fn takes_a_new_counter(cluster: &Cluster) {
-    wait_for("the counter is gone", RECOVERED_WITHIN, async || {
-        let gone = cluster[0].delete("/api/keys/counter").await;
-        match gone.status {
-            200 | 404 => Ok(()),
-            _ => Err(format!("{gone:?}")),
-        }
-    })
-    .await;
+    super::gaps::assert_brief(&pauses);
 }

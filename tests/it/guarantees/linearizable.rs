@@ -1,7 +1,6 @@
 //! Checks client histories recorded under faults for linearizability.
 //!
-//! `CONCLAVE_TEST_SEED` replays the faults of a run. `CONCLAVE_TEST_CAMPAIGN_SECONDS` and
-//! `CONCLAVE_TEST_PAUSES` extend the run.
+//! `CONCLAVE_TEST_SEED` replays the faults of a run. The full tier extends it.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use conclave_tests::campaign::{Campaign, Clocks, find_stale_read, pause_leaders}
 use conclave_tests::faults::clocks::{self, FakedClocks};
 use conclave_tests::history::{self, CheckSummary, Counts, SearchLimits};
 use conclave_tests::report::{measured, skipped};
-use conclave_tests::settings::{self, CAMPAIGN_SECONDS};
+use conclave_tests::settings;
 
 #[expect(clippy::print_stdout, reason = "what a run did")]
 fn report(text: &str) {
@@ -19,8 +18,8 @@ fn report(text: &str) {
 
 #[tokio::test]
 async fn consistent_reads_and_writes_are_linearizable_under_kills_pauses_and_cuts() {
-    let seconds = settings::number(CAMPAIGN_SECONDS, 20);
-    let answers = usize::try_from(50_000 * seconds / 60).expect(CAMPAIGN_SECONDS);
+    let seconds = settings::rounds(20, 600) as u64;
+    let answers = usize::try_from(50_000 * seconds / 60).expect("a small number");
     let campaign = Campaign::new(settings::seed())
         .length(Duration::from_secs(seconds))
         .answers(answers);
@@ -78,7 +77,7 @@ async fn assert_caught(cluster: &Cluster, level: &'static str, clocks: Clocks) {
 async fn a_thawed_leader_answers_no_default_read_from_before_its_pause() {
     /// Maximum attempts until a resumed leader answers a read that was sent during its pause.
     const ANSWERED_WITHIN: usize = 5;
-    let pauses = settings::number(settings::PAUSES, 3);
+    let pauses = settings::rounds(3, 200);
     let cluster = Cluster::start().await;
     for tries in 1.. {
         let (late, checked) = freeze_leaders(&cluster, "default", Clocks::Run, pauses).await;

@@ -1,5 +1,5 @@
 //! Twenty `conclave lock` commands contend for one lock, while they and the nodes are killed, frozen
-//! and cut off. `CONCLAVE_TEST_LOCK_SECONDS=600` runs it for ten minutes.
+//! and cut off. The full tier runs it for ten minutes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,7 +12,7 @@ use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
 use conclave_tests::random::Random;
 use conclave_tests::report::measured;
-use conclave_tests::settings::{self, LOCK_SECONDS};
+use conclave_tests::settings;
 use tokio::process::{Child, Command};
 use tokio::time::{interval, timeout};
 
@@ -104,7 +104,7 @@ async fn two_commands_never_write_under_one_lock_at_once() {
     let start = client.put("counter", "0").send().await.unwrap().revision;
     let codes = contend(
         &mut cluster,
-        Duration::from_secs(settings::number(LOCK_SECONDS, 20)),
+        Duration::from_secs(settings::rounds(20, 600) as u64),
     )
     .await;
     // 7 to 9 are the command's own codes, and -9 is the marker `kill`.

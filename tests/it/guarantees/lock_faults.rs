@@ -1,7 +1,7 @@
 //! Locks under contention and faults: fencing still works when clients or nodes pause, stop or
 //! crash.
 //!
-//! CI runs 100 grants and 50 vanishing holders; `CONCLAVE_TEST_FULL=1` runs 1,000 and 500.
+//! CI runs 100 grants and 50 vanishing holders; `CONCLAVE_TEST_TIER=full` runs 1,000 and 500.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
 //! Twenty `conclave lock` commands start process trees, while they get TERM, KILL and STOP and leaders
-//! die. A plain file shows who worked when. `CONCLAVE_TEST_LOCK_SECONDS=600` runs it for ten minutes.
+//! die. A plain file shows who worked when. The full tier runs it for ten minutes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
 use conclave_tests::report::measured;
-use conclave_tests::settings::{self, LOCK_SECONDS};
+use conclave_tests::settings;
 use tokio::process::{Child, Command};
 use tokio::time::interval;
 
@@ -62,7 +62,7 @@ async fn the_processes_of_two_holders_never_work_at_once() {
     fs::write(cluster.folder().join("worker"), WORKER).unwrap();
     let mut contenders: Vec<_> = (0..CONTENDERS).map(|n| contender(&cluster, n)).collect();
     let (length, began) = (
-        Duration::from_secs(settings::number(LOCK_SECONDS, 0)),
+        Duration::from_secs(settings::rounds(0, 600) as u64),
         Instant::now(),
     );
     let (mut ticks, mut tick, mut holders, mut leaders) = (interval(TICK), 0, 0, 0);

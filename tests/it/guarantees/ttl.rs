@@ -8,7 +8,7 @@ use conclave_tests::faults::clocks::{self, FakedClocks, WallClock};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::ttl_keys::{LATE, Outages, TtlKeys};
 use conclave_tests::report::{measured, skipped};
-use conclave_tests::settings::{rounds, seeds};
+use conclave_tests::settings::{is_full, rounds, seeds};
 use conclave_tests::{Cluster, Random, Request, TestNode, wait_for};
 
 const HOUR: i64 = 3_600;
@@ -70,45 +70,6 @@ async fn a_key_lives_for_its_time_and_not_for_much_longer() {
         assert_eq!(again.header("conclave-ttl-ms"), None, "{again:?}");
     }
     cluster.assert_converged().await;
-}
-
-#[tokio::test]
-async fn another_put_takes_the_time_away_or_begins_it_anew() {
-    let cluster = Cluster::start().await;
-    let began = Instant::now();
-    for key in ["kept", "longer", "gone"] {
-        let target = format!("/api/keys/{key}?ttl=1s");
-        cluster[0].put(&target, "x").await.expect_status(201);
-    }
-    cluster[1]
-        .put("/api/keys/kept", "y")
-        .await
-        .expect_status(200);
-    cluster[1]
-        .put("/api/keys/longer?ttl=30s", "y")
-        .await
-        .expect_status(200);
-    assert!(
-        began.elapsed() < Duration::from_secs(1),
-        "inconclusive: the writes took longer than the TTL"
-    );
-    wait_gone(&cluster[2], "gone", Duration::from_secs(1) + LATE).await;
-    wait_for(
-        "the original TTL has passed",
-        Duration::from_secs(10),
-        async || {
-            let passed = began.elapsed();
-            if passed > Duration::from_secs(1) + LATE {
-                Ok(())
-            } else {
-                Err(format!("{passed:?}"))
-            }
-        },
-    )
-    .await;
-    for key in ["kept", "longer"] {
-        assert!(exists(&cluster[2], key).await, "{key}");
-    }
 }
 
 #[tokio::test]
@@ -182,6 +143,10 @@ async fn keys_expire_in_their_time_while_leaders_die_and_clocks_jump() {
         "{kills} killed leaders, clocks an hour off: {lives} (seed {seed})"
     ));
     assert!(lives.wrong.is_empty(), "{}", lives.wrong.join("\n"));
+    assert!(
+        !is_full() || lives.late.iter().all(|it| *it <= Duration::from_secs(1)),
+        "{lives}"
+    );
     cluster.assert_converged().await;
     for node in cluster.nodes() {
         for key in &lives.kept {

@@ -1,7 +1,7 @@
 //! Change streams under faults and past the retained history. No event is lost,
 //! duplicated or reordered, and every gap is reported.
 //!
-//! CI resumes 500 times; `CONCLAVE_TEST_FULL=1` 50,000 times.
+//! CI resumes 500 times; `CONCLAVE_TEST_TIER=full` 60,000 times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -69,7 +69,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         .map(|plan| Watcher::start(&addresses, plan))
         .collect();
 
-    let wanted = rounds(500, 50_000) as u64;
+    let wanted = rounds(500, 60_000) as u64;
     let (mut nemesis, round) = (Nemesis::default(), NODE_FAULTS.len());
     let resumed = || watchers.iter().map(Watcher::resumes).sum::<u64>();
     for event in schedule(seed, &NODE_FAULTS) {
@@ -127,6 +127,7 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         canon.changes(),
         wrong.len(),
     ));
+    assert!(delivered >= rounds(1, 800_000), "only {delivered} events");
     let told: Vec<_> = wrong.iter().map(ToString::to_string).collect();
     assert!(told.is_empty(), "{}", told.join("\n"));
     cluster.assert_converged().await;

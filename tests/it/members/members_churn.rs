@@ -1,5 +1,5 @@
 //! Continuous membership changes under write load. `CONCLAVE_TEST_SEED` replays
-//! them; `CONCLAVE_TEST_FULL=1` makes 300.
+//! them; `CONCLAVE_TEST_TIER=full` makes 300.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

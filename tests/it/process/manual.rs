@@ -32,10 +32,13 @@ async fn follow(script: &str, namespaces: &str, probe: &str) {
     }
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
     let reserved = Cluster::builder().prepare().await;
+    let mut words = script.split(' ');
+    let script = words.next().expect("a script");
     let script = format!("{}/manual/{script}", env!("CARGO_MANIFEST_DIR"));
     let mut command = isolated();
     command
         .args([PYTHON, "-B", &script])
+        .args(words)
         .env("CONCLAVE", conclave())
         .current_dir(reserved.folder());
     let output = command.output().await.expect("timeout starts");
@@ -45,6 +48,26 @@ async fn follow(script: &str, namespaces: &str, probe: &str) {
         "{}:\n{out}\n{errors}",
         output.status
     );
+}
+
+/// Runs the `sh run` blocks of each page against new nodes.
+async fn run_examples(pages: &str) {
+    for page in pages.split(' ') {
+        follow(&format!("examples.py {page}.md"), "-rnp", "type jq").await;
+    }
+}
+
+#[tokio::test]
+async fn examples_for_keys_and_locks() {
+    run_examples(
+        "http-api concepts limits cli folders reads transactions locks leases multi-master",
+    )
+    .await;
+}
+
+#[tokio::test]
+async fn examples_for_operators() {
+    run_examples("cluster backup monitoring compatibility upgrading security etcd").await;
 }
 
 #[tokio::test]

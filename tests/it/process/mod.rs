@@ -1,7 +1,6 @@
 //! A node as a program: start, settings, signals, limits, packages and upgrades.
 
 mod commands;
-mod documented;
 mod format_switch;
 mod history_upgrade;
 mod lost_log_lines;
@@ -15,7 +14,6 @@ mod random_input;
 mod rolling;
 mod script;
 mod secured_start;
-mod shown_answers;
 mod signals;
 mod startup;
 mod systemd;

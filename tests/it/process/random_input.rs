@@ -1,11 +1,11 @@
 //! Seeded random requests: the node always responds, stays up and uses bounded memory.
 //!
-//! `CONCLAVE_TEST_SEED` replays a run; `CONCLAVE_TEST_REQUESTS` sets its length.
+//! `CONCLAVE_TEST_SEED` replays a run.
 
 use std::time::Duration;
 
 use conclave_tests::http::assert_is_problem;
-use conclave_tests::settings::{self, REQUESTS};
+use conclave_tests::settings;
 use conclave_tests::{Cluster, Random, Request};
 
 /// Growth of resident memory allowed over the whole run.
@@ -182,7 +182,7 @@ fn random_request(random: &mut Random) -> Request {
 #[tokio::test]
 async fn ten_thousand_random_requests_are_all_answered() {
     let seed = settings::seed();
-    let requests: usize = settings::number(REQUESTS, 10_000);
+    let requests: usize = settings::rounds(10_000, 200_000);
     println!("{REQUESTS}={requests}");
     let mut random = Random::new(seed);
     let mut cluster = Cluster::single().await;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_tests::cluster::usage;
 use conclave_tests::load::stalled::StalledClient;
 use tokio::runtime::Runtime;
@@ -135,11 +135,19 @@ impl StallRun<'_> {
             mib(again.most().saturating_sub(with.most())),
         );
         let p99 = |phase: &LoadPhase| phase.seen.since_sent.percentile(99).as_secs_f64();
-        println!(
-            "with stalled ones, p99 since sent rose {:.2} times",
-            p99(&with) / f64::midpoint(p99(&without), p99(&again))
-        );
+        let slowdown = p99(&with) / f64::midpoint(p99(&without), p99(&again));
+        println!("with stalled ones, p99 since sent rose {slowdown:.2} times");
         println!("how the first of them ended: {}", with.ends.join(", "));
+        if conclave_tests::settings::is_full() {
+            ensure!(missing == 0, "watchers that read have lost changes");
+            ensure!(cost <= 8 << 20, "the stalled watchers take more than 8 MiB");
+            ensure!(
+                with.closed.len() >= count
+                    && with.closed.iter().all(|it| *it <= Duration::from_secs(35)),
+                "not all were closed within 35 s"
+            );
+            ensure!(slowdown <= 2.0, "the latency has more than doubled");
+        }
         Ok(())
     }
 

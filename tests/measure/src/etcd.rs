@@ -24,7 +24,7 @@ pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
     let mut cargo = workspace.cargo(&["test", "--locked", "--package", "conclave-tests"]);
     cargo
         .args(["--test", "it", "--", TESTS, "--nocapture"])
-        .env("CONCLAVE_TEST_FULL", "1");
+        .env(xtask::suites::TIER, "full");
     let mut results = 0;
     run_reading(cargo, |line| {
         results += usize::from(line.starts_with(RESULT));

@@ -1,6 +1,6 @@
 //! The date, commit and hardware shown in a report.
 
-use std::{env, fs, path::Path, thread};
+use std::{env, fs, thread};
 use xtask::{process::output_of, workspace::Workspace};
 
 /// Generated reports, which do not count as changes to the measured source.
@@ -17,12 +17,12 @@ pub(crate) fn describe(workspace: &Workspace) -> String {
 }
 
 /// Returns the current UTC date and time, to the minute.
-pub(crate) fn date(workspace: &Workspace) -> String {
+fn date(workspace: &Workspace) -> String {
     ask(workspace, "date", &["-u", "+%Y-%m-%d %H:%M UTC"])
 }
 
 /// Returns the commit, noting any uncommitted changes outside the reports.
-pub(crate) fn commit(workspace: &Workspace) -> String {
+fn commit(workspace: &Workspace) -> String {
     let commit = ask(workspace, "git", &["rev-parse", "--short=12", "HEAD"]);
     let reports = REPORTS.map(|name| format!(":(exclude){name}"));
     let mut status = vec!["status", "--porcelain", "--", "."];
@@ -32,19 +32,6 @@ pub(crate) fn commit(workspace: &Workspace) -> String {
         false => ", with changes that are not committed",
     };
     format!("{commit}{changed}")
-}
-
-/// Returns a one-line description of the machine.
-pub(crate) fn hardware(workspace: &Workspace) -> String {
-    parts(workspace).join("; ")
-}
-
-/// Identifies a binary by its cargo profile and the first 12 digits of its SHA-256.
-pub(crate) fn build(workspace: &Workspace, program: &Path) -> String {
-    let profile = program.parent().and_then(Path::file_name);
-    let profile = profile.unwrap_or_default().to_string_lossy();
-    let sum = ask(workspace, "sha256sum", &[&program.to_string_lossy()]);
-    format!("{profile} {}", sum.get(..12).unwrap_or("?"))
 }
 
 fn parts(workspace: &Workspace) -> [String; 4] {

@@ -24,7 +24,7 @@ enum Measurement {
     Bench(bench::BenchFlags),
     /// Draw the manual's chart from the recorded benchmark report.
     Chart,
-    /// Measure the guarantees at full length, and update the report after each check.
+    /// Run the campaigns of docs/reliability.md at full length.
     Reliability(reliability::RunOptions),
     /// Check that the tests catch deliberate defects of the server.
     Mutants {

@@ -35,10 +35,9 @@ pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     cargo
         .args(["--test", "it", "--", "--nocapture"])
         .args(TESTS)
-        .env("CONCLAVE_TEST_LONG", "1")
+        .env(suites::TIER, "long")
         .env("CONCLAVE_BIN", workspace.dev_server())
         .env("CONCLAVE_EARLIER_BIN", server);
-    suites::draw_seeds(&mut cargo);
     let mut results = 0;
     run_reading(cargo, |line| {
         results += usize::from(line.starts_with(RESULT));

@@ -84,17 +84,4 @@ impl Nemesis {
         wait::pass(UNSETTLED_DURATION).await;
         self.is_unsettled.store(false, Ordering::Relaxed);
     }
-
-    /// Describes the last fault that began before `moment`.
-    #[must_use]
-    pub fn before(&self, moment: Instant) -> String {
-        let Some(last) = self.done.iter().rfind(|fault| fault.began <= moment) else {
-            return "before the first fault".to_owned();
-        };
-        let (age, duration) = (moment - last.began, last.ended - last.began);
-        format!(
-            "{age:.0?} after the start of {:?}, which lasted {duration:.0?}",
-            last.class
-        )
-    }
 }

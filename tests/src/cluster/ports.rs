@@ -4,8 +4,7 @@
 //! node is down. The Raft port is the HTTP port plus 10,000, which is also the default for a node
 //! given `PORT` but no `-raddr`. A node behind a proxy listens on the Raft port plus 5,000.
 
-use std::collections::HashSet;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::sync::{Mutex, PoisonError};
 
 use crate::random::{Random, fresh_seed};
@@ -17,7 +16,8 @@ const RAFT_OFFSET: u16 = 10_000;
 /// Distance from a node's HTTP port to the port behind its proxy.
 const LISTEN_OFFSET: u16 = 15_000;
 
-static TAKEN: Mutex<Option<HashSet<u16>>> = Mutex::new(None);
+/// A UDP socket with the same number reserves an HTTP port against all tests, until this process ends.
+static RESERVATIONS: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 
 /// The ports of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct Ports {
 }
 
 impl Ports {
-    /// Returns ports that are free now and that no other test of this process gets.
+    /// Returns ports that are free now and that no other test gets.
     ///
     /// # Panics
     ///
@@ -43,7 +43,7 @@ impl Ports {
             let http = FIRST + offset;
             let raft = http + RAFT_OFFSET;
             let all = [http, raft, http + LISTEN_OFFSET];
-            if all.into_iter().all(is_free) && take(http) {
+            if take(http) && all.into_iter().all(is_free) {
                 let listen = raft;
                 return Self { http, raft, listen };
             }
@@ -62,8 +62,10 @@ impl Ports {
 }
 
 fn take(port: u16) -> bool {
-    let mut taken = TAKEN.lock().unwrap_or_else(PoisonError::into_inner);
-    taken.get_or_insert_default().insert(port)
+    let mut all = RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    UdpSocket::bind((Ipv4Addr::LOCALHOST, port))
+        .map(|it| all.push(it))
+        .is_ok()
 }
 
 /// Checks the IPv4 loopback address, and the IPv6 one if the machine has it.

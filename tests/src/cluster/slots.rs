@@ -1,22 +1,20 @@
-//! Limits the nodes that one test process runs at once.
+//! Limits the nodes that one test process runs at once. With nextest, each test is a process, and
+//! `.config/nextest.toml` has the limits.
 
 use std::sync::LazyLock;
-use std::time::Instant;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::{Semaphore, SemaphorePermit};
-
-use crate::{report, settings};
 
 /// Enough for the connections of all tests. A login shell often allows only 1,024 or 256.
 const OPEN_FILES: u64 = 16_384;
 
 /// Two cores can run four clusters of three unoptimised nodes.
-static MAX_NODES: LazyLock<usize> = LazyLock::new(|| settings::number(settings::NODES, 12));
+const MAX_NODES: usize = 12;
 
 static SLOTS: LazyLock<Semaphore> = LazyLock::new(|| {
     raise_file_limit();
-    Semaphore::new(*MAX_NODES)
+    Semaphore::new(MAX_NODES)
 });
 
 fn raise_file_limit() {
@@ -35,19 +33,20 @@ fn raise_file_limit() {
 
 /// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.
 pub(crate) async fn take(nodes: usize) -> SemaphorePermit<'static> {
-    let began = Instant::now();
-    let permit = SLOTS.acquire_many(nodes.min(*MAX_NODES) as u32).await;
-    report::queued(began.elapsed());
+    let permit = SLOTS.acquire_many(nodes.min(MAX_NODES) as u32).await;
     permit.expect("the semaphore is never closed")
 }
 
 /// Waits until no other cluster runs or waits. This does not queue: the other tests would have to
 /// wait until the longest running one has ended.
 pub(super) async fn take_all() -> SemaphorePermit<'static> {
-    let began = Instant::now();
+    let group = std::env::var("NEXTEST_TEST_GROUP");
+    assert!(
+        group.ok().is_none_or(|it| it == "alone"),
+        "add this test to the group `alone` in .config/nextest.toml"
+    );
     loop {
-        if let Ok(permit) = SLOTS.try_acquire_many(*MAX_NODES as u32) {
-            report::queued(began.elapsed());
+        if let Ok(permit) = SLOTS.try_acquire_many(MAX_NODES as u32) {
             return permit;
         }
         crate::wait::before_retry().await;

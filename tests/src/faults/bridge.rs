@@ -10,7 +10,6 @@ use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::{Command, id};
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
@@ -18,9 +17,6 @@ use crate::faults::far_host::{ip, remove_leftovers};
 
 /// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "bridge-";
-
-/// Number of bridges created by this process; each gets its own subnet.
-static COUNT: AtomicU8 = AtomicU8::new(0);
 
 /// A host on a bridge. It exists as long as the bridge does.
 #[derive(Debug, Clone)]
@@ -91,13 +87,14 @@ impl Bridge {
     #[must_use]
     pub fn create(count: u8) -> Self {
         remove_leftovers(PREFIX);
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        // A reserved port is a number that no other running test has.
+        let number = crate::Ports::reserve().http;
         let process = id();
-        let [.., high, low] = process.to_be_bytes();
+        let [high, low] = number.to_be_bytes();
         // A rarely used part of 10.0.0.0/8; `far_host` uses the upper half.
-        let (a, b, c) = (10, low & 0x7f, number ^ high);
+        let (a, b, c) = (10, high, low);
         let name = format!("{PREFIX}{process}-{number}");
-        let near = format!("br{high:02x}{low:02x}{number:02x}");
+        let near = format!("br{process:x}{number:x}");
         let mut this = Self {
             name: name.clone(),
             hosts: Vec::new(),

@@ -14,7 +14,6 @@ use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::fd::AsFd as _;
 use std::process::{Command, id};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use rustix::process::{Pid, geteuid, test_kill_process};
@@ -25,9 +24,6 @@ const NAMES: &str = "/var/run/netns";
 /// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "far-";
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-
-/// Number of hosts created by this process; each gets its own subnet.
-static COUNT: AtomicU8 = AtomicU8::new(0);
 
 /// A host on the other side of a bridge. It is removed when it is dropped.
 #[derive(Debug)]
@@ -68,17 +64,17 @@ impl FarHost {
     }
 
     fn try_create() -> Result<Self, String> {
-        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        // A reserved port is a number that no other running test has.
+        let number = crate::Ports::reserve().http;
         let process = id();
-        let [.., high, low] = process.to_be_bytes();
+        let [high, low] = number.to_be_bytes();
         let host = Self {
             name: format!("{PREFIX}{process}-{number}"),
             middle: format!("{PREFIX}{process}-{number}m"),
             // Interface names are limited to 15 characters.
-            near: format!("far{high:02x}{low:02x}{number:02x}"),
-            // A rarely used part of 10.0.0.0/8, distinct within a process and between most
-            // processes.
-            network: [10, 128 | (low & 0x7f), number ^ high],
+            near: format!("far{process:x}{number:x}"),
+            // A rarely used part of 10.0.0.0/8.
+            network: [10, 128 | high, low],
         };
         host.wire()?;
         Ok(host)

@@ -13,7 +13,7 @@ use crate::{
     dashboard, needs,
     process::{run, run_reading},
     report::Tally,
-    suites, timings,
+    suites,
     workspace::Workspace,
 };
 
@@ -50,7 +50,7 @@ pub(crate) fn test_long(workspace: &Workspace) -> Result<Tally> {
         run(workspace.cargo(&["build", "--locked", "--release", "--bin", "conclave"]))?;
         let mut node = node(workspace)?;
         node.env("CONCLAVE_BIN", workspace.release_server())
-            .env(crate::long::VARIABLE, "1")
+            .env(suites::TIER, "long")
             .arg("--test-concurrency=1");
         run_tests(workspace, node, &[])
     })
@@ -139,7 +139,6 @@ fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Resu
             suites::repeat_at_end(line);
         }
         tally.read_node(line);
-        timings::read(line);
     });
     if ended.is_err() && tally.failed == 0 {
         tally.failed = 1;

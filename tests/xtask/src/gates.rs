@@ -17,7 +17,7 @@ use crate::{
     report::{StepReport, Tally},
     scripts,
     steps::{self, Step},
-    suites, timings, tools, windows,
+    suites, tools, windows,
     workspace::Workspace,
 };
 
@@ -39,7 +39,7 @@ const STEPS: [Step; 13] = [
     ),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
-    ("test", "cargo test", quick_tests),
+    ("test", "the tests of `cargo test`", quick_tests),
     ("browser", "browser tests", browser::test),
     (SIMULATED, "deterministic simulation", simulation),
     (
@@ -62,13 +62,12 @@ const SIMULATED: &str = "simulation";
 pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
     let mut ahead = None;
     steps::run(workspace, &STEPS, only, |(name, _, check)| match name {
-        FAULTS if only.is_empty() => Ok(suites::run_and(fault_tests(workspace), || {
-            ahead = Some(BackgroundJob::start(&simulation_run(workspace)));
-        })),
+        FAULTS if only.is_empty() => {
+            ahead = Some(BackgroundJob::start(&simulation_run(workspace)?));
+            check(workspace)
+        }
         SIMULATED => match ahead.take().and_then(BackgroundJob::wait) {
-            Some(output) => lint_and_count(simulated_clusters(workspace), || {
-                suites::count_finished(&output)
-            }),
+            Some(output) => Ok(lint_simulation(workspace, suites::count_finished(&output))),
             None => check(workspace),
         },
         "test" | FAULTS | clients::STEP | "browser" if !only.is_empty() => {
@@ -90,12 +89,6 @@ fn deny(workspace: &Workspace) -> Result<Tally> {
 
 fn check_dashboard(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_kept(workspace).map(|()| Tally::PASS)
-}
-
-/// Returns a command that compiles tests and runs none.
-fn only_compiled(mut tests: Command) -> Command {
-    tests.arg("--no-run");
-    tests
 }
 
 pub const OPTIMISED_SERVER: &str = "profile.dev.package.conclave-server.opt-level=1";
@@ -133,49 +126,26 @@ pub(crate) fn test_server(workspace: &Workspace) -> Result<()> {
     fs::rename(copy, &server).context("copying the server")
 }
 
-/// Runs the README's test command. `--workspace` adds the unit tests of the dashboard.
+/// Runs the tests of `cargo test`, and the unit tests of the dashboard. nextest cannot run doctests.
 fn quick_tests(workspace: &Workspace) -> Result<Tally> {
-    Ok(suites::run(tests(workspace)))
-}
-
-fn faults(workspace: &Workspace) -> Result<Tally> {
-    Ok(suites::run(fault_tests(workspace)))
-}
-
-fn fault_tests(workspace: &Workspace) -> Command {
-    let mut cargo = all_fault_tests(workspace);
-    cargo
-        .arg("--exact")
-        .args(suites::long_tests().flat_map(|name| ["--skip", name]));
-    cargo
-}
-
-pub(crate) fn all_fault_tests(workspace: &Workspace) -> Command {
-    let mut cargo = tests(workspace);
-    // The harness limits the running nodes. About half of these threads only wait: their tests
-    // need the machine alone, and run last.
-    cargo.args(["--test", "it", "--", "--test-threads=24"]);
-    cargo.env("CONCLAVE_TEST_NODES", "21");
-    cargo
-}
-
-/// Lints `tests`, then gets their results from `count`. A lint counts as one failure.
-fn lint_and_count(tests: Command, count: impl FnOnce() -> Tally) -> Result<Tally> {
-    let lints = compile(only_compiled(tests));
-    let mut tally = count();
-    if let Err(error) = lints {
-        println!("    {error:#}");
-        tally.add(Tally::FAIL);
-    }
+    let mut tally = suites::run(workspace, tests(workspace, "default")?)?;
+    let doctests = linting_cargo(workspace, &["test", "--locked", "--workspace", "--doc"]);
+    tally.add(pass(doctests).unwrap_or(Tally::FAIL));
     Ok(tally)
 }
 
-pub(crate) fn tests(workspace: &Workspace) -> Command {
-    let arguments = ["test", "--locked", "--workspace", "--no-fail-fast"];
-    let mut cargo = linting_cargo(workspace, &arguments);
-    cargo.args(timings::CARGO_ARGUMENTS);
-    cargo.env("CONCLAVE_BIN", workspace.test_server());
-    cargo
+fn faults(workspace: &Workspace) -> Result<Tally> {
+    let mut nextest = tests(workspace, "faults")?;
+    nextest.args(["--test", "it"]);
+    suites::run(workspace, nextest)
+}
+
+pub(crate) fn tests(workspace: &Workspace, profile: &str) -> Result<Command> {
+    let mut nextest = suites::nextest(workspace, profile)?;
+    nextest
+        .args(["--locked", "--workspace"])
+        .env("CONCLAVE_BIN", workspace.test_server());
+    Ok(nextest)
 }
 
 /// Makes a `cargo test` command select the simulation. Seeding tokio needs a flag that would
@@ -190,21 +160,29 @@ pub fn select_simulation(workspace: &Workspace, cargo: &mut Command) {
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
-    lint_and_count(simulated_clusters(workspace), || {
-        suites::run(simulation_run(workspace))
-    })
+    Ok(lint_simulation(
+        workspace,
+        suites::run(workspace, simulation_run(workspace)?)?,
+    ))
 }
 
-pub(crate) fn simulation_run(workspace: &Workspace) -> Command {
-    let mut run = simulated_clusters(workspace);
-    run.args(["--", "--nocapture"]);
-    run
+pub(crate) fn simulation_run(workspace: &Workspace) -> Result<Command> {
+    let mut nextest = suites::nextest(workspace, "long")?;
+    select_simulation(workspace, &mut nextest);
+    // A single seed prints its trace.
+    nextest.arg("--success-output=immediate");
+    Ok(nextest)
 }
 
-fn simulated_clusters(workspace: &Workspace) -> Command {
-    let mut cargo = linting_cargo(workspace, &["test"]);
+/// Adds one failure to `tally` if the simulation has warnings.
+fn lint_simulation(workspace: &Workspace, mut tally: Tally) -> Tally {
+    let mut cargo = linting_cargo(workspace, &["test", "--no-run"]);
     select_simulation(workspace, &mut cargo);
-    cargo
+    if let Err(error) = compile(cargo) {
+        println!("    {error:#}");
+        tally.add(Tally::FAIL);
+    }
+    tally
 }
 
 pub(crate) fn doc(workspace: &Workspace) -> Result<Tally> {

@@ -1,7 +1,7 @@
 //! Development tasks: all tests, the dashboard, packages, cross builds and fuzzing. The public items
 //! are for `tests/measure`.
 //!
-//! This crate compiles before everything else, so it depends only on `anyhow`.
+//! This crate compiles before everything else, so it depends only on `anyhow` and `clap`.
 
 #![expect(
     clippy::print_stdout,
@@ -28,7 +28,6 @@ mod scripts;
 mod stamp;
 mod steps;
 pub mod suites;
-mod timings;
 mod tools;
 mod windows;
 pub mod workspace;

@@ -15,10 +15,7 @@ use crate::{
     workspace::Workspace,
 };
 
-/// Environment variable that gives Rust tests and browser tests more rounds and more data.
-pub(crate) const VARIABLE: &str = "CONCLAVE_TEST_LONG";
-const SIMULATED_CLUSTERS: &str = "2000";
-/// The commits of all releases, oldest first.
+/// The commit and version of each release, oldest first.
 const RELEASES: &str = include_str!("../../released/releases.txt");
 const UPGRADED_RELEASES: usize = 2;
 const SCHEMATHESIS: &str = "schemathesis==4.32.5";
@@ -26,7 +23,7 @@ const SCHEMATHESIS: &str = "schemathesis==4.32.5";
 const STEPS: [Step; 15] = [
     ("doc", "documentation", gates::doc),
     ("rebuild", "the dashboard still builds", rebuild),
-    ("units", "unit tests with more rounds", units),
+    ("units", "unit tests with more rounds and new seeds", units),
     ("faults", "all tests with faults, with new seeds", faults),
     ("simulation", "simulation with new seeds", simulation),
     (
@@ -66,28 +63,34 @@ fn rebuild(workspace: &Workspace) -> Result<Tally> {
     Ok(Tally::PASS)
 }
 
+fn run_long(workspace: &Workspace, mut nextest: Command, targets: &[&str]) -> Result<Tally> {
+    nextest.args(targets).env(suites::TIER, "long");
+    suites::run(workspace, nextest)
+}
+
 fn units(workspace: &Workspace) -> Result<Tally> {
-    let mut tests = gates::tests(workspace);
-    tests.arg("--lib").env(VARIABLE, "1");
-    Ok(suites::run(tests))
+    run_long(workspace, gates::tests(workspace, "long")?, &["--lib"])
 }
 
 fn faults(workspace: &Workspace) -> Result<Tally> {
     gates::test_server(workspace)?;
-    let mut tests = gates::all_fault_tests(workspace);
-    suites::draw_seeds(tests.env(VARIABLE, "1"));
-    Ok(suites::run(tests))
+    run_long(
+        workspace,
+        gates::tests(workspace, "long")?,
+        &["--test", "it"],
+    )
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {
-    let mut tests = gates::simulation_run(workspace);
-    tests.env(VARIABLE, "1");
-    suites::draw_seeds(tests.env("CONCLAVE_SIM_SEEDS", SIMULATED_CLUSTERS));
-    Ok(suites::run(tests))
+    run_long(workspace, gates::simulation_run(workspace)?, &[])
 }
 
 fn rolling(workspace: &Workspace) -> Result<Tally> {
-    let releases = RELEASES.lines().rev().take(UPGRADED_RELEASES);
+    let releases = RELEASES
+        .lines()
+        .filter_map(|it| it.split(' ').next())
+        .rev()
+        .take(UPGRADED_RELEASES);
     Ok(count(
         releases.map(|it| workspace.cargo(&["xtask", "rolling", it])),
     ))

@@ -18,7 +18,7 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 23] = [
+const NEEDS: [(&str, &str, &[&str]); 24] = [
     ("curl", "curl", &["test", "faults", "clients", "openapi"]),
     ("etcdctl", "etcd-client", &["clients"]),
     (
@@ -31,6 +31,7 @@ const NEEDS: [(&str, &str, &[&str]); 23] = [
         windows::COMPILER_PACKAGE,
         &["windows", "wine"],
     ),
+    ("zsh", "zsh", &["test"]),
     ("patchelf", "patchelf", &["wine"]),
     (FAKETIME, "libfaketime", &["faults"]),
     ("docker-compose", "docker-compose", &["faults"]),

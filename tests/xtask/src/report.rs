@@ -38,22 +38,6 @@ impl Tally {
         self.skipped += other.skipped;
     }
 
-    /// Adds the counts from a `cargo test` summary line; ignores other lines.
-    pub(crate) fn read_cargo(&mut self, line: &str) {
-        let Some(summary) = line.strip_prefix("test result: ") else {
-            return;
-        };
-        let (_, counts) = summary.split_once(". ").unwrap_or_default();
-        for part in counts.split(';') {
-            match part.trim().split_once(' ') {
-                Some((number, "passed")) => self.passed += number.parse().unwrap_or(0),
-                Some((number, "failed")) => self.failed += number.parse().unwrap_or(0),
-                Some((number, "ignored")) => self.skipped += number.parse().unwrap_or(0),
-                _ => (),
-            }
-        }
-    }
-
     /// Adds the counts from a `node --test` summary line in `spec` format; ignores other lines.
     pub(crate) fn read_node(&mut self, line: &str) {
         let Some(summary) = line.strip_prefix("ℹ ") else {
@@ -137,24 +121,6 @@ impl fmt::Display for StepReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn summaries_of_cargo_are_added_up() {
-        let mut tally = Tally::default();
-        tally.read_cargo("running 3 tests");
-        tally.read_cargo("test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.00s");
-        tally.read_cargo(
-            "test result: FAILED. 4 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out",
-        );
-        assert_eq!(
-            tally,
-            Tally {
-                passed: 7,
-                failed: 2,
-                skipped: 1
-            }
-        );
-    }
 
     #[test]
     fn summaries_of_node_are_added_up() {

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::{
     needs,
     report::{StepReport, Tally},
-    suites, timings,
+    suites,
     workspace::Workspace,
 };
 
@@ -46,6 +46,6 @@ pub(crate) fn run(
         println!("    {name} took {:.1} s", begin.elapsed().as_secs_f64());
     }
     report.set_whole(whole.elapsed());
-    println!("\n{}\n{}{report}", timings::slowest(), suites::panics());
+    println!("\n{}{report}", suites::panics());
     Ok(report)
 }

@@ -19,6 +19,7 @@ use crate::{
 
 const CARGO_DEB: &str = "3.8.0";
 const CARGO_DENY: &str = "0.19.0";
+const CARGO_NEXTEST: &str = "0.9.143";
 const CARGO_FUZZ: &str = "0.13.2";
 pub(crate) const TRUNK: &str = "0.21.14";
 pub(crate) const BINARYEN: &str = "132.0.0";
@@ -92,6 +93,14 @@ pub(crate) fn ensure(workspace: &Workspace) -> Result<Tools> {
 /// When the installation fails.
 pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-fuzz", CARGO_FUZZ)
+}
+
+/// Installs nextest unless it is on PATH, and then returns the folder of its program.
+pub(crate) fn ensure_nextest(workspace: &Workspace) -> Result<Option<PathBuf>> {
+    let is_missing = which("cargo-nextest").is_none();
+    is_missing
+        .then(|| ensure_one(workspace, "cargo-nextest", CARGO_NEXTEST))
+        .transpose()
 }
 
 /// Installs cargo-deb when it is missing and returns the folder of its program.

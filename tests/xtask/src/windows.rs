@@ -11,11 +11,12 @@ use anyhow::{Context, Result};
 
 use crate::{
     cross, debian,
+    gates::pass,
     lints::{compile, linting_cargo},
     needs,
     process::{run, which, wrap},
     report::Tally,
-    suites, tools,
+    tools,
     workspace::Workspace,
 };
 
@@ -95,7 +96,7 @@ fn run_beside_wine(workspace: &Workspace, tests: &Command) -> Result<Tally> {
     run(workspace.cargo(&["fetch", "--locked"]))?;
     let mut script = Command::new(workspace.root().join("tests/xtask/wine/test"));
     script.arg(wine(workspace)?);
-    Ok(suites::run(wrap(script, tests)))
+    pass(wrap(script, tests))
 }
 
 /// Unpacks Wine when it is missing, and returns its folder.

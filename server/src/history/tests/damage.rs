@@ -74,7 +74,7 @@ fn damage(folder: &Path, random: &mut Xorshift) -> String {
 
 #[test]
 fn damage_is_never_served_and_ends_with_a_usable_history() {
-    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
+    let mut random = Xorshift::from_environment();
     let dir = HistoryDir::new();
     let mut world = HistoryModel::new();
     for _ in 0..1_500 {

@@ -1,6 +1,6 @@
 //! Compares history with a plain list of all changes, through restarts, crashes, gaps and damage.
 //!
-//! To replay a random test, set `CONCLAVE_HISTORY_SEED=<seed>` to the value it printed.
+//! To replay a random test, set `CONCLAVE_TEST_SEED=<seed>` to the value it printed.
 
 mod bounds;
 mod damage;
@@ -192,7 +192,7 @@ fn assert_values(
 
 #[test]
 fn random_changes_read_back_through_restarts_and_crashes() {
-    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
+    let mut random = Xorshift::from_environment();
     let tight = Limits {
         revisions: 150,
         ..ALL
@@ -250,7 +250,7 @@ fn random_changes_read_back_through_restarts_and_crashes() {
 
 #[test]
 fn memory_answers_like_the_disk() {
-    let mut random = Xorshift::from_environment("CONCLAVE_HISTORY_SEED");
+    let mut random = Xorshift::from_environment();
     let limits = Limits {
         bytes: 300_000,
         ..ALL

@@ -108,7 +108,7 @@ fn random_log(random: &mut Xorshift) -> Vec<Entry> {
 
 #[tokio::test]
 async fn no_sequence_of_commands_gives_a_frame_that_cannot_be_sent() {
-    let mut random = Xorshift::from_environment("CONCLAVE_TEST_SEED");
+    let mut random = Xorshift::from_environment();
     for _ in 0..rounds(15) {
         let (mut log, entries) = (Storage::in_memory().log, random_log(&mut random));
         let (mut next, end) = (0, entries.len() as u64);

@@ -26,6 +26,7 @@ use super::{
 };
 use crate::clock;
 use crate::metrics::ProposalResult;
+#[cfg(feature = "mutants")]
 use crate::mutants::{self, Mutant};
 use crate::runtime;
 use crate::state::{BatchOutcome, Command, Op, Outcome, Rejection, RequestId};
@@ -95,17 +96,24 @@ impl Node {
         proposal.client = request.client;
         proposal.guard = request.guard;
         let deadline = self.retry_deadline();
-        loop {
+        #[cfg(feature = "mutants")]
+        while mutants::is(Mutant::RetryWithoutId) {
             let here = |_| self.propose(proposal.clone(), Some(memory.clone()));
             let at_leader = |leader| self.forward_write(leader, proposal.clone());
-            let written = self.here_or_at_leader(request.routing, deadline, here, at_leader);
-            match written.await {
-                Err(ServiceError::OutcomeUnknown { .. }) if mutants::is(Mutant::RetryWithoutId) => {
-                    proposal.request_id = self.new_request_id();
+            match self
+                .here_or_at_leader(request.routing, deadline, here, at_leader)
+                .await
+            {
+                Err(ServiceError::OutcomeUnknown { .. }) => {
+                    proposal.request_id = self.new_request_id()
                 }
                 written => return written,
             }
         }
+        let here = |_| self.propose(proposal.clone(), Some(memory.clone()));
+        let at_leader = |leader| self.forward_write(leader, proposal.clone());
+        self.here_or_at_leader(request.routing, deadline, here, at_leader)
+            .await
     }
 
     /// Returns the log index of a write that this node has answered but not yet applied.
@@ -213,6 +221,7 @@ impl Node {
             return Err(full);
         }
         let began = clock::now();
+        #[cfg(feature = "mutants")]
         if mutants::is(Mutant::EventBeforeCommit) {
             self.0.consensus.published().announce(&command);
         }

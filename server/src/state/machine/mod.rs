@@ -19,7 +19,6 @@ use super::{
     Command, FIRST_FORMAT, Guard, Key, KeyCondition, Leases, Op, Outcome, Put, Record, Rejection,
     Span,
 };
-use crate::mutants::{self, Mutant};
 
 /// Estimated memory of a lock's holder or waiter with the longest names, bytes.
 pub const CLAIM_BYTES: u64 = 1 << 10;
@@ -278,13 +277,12 @@ impl State {
     }
 
     fn delete_prefix(&mut self, step: &mut ApplyContext<'_>, prefix: &str) -> u64 {
-        let mut keys: Vec<Key> = self
+        let keys: Vec<Key> = self
             .with_prefix(prefix)
             .map(|(key, _)| key.clone())
             .collect();
-        if mutants::is(Mutant::HashOrder) {
-            mutants::disorder(&mut keys);
-        }
+        #[cfg(feature = "mutants")]
+        let keys = crate::mutants::disordered(keys);
         for key in &keys {
             self.delete(step, key);
         }

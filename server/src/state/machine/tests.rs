@@ -284,6 +284,17 @@ fn a_put_without_a_ttl_makes_a_key_stay() {
 }
 
 #[test]
+fn a_put_with_a_ttl_replaces_the_deadline() {
+    let mut state = State::default();
+    state.run(1, &at(0, with_ttl("a", Some(1_000))));
+    state.run(2, &at(500, with_ttl("a", Some(30_000))));
+    state.run(3, &at(30_499, Op::Tick));
+    assert!(state.get("a").is_some());
+    state.run(4, &at(30_500, Op::Tick));
+    assert!(state.is_empty());
+}
+
+#[test]
 fn a_put_that_ends_when_the_one_before_would_have_still_ends() {
     let mut state = State::default();
     state.run(1, &at(0, with_ttl("same", Some(2_000))));

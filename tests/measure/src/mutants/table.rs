@@ -171,8 +171,14 @@ mod tests {
 
     #[test]
     fn ci_runs_the_test_of_every_mutant() {
-        for name in xtask::suites::long_tests() {
-            assert!(MUTANTS.iter().all(|mutant| mutant.check != name), "{name}");
+        let config = include_str!("../../../../../.config/nextest.toml");
+        let (_, left_out) = config.split_once("default-filter").unwrap();
+        for filter in left_out.split("test(").skip(1) {
+            let (name, _) = filter.split_once(')').unwrap();
+            assert!(
+                MUTANTS.iter().all(|mutant| !mutant.check.contains(name)),
+                "{name}"
+            );
         }
     }
 }

@@ -57,6 +57,7 @@ pub struct Chaos {
     is_secured: bool,
     has_disk_tracks: bool,
     length: Duration,
+    is_enough: fn(&ChaosRecord) -> bool,
     contender: PathBuf,
 }
 
@@ -70,14 +71,16 @@ impl Chaos {
             is_secured: false,
             has_disk_tracks: false,
             length: Duration::from_secs(20),
+            is_enough: |_| false,
             contender,
         }
     }
 
-    /// Sets the total duration of all legs, including their checks. At least one leg runs.
+    /// Runs legs until their work is enough, or for `limit`.
     #[must_use]
-    pub const fn length(mut self, length: Duration) -> Self {
-        self.length = length;
+    pub const fn until(mut self, is_enough: fn(&ChaosRecord) -> bool, limit: Duration) -> Self {
+        self.is_enough = is_enough;
+        self.length = limit;
         self
     }
 
@@ -134,7 +137,7 @@ impl Chaos {
             seed: self.seed,
             ..ChaosRecord::default()
         };
-        while record.legs == 0 || began.elapsed() < self.length {
+        while record.legs == 0 || (began.elapsed() < self.length && !(self.is_enough)(&record)) {
             let left = self.length.saturating_sub(began.elapsed());
             let leg = Leg {
                 number: record.legs,

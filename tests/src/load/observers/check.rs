@@ -35,12 +35,12 @@ pub struct ClientObservation {
     pub kind: ObservationKind,
     pub(super) node: usize,
     pub(super) route: &'static str,
-    pub(super) sent: Instant,
+    pub sent: Instant,
     pub(super) received: Instant,
     pub(super) revision: u64,
     /// The shared key's last write, if the response shows it; 0 if the key is absent.
     pub(super) key_revision: Option<u64>,
-    pub(super) age: Option<Duration>,
+    pub age: Option<Duration>,
 }
 
 impl ClientObservation {

@@ -6,16 +6,15 @@
 
 mod check;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::stale_reads::age_of;
 use crate::http::{Client, Request, Response};
 use crate::sse::{EventStream, SseItem, SseResponse, Subscription};
-use crate::wait;
+use crate::wait::{self, wait_for};
 pub use check::{ClientObservation, ObservationKind, violations};
 
 const READ_INTERVAL: Duration = Duration::from_millis(150);
@@ -29,6 +28,25 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longer than a node is paused, because the first answers after a pause are the likeliest to be old.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Maximum age that a node may report in a healthy cluster.
+const MAX_HEALTHY_AGE: Duration = Duration::from_secs(30);
+const STALE_READERS_PER_NODE: usize = 4;
+const READ_LEVELS: [(ObservationKind, &str); 3] = [
+    (ObservationKind::DefaultRead, "default"),
+    (ObservationKind::ConsistentRead, "consistent"),
+    (ObservationKind::StaleRead, "stale"),
+];
+
+#[derive(Debug)]
+enum ObserverMode {
+    /// Few requests, beside other loads.
+    Background,
+    /// No request may fail.
+    WithoutFaults,
+    /// Mostly stale reads, which do not pause while the flag is set.
+    Stale(Arc<AtomicBool>),
+}
+
 /// Returns the shared key's revision in a response.
 type KeyRevision = fn(&Response) -> Option<u64>;
 
@@ -41,6 +59,7 @@ pub struct Observers {
 
 #[derive(Debug)]
 struct ObserverContext {
+    mode: ObserverMode,
     key: String,
     addresses: Vec<String>,
     history: Mutex<Vec<ClientObservation>>,
@@ -51,7 +70,28 @@ impl Observers {
     /// Starts the clients. Their keys begin with `prefix`, except for one revocation.
     #[must_use]
     pub fn start(prefix: &str, addresses: &[String]) -> Self {
+        Self::with_mode(ObserverMode::Background, prefix, addresses)
+    }
+
+    /// Starts clients that panic when a request fails.
+    #[must_use]
+    pub fn without_faults(addresses: &[String]) -> Self {
+        Self::with_mode(ObserverMode::WithoutFaults, "", addresses)
+    }
+
+    /// Starts clients with many stale reads, which do not pause while `is_unsettled` is set.
+    #[must_use]
+    pub fn of_stale_reads(addresses: &[String], is_unsettled: Arc<AtomicBool>) -> Self {
+        Self::with_mode(ObserverMode::Stale(is_unsettled), "", addresses)
+    }
+
+    fn with_mode(mode: ObserverMode, prefix: &str, addresses: &[String]) -> Self {
+        let levels = match mode {
+            ObserverMode::Stale(_) => &[READ_LEVELS[2]; STALE_READERS_PER_NODE][..],
+            _ => &READ_LEVELS,
+        };
         let shared = Arc::new(ObserverContext {
+            mode,
             key: format!("{prefix}observed"),
             addresses: addresses.to_vec(),
             history: Mutex::default(),
@@ -67,13 +107,12 @@ impl Observers {
                 WRITE_INTERVAL,
             ));
             tasks.spawn(shared.clone().watch(node));
-            for (kind, level) in [
-                (ObservationKind::DefaultRead, "default"),
-                (ObservationKind::ConsistentRead, "consistent"),
-                (ObservationKind::StaleRead, "stale"),
-            ] {
+            for &(kind, level) in levels {
                 tasks.spawn(shared.clone().read(kind, node, level));
             }
+        }
+        if !matches!(shared.mode, ObserverMode::Background) {
+            return Self { shared, tasks };
         }
         let large = put(&format!("{prefix}large"), LARGE_VALUE_BYTES);
         let revocation = put("conclave/revoked/observer", 1);
@@ -91,6 +130,58 @@ impl Observers {
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         self.shared.acknowledged.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of observations of one kind, for each node.
+    #[must_use]
+    pub fn counts(&self, kind: ObservationKind) -> Vec<usize> {
+        let mut counts = vec![0; self.shared.addresses.len()];
+        let history = self
+            .shared
+            .history
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        history
+            .iter()
+            .filter(|it| it.kind == kind)
+            .for_each(|it| counts[it.node] += 1);
+        counts
+    }
+
+    /// Waits until each node has answered `more` writes, and as many reads of each level.
+    pub async fn wait_answers(&self, more: usize, limit: Duration) {
+        let kinds = || {
+            READ_LEVELS
+                .iter()
+                .map(|it| it.0)
+                .chain([ObservationKind::Write])
+        };
+        let counts = || Vec::from_iter(kinds().flat_map(|it| self.counts(it)));
+        let before = counts();
+        wait_for("answers for every client", limit, async || {
+            let now = counts();
+            let is_enough = before.iter().zip(&now).all(|(old, new)| *new >= old + more);
+            is_enough
+                .then_some(())
+                .ok_or_else(|| format!("{before:?}, now {now:?}"))
+        })
+        .await;
+    }
+
+    /// Stops the clients, checks their history, and returns the number of their requests.
+    pub async fn assert_right(self) -> usize {
+        let history = self.stop().await;
+        let wrong = violations(&history);
+        assert!(
+            wrong.is_empty(),
+            "{} violations, such as: {}",
+            wrong.len(),
+            wrong[0]
+        );
+        history
+            .iter()
+            .filter(|it| it.kind != ObservationKind::Event)
+            .count()
     }
 
     /// Stops the clients and returns their history.
@@ -117,6 +208,17 @@ impl Observers {
 }
 
 impl ObserverContext {
+    const fn may_fail(&self) -> bool {
+        !matches!(self.mode, ObserverMode::WithoutFaults)
+    }
+
+    async fn pause(&self, in_background: Duration) {
+        match self.mode {
+            ObserverMode::Background => wait::pass(in_background).await,
+            _ => wait::before_retry().await,
+        }
+    }
+
     fn record(&self, observation: ClientObservation) {
         let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
         history.push(observation);
@@ -149,7 +251,11 @@ impl ObserverContext {
         let connect = |node: usize| {
             (
                 node,
-                Client::new(&self.addresses[node]).with_timeout(WRITE_TIMEOUT),
+                Client::new(&self.addresses[node]).with_timeout(if self.may_fail() {
+                    WRITE_TIMEOUT
+                } else {
+                    READ_TIMEOUT
+                }),
             )
         };
         let mut clients: Vec<_> = nodes.into_iter().map(connect).collect();
@@ -160,9 +266,12 @@ impl ObserverContext {
                     self.record_change(kind, *node, response.expect_number("conclave-revision"));
                     self.acknowledged.fetch_add(1, Ordering::Relaxed);
                 }
-                _ => clients.rotate_left(1),
+                failed => {
+                    assert!(self.may_fail(), "a write at node{node}: {failed:?}");
+                    clients.rotate_left(1);
+                }
             }
-            wait::pass(interval).await;
+            self.pause(interval).await;
         }
     }
 
@@ -181,26 +290,47 @@ impl ObserverContext {
             ("the leases", "/api/leases?".to_owned(), |_| None),
         ];
         let mut client = Client::new(&self.addresses[node]).with_timeout(READ_TIMEOUT);
+        let mut last_revision = 0;
         for turn in node..usize::MAX {
             let (route, target, key_revision) = &routes[turn % routes.len()];
             let request = Request::get(&format!("{target}level={level}"));
             let sent = Instant::now();
-            if let Ok(response) = client.send(&request).await {
-                assert_ne!(response.status, 400, "{request}: {response:?}");
-                if matches!(response.status, 200 | 404) {
+            match client.send(&request).await {
+                Ok(response) if matches!(response.status, 200 | 404) => {
+                    let (revision, age) = (
+                        response.expect_number("conclave-revision"),
+                        age_of(&response),
+                    );
+                    let is_healthy =
+                        revision >= last_revision && age.is_some_and(|it| it <= MAX_HEALTHY_AGE);
+                    assert!(
+                        is_healthy || self.may_fail(),
+                        "{request} after revision {last_revision}: {response:?}"
+                    );
+                    last_revision = revision;
                     self.record(ClientObservation {
                         kind,
                         node,
                         route,
                         sent,
                         received: Instant::now(),
-                        revision: response.expect_number("conclave-revision"),
+                        revision,
                         key_revision: key_revision(&response),
-                        age: age_of(&response),
+                        age,
                     });
+                    if matches!(&self.mode, ObserverMode::Stale(flag) if flag.load(Ordering::Relaxed))
+                    {
+                        continue;
+                    }
                 }
+                // Only a node that is starting may refuse a stale read.
+                Ok(refusal) => assert!(
+                    matches!(self.mode, ObserverMode::Background) && refusal.status != 400,
+                    "{request}: {refusal:?}"
+                ),
+                Err(failure) => assert!(self.may_fail(), "{request}: {failure}"),
             }
-            wait::pass(READ_INTERVAL).await;
+            self.pause(READ_INTERVAL).await;
         }
     }
 
@@ -220,6 +350,15 @@ impl ObserverContext {
             wait::pass(READ_INTERVAL).await;
         }
     }
+}
+
+/// Returns the age that a response reports.
+#[must_use]
+pub fn age_of(response: &Response) -> Option<Duration> {
+    response.header("conclave-last-contact")?;
+    Some(Duration::from_millis(
+        response.expect_number("conclave-last-contact"),
+    ))
 }
 
 fn tagged_revision(response: &Response) -> Option<u64> {

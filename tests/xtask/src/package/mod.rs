@@ -30,7 +30,7 @@ const IMAGE: &str = "conclave";
 const USER: &str = "65532:65532";
 
 /// A distribution format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Package {
     Tar,
     Deb,
@@ -40,16 +40,6 @@ pub(crate) enum Package {
 
 impl Package {
     const LINUX: [Self; 3] = [Self::Tar, Self::Deb, Self::Image];
-
-    fn named(name: &str) -> Result<Self> {
-        match name {
-            "tar" => Ok(Self::Tar),
-            "deb" => Ok(Self::Deb),
-            "image" => Ok(Self::Image),
-            "zip" => Ok(Self::Zip),
-            _ => bail!("unknown package `{name}`; choose from tar, deb, image, zip"),
-        }
-    }
 }
 
 /// Builds the named packages, or all, and checks them if `--check` is given.
@@ -57,16 +47,12 @@ impl Package {
 /// # Errors
 ///
 /// When there is no such package, a tool cannot be installed, or a package fails its check.
-pub(crate) fn make(workspace: &Workspace, arguments: &[String]) -> Result<()> {
-    let (mut wanted, mut triple, mut is_checked) = (Vec::new(), None, false);
-    let mut arguments = arguments.iter().map(String::as_str);
-    while let Some(argument) = arguments.next() {
-        match argument {
-            "--check" => is_checked = true,
-            "--target" => triple = Some(arguments.next().context("--target needs a Rust target")?),
-            name => wanted.push(Package::named(name)?),
-        }
-    }
+pub(crate) fn make(
+    workspace: &Workspace,
+    mut wanted: Vec<Package>,
+    mut triple: Option<&str>,
+    is_checked: bool,
+) -> Result<()> {
     if triple.take_if(|it| *it == windows::TARGET).is_some() {
         ensure!(
             wanted.iter().all(|it| *it == Package::Zip),

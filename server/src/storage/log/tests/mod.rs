@@ -1,6 +1,6 @@
 //! The log's files against a model: crashes, damage, and the library of earlier versions.
 //!
-//! `CONCLAVE_LOG_SEED=<seed>` replays a random test.
+//! `CONCLAVE_TEST_SEED=<seed>` replays a random test.
 
 mod crashes;
 mod damage;
@@ -91,7 +91,7 @@ impl LogModel {
 }
 
 fn random() -> Xorshift {
-    Xorshift::from_environment("CONCLAVE_LOG_SEED")
+    Xorshift::from_environment()
 }
 
 fn entry(term: u64, index: u64, bytes: usize) -> LogRecord {
