@@ -50,7 +50,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/conclave
-          key: tools-${{ matrix.command }}-${{ hashFiles('tests/xtask/src/**') }}
+          key: tools-${{ matrix.command }}-${{ hashFiles('tests/tools/xtask/src/**') }}
           restore-keys: tools-${{ matrix.command }}-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt

@@ -26,9 +26,6 @@ mod backup;
 #[cfg(not(feature = "simulation"))]
 pub mod cli;
 #[cfg(not(feature = "simulation"))]
-mod client;
-pub mod clock;
-#[cfg(not(feature = "simulation"))]
 pub mod config;
 #[cfg(not(feature = "simulation"))]
 pub mod discovery;
@@ -44,7 +41,6 @@ pub mod gateway;
 pub mod history;
 #[cfg(not(feature = "simulation"))]
 pub mod http;
-pub mod memory;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]
 pub mod multi;
@@ -61,6 +57,4 @@ pub mod security;
 pub mod serving;
 pub mod state;
 pub mod storage;
-#[cfg(not(feature = "simulation"))]
-pub mod telemetry;
-mod util;
+pub mod util;

@@ -4,7 +4,7 @@
 //! compiles to nothing; with it, `CONCLAVE_MUTANT=M5` selects one defect for the process. The
 //! simulation and unit tests select one per run. Never enable the feature in production.
 
-/// A defect. The numbers match `tests/measure/src/mutants/table.rs`, which lists the test that
+/// A defect. The numbers match `tests/tools/measure/src/mutants/table.rs`, which lists the test that
 /// detects each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]

@@ -8,11 +8,11 @@ use conclave_tests::sse::Event;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::Value;
 
-const RAFTDB: &str = include_str!("../golden/raftdb.txt");
-const KEYVAL: &str = include_str!("../golden/keyval.txt");
-const TANSU: &str = include_str!("../golden/tansu.txt");
-const CONSENS: &str = include_str!("../golden/consens.txt");
-const YZMA: &str = include_str!("../golden/yzma.txt");
+const RAFTDB: &str = include_str!("transcripts/raftdb.txt");
+const KEYVAL: &str = include_str!("transcripts/keyval.txt");
+const TANSU: &str = include_str!("transcripts/tansu.txt");
+const CONSENS: &str = include_str!("transcripts/consens.txt");
+const YZMA: &str = include_str!("transcripts/yzma.txt");
 
 /// Returns each node's name and HTTP address, to fill a transcript's placeholders.
 fn places(cluster: &Cluster) -> Vec<(&str, String)> {

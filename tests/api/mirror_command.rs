@@ -1,4 +1,4 @@
-//! `conclave mirror`. `tests/commands/mirror.sh` has the faults that need a namespace.
+//! `conclave mirror`. `tests/scripts/commands/mirror.sh` has the faults that need a namespace.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -73,7 +73,7 @@ fn without_comment(line: &str) -> &str {
 
 /// Returns all hand-written text files, sorted.
 fn sources() -> Vec<SourceFile> {
-    const SKIPPED: [&str; 5] = ["target", "node_modules", "dist", "data", "golden"];
+    const SKIPPED: [&str; 5] = ["target", "node_modules", "dist", "data", "transcripts"];
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
         .expect("the repository");
@@ -379,7 +379,7 @@ fn the_reader_of_paths_sees_groups_and_parents() {
     };
     let text = "use crate::{\n    node::{Node, state},\n    state::Key, raft,\n};\n\
                 // crate::http\nlet x = super::super::storage::Wal;\n\
-                #[cfg(test)]\nmod tests {\n    crate::app\n}\ncrate::clock";
+                #[cfg(test)]\nmod tests {\n    crate::app\n}\ncrate::util";
     let named = named_modules(&source(text), "a/b");
     let names: Vec<_> = named
         .iter()
@@ -392,7 +392,7 @@ fn the_reader_of_paths_sees_groups_and_parents() {
             (1, "state"),
             (1, "raft"),
             (6, "storage"),
-            (11, "clock")
+            (11, "util")
         ]
     );
 }

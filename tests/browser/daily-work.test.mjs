@@ -155,3 +155,21 @@ test('a wait for a lock does not appear as a response time', async (t) => {
   const table = page.locator('[data-chart=answers] table').filter({ hasText: /\d ms/ });
   assert.doesNotMatch(await table.innerText(), /\b[4-9](\.\d+)? s\b|[4-9],\d{3} ms/);
 });
+
+test('the preview of a copied password hides its value', async (t) => {
+  const { page, by, shows } = await withKeys(t, { 'vault/password': 'hunter2' }, '?key=vault/password');
+  await by('key-copy').click();
+  await by('key-target').fill('vault/old');
+  await by('folder-preview').click();
+  await shows('plan-key', '(hidden)');
+  assert.doesNotMatch(await page.content(), /hunter2/);
+});
+
+test('a chosen key is deleted although it has a TTL', async (t) => {
+  await must(siteAt(t), 'PUT', '/api/keys/brief/alive?ttl=1h', 'yes');
+  const { page, by, confirm, read } = await openKeys(siteAt(t), '?folder=brief/');
+  await page.getByLabel('alive', { exact: true }).check();
+  await by('chosen-delete').click();
+  await confirm('1 to delete');
+  assert.deepEqual(await read('brief/'), {});
+});

@@ -138,7 +138,7 @@ async function copyDifference(site) {
   assert.deepEqual(await read('prod/'), { ...GOOD, pool: '20' });
   await shows('compare-copy', 'Copy 0 keys');
   await by('compare-all').check();
-  await shows('compare-copy', 'Copy 3 keys');
+  await shows('compare-copy', /Copy 2 keys to .* and delete 1/);
 }
 
 async function importFile(site) {
@@ -147,7 +147,7 @@ async function importFile(site) {
   await select('in/');
   await by('folder-import').click();
   await choose(Buffer.from('db:\n  id: 1\n'));
-  await shows('form-problem', 'neither a Conclave export nor a JSON object');
+  await shows('form-problem', 'not a Conclave export, a JSON object or a .env file');
   await choose(Buffer.from('\ufeff{\r\n"db": {"id": 9007199254740993, "name": "Zoë"},\r\n"no": null, "list": [1.50, "\\u0041"]}\r\n', 'utf16le'));
   await shows('import-summary', `3 keys to import, such as ${root}in/db/id. 1 null value`);
   await by('import-prune').check();

@@ -67,7 +67,7 @@ test('behind nginx under a path, values are edited, copies keep the path, and no
   await press(page.getByTestId('nav-nodes'));
   await page.waitForURL(`${proxy.url}/ui/nodes`);
   await shows(page, 'verdict', 'Healthy');
-  await shows(page, 'node-row', 'Not checked from this browser');
+  await shows(page, 'node-row', 'Leader');
   assert.equal(await page.locator('[data-testid="node-note"]:visible').count(), 0);
 });
 

@@ -60,7 +60,7 @@ test('one node down, then the majority, then the node that serves the page', asy
   const page = await overview(t, leader);
   await cluster.kill(one);
   await says(page, 'one-down', {
-    label: `${one} is down`,
+    label: `${one} is unreachable`,
     problem: 'One more failure stops all writes.',
     works: 'Reads and writes work.',
     advice: `Start ${one}, or check the network.`,

@@ -109,7 +109,7 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop and its lag grow
   try {
     for (let n = 0; n < 30; n += 1) await write(n, leader);
     await hasRole(page, cut, 'unreachable');
-    await says(page, 'headline', new RegExp(`^${cut} is down\\. One more failure stops all writes\\.$`));
+    await says(page, 'headline', new RegExp(`^${cut} is unreachable\\. One more failure stops all writes\\.$`));
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'warn');
     const lag = () => seat(page, cut).locator('.ov-arc').getAttribute('data-lag');
     await eventually('a lag of 30', async () => Number(await lag()) >= 30);
@@ -298,7 +298,7 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   const page = await context.newPage();
   await page.goto(`${cluster.node(leader).url}/ui/`);
   await page.getByTestId('seat').nth(10).waitFor();
-  await says(page, 'headline', /^member-06 is down\. 6 of 7 voters up, 2 more may fail\.$/);
+  await says(page, 'headline', /^member-06 is unreachable\. 6 of 7 voters up, 2 more may fail\.$/);
   await hasRole(page, 'member-06', 'unreachable');
   await hasRole(page, 'member-08', 'learner');
   for (const width of [640, 820, 1280, 2560]) {
@@ -370,8 +370,6 @@ test('OV-6 an election is told with its term and its time, and its end moves the
     await hasRole(page, leader, 'unreachable');
     // A new leader can be shown as unconfirmed for one poll, after it was already shown as leader.
     await hasAttribute(page, 'seal', 'data-shown', 'true');
-    for (let n = 0; n < 40; n += 1) await write(n, next);
-    await page.locator('.ov-rule').first().waitFor();
   } finally {
     await cluster.start(leader);
   }

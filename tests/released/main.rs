@@ -11,7 +11,7 @@
 //!
 //! ```text
 //! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=b4c6f4b \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/b4c6f4b cargo test --test released
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.4.0 cargo test --test released
 //! ```
 
 mod answers;

@@ -12,7 +12,7 @@ use crate::difference::{AllowedChange, compare, judge, unrecorded};
 const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 /// Environment variable that names the commit of the server being recorded.
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
-/// The commits of all releases, oldest first. Each has a folder of recordings.
+/// The commit and version of each release, oldest first. The version names its folder.
 const RELEASES: &str = include_str!("releases.txt");
 /// Each recording, with the first release that has it. Each has a file, and a list in `changes.toml`.
 const RECORDINGS: [(&str, &str); 10] = [
@@ -34,15 +34,19 @@ const WIDTH: usize = 150;
 /// Observed behaviour ("facts"), keyed by request, command or name.
 pub(crate) type RecordedFacts = Map<String, Value>;
 
+fn releases() -> impl DoubleEndedIterator<Item = (&'static str, &'static str)> {
+    RELEASES.lines().filter_map(|it| it.split_once(' '))
+}
+
 fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("released")
-        .join(release)
+        .join(releases().find(|it| it.0 == release).expect("a release").1)
 }
 
 /// Returns the release that has every recording, and every request that the tests send.
 pub(crate) fn newest() -> &'static str {
-    RELEASES.lines().next_back().expect("a release")
+    releases().next_back().expect("a release").0
 }
 
 /// Returns each release that has a recording, with its folder. In recording mode, returns only the
@@ -51,8 +55,8 @@ pub(crate) fn folders(recording: &str) -> Vec<(String, PathBuf)> {
     if let Some((folder, commit)) = target() {
         return vec![(commit, folder)];
     }
-    let folders: Vec<_> = RELEASES
-        .lines()
+    let folders: Vec<_> = releases()
+        .map(|it| it.0)
         .skip_while(|release| !RECORDINGS.contains(&(recording, release)))
         .map(|release| (release.to_owned(), folder(release)))
         .collect();

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use conclave_server::node::{ChangeRequest, MemberRef, WriteRequest};
 use conclave_server::raft::Vote;
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::Op;
-use conclave_server::{clock, runtime};
 use conclave_shared::api::cluster::MemberAction;
 use openraft::raft::VoteRequest;
 

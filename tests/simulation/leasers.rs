@@ -4,11 +4,11 @@
 use std::time::{Duration, Instant};
 
 use conclave_server::node::{Node, ReadOptions, ServiceError};
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::{
     KeyCondition, LeaseAccess, LeaseId, LeaseRefusal, Lifetime, Op, Outcome, Rejection,
     StoredOutcome,
 };
-use conclave_server::{clock, runtime};
 use conclave_shared::ReadLevel;
 
 use crate::workload::{RequestEnd, SimClient, put};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use conclave_server::node::WriteRequest;
 use conclave_server::raft::NodeId;
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::Op;
-use conclave_server::{clock, runtime};
 use openraft_rt::WatchReceiver;
 
 use crate::cluster::SimCluster;

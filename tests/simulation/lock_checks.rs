@@ -380,7 +380,7 @@ fn guarded_write(guarded: &FencedWrite, history: &CommitHistory) -> Option<Strin
 mod tests {
     use std::time::Duration;
 
-    use conclave_server::clock;
+    use conclave_server::runtime::clock;
 
     use super::*;
     use crate::story::{self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, WRITTEN};

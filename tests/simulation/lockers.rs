@@ -4,11 +4,10 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_server::clock;
 use conclave_server::node::WriteRequest;
 use conclave_server::node::locks::{ClaimRequest, ClaimState, Hold};
 use conclave_server::raft::NodeId;
-use conclave_server::runtime;
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::{
     Guard, KeyCondition, LockName, Op, Outcome, Release, RequestId, SessionId,
 };

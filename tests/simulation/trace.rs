@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::sync::{LazyLock, OnceLock};
 use std::time::Instant;
 
-use conclave_server::clock;
+use conclave_server::runtime::clock;
 
 use crate::cluster::SimCluster;
 

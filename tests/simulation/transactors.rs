@@ -6,11 +6,11 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::{
     Batch, Comparison, Key, KeyCondition, Op, Operand, Outcome, PutStep, RangeQuery, Record,
     Rejection, Relation, Span, Step, StepResult, TxnCommand, TxnCondition, TxnOp,
 };
-use conclave_server::{clock, runtime};
 
 use crate::random;
 use crate::workload::{LEVELS, RequestEnd, SimClient, text};

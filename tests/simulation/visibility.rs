@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use conclave_server::clock;
 use conclave_server::node::AnswerMeta;
+use conclave_server::runtime::clock;
 use conclave_server::state::StateView;
 use conclave_shared::ReadLevel;
 

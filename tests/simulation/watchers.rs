@@ -4,12 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_server::clock;
 use conclave_server::events::{ChangeKind, Filter, RingEntry};
 use conclave_server::node::ServiceError;
 use conclave_server::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use conclave_server::raft::NodeId;
-use conclave_server::runtime;
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::Change;
 use parking_lot::Mutex;
 

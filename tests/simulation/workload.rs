@@ -7,10 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use conclave_server::clock;
 use conclave_server::node::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest};
 use conclave_server::raft::NodeId;
-use conclave_server::runtime;
+use conclave_server::runtime::{self, clock};
 use conclave_server::state::{
     Guard, Key, KeyCondition, Op, Outcome, Put, Record, Rejection, RequestId, StoredOutcome,
 };

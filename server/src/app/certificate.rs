@@ -4,10 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::clock;
 use crate::config::Config;
 use crate::metrics::Metrics;
-use crate::runtime::{self, Task};
+use crate::runtime::{self, Task, clock};
 use crate::security::{CustomCertificate, NodeSecurity};
 
 /// Interval between reads of the files.

@@ -12,9 +12,9 @@ use tokio_util::task::TaskTracker;
 
 use crate::node::Node;
 use crate::raft::timeouts::STOP_ETCD_CLIENTS;
+use crate::runtime::{self, clock};
 use crate::serving::{Edge, Threads};
 use crate::storage::etcd_addresses;
-use crate::{clock, runtime};
 
 /// Intervals at which the members are asked: while an address is missing, and otherwise.
 const MISSING_INTERVAL: Duration = Duration::from_millis(250);

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use serde::Deserialize;
 
 use super::parts::{member, members_named};
-use crate::client;
+use crate::app::http_client;
 use crate::config::{Config, HostPort};
 use crate::formation::{FormRequest, FormationState};
 use crate::network::{Addresses, ask_forming};
@@ -59,7 +59,7 @@ pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<Nod
     let security = config.security.as_ref();
     let answer = runtime::timeout(
         POLL,
-        client::send(address, "/api/cluster/here", None, security),
+        http_client::send(address, "/api/cluster/here", None, security),
     )
     .await;
     if let Ok(Ok((_, body))) = answer {

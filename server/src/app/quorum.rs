@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 
-use crate::clock;
 use crate::config::Config;
 use crate::formation::{FormRequest, FormationState};
 use crate::gateway::Gateway;
 use crate::network::ask_forming;
 use crate::node::Node;
+use crate::runtime::clock;
 
 /// Delay before the first report, so that an ordinary election is not logged.
 const PATIENCE: Duration = Duration::from_secs(4);

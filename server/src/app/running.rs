@@ -13,7 +13,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::parts::{NodeParts, member};
 use super::{disk, locate};
-use crate::clock;
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
 use crate::history::{History, Limits};
@@ -27,7 +26,7 @@ use crate::node::{
 };
 use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId, RaftBuildError, fatal_reason, openraft_config};
-use crate::runtime::{self, Task};
+use crate::runtime::{self, Task, clock};
 use crate::storage::{
     DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
     may_be_bound,

@@ -15,7 +15,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::bootstrap::StartupData;
 use crate::gateway::Gateway;
-use crate::{clock, platform};
+use crate::platform;
+use crate::runtime::clock;
 
 /// The environment variable with the socket's path; a leading `@` means an abstract socket.
 const SOCKET: &str = "NOTIFY_SOCKET";

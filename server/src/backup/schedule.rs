@@ -17,11 +17,10 @@ use super::directory::{BackupDirectory, BackupFile, explain};
 use super::names::BackupNames;
 use super::source;
 use super::worker::{BackupProgress, BackupWorker};
-use crate::clock;
 use crate::config::{BackupOptions, Config};
 use crate::multi::Multi;
 use crate::node::{Node, ServiceError};
-use crate::runtime::{self, Task};
+use crate::runtime::{self, Task, clock};
 
 /// Interval for checking whether a backup is due, and whether the directory hangs.
 const POLL: Duration = Duration::from_millis(250);

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock;
+use crate::runtime::clock;
 
 /// When the running job last made progress; `None` between jobs.
 #[derive(Debug, Default)]

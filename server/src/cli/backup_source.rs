@@ -18,9 +18,9 @@ use super::from_etcd::EtcdSource;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
-use crate::clock;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, MultiState, state_file};
+use crate::runtime::clock;
 use crate::security::SECRET_FILE;
 use crate::storage::{DataDirectory, FullState, StateSummary};
 

@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::new_node::NewNode;
 use super::tool::{Status, ToolError};
-use crate::clock;
+use crate::runtime::clock;
 use crate::storage::FullState;
 
 /// 2026-01-01 in milliseconds since 1970.

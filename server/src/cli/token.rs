@@ -11,8 +11,8 @@ use conclave_shared::{ClusterStatus, MemberStatus};
 use super::secret;
 use super::secret::CredentialFlags;
 use super::tool::{HOW_TO_LOG_IN, Report, Status, ToolError};
-use crate::clock;
 use crate::config::values::duration;
+use crate::runtime::clock;
 use crate::security::{Secret, client_name, revocation_key, token_name};
 
 const TOKEN_HELP: &str = "\

@@ -9,10 +9,10 @@ use bytesize::ByteSize;
 use conclave_client::ErrorKind;
 
 use super::revisions::date;
-use crate::clock;
-use crate::memory::MemoryLimit;
 use crate::multi::state_file::MultiTotals;
+use crate::runtime::clock;
 use crate::storage::{DirectoryError, StateSummary};
+use crate::util::memory_limit::MemoryLimit;
 
 /// The advice for a tool that was started without credentials.
 pub(super) const HOW_TO_LOG_IN: &str = "add -secret FILE, or -token FILE -cacert FILE";

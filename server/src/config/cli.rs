@@ -18,12 +18,12 @@ use super::values::{
 use super::{
     ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat,
 };
-use crate::memory::MemoryLimit;
 use crate::platform;
 use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
 use crate::state::HIGHEST_FORMAT;
 use crate::storage::IDENTITY_FILE;
+use crate::util::memory_limit::MemoryLimit;
 
 /// Distributed key-value and lock store.
 ///

@@ -9,9 +9,9 @@ use conclave_shared::limits;
 use super::cli::listen;
 use super::values::address;
 use super::{BackupOptions, ClientAccessFlags, FormationMode, HostPort, InvalidAddress};
-use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
+use crate::util::memory_limit::MemoryLimit;
 
 /// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -4,9 +4,9 @@ use std::ffi::OsStr;
 use std::time::Duration;
 
 use super::{ConfigError, HostPort};
-use crate::memory::MemoryLimit;
 use crate::raft::RaftOptions;
 use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
+use crate::util::memory_limit::MemoryLimit;
 use crate::util::units;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {

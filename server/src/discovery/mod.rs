@@ -236,12 +236,10 @@ fn take(event: ServiceEvent, (own, env): &(String, String), found: &mut BTreeMap
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use mdns_sd::IfKind;
 
     use super::*;
-    use crate::clock;
+    use crate::runtime::clock;
 
     /// Longest wait for a query.
     const ASKED_WITHIN: Duration = Duration::from_secs(30);

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tonic::{Code, Status};
 
 use super::error;
-use crate::clock;
 use crate::gateway::{Caller, GatewayError};
+use crate::runtime::clock;
 use crate::security::{
     CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken, mentions_token,
 };

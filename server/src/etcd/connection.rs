@@ -31,8 +31,8 @@ use super::deadline::CallDeadline;
 use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
-use crate::clock;
 use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
+use crate::runtime::clock;
 use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, DefaultLabel, Edge, Threads, accept_clients};
 

@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::call::ReplyStream;
 use super::error;
-use crate::clock;
+use crate::runtime::clock;
 
 /// A longer timeout counts as none.
 const LONGEST: Duration = Duration::from_secs(365 * 24 * 3_600);

@@ -31,10 +31,9 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
 
-use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::HISTORY_WAIT;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{ChangeSet, Record};
 
 pub use filter::{ChangeKind, Filter};

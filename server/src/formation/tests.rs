@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::*;
-use crate::clock;
+use crate::runtime::clock;
 use crate::util::testing::{Xorshift, rounds};
 
 /// The simulated disk: the state that survives a crash.

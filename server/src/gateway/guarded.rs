@@ -8,9 +8,9 @@ use std::time::Duration;
 use conclave_shared::{ReadLevel, limits};
 
 use super::{Caller, Gateway, GatewayError, Need, suspension};
-use crate::clock;
 use crate::multi::{Multi, MultiWrite};
 use crate::node::{Node, ReadOptions, ServiceError};
+use crate::runtime::clock;
 use crate::security::VerifiedToken;
 
 impl Gateway {

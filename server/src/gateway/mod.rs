@@ -23,10 +23,10 @@ use conclave_shared::{NodeStatus, Role};
 use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::clock;
 use crate::multi::Multi;
 use crate::node::read::listing::Pins;
 use crate::node::{JoinOutcome, Node, NodeStamp, ServiceError};
+use crate::runtime::clock;
 use crate::state::LEASE_FORMAT;
 
 pub(crate) use caller::Caller;

@@ -10,8 +10,8 @@ use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
 use super::{HistoryInner, Stats};
-use crate::clock;
 use crate::events::RingEntry;
+use crate::runtime::clock;
 use crate::state::ChangeSet;
 
 /// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next

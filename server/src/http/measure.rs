@@ -6,8 +6,8 @@ use http::{Request, Response};
 
 use super::headers;
 use super::routes::ROUTER;
-use crate::clock;
 use crate::metrics::{Level, Method, Metrics, RequestLabels, Route, Status};
+use crate::runtime::clock;
 
 /// Times a request in progress.
 #[derive(Debug, Clone, Copy)]

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::error::Failure;
 use super::sse;
-use crate::clock;
+use crate::runtime::clock;
 use crate::serving::Edge;
 
 const EVENT_STREAM: &str = "text/event-stream";

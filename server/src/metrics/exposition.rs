@@ -469,7 +469,7 @@ impl Scrape {
 
     fn process(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let expires = *self.metrics.0.certificate_expires.lock();
-        let now = crate::clock::wall_ms() / 1_000;
+        let now = crate::runtime::clock::wall_ms() / 1_000;
         page.gauge(&CERTIFICATE, expires.map(|time| time.saturating_sub(now)))?;
         page.family(&BUILD, |mut encoder| {
             encoder.encode_info(&[("version", env!("CARGO_PKG_VERSION"))])

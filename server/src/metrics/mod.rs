@@ -24,7 +24,7 @@ use conclave_shared::api::cluster::FollowerProgress;
 use conclave_shared::{ErrorCode, MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
 
-use crate::clock;
+use crate::runtime::clock;
 use histogram::{Latencies, Sizes};
 use requests::RequestCounters;
 use series::{CounterSample, Cumulative, SampleRing, Window};

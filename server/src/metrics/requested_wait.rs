@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
 
-use crate::clock;
+use crate::runtime::clock;
 
 tokio::task_local! {
     static WAITED: Cell<Duration>;

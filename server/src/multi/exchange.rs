@@ -267,9 +267,9 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::clock;
     use crate::multi::recent::ViewWriter;
     use crate::multi::state::{Content, MultiWrite};
+    use crate::runtime::clock;
     use crate::state::shared;
 
     /// Returns the first batch for an empty receiver after 2,000 writes through `runs` nodes in turn.

@@ -31,10 +31,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::clock;
 use crate::metrics::Metrics;
 use crate::raft::timeouts::STOP_MULTI;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::{DiskSpace, Reservation, WriterRole as DiskWriter};
 
 pub use context::{context, parse};

@@ -180,8 +180,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::clock;
     use crate::multi::state::{ChangeId, Content, MultiWrite};
+    use crate::runtime::clock;
     use crate::state::{TextKey, shared};
 
     fn state(run: u64, changes: u64) -> MultiState {

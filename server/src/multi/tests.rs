@@ -13,8 +13,8 @@ use bytes::Bytes;
 use super::exchange::{Frames, NextBatch, Outbox, SyncMessage};
 use super::recent::ViewWriter;
 use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy, new_run};
-use crate::clock;
 use crate::mutants::{self, Mutant};
+use crate::runtime::clock;
 use crate::state::{TextKey, shared};
 use crate::util::testing::{Xorshift, by_tier, rounds};
 

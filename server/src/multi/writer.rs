@@ -16,9 +16,8 @@ use super::files::{Files, is_disk_full};
 use super::recent::ViewWriter;
 use super::state::{ChangeId, MultiChange, MultiWrite, StateCopy, distinct, new_run};
 use super::{Error, MultiOutcome, MultiShared};
-use crate::clock;
 use crate::mutants::{self, Mutant};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::Reservation;
 
 /// Maximum number of jobs in one group.

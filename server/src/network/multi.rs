@@ -17,12 +17,11 @@ use tokio_util::sync::CancellationToken;
 use super::Addresses;
 use super::dial::connect::Dialler;
 use super::wire::{Connection, LocalNode, Purpose, decode, encode};
-use crate::clock;
 use crate::multi::Multi;
 use crate::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage};
 use crate::multi::state::{MultiState, StateCopy};
 use crate::raft::NodeId;
-use crate::runtime::{self, Task};
+use crate::runtime::{self, Task, clock};
 
 /// Minimum and maximum interval between the receiver's progress reports.
 const REPORT: Duration = Duration::from_millis(100);

@@ -10,9 +10,8 @@ use super::Node;
 use super::consensus::Facts;
 use super::consensus::log_retention::{LogReach, SnapshotBacklog};
 use super::members::tasks::LoggedMembers;
-use crate::clock;
 use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
-use crate::runtime::{self, Task};
+use crate::runtime::{self, Task, clock};
 
 /// Interval between runs of the periodic tasks.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -32,10 +32,10 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwapOption;
 use conclave_shared::Role;
 
-use crate::clock;
 use crate::metrics::Metrics;
 use crate::raft::timeouts::Timeouts;
 use crate::raft::{ClusterId, Member, RaftOptions};
+use crate::runtime::clock;
 
 pub use crate::state::StateView;
 pub use background::BackgroundTasks;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock;
+use crate::runtime::clock;
 
 /// Turns between two polls of the sockets. While requests make that time long, one turn is given for
 /// each `TIME_PER_TURN` of it, so that streams do not starve.

@@ -11,8 +11,8 @@ use conclave_shared::ErrorCode;
 use http::{HeaderName, HeaderValue, Method, Request, Uri};
 use parking_lot::Mutex;
 
-use crate::clock;
 use crate::gateway::Caller;
+use crate::runtime::clock;
 use crate::serving::Edge;
 use crate::util::text::escape_controls;
 

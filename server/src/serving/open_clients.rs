@@ -11,8 +11,8 @@ use http::header::USER_AGENT;
 use parking_lot::Mutex;
 
 use super::Edge;
-use crate::clock;
 use crate::metrics::Metrics;
+use crate::runtime::clock;
 
 /// Each address is logged once in this period.
 const PERIOD: Duration = Duration::from_secs(3_600);

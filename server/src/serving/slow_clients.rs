@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::{Edge, RequestBudget, account, is_due};
-use crate::clock;
 use crate::metrics::SlowClient;
+use crate::runtime::clock;
 
 /// While others wait for memory, a transfer must move one step in each of the times below. A step
 /// is a part of its share, so no share stays much longer than the others wait.

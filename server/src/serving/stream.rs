@@ -124,7 +124,7 @@ impl<S> ClientStream<S> {
             return done;
         }
         let (now, timeout) = (
-            || Instant::from_std(crate::clock::now()),
+            || Instant::from_std(crate::runtime::clock::now()),
             self.edge.options().write_idle_timeout,
         );
         let until = *self.waits_until.get_or_insert_with(|| now() + timeout);
@@ -170,7 +170,7 @@ impl<S: AsyncRead + Unpin> ClientStream<S> {
             match Pin::new(&mut self.stream).poll_read(cx, &mut buffer) {
                 Poll::Ready(Ok(())) if !buffer.filled().is_empty() && *thrown < LINGER_BYTES => {
                     *thrown += buffer.filled().len();
-                    *last_input = Instant::from_std(crate::clock::now());
+                    *last_input = Instant::from_std(crate::runtime::clock::now());
                 }
                 Poll::Ready(_) => break,
                 // There is no unread input, so closing causes no reset.
@@ -248,7 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Socket + Unpin> AsyncWrite for ClientStream<S> 
         if matches!(self.ending, CloseState::NotYet) {
             let done = Pin::new(&mut self.stream).poll_shutdown(cx);
             ready!(self.progressed(cx, done))?;
-            let now = Instant::from_std(crate::clock::now());
+            let now = Instant::from_std(crate::runtime::clock::now());
             self.ending = CloseState::Lingering {
                 thrown: 0,
                 last_input: now,

@@ -19,12 +19,11 @@ use super::published::{PublishedData, PublishedState};
 use super::snapshot_builder::{SnapshotBuilder, sync_before_snapshot};
 use super::snapshot_file::{Contents, SnapshotFile};
 use super::{DiskSpace, LogStore, Snapshot, Snapshots, Wal, encoded_size};
-use crate::clock;
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{self, Change, ChangeSet, Op, Outcome, PreparedCommand, Requests, State};
 
 /// Work limit of one batch, in units of about a microsecond. It bounds how long readers and writers

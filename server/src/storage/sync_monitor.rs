@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_ALLOWANCE, MAX_DISK_STALL, MIN_DISK_STALL};
+use crate::runtime::clock;
 
 /// A sync that takes at least this long is slow.
 const SLOW: Duration = Duration::from_millis(250);

@@ -109,11 +109,12 @@ pub(super) async fn append(log: &mut LogStore, entries: Vec<Entry>) -> io::Resul
 
 /// Opens a log that another handle of this process may still be closing.
 fn reopen(directory: &Path) -> io::Result<LogStore> {
-    let deadline = crate::clock::now() + Duration::from_secs(10);
+    let deadline = crate::runtime::clock::now() + Duration::from_secs(10);
     loop {
         match Wal::open(directory, Metrics::default()) {
             Err(error)
-                if error.kind() == io::ErrorKind::WouldBlock && crate::clock::now() < deadline =>
+                if error.kind() == io::ErrorKind::WouldBlock
+                    && crate::runtime::clock::now() < deadline =>
             {
                 std::thread::yield_now();
             }
@@ -173,9 +174,13 @@ async fn purged_files_go_by_themselves() {
     let count = || fs::read_dir(&path).unwrap().count();
     let before = count();
     log.purge(id(1, 28)).await.unwrap();
-    let deadline = crate::clock::now() + Duration::from_secs(10);
+    let deadline = crate::runtime::clock::now() + Duration::from_secs(10);
     while count() + 4 > before {
-        assert!(crate::clock::now() < deadline, "{} of {before}", count());
+        assert!(
+            crate::runtime::clock::now() < deadline,
+            "{} of {before}",
+            count()
+        );
         std::thread::yield_now();
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod bulk_sync;
 pub(crate) mod encoding;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;
+pub mod memory_limit;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(not(feature = "simulation"))]

@@ -79,7 +79,7 @@ async fn released_backups_are_exported_without_a_cluster_unless_they_are_damaged
         fs::write(folder.path().join("copy"), bytes).unwrap();
         run(folder.path(), &["export", "--backup", "copy"], status).await
     };
-    for release in ["f80cfe8", "725153f", "68ab591", "format4", "format5"] {
+    for release in ["0.1.0", "0.2.0", "0.3.0", "format4", "format5"] {
         let path = format!("released/{release}/backup.snap");
         let bytes = fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap();
         let lines = export(&bytes, 0).await.stdout;
@@ -178,12 +178,12 @@ async fn keys_of_another_folder_need_its_name_and_temporary_keys_are_skipped() {
 #[tokio::test]
 async fn exports_of_etcd_and_consul_are_applied_only_if_they_are_complete() {
     let cluster = Cluster::single().await;
-    let etcd = include_str!("../../golden/import/etcd.json");
+    let etcd = include_str!("../transcripts/import/etcd.json");
     save(&cluster, "etcd.json", etcd);
     save(
         &cluster,
         "consul",
-        include_str!("../../golden/import/consul.json"),
+        include_str!("../transcripts/import/consul.json"),
     );
     conclave(&cluster, "apply etcd.json app --source-folder /app", 0).await;
     for (content, cause) in [

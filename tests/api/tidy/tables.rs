@@ -6,31 +6,27 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     // Deliberate defects for mutation testing. Not part of the node, so any module may use it.
     ("mutants", &[]),
     ("state", &[]),
-    ("clock", &[]),
     ("util", &[]),
-    ("memory", &[]),
     // The calls of the operating system, which any module may use.
     ("platform", &[]),
     ("security", &["util"]),
-    ("client", &["config", "network", "security"]),
     // Only records metrics, so any module may use it.
-    ("metrics", &["clock"]),
+    ("metrics", &["runtime"]),
     // The runtime abstraction for the modules that also run in the simulation.
-    ("runtime", &["clock"]),
+    ("runtime", &[]),
     ("raft", &["state", "runtime"]),
     // Pure logic, with no network or disk I/O.
     ("formation", &["raft", "state"]),
     ("discovery", &[]),
-    ("events", &["state", "runtime", "clock"]),
+    ("events", &["state", "runtime"]),
     // For the timeouts that must nest.
-    ("events/mod", &["state", "runtime", "clock", "raft"]),
-    ("history", &["events", "state", "clock", "runtime", "util"]),
+    ("events/mod", &["state", "runtime", "raft"]),
+    ("history", &["events", "state", "runtime", "util"]),
     (
         "storage",
         &[
             "raft",
             "state",
-            "clock",
             "runtime",
             "metrics",
             "events",
@@ -38,15 +34,10 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "util",
         ],
     ),
-    (
-        "multi",
-        &["state", "storage", "clock", "runtime", "util", "metrics"],
-    ),
+    ("multi", &["state", "storage", "runtime", "util", "metrics"]),
     (
         "multi/mod",
-        &[
-            "state", "storage", "clock", "runtime", "util", "metrics", "raft",
-        ],
+        &["state", "storage", "runtime", "util", "metrics", "raft"],
     ),
     // `network` carries requests between nodes' services, so it needs their types.
     (
@@ -56,74 +47,52 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "state",
             "storage",
             "node",
-            "clock",
+            "runtime",
             "formation",
             "util",
-            "memory",
             "multi",
             "security",
-            "runtime",
         ],
     ),
     // `node` declares the traits that `network` implements.
     (
         "node",
-        &[
-            "raft", "state", "clock", "runtime", "metrics", "events", "memory",
-        ],
+        &["raft", "state", "runtime", "metrics", "events", "util"],
     ),
     ("node/read/history", &["state", "runtime", "history"]),
-    ("node/read/backup", &["clock", "runtime", "storage"]),
+    ("node/read/backup", &["runtime", "storage"]),
     // The only folder of `node` that holds the Raft handle and the published state.
     (
         "node/consensus",
-        &[
-            "raft", "state", "clock", "runtime", "metrics", "events", "storage",
-        ],
+        &["raft", "state", "runtime", "metrics", "events", "storage"],
     ),
     (
         "gateway",
-        &["node", "events", "state", "clock", "multi", "security"],
+        &["node", "events", "state", "runtime", "multi", "security"],
     ),
     (
         "serving",
-        &["gateway", "clock", "metrics", "security", "util"],
+        &["gateway", "runtime", "metrics", "security", "util"],
     ),
     (
         "http",
         &[
-            "serving",
-            "gateway",
-            "node",
-            "events",
-            "state",
-            "clock",
-            "metrics",
-            "telemetry",
-            "multi",
-            "security",
-            "util",
+            "serving", "gateway", "node", "events", "state", "runtime", "metrics", "multi",
+            "security", "util",
         ],
     ),
     (
         "etcd",
         &[
-            "serving", "gateway", "node", "state", "clock", "metrics", "security",
+            "serving", "gateway", "node", "state", "runtime", "metrics", "security",
         ],
     ),
-    (
-        "config",
-        &["raft", "state", "util", "storage", "security", "memory"],
-    ),
-    ("telemetry", &["config"]),
-    (
-        "backup",
-        &["config", "node", "multi", "storage", "clock", "runtime"],
-    ),
+    ("config", &["raft", "state", "util", "storage", "security"]),
+    ("backup", &["config", "node", "multi", "storage", "runtime"]),
     (
         "cli",
         &[
-            "config", "storage", "raft", "clock", "multi", "security", "memory", "util", "backup",
+            "config", "storage", "raft", "runtime", "multi", "security", "util", "backup",
         ],
     ),
     ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
@@ -141,12 +110,9 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
 
 pub(super) const EVERYTHING: &[&str] = &[
     "state",
-    "clock",
-    "util",
-    "memory",
-    "security",
-    "client",
     "runtime",
+    "util",
+    "security",
     "metrics",
     "raft",
     "formation",
@@ -162,7 +128,6 @@ pub(super) const EVERYTHING: &[&str] = &[
     "http",
     "etcd",
     "config",
-    "telemetry",
     "backup",
     "cli",
     "app",
@@ -177,8 +142,8 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("tonic", &["etcd"]),
     ("prost", &["etcd"]),
     ("webpki", &["security"]),
-    ("hyper", &["http", "etcd", "client"]),
-    ("hyper_util", &["http", "etcd", "client"]),
+    ("hyper", &["http", "etcd", "app/http_client"]),
+    ("hyper_util", &["http", "etcd", "app/http_client"]),
     ("yasna", &["security"]),
     ("rcgen", &["security"]),
     ("rustls", &["security"]),
@@ -190,8 +155,14 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("mdns_sd", &["discovery"]),
     (
         "openraft",
-        // `telemetry` names one of its modules in a filter.
-        &["raft", "storage", "network", "node/consensus", "telemetry"],
+        // `app/logging` names one of its modules in a filter.
+        &[
+            "raft",
+            "storage",
+            "network",
+            "node/consensus",
+            "app/logging",
+        ],
     ),
     ("openraft_rt", &["runtime"]),
     ("openraft_rt_tokio", &["runtime"]),
@@ -201,8 +172,8 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("jiff", &["http", "backup"]),
     ("clap", &["config", "cli"]),
     ("toml", &["config", "cli/client/source"]),
-    ("tracing_subscriber", &["telemetry"]),
-    ("tracing_appender", &["telemetry"]),
+    ("tracing_subscriber", &["app/logging"]),
+    ("tracing_appender", &["app/logging"]),
     ("anyhow", &["app", "cli/mod", "cli/node_process"]),
     ("conclave_client", &["cli"]),
 ];

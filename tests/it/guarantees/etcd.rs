@@ -12,7 +12,7 @@ use conclave_tests::etcd::{
     self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
 };
 use conclave_tests::faults::plan::Class;
-use conclave_tests::history::{self, SearchLimits};
+use conclave_tests::linearizability::{self, SearchLimits};
 use conclave_tests::report::{left_out, measured};
 use conclave_tests::settings::{is_full, seed};
 use conclave_tests::sse::Subscription;
@@ -80,7 +80,7 @@ async fn consistent_reads_and_writes_are_linearizable(binary: &Path, seconds: u6
     let mut etcd = EtcdCluster::start(binary).await;
     let campaign = campaign(seconds, ANSWERS_A_SECOND, seed);
     let record = campaign.run(&mut etcd).await;
-    let checked = history::check(&record.history, SearchLimits::default());
+    let checked = linearizability::check(&record.history, SearchLimits::default());
     measured(&format!("etcd: {record}; {checked}"));
     checked.assert_linearizable();
     record.assert_covered();
@@ -157,7 +157,7 @@ pub(super) async fn judge_with_watchers(
     }
     let told: Vec<_> = wrong.iter().map(ToString::to_string).collect();
     assert!(told.is_empty(), "{}", told.join("\n"));
-    let checked = history::check(&record.history, SearchLimits::default());
+    let checked = linearizability::check(&record.history, SearchLimits::default());
     checked.assert_linearizable();
     record.assert_covered();
     format!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use conclave_tests::Cluster;
 use conclave_tests::campaign::{Campaign, Clocks, find_stale_read, pause_leaders};
 use conclave_tests::faults::clocks::{self, FakedClocks};
-use conclave_tests::history::{self, CheckSummary, Counts, SearchLimits};
+use conclave_tests::linearizability::{self, CheckSummary, Counts, SearchLimits};
 use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings;
 
@@ -25,7 +25,7 @@ async fn consistent_reads_and_writes_are_linearizable_under_kills_pauses_and_cut
         .answers(answers);
     let mut cluster = Cluster::builder().links().start().await;
     let record = campaign.run(&mut cluster).await;
-    let checked = history::check(&record.history, SearchLimits::default());
+    let checked = linearizability::check(&record.history, SearchLimits::default());
     measured(&format!("{record}; {checked}"));
     checked.assert_linearizable();
     record.assert_covered();
@@ -47,7 +47,7 @@ async fn freeze_leaders(
 ) -> (Counts, CheckSummary) {
     let seed = settings::seeds(&[133_689_860_998_062])[0];
     let paused = pause_leaders(cluster, level, clocks, pauses, seed).await;
-    let checked = history::check(&paused.history, SearchLimits::default());
+    let checked = linearizability::check(&paused.history, SearchLimits::default());
     let late = paused.late;
     report(&format!(
         "level {level}, clocks {clocks:?}, {pauses} pauses, late reads: {late}\n{checked}"

@@ -77,11 +77,8 @@ async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
         if nemesis.done.len() >= round && resumed() >= wanted {
             break;
         }
-        assert!(
-            nemesis.done.len() < rounds(40, 400) * round,
-            "{} resumes",
-            resumed()
-        );
+        let limit = rounds(40, 400) * round;
+        assert!(nemesis.done.len() < limit, "{} resumes", resumed());
     }
     Watcher::wait_resumes(&watchers, wanted, RESUMED_WITHIN).await;
     let written = writers.stop().await;

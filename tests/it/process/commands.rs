@@ -1,4 +1,4 @@
-//! Runs the scripts in `tests/commands/`, which use the client commands as a shell's user does.
+//! Runs the scripts in `tests/scripts/commands/`, which use the client commands as a shell's user does.
 
 use super::script::{run, run_with};
 

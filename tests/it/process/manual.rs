@@ -1,4 +1,4 @@
-//! Runs the scripts in `tests/manual/`, which follow the manual's lessons as a reader does.
+//! Runs the scripts in `tests/scripts/manual/`, which follow the manual's lessons as a reader does.
 
 use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
@@ -34,7 +34,7 @@ async fn follow(script: &str, namespaces: &str, probe: &str) {
     let reserved = Cluster::builder().prepare().await;
     let mut words = script.split(' ');
     let script = words.next().expect("a script");
-    let script = format!("{}/manual/{script}", env!("CARGO_MANIFEST_DIR"));
+    let script = format!("{}/scripts/manual/{script}", env!("CARGO_MANIFEST_DIR"));
     let mut command = isolated();
     command
         .args([PYTHON, "-B", &script])

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::history::{self, SearchLimits};
+use conclave_tests::linearizability::{self, SearchLimits};
 use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Writers, settings, wait_for};
 
@@ -70,7 +70,7 @@ async fn freeze_and_restart_leaders(cluster: &mut Cluster) {
         for leader in (0..3).cycle().take(3 * ROUNDS) {
             transfer(cluster, leader).await;
             let frozen = pause_leaders(cluster, "default", Clocks::Run, 1, seed).await;
-            history::check(&frozen.history, SearchLimits::default()).assert_linearizable();
+            linearizability::check(&frozen.history, SearchLimits::default()).assert_linearizable();
             transfer(cluster, leader).await;
             cluster[leader].kill();
             cluster[leader].start().await;
@@ -79,7 +79,7 @@ async fn freeze_and_restart_leaders(cluster: &mut Cluster) {
     let readers = Campaign::new(seed).level("default");
     let readers = readers.length(Duration::from_secs(20)).answers(6_000);
     let ((), seen) = readers.during(cluster, faults).await;
-    let checked = history::check(&seen, SearchLimits::default());
+    let checked = linearizability::check(&seen, SearchLimits::default());
     checked.assert_linearizable();
     measured(&format!(
         "mixed versions, frozen and restarted leaders: {checked}"

@@ -183,7 +183,6 @@ fn random_request(random: &mut Random) -> Request {
 async fn ten_thousand_random_requests_are_all_answered() {
     let seed = settings::seed();
     let requests: usize = settings::rounds(10_000, 200_000);
-    println!("{REQUESTS}={requests}");
     let mut random = Random::new(seed);
     let mut cluster = Cluster::single().await;
     // Warm up, so that initial allocations do not count as growth.

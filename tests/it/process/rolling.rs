@@ -16,7 +16,7 @@ use conclave_tests::campaign::Campaign;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::cluster::run::run_node;
 use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
-use conclave_tests::history::{self, SearchLimits};
+use conclave_tests::linearizability::{self, SearchLimits};
 use conclave_tests::load::writers::WriteLog;
 use conclave_tests::report::measured;
 use conclave_tests::secured::{TestSecret, secret_at};
@@ -231,7 +231,7 @@ async fn loses_nothing(builder: Builder, order: RestartOrder, earlier: Option<&P
         .answers(1_500);
     let work = async |cluster: &mut Cluster| roll(cluster, order, earlier, &mut random).await;
     let ((back, log), seen) = readers.during(&mut cluster, work).await;
-    let checked = history::check(&seen, SearchLimits::default());
+    let checked = linearizability::check(&seen, SearchLimits::default());
     checked.assert_linearizable();
     for node in cluster.nodes() {
         log.assert_kept(node, "stale").await;

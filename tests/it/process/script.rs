@@ -33,7 +33,7 @@ async fn succeeds(namespaces: &str, probe: &str) -> bool {
     probed.is_ok_and(|output| output.status.success())
 }
 
-/// Runs a script, given by its path below `tests/` and its arguments.
+/// Runs a script, given by its path below `tests/scripts/` and its arguments.
 pub(super) async fn run(script: &str) {
     run_with("-rn", script).await;
 }
@@ -48,7 +48,7 @@ pub(super) async fn run_with(namespaces: &str, script: &str) {
     // Nothing is started here. The cluster reserves the machine's capacity for the script's nodes.
     let reserved = Cluster::builder().prepare().await;
     let (script, argument) = script.split_once(' ').unwrap_or((script, ""));
-    let script = format!("{}/{script}", env!("CARGO_MANIFEST_DIR"));
+    let script = format!("{}/scripts/{script}", env!("CARGO_MANIFEST_DIR"));
     let output = isolated_bash(namespaces, LIMIT)
         .args([&script, argument])
         .env("CONCLAVE", conclave())

@@ -1,4 +1,4 @@
-//! Runs the scripts in `tests/security/`, which use the program, curl and openssl as an operator does.
+//! Runs the scripts in `tests/scripts/security/`, which use the program, curl and openssl as an operator does.
 
 use super::script::{run, run_with};
 

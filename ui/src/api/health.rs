@@ -42,6 +42,15 @@ pub(crate) struct Health {
     pub(crate) probes: Probes,
 }
 
+/// `conclave status` calls a silent member down. On Read levels, a cut-off member still answers.
+fn as_unreachable(mut verdict: HealthVerdict) -> HealthVerdict {
+    verdict.headline = verdict.headline.replacen(" down. ", " unreachable. ", 1);
+    if let Some(start) = verdict.label.strip_suffix(" down") {
+        verdict.label = format!("{start} unreachable");
+    }
+    verdict
+}
+
 impl Health {
     /// Provides the health as context; called once, by the shell.
     pub(crate) fn start(live: Live) {
@@ -65,7 +74,9 @@ impl Health {
             times.get().0.is_some_and(is_recent) && live.connection.get() == StreamStatus::Live
         });
         let health = Self {
-            verdict: Memo::new(move |_| with_view(live, probes, |view| view.verdict())),
+            verdict: Memo::new(move |_| {
+                with_view(live, probes, |view| view.verdict().map(as_unreachable))
+            }),
             is_stale: Memo::new(move |_| is_in_doubt.get() && !is_electing.get()),
             is_electing,
             age_ms: Memo::new(move |_| Some(live.now.get().saturating_sub(times.get().1?))),

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use serde::Deserialize;
 
-use crate::client::{self, HttpFailure};
+use crate::app::http_client::{self, HttpFailure};
 use crate::config::HostPort;
 use crate::discovery::Discovery;
 use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
@@ -214,7 +214,7 @@ fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<Stri
 async fn learn(other: &HostPort, security: Option<&Arc<NodeSecurity>>) -> Result<String, String> {
     let answer = tokio::time::timeout(
         ANSWER,
-        client::send(other, "/api/cluster/here", None, security),
+        http_client::send(other, "/api/cluster/here", None, security),
     )
     .await;
     let (status, body) = match answer {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::bail;
 use serde::Deserialize;
 
+use crate::app::http_client;
 use crate::app::parts::NodeParts;
-use crate::client;
-use crate::clock;
 use crate::config::HostPort;
+use crate::runtime::clock;
 use crate::storage::Identity;
 
 /// Request timeout and polling interval.
@@ -71,7 +71,7 @@ pub(super) async fn wait_for_original(
 /// Returns whether the node at `address` has this identity. It cannot be this process, which serves
 /// no status yet.
 async fn is_same(parts: &NodeParts<'_>, address: &HostPort, identity: &Identity) -> bool {
-    let asked = client::send(address, "/api/status", None, parts.config.security.as_ref());
+    let asked = http_client::send(address, "/api/status", None, parts.config.security.as_ref());
     let Ok(Ok((_, body))) = tokio::time::timeout(ANSWER, asked).await else {
         return false;
     };

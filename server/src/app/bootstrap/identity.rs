@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use crate::app::parts::group;
-use crate::clock;
 use crate::config::Config;
 use crate::formation::DirectoryId;
 use crate::metrics::Metrics;
+use crate::runtime::clock;
 use crate::storage::{DataDirectory, DirectoryError, Formation, Identity, Storage};
 
 /// How long the tasks of a stopped node may take to close its log.

@@ -9,10 +9,10 @@ use super::identity::save_identity;
 use super::join::{self, JoinOptions};
 use crate::app::parts::{NodeParts, member};
 use crate::app::running::{RunningNode, start};
-use crate::clock;
 use crate::formation::DirectoryId;
 use crate::network::InviteHandler;
 use crate::node::Invitation;
+use crate::runtime::clock;
 use crate::storage::{Formation, Identity, Storage};
 
 /// How long to wait, after a failed join request, for a membership that contains this node anyway.

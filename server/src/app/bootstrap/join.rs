@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use conclave_shared::{ErrorCode, Problem};
 
-use crate::client::{self, HttpFailure};
-use crate::clock;
+use crate::app::http_client::{self, HttpFailure};
 use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
 use crate::node::{JoinRequest, Node};
+use crate::runtime::clock;
 use crate::security::NodeSecurity;
 
 /// Delay between retries.
@@ -283,7 +283,7 @@ async fn ask_http(
     });
     let query = if request.replace { "?replace=true" } else { "" };
     let path = format!("/api/cluster/members{query}");
-    let (status, body) = client::send(target, &path, Some(&body), security).await?;
+    let (status, body) = http_client::send(target, &path, Some(&body), security).await?;
     if status.is_success() {
         return Ok(JoinAnswer::Added);
     }

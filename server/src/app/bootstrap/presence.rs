@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use crate::clock;
 use crate::formation::{
     DirectoryId, FormRequest, FormationState, Founding, Group, PledgeStore, Reply, Seeker,
     SeekerState, SeekerStep,
@@ -14,7 +13,7 @@ use crate::formation::{
 use crate::network::{FormHandler, PeerServer};
 use crate::node::Node;
 use crate::raft::{Member, NodeId};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::{Identity, write_seeking};
 
 /// Writes to `DIR/formation.json`; does nothing for an in-memory node.

@@ -8,10 +8,9 @@ use futures::future::join_all;
 
 use crate::app::locate::{NodeLocation, who_is_at};
 use crate::app::parts::members_named;
-use crate::clock;
 use crate::config::Config;
 use crate::node::Node;
-use crate::runtime;
+use crate::runtime::{self, clock};
 
 /// Timeout for each check that delays serving clients.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);

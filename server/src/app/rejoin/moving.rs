@@ -10,9 +10,9 @@ use conclave_shared::ReadLevel;
 
 use crate::app::bootstrap;
 use crate::app::bootstrap::join::JoinOptions;
+use crate::app::http_client::{self, HttpFailure};
 use crate::app::parts::{NodeParts, member};
 use crate::app::running::RunningNode;
-use crate::client::{self, HttpFailure};
 use crate::config::{FormationMode, HostPort};
 use crate::formation::{DirectoryId, FormRequest, FormationState};
 use crate::network::ask_forming;
@@ -217,7 +217,7 @@ async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>,
         raft: String,
     }
     let security = parts.config.security.as_ref();
-    let asked = client::send(target, "/api/cluster/here", None, security);
+    let asked = http_client::send(target, "/api/cluster/here", None, security);
     let raft = match tokio::time::timeout(ANSWER, asked).await {
         Err(_elapsed) => return Err("the request timed out".to_owned()),
         Ok(Err(HttpFailure::Connect(error) | HttpFailure::Secret(error))) => return Err(error),

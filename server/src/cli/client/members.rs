@@ -13,8 +13,8 @@ use super::connection::ClusterFlags;
 use super::terminal::{Table, print_line};
 use super::{CommandResult, NO};
 use crate::cli::tool::{Status, ToolError};
-use crate::clock;
 use crate::config::values::duration;
+use crate::runtime::clock;
 use crate::util::text::escape_controls;
 
 /// Pause between two probes of `ready --wait`.

@@ -11,9 +11,9 @@ use super::directory::DirectoryInfo;
 use super::network::{targets, targets_flag};
 use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
-use crate::clock;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
+use crate::runtime::clock;
 use crate::security::{SECRET_FILE, Secret};
 
 /// Longest wait for a connection to a member. A request gets as much again.

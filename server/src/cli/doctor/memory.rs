@@ -4,7 +4,7 @@ use conclave_shared::NodeStatus;
 
 use super::Finding;
 use crate::config::Config;
-use crate::memory::MemoryLimit;
+use crate::util::memory_limit::MemoryLimit;
 
 const MIB: u64 = 1 << 20;
 /// The share of the capacity from which there is a warning, in percent.

@@ -7,8 +7,8 @@ use tokio::net::TcpStream;
 
 use super::Finding;
 use super::probe::{MemberProbe, ProbeFailure};
-use crate::clock;
 use crate::config::HostPort;
+use crate::runtime::clock;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 const SLOW_LOOKUP: Duration = Duration::from_secs(1);

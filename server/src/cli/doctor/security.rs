@@ -6,8 +6,8 @@ use conclave_shared::api::access::SecurityMode;
 use super::Finding;
 use super::directory::DirectoryInfo;
 use super::probe::MemberProbe;
-use crate::clock;
 use crate::config::{Config, SecretPlan};
+use crate::runtime::clock;
 use crate::security::{CustomCertificate, missing_from_certificate};
 
 const WHAT: &str = "security";

@@ -20,7 +20,7 @@ use super::messages::cluster::EmptyRequest;
 use super::messages::keys::{KeyValue, RangeRequest, RangeResponse};
 use super::messages::leases::{LeaseLeasesResponse, LeaseRequest, LeaseResponse};
 use super::steps::CONTENT_TYPE;
-use crate::clock;
+use crate::runtime::clock;
 use crate::state::{Expiry, HIGHEST_FORMAT, Key, Labels, Lease, LeaseId, LeaseKind, Record, State};
 use members::SourceMembers;
 

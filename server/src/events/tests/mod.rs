@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::clock;
+use crate::runtime::clock;
 use crate::state::{Change, Key, LockName, Record};
 
 fn record(bytes: usize) -> Arc<Record> {

@@ -121,7 +121,7 @@ impl HoldConnection {
         let name = &*self.name;
         match news {
             None | Some(ClaimState::Waiting) => {
-                let now_ms = crate::clock::wall_ms();
+                let now_ms = crate::runtime::clock::wall_ms();
                 sse::event(&mut out, "ping", None, &HoldPing { now_ms });
             }
             Some(ClaimState::Holds { token }) => {

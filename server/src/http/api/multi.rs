@@ -15,13 +15,13 @@ use http::request::Parts;
 use http::{HeaderValue, StatusCode, Uri};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::clock;
 use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::http::request::{body, extract, form};
 use crate::http::{multi, render};
 use crate::multi::{Content, PeerContact, Sibling, context, distinct};
+use crate::runtime::clock;
 use crate::serving::Edge;
 
 /// Prefix of the routes that have their key in the path.

@@ -71,7 +71,7 @@ pub(in crate::http) fn yzma_routes() -> Vec<RouteRow> {
         post("/keys/{*key}", yzma::write)
             .about(Other, Needs::Write, "YzmaDB: write a multi-master key")
             .or_by_query()
-            .takes(&[p::CONMedia::Other(render::PLAIN)])
+            .takes(&[p::CONTEXT])
             .body(json::<Value>())
             .returns(200, json::<compat::YzmaResponse<String>>())
             .errors(&[Multi])
@@ -79,7 +79,7 @@ pub(in crate::http) fn yzma_routes() -> Vec<RouteRow> {
         delete("/keys/{*key}", yzma::delete)
             .about(Other, Needs::Write, "YzmaDB: delete a multi-master key")
             .or_by_query()
-            .takes(&[p::CONMedia::Other(render::PLAIN)])
+            .takes(&[p::CONTEXT])
             .returns(200, json::<compat::YzmaResponse<String>>())
             .errors(&[Multi])
             .error_body(json::<compat::YzmaResponse<()>>()),

@@ -13,7 +13,7 @@ use hyper::rt;
 use parking_lot::Mutex;
 use tokio::time::Sleep;
 
-use crate::clock;
+use crate::runtime::clock;
 
 /// hyper's timer for one connection. It wakes only one task, so the whole connection must run in
 /// that task.

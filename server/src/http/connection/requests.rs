@@ -19,11 +19,11 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::head_timer::HeadTimer;
-use crate::clock;
 use crate::http::access::SecuredClient;
 use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
 use crate::metrics::{RequestedWait, Route};
+use crate::runtime::clock;
 use crate::security::{MaybeTls, starts_with_tls};
 use crate::serving::{ClientStream, ConnectionFlags, DefaultLabel, Edge, is_due};
 

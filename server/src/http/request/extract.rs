@@ -225,7 +225,7 @@ pub(crate) fn ttl(headers: &HeaderMap, params: &mut Params<'_>) -> Result<Option
 /// Parses a key's TTL: a duration, or a number of seconds.
 pub(crate) fn lifetime(text: &str) -> Result<u64, Failure> {
     let ttl = units::duration_or_seconds(text).ok_or_else(|| not_a_duration("ttl", text))?;
-    checked_ttl(crate::clock::millis(ttl))
+    checked_ttl(crate::runtime::clock::millis(ttl))
 }
 
 /// Checks that a key's TTL is within the allowed range.

@@ -16,7 +16,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
-use crate::clock;
+use crate::runtime::clock;
 use crate::util::hosts;
 
 /// Delay before the next address is tried in parallel (RFC 8305, section 5).

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpStream;
 
-use crate::clock;
 use crate::platform::{SocketCounts, socket_counts};
+use crate::runtime::clock;
 
 /// Timeout multiplier once the peer has received everything: it may still be working, for example
 /// on a slow disk.

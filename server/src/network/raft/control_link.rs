@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::SinkExt;
 
-use crate::clock;
 use crate::network::wire::{
     BeatRequest, Connection, ControlReply, ControlRequest, encode_control, receive_control,
 };
 use crate::node::{BeatSender, Consensus};
 use crate::raft::TypeConfig;
+use crate::runtime::clock;
 use crate::storage::SyncReport;
 
 /// Maximum outstanding replies. Further requests wait.

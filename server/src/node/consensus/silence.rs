@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use openraft::rt::WatchReceiver;
 
 use super::Consensus;
-use crate::clock;
 use crate::node::leader::lost_quorum::is_silent;
 use crate::raft::NodeId;
+use crate::runtime::clock;
 
 /// The leader's term, and when the leader started waiting for its first quorum in that term.
 #[derive(Debug, Default)]

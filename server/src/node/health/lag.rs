@@ -101,7 +101,7 @@ impl RecentLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
+    use crate::runtime::clock;
 
     const MIB: u64 = 1 << 20;
 

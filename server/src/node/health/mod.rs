@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 
 use super::Node;
 use super::consensus::Facts;
-use crate::clock;
 use crate::raft::RaftOptions;
+use crate::runtime::clock;
 
 /// What a node has observed of the cluster.
 pub(super) struct HealthState {

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use conclave_shared::api::cluster::QuorumStatus;
 
 use super::stalled_followers::StallDetector;
-use crate::clock;
 use crate::node::Node;
 use crate::node::consensus::{Facts, Follower};
 use crate::raft::NodeId;
+use crate::runtime::clock;
 
 /// A member that has not responded to the leader for this long is reported as dead, and a new node
 /// with the same name may replace it.

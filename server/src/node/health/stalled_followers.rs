@@ -57,7 +57,7 @@ impl StallDetector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
+    use crate::runtime::clock;
 
     #[test]
     fn only_who_answers_and_lacks_entries_for_long_is_without() {

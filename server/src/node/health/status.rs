@@ -11,10 +11,10 @@ use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Ro
 use serde::de::DeserializeOwned;
 
 use super::quorum::{SILENT, quorum};
-use crate::clock;
 use crate::node::consensus::Facts;
 use crate::node::{Node, NodeStamp, PeerReply, PeerRequest};
 use crate::raft::{Member, NodeId};
+use crate::runtime::clock;
 use crate::state::{HIGHEST_FORMAT, StateView};
 
 /// Longest wait for one member's status.

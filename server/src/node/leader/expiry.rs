@@ -8,9 +8,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::clock;
 use crate::node::Node;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{Op, Outcome};
 
 /// Longest interval between commands while any key or claim has a deadline.

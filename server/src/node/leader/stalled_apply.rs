@@ -38,7 +38,7 @@ impl ApplyWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
+    use crate::runtime::clock;
 
     #[test]
     fn only_pending_entries_without_any_progress_are_a_stall() {

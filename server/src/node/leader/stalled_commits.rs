@@ -13,12 +13,12 @@ use conclave_shared::MarkKind;
 use parking_lot::Mutex;
 
 use super::stalled_apply::ApplyWatch;
-use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{COMMIT_STALL, MAX_SUCCESSOR_SYNC};
+use crate::runtime::clock;
 
 /// The name by which `-log` selects these messages.
 const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";

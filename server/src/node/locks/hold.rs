@@ -8,9 +8,8 @@ use tokio::sync::oneshot;
 use tracing::{Instrument as _, Span};
 
 use super::{AGAIN, ClaimState, RenewalGuard};
-use crate::clock;
 use crate::node::{Node, ServiceError, WriteRequest};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{LockName, Op, Outcome, Release, RequestId, SessionId};
 
 /// TTL of a claim that lives as long as its connection, milliseconds.

@@ -17,10 +17,9 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
-use crate::clock;
 use crate::events::EventBatch;
 use crate::metrics::RequestedWait;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
 
 pub use hold::Hold;

@@ -7,13 +7,13 @@ use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
 use conclave_shared::{ReadLevel, limits};
 
 use super::add::unexpected;
-use crate::clock;
 use crate::node::consensus::{Facts, Swap};
 use crate::node::health::quorum::has_majority;
 use crate::node::{
     ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
 };
 use crate::raft::NodeId;
+use crate::runtime::clock;
 
 /// A planned change and the reason for refusing it, if any.
 struct PlannedChange {

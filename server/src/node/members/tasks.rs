@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 
 use conclave_shared::{MarkKind, limits};
 
-use crate::clock;
 use crate::node::Node;
 use crate::node::consensus::{Facts, Swap};
 use crate::node::health::quorum::SILENT;
 use crate::raft::NodeId;
-use crate::runtime;
+use crate::runtime::{self, clock};
 
 /// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
 const TURN: Duration = Duration::from_secs(3);

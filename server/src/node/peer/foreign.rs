@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use conclave_shared::api::cluster::ForeignPeer;
 use parking_lot::Mutex;
 
-use crate::clock;
 use crate::raft::{ClusterId, NodeId};
+use crate::runtime::clock;
 
 /// Maximum foreign nodes kept; the least recently seen is evicted.
 const MOST: usize = 16;

@@ -7,7 +7,7 @@ use conclave_shared::MemberAddress;
 
 use crate::node::consensus::{Facts, Leader};
 use crate::node::{LEADER_PAUSE, Node, Routing, ServiceError};
-use crate::{clock, runtime};
+use crate::runtime::{self, clock};
 
 impl Node {
     /// Returns the deadline of a request that begins now. It moves if the disks turn out to be slow.

@@ -6,10 +6,10 @@ use conclave_shared::{ReadLevel, Role};
 use smol_str::SmolStr;
 
 use super::staleness::Contact;
-use crate::clock;
 use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{AnswerMeta, Node, Timing};
+use crate::runtime::clock;
 use crate::state::{Position, StateView};
 
 /// A value read from the state, with its log position and maximum age.

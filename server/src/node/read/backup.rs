@@ -7,9 +7,8 @@ use bytes::Bytes;
 use conclave_shared::ReadLevel;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::clock;
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::{BackupStream, PinnedState};
 
 /// Maximum concurrent backups.

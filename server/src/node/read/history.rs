@@ -230,9 +230,9 @@ mod tests {
         for _ in 0..AT_ONCE {
             permits.push(kept.permit().await.unwrap());
         }
-        let began = crate::clock::now();
+        let began = runtime::clock::now();
         assert_eq!(kept.permit().await.unwrap_err(), ServiceError::Overloaded);
-        assert!(crate::clock::since(began) >= PERMIT_WAIT);
+        assert!(runtime::clock::since(began) >= PERMIT_WAIT);
         let (next, ()) = tokio::join!(kept.permit(), async {
             runtime::sleep(PERMIT_WAIT / 2).await;
             drop(permits.pop());

@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn a_view_is_kept_until_it_was_unused_for_a_minute() {
-        let (pins, start) = (Pins::default(), crate::clock::now());
+        let (pins, start) = (Pins::default(), crate::runtime::clock::now());
         pins.keep(&answer(7), start);
         assert!(pins.find(7, start + PIN_TTL / 2).is_some());
         let found = pins.find(7, start + PIN_TTL).unwrap();
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn the_view_unused_for_longest_makes_room() {
-        let (pins, start) = (Pins::default(), crate::clock::now());
+        let (pins, start) = (Pins::default(), crate::runtime::clock::now());
         for revision in 0..PINS as u64 {
             pins.keep(&answer(revision), start + Duration::from_millis(revision));
         }

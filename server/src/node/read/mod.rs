@@ -27,11 +27,10 @@ use super::{
     Answer, Node, NodeOptions, PeerClient, PeerReply, PeerRequest, ReadOptions, Routing,
     ServiceError,
 };
-use crate::clock;
 use crate::metrics::RequestedWait;
 use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::Timeouts;
-use crate::runtime::{self, Elapsed};
+use crate::runtime::{self, Elapsed, clock};
 use crate::state::{BINARY_FORMAT, Key, Record, StateView};
 use age::DatedRead;
 use rounds::Rounds;

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use conclave_shared::ReadLevel;
 
-use crate::clock;
 use crate::node::{LEADER_PAUSE, Node, ReadOptions, ServiceError};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::Key;
 
 /// A node whose state may be older than this asks the leader about revocations.

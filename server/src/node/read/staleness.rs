@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::clock;
+use crate::runtime::clock;
 
 /// Maximum number of heartbeats kept while this node has yet to apply their `covers` index.
 const REMEMBERED: usize = 128;

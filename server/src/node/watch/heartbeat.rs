@@ -8,9 +8,8 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use crate::clock;
 use crate::node::Node;
-use crate::runtime;
+use crate::runtime::{self, clock};
 
 /// Default interval between heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_secs(2);

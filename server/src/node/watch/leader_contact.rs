@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::node::Node;
-use crate::{clock, runtime};
+use crate::runtime::{self, clock};
 
 /// A stream that needs a leader ends after this long without one, or later while disks are slow.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);

@@ -26,11 +26,10 @@ use futures::future::BoxFuture;
 use smol_str::SmolStr;
 
 use super::{Node, ServiceError};
-use crate::clock;
 use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
-use crate::runtime::{self, BackgroundTurn};
+use crate::runtime::{self, BackgroundTurn, clock};
 use crate::state::StateView;
 use batch_size::{BatchSize, WatchesBehind};
 use heartbeat::ClusterSample;

@@ -4,8 +4,7 @@
 use std::time::Instant;
 
 use super::slots::Slots;
-use crate::clock;
-use crate::runtime::{self, BackgroundTurn};
+use crate::runtime::{self, BackgroundTurn, clock};
 
 /// Watches that a stream reads before it lets other tasks run.
 const READS_PER_TURN: usize = 64;

@@ -53,7 +53,7 @@ impl Slots {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock;
+    use crate::runtime::clock;
 
     #[test]
     fn moments_of_one_slot_have_one_beginning_and_one_end() {

@@ -22,8 +22,8 @@ use crate::events::{
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
 use crate::node::{Node, ServiceError};
+use crate::runtime::{self, clock};
 use crate::state::{Change, Span};
-use crate::{clock, runtime};
 
 /// Maximum number of watches in all streams of a node.
 const WATCHES: usize = 65_536;

@@ -12,12 +12,12 @@ use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::api::cluster::MemoryStatus;
 use parking_lot::RwLock;
 
-use crate::memory::MemoryLimit;
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
 use crate::state::{Command, Op};
+use crate::util::memory_limit::MemoryLimit;
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 /// Locks and leases may each take this much however large the keys are: multi-master keys from a

@@ -24,11 +24,10 @@ use super::{
     Answer, CallError, Node, NodeOptions, PeerReply, PeerRequest, Proposal, ReadOptions,
     ServiceError, WriteRequest,
 };
-use crate::clock;
 use crate::metrics::ProposalResult;
 #[cfg(feature = "mutants")]
 use crate::mutants::{self, Mutant};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{BatchOutcome, Command, Op, Outcome, Rejection, RequestId};
 use log_clock::LogClock;
 use proposals::{MemoryPermit, Proposals};

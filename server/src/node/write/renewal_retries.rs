@@ -6,8 +6,8 @@
 use std::time::{Duration, Instant};
 
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
+use crate::runtime::{self, clock};
 use crate::state::{Op, Outcome};
-use crate::{clock, runtime};
 
 const MAX_ATTEMPTS: usize = 3;
 const TERM_CHECK_INTERVAL: Duration = Duration::from_millis(50);

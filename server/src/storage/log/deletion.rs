@@ -7,8 +7,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use super::files::{self, LogFolder};
-use crate::clock;
 use crate::mutants::Mutant;
+use crate::runtime::clock;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a closing log goes on deleting. The next start deletes the rest.

@@ -16,9 +16,9 @@ use super::record::LogRecord;
 use super::summary::LogSummary;
 use super::tail::{LogTail, TailAmount};
 use super::writer::LogWriter;
-use crate::clock;
 use crate::metrics::Metrics;
 use crate::raft::{Entry, Payload};
+use crate::runtime::clock;
 use crate::state::Op;
 use crate::storage::DataDirectory;
 

@@ -15,8 +15,8 @@ use super::index::EntryIndex;
 use super::record::{LogRecord, MARK_BYTES, MarkSalt, SyncMark};
 use super::recovery::{self, FileUsage};
 use super::summary::LogSummary;
-use crate::clock;
 use crate::mutants::{self, Mutant};
+use crate::runtime::clock;
 use crate::storage::SyncMonitor;
 
 /// Space that a group leaves for the next mark, and for the zeros that show an allocated file.

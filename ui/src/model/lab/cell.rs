@@ -133,7 +133,7 @@ impl LabRead {
     #[must_use]
     pub fn bound(&self, level: ReadLevel) -> Option<String> {
         let ms = self.last_contact_ms.filter(|_| level == ReadLevel::Stale)?;
-        Some(format!("at most {} old", age(ms)))
+        Some(format!("at most {} old", age(ms.max(100))))
     }
 
     /// Formats the response time.

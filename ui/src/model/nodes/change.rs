@@ -68,7 +68,7 @@ impl MemberCommand {
 pub fn no_leader_hint(serving: &str, leader: Option<&str>) -> String {
     match leader {
         Some(_) => String::new(),
-        None => format!("{serving} has no leader. Changes are disabled until one is elected."),
+        None => format!("{serving} has no leader. Changes are disabled until it has one."),
     }
 }
 

@@ -87,7 +87,7 @@ async fn release(name: &str, token: u64) -> String {
     }
     let outcome = match result {
         Ok(_) => format!("Token {} is now invalid. ", grouped(token)),
-        Err(why) if matches!(why.status(), 409 | 423) => {
+        Err(why) if matches!(why.status(), 409 | 412 | 423) => {
             "Nothing was released, because that holder has ended meanwhile. ".to_owned()
         }
         Err(why) => return why.sentence(),

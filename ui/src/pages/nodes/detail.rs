@@ -25,7 +25,17 @@ type OwnStatus = Memo<Option<Arc<NodeStatus>>>;
 #[component]
 pub(super) fn NodeDetail(nodes: Nodes, name: String) -> impl IntoView {
     let node = StoredValue::new(name.clone());
-    let own = Memo::new(move |_| Some(nodes.row(&node.read_value())?.status?.0));
+    // While the serving node is cut off, the rows have the leader's view, which lacks its status.
+    let dated = move || match nodes
+        .live
+        .status
+        .get()
+        .filter(|it| it.node == *node.read_value())
+    {
+        Some(status) => Some((Arc::new(NodeStatus::clone(&status)), status.now_ms)),
+        None => nodes.row(&node.read_value())?.status,
+    };
+    let own = Memo::new(move |_| Some(dated()?.0));
     let offered = Memo::new(move |_| {
         nodes
             .row(&node.read_value())
@@ -47,11 +57,7 @@ pub(super) fn NodeDetail(nodes: Nodes, name: String) -> impl IntoView {
     };
     let gone = move || view! { <Line class="quiet" testid="node-gone" text=format!("{} is not a member of this cluster.", node.read_value()) /> };
     let outdated = move || {
-        let ms = nodes
-            .live
-            .now
-            .get()
-            .saturating_sub(nodes.row(&node.read_value())?.status?.1);
+        let ms = nodes.live.now.get().saturating_sub(dated()?.1);
         (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
     // On a narrow screen the details are below the visible part of the table.

@@ -18,9 +18,9 @@ use super::CommandResult;
 use super::child::{IsolatedProcess, Signal, Signals};
 use super::terminal::print_line;
 use crate::cli::tool::ToolError;
-use crate::clock;
 use crate::platform::IS_WINDOWS;
 use crate::platform::terminal::Keyboard;
+use crate::runtime::clock;
 
 /// The node that founds the cluster, and so leads first. Not node0, which serves the dashboard.
 const FOUNDER: u16 = 2;

@@ -12,7 +12,8 @@ use conclave_shared::NodeStatus;
 use super::CHECK_INTERVAL;
 use crate::cli::client::child::{self, IsolatedProcess};
 use crate::cli::tool::{Status, ToolError};
-use crate::{clock, platform};
+use crate::platform;
+use crate::runtime::clock;
 
 /// The distances from a node's HTTP port to its Raft port, where the relay listens, and to the port
 /// behind the relay.

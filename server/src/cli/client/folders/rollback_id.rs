@@ -11,7 +11,7 @@ use super::reading::differing_keys;
 use super::revisions::KeyEventPage;
 use crate::cli::client::terminal::wall_time;
 use crate::cli::tool::{Status, ToolError};
-use crate::clock;
+use crate::runtime::clock;
 use crate::util::units;
 
 /// The time allowed between the preview of a rollback and its write.

@@ -13,8 +13,8 @@ use super::MirrorFiles;
 use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
 use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError, cannot_make};
-use crate::clock;
 use crate::platform::files;
+use crate::runtime::clock;
 
 const TREES: &str = ".conclave-mirror";
 /// A link to the tree for which the command has succeeded.

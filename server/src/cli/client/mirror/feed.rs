@@ -16,7 +16,7 @@ use crate::cli::client::notices::Notices;
 use crate::cli::client::say;
 use crate::cli::client::watch::BURST;
 use crate::cli::tool::{Status, ToolError};
-use crate::clock;
+use crate::runtime::clock;
 
 /// Pause before a failed read of the folder is repeated.
 const READ_PAUSE: Duration = Duration::from_secs(1);

@@ -11,8 +11,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::MirrorFiles;
 use super::file_names::{parents, say_skipped};
+use crate::platform;
 use crate::platform::files;
-use crate::{clock, platform};
+use crate::runtime::clock;
 
 pub(super) const LIST_EXTENSION: &str = "files";
 /// Above this number of new files and directories, the whole file system is synced at once.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use conclave_shared::api::access::ADMIN_KEYS;
 use conclave_shared::{ErrorCode, ReadLevel, plan};
 
-use crate::clock;
 use crate::events::Filter;
 use crate::gateway::DataReader;
 use crate::http::api::history;
@@ -14,6 +13,7 @@ use crate::http::error::Failure;
 use crate::http::request::params::{bounded, number};
 use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
+use crate::runtime::clock;
 use crate::serving::Edge;
 use crate::state::Span;
 use crate::util::units;

@@ -21,7 +21,6 @@ use http::{HeaderMap, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::search::KeySearch;
-use crate::clock;
 use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render::{self, ListDetail, envelope_ref};
@@ -30,6 +29,7 @@ use crate::http::request::params::{Params, bounded};
 use crate::http::{headers, json_text};
 use crate::node::read::listing::Cursor;
 use crate::node::{Answer, AnswerMeta, ReadOptions, ServiceError, StateView};
+use crate::runtime::clock;
 use crate::serving::Edge;
 use crate::state::listing::{self, ListEntry, Listing, Page};
 use crate::state::{Key, KeySource};

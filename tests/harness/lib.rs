@@ -1,0 +1,50 @@
+//! Test harness: runs the server binary as real processes and tests it over HTTP.
+//!
+//! A test starts a [`Cluster`], talks to its [`TestNode`]s, and ends with
+//! [`Cluster::assert_converged`]. Harness failures, such as a process that does not start, panic
+//! with the last observed state. Responses from the cluster are always returned as data. The
+//! harness uses only the wire contract, never the server's types, so a change of the contract
+//! breaks a test.
+//!
+//! Modules:
+//!
+//! - [`cluster`]: processes of the binary, their ports, output and resource usage.
+//! - [`etcd`]: runs the fault campaigns and checkers against etcd, to validate the harness.
+//! - [`http`]: the client, the shape of error responses, golden transcripts.
+//! - [`secured`]: secrets, tokens and HTTPS for secured clusters.
+//! - [`sse`]: the client for server-sent events.
+//! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
+//! - [`faults`]: fault injection: links, clocks, power.
+//! - [`load`]: client workloads, each with its check.
+//! - [`campaign`]: runs client load under random faults and records the operation history.
+//! - [`linearizability`]: the checker of that history.
+//! - [`watch`]: watchers of change streams, and the checker of what they saw.
+//! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
+//!
+//! `tests/README.md` lists the environment variables.
+
+pub mod api;
+pub mod campaign;
+pub mod cluster;
+pub mod etcd;
+pub mod faults;
+pub mod http;
+pub mod linearizability;
+pub mod load;
+pub mod random;
+pub mod report;
+pub mod secured;
+pub mod settings;
+pub mod spread;
+pub mod sse;
+pub mod tools;
+pub mod wait;
+pub mod watch;
+
+pub use cluster::run::run_node;
+pub use cluster::{Cluster, Ports, TestNode};
+pub use faults::links::Links;
+pub use http::{Client, Request, Response};
+pub use load::Writers;
+pub use random::Random;
+pub use wait::{wait_closely_for, wait_for};

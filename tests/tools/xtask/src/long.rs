@@ -1,0 +1,153 @@
+//! The steps of `cargo xtask long`: what CI leaves out or shortens. Each step has the machine alone.
+
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::{
+    browser, cross, dashboard,
+    gates::{self, pass},
+    needs::{self, VENV},
+    process::path_with,
+    report::{StepReport, Tally},
+    steps::{self, Step},
+    suites, tools, windows,
+    workspace::Workspace,
+};
+
+/// The commit and version of each release, oldest first.
+const RELEASES: &str = include_str!("../../../released/releases.txt");
+const UPGRADED_RELEASES: usize = 2;
+const SCHEMATHESIS: &str = "schemathesis==4.32.5";
+
+const STEPS: [Step; 15] = [
+    ("doc", "documentation", gates::doc),
+    ("rebuild", "the dashboard still builds", rebuild),
+    ("units", "unit tests with more rounds and new seeds", units),
+    ("faults", "all tests with faults, with new seeds", faults),
+    ("simulation", "simulation with new seeds", simulation),
+    (
+        "browser",
+        "all browser tests, with strict limits",
+        browser::test_long,
+    ),
+    ("rolling", "upgrades from the last two releases", rolling),
+    ("clients", "real etcd clients", clients),
+    ("etcd", "the same tests against etcd", etcd),
+    ("openapi", "generated requests and clients", openapi),
+    ("package", "the packages install and run", package),
+    ("wine", "the Windows server under Wine", windows::test),
+    ("mutants", "CI's tests catch every mutant", mutants),
+    ("fuzz", "the fuzz targets compile", fuzz),
+    (
+        "cross",
+        "the server builds for other systems",
+        other_systems,
+    ),
+];
+
+/// Runs the steps named in `only`, or all.
+///
+/// # Errors
+///
+/// As [`steps::run`].
+pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> {
+    steps::run(workspace, &STEPS, only, |(.., check)| check(workspace))
+}
+
+fn rebuild(workspace: &Workspace) -> Result<Tally> {
+    dashboard::check_kept(workspace)?;
+    dashboard::build(workspace)?;
+    dashboard::check_size(workspace)?;
+    dashboard::lint(workspace)?;
+    Ok(Tally::PASS)
+}
+
+fn run_long(workspace: &Workspace, mut nextest: Command, targets: &[&str]) -> Result<Tally> {
+    nextest.args(targets).env(suites::TIER, "long");
+    suites::run(workspace, nextest)
+}
+
+fn units(workspace: &Workspace) -> Result<Tally> {
+    run_long(workspace, gates::tests(workspace, "long")?, &["--lib"])
+}
+
+fn faults(workspace: &Workspace) -> Result<Tally> {
+    gates::test_server(workspace)?;
+    run_long(
+        workspace,
+        gates::tests(workspace, "long")?,
+        &["--test", "it"],
+    )
+}
+
+fn simulation(workspace: &Workspace) -> Result<Tally> {
+    run_long(workspace, gates::simulation_run(workspace)?, &[])
+}
+
+fn rolling(workspace: &Workspace) -> Result<Tally> {
+    let releases = RELEASES
+        .lines()
+        .filter_map(|it| it.split(' ').next())
+        .rev()
+        .take(UPGRADED_RELEASES);
+    Ok(count(
+        releases.map(|it| workspace.cargo(&["xtask", "rolling", it])),
+    ))
+}
+
+fn clients(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&["micromamba"], || {
+        pass(workspace.cargo(&["xtask", "clients"]))
+    })
+}
+
+fn etcd(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&["xtask", "etcd"]))
+}
+
+fn openapi(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&["curl", "ip", VENV, "node", "npm"], || {
+        gates::test_server(workspace)?;
+        let path = path_with(&[tools::ensure_python(workspace, SCHEMATHESIS)?])?;
+        Ok(count(["check", "clients"].map(|name| {
+            let mut script =
+                workspace.command(workspace.root().join("tests/scripts/openapi").join(name));
+            script.arg(workspace.test_server()).env("PATH", &path);
+            script
+        })))
+    })
+}
+
+fn package(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&["xtask", "package", "--check"]))
+}
+
+/// Runs every command, also after a failure, and counts each as one test.
+fn count(commands: impl IntoIterator<Item = Command>) -> Tally {
+    let mut tally = Tally::default();
+    for command in commands {
+        tally.add(pass(command).unwrap_or_else(|error| {
+            println!("    {error:#}");
+            Tally::FAIL
+        }));
+    }
+    tally
+}
+
+fn mutants(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&["xtask", "mutants"]))
+}
+
+fn fuzz(workspace: &Workspace) -> Result<Tally> {
+    pass(workspace.cargo(&[
+        "check",
+        "--locked",
+        "--manifest-path",
+        "tests/fuzz/Cargo.toml",
+    ]))
+}
+
+fn other_systems(workspace: &Workspace) -> Result<Tally> {
+    cross::build_all(workspace, &[]).map(|()| Tally::PASS)
+}

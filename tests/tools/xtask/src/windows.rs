@@ -1,0 +1,117 @@
+//! Compiles the server for Windows with MinGW, and tests it under Wine.
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context, Result};
+
+use crate::{
+    cross, debian,
+    gates::pass,
+    lints::{compile, linting_cargo},
+    needs,
+    process::{run, which, wrap},
+    report::Tally,
+    tools,
+    workspace::Workspace,
+};
+
+pub(crate) const TARGET: &str = "x86_64-pc-windows-gnu";
+pub(crate) const COMPILER: &str = "x86_64-w64-mingw32-gcc";
+pub(crate) const COMPILER_PACKAGE: &str = "gcc-mingw-w64-x86-64-win32";
+const PORTABLE_TEST: [&str; 7] = [
+    "--locked",
+    "--target",
+    TARGET,
+    "--package",
+    "conclave-server",
+    "--test",
+    "portable",
+];
+const LEFT_OUT: &str = include_str!("../wine/left-out.txt");
+
+/// Checks and lints the server and the portable test.
+pub(crate) fn check(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&[COMPILER], || {
+        tools::rust_target(workspace, TARGET)?;
+        let mut cargo = linting_cargo(workspace, &["check", "--bin", "conclave"]);
+        cargo.args(PORTABLE_TEST);
+        compile(cargo).map(|()| Tally::PASS)
+    })
+}
+
+/// Builds the release server, and returns its path.
+pub(crate) fn program(workspace: &Workspace) -> Result<PathBuf> {
+    if which(COMPILER).is_none() {
+        debian::install(workspace, COMPILER_PACKAGE)?;
+    }
+    tools::rust_target(workspace, TARGET)?;
+    Ok(cross::build(workspace, workspace.cargo(&["rustc"]), TARGET)?.with_extension("exe"))
+}
+
+/// Runs the portable test and `tests/api`, which has the transcripts, with the release server.
+pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
+    needs::with(&[COMPILER, "patchelf", "ip"], || {
+        let program = program(workspace)?;
+        let mut portable = workspace.cargo(&["test", "--release"]);
+        portable.args(PORTABLE_TEST).env(
+            "CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER",
+            wine(workspace)?.join("run"),
+        );
+        let mut tally = run_beside_wine(workspace, &portable)?;
+        let left_out = LEFT_OUT
+            .lines()
+            .filter(|it| !it.is_empty() && !it.starts_with('#'));
+        tally.add(api_tests(
+            workspace,
+            &program,
+            &Vec::from_iter(left_out.flat_map(|name| ["--skip", name])),
+        )?);
+        Ok(tally)
+    })
+}
+
+/// Runs tests of `tests/api` on Linux, with a server for Windows.
+pub(crate) fn api_tests(workspace: &Workspace, program: &Path, filters: &[&str]) -> Result<Tally> {
+    // The harness knows Wine by this name.
+    let server = program.with_file_name("conclave-wine");
+    let script = format!(
+        "#!/bin/sh\nexec '{}/run' '{}' \"$@\"\n",
+        wine(workspace)?.display(),
+        program.display()
+    );
+    fs::write(&server, script).context("the script that starts Wine")?;
+    fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).context("its mode")?;
+    let mut tests = workspace.cargo(&["test", "--locked", "--test", "api", "--"]);
+    tests.args(filters).env("CONCLAVE_BIN", server);
+    run_beside_wine(workspace, &tests)
+}
+
+fn run_beside_wine(workspace: &Workspace, tests: &Command) -> Result<Tally> {
+    // The namespace has no network.
+    run(workspace.cargo(&["fetch", "--locked"]))?;
+    let mut script = Command::new(workspace.root().join("tests/tools/xtask/wine/test"));
+    script.arg(wine(workspace)?);
+    pass(wrap(script, tests))
+}
+
+/// Unpacks Wine when it is missing, and returns its folder.
+fn wine(workspace: &Workspace) -> Result<PathBuf> {
+    let folder = tools::cache()?.join("wine-10");
+    let done = folder.join("installed");
+    if !done.exists() {
+        if which("patchelf").is_none() {
+            debian::install(workspace, "patchelf")?;
+        }
+        let mut install =
+            workspace.command(workspace.root().join("tests/tools/xtask/wine/install"));
+        install.arg(&folder);
+        run(install)?;
+        fs::write(done, "").context("marking Wine as installed")?;
+    }
+    Ok(folder)
+}
