@@ -279,7 +279,7 @@ test('F-13 each kind of refusal has words of its own, and one that is not known 
     [problem(413, 'too_large', { limit: 1_048_576 }), /Too large: why of too_large/],
     [problem(429, 'overloaded', { retry_after_ms: 1_500 }), /is overloaded\. Try again in 2 s.*why of overloaded/],
     [problem(503, 'no_leader', { retry_after_ms: 1_000 }), /No leader right now\. Try again in 1 s.*why of no_leader/],
-    [problem(504, 'outcome_unknown', { applied: 'unknown', request_id: 'r-13' }), /Outcome unknown: .*Request ID: r-13/],
+    [problem(504, 'outcome_unknown', { applied: 'unknown', request_id: 'r-13' }), /Outcome unknown.*Request ID: r-13/],
     [problem(507, 'disk_full'), /Disk full.*why of disk_full/],
     [{ status: 502, contentType: 'text/html', body: 'a proxy of somebody' }, /The node returned HTTP 502.*a proxy of somebody/],
   ];

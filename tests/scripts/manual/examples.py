@@ -13,8 +13,8 @@ MARK = "== mark"
 # An HTTP error fails the script, and a command that starts a node returns once the node is ready.
 PRELUDE = r"""
 set -o pipefail
-mkdir bin && ln -s "$CONCLAVE" bin/conclave
-export HOME=$PWD PATH=$PWD/bin:$PATH no_proxy='*'
+mkdir bin home && ln -s "$CONCLAVE" bin/conclave
+export HOME=$PWD/home PATH=$PWD/bin:$PATH no_proxy='*'
 exec >output
 trap '[ $? = 0 ] || tail output nodes.log >&2' EXIT
 curl() { command curl --silent --show-error --fail-with-body "$@" && echo; }
@@ -23,7 +23,7 @@ conclave() {
   local address=localhost:11000
   if [[ $* =~ -haddr\ ([^ ]+) ]]; then address=${BASH_REMATCH[1]}; fi
   "$CONCLAVE" "$@" 2>>nodes.log &
-  until command curl --silent --fail --output /dev/null "$address/readyz"; do sleep 0.1; done
+  until command curl --silent --fail --output /dev/null "$address/readyz"; do kill -0 $!; sleep 0.1; done
 }
 """
 # An indented line continues the command above it.

@@ -195,10 +195,14 @@ impl ImportFile {
                 self.used(source, folder).count(),
                 self.used(source, folder).filter(is_present).count(),
             );
-            // A few equal names may be chance.
+            // Other files have relative names, unless most of their keys say otherwise.
             (
                 self.is_export && hints.0,
-                if matching * 2 > all { matching } else { 0 },
+                if self.is_export || matching * 2 > all {
+                    matching
+                } else {
+                    0
+                },
                 hints,
             )
         };

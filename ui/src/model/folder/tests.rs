@@ -7,7 +7,11 @@ use super::{compare, import::ImportFile, names, rows::value_start, timeline::Fol
 
 fn import(bytes: &[u8], folder: &str) -> Result<KeySet, String> {
     let file = ImportFile::parse("", bytes)?;
-    file.wanted(&file.source_folder("", folder, &[]), folder, &KeySet::new())
+    file.wanted(
+        &file.source_folder("s-export.jsonl", folder, &[]),
+        folder,
+        &KeySet::new(),
+    )
 }
 
 fn lines(keys: &KeySet) -> Vec<String> {
@@ -83,10 +87,10 @@ fn other_files_are_refused_with_the_reason() {
     for (text, reason) in [
         ("", "no keys"),
         ("{}", "no keys"),
-        ("a: 1", "neither"),
-        ("[1]", "neither"),
-        (r#"{"kvs":[]}"#, "neither"),
-        (r#"{"a":1}{"a":2}"#, "neither"),
+        ("a: 1", "not a Conclave export"),
+        ("[1]", "not a Conclave export"),
+        (r#"{"kvs":[]}"#, "not a Conclave export"),
+        (r#"{"a":1}{"a":2}"#, "not a Conclave export"),
         (r#"{"a":1"#, "cut off"),
         ("{\n\"a\":1,}", "line 2"),
         (r#"{"a":{},"a":2}"#, "twice"),
@@ -96,7 +100,7 @@ fn other_files_are_refused_with_the_reason() {
         (r#"{"key":"a","value":"b"}"#, "--format"),
         (
             r#"{"key":"YQ==","value":"YQ==","mod_revision":1}"#,
-            "neither",
+            "not a Conclave export",
         ),
         (
             r#"{"key":"a","mod_revision":1,"origin":"n"}"#,
