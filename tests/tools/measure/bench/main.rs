@@ -11,7 +11,6 @@ mod growth;
 mod grpc;
 mod histogram;
 mod http;
-mod http2;
 mod load;
 mod median;
 mod mix;
