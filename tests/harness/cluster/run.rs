@@ -74,6 +74,8 @@ pub async fn run_in<S: AsRef<str>>(
     command
         .args(&args)
         .envs(env.iter().copied())
+        // Only under Wine: see `tools/xtask/wine/parent.c`.
+        .env("WITH_WINE_PARENT", "1")
         .current_dir(folder)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -328,7 +328,7 @@ impl<'a> ScenarioRunner<'a> {
             }
             ClientProgram::EtcdTools => self
                 .variables
-                .push(("ETCD_TOOLS", tools::ensure_conda(workspace, "etcd=3.5.30")?)),
+                .push(("ETCD_TOOLS", tools::ensure_new_etcd(workspace)?)),
             ClientProgram::CoreDns => {
                 if which("dig").is_none() {
                     debian::install(workspace, "bind9-dnsutils")?;

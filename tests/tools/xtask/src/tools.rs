@@ -95,6 +95,17 @@ pub(crate) fn ensure_cargo_fuzz(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-fuzz", CARGO_FUZZ)
 }
 
+/// Unpacks Debian's newest etcd with its tools, and returns their folder.
+pub(crate) fn ensure_new_etcd(workspace: &Workspace) -> Result<PathBuf> {
+    let folder = cache()?.join("etcd-sid");
+    if !folder.join("etcdutl").exists() {
+        let mut script = workspace.command(workspace.root().join("tests/tools/xtask/get-etcd"));
+        script.arg(&folder);
+        run(script)?;
+    }
+    Ok(folder)
+}
+
 /// Installs nextest unless it is on PATH, and then returns the folder of its program.
 pub(crate) fn ensure_nextest(workspace: &Workspace) -> Result<Option<PathBuf>> {
     let is_missing = which("cargo-nextest").is_none();

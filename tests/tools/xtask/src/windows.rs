@@ -77,11 +77,18 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
 
 /// Runs tests of `tests/api` on Linux, with a server for Windows.
 pub(crate) fn api_tests(workspace: &Workspace, program: &Path, filters: &[&str]) -> Result<Tally> {
+    let parent = program.with_file_name("parent.exe");
+    let mut compiler = workspace.command(COMPILER);
+    compiler
+        .args(["tests/tools/xtask/wine/parent.c", "-lshlwapi", "-o"])
+        .arg(&parent);
+    run(compiler)?;
     // The harness knows Wine by this name.
     let server = program.with_file_name("conclave-wine");
     let script = format!(
-        "#!/bin/sh\nexec '{}/run' '{}' \"$@\"\n",
+        "#!/bin/sh\nexec '{}/run' ${{WITH_WINE_PARENT:+'{}'}} '{}' \"$@\"\n",
         wine(workspace)?.display(),
+        parent.display(),
         program.display()
     );
     fs::write(&server, script).context("the script that starts Wine")?;
