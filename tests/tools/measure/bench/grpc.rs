@@ -2,41 +2,35 @@
 
 use std::io;
 
-use bytes::Bytes;
 use conclave_tests::etcd::messages::{PutRequest, RangeRequest, RangeResponse, frame, unframe};
 use conclave_tests::etcd::tls::connect;
-use h2::client::SendRequest;
-use http::{HeaderValue, Request, Uri, header::CONTENT_TYPE};
 use prost::Message;
 
+use crate::http2::{self, Http2};
 use crate::load::{BenchReply, BenchRequest, BenchSession};
 
 /// A gRPC connection to an etcd member.
 #[derive(Debug)]
 pub(crate) struct Grpc {
-    connection: SendRequest<Bytes>,
-    put: Uri,
-    range: Uri,
-    /// The body of the last response.
-    answer: Vec<u8>,
+    connection: Http2,
+    authority: String,
+    /// Cached header blocks of the `Put` and `Range` calls.
+    put: Vec<u8>,
+    range: Vec<u8>,
 }
 
 impl BenchSession for Grpc {
     async fn open(address: &str) -> io::Result<Self> {
-        let (connection, driver) = h2::client::handshake(connect(address).await?)
-            .await
-            .map_err(io::Error::other)?;
-        tokio::spawn(driver);
         Ok(Self {
-            connection,
-            put: Uri::from_static("http://localhost/etcdserverpb.KV/Put"),
-            range: Uri::from_static("http://localhost/etcdserverpb.KV/Range"),
-            answer: Vec::new(),
+            connection: Http2::new(connect(address).await?),
+            authority: address.to_owned(),
+            put: http2::head(address, "/etcdserverpb.KV/Put")?,
+            range: http2::head(address, "/etcdserverpb.KV/Range")?,
         })
     }
 
     async fn exchange(&mut self, request: BenchRequest<'_>) -> io::Result<BenchReply> {
-        let (uri, message) = match request {
+        let (head, message) = match request {
             BenchRequest::Put { key, value } | BenchRequest::MultiPut { key, value } => {
                 let (key, value) = (key.into(), value.into());
                 (
@@ -60,10 +54,7 @@ impl BenchSession for Grpc {
                 )
             }
         };
-        let status = self
-            .call(uri.clone(), message)
-            .await
-            .map_err(io::Error::other)?;
+        let status = self.connection.call(head, &message).await?;
         if status != b"0" {
             return Ok(refused(&status));
         }
@@ -77,36 +68,14 @@ impl BenchSession for Grpc {
 }
 
 impl Grpc {
-    /// Sends one message, and returns the `grpc-status` of the response.
-    async fn call(&mut self, uri: Uri, message: Vec<u8>) -> anyhow::Result<Vec<u8>> {
-        let request = Request::post(uri)
-            .header(CONTENT_TYPE, HeaderValue::from_static("application/grpc"))
-            .body(())?;
-        let (response, mut stream) = self.connection.send_request(request, false)?;
-        stream.send_data(message.into(), true)?;
-        let (head, mut body) = response.await?.into_parts();
-        self.answer.clear();
-        while let Some(data) = body.data().await.transpose()? {
-            body.flow_control().release_capacity(data.len())?;
-            self.answer.extend_from_slice(&data);
-        }
-        let trailers = body.trailers().await?.unwrap_or(head.headers);
-        Ok(trailers
-            .get("grpc-status")
-            .map(|it| it.as_bytes().to_vec())
-            .unwrap_or_default())
-    }
-
     /// Calls a method whose request is empty.
     ///
     /// # Errors
     ///
     /// The connection is unusable, or the member returns an error status.
     pub(crate) async fn ask<T: Message + Default>(&mut self, path: &str) -> io::Result<T> {
-        let uri = format!("http://localhost{path}")
-            .parse()
-            .map_err(io::Error::other)?;
-        let status = self.call(uri, frame(&())).await.map_err(io::Error::other)?;
+        let head = http2::head(&self.authority, path)?;
+        let status = self.connection.call(&head, &frame(&())).await?;
         if status != b"0" {
             return Err(io::Error::other(format!("{:?}", refused(&status))));
         }
@@ -119,7 +88,7 @@ impl Grpc {
     ///
     /// The response is not exactly one message.
     pub(crate) fn answer<T: Message + Default>(&self) -> io::Result<T> {
-        match unframe(&self.answer) {
+        match unframe(self.connection.answer()) {
             Some((message, [])) => Ok(T::decode(message)?),
             _ => Err(io::Error::other(
                 "the response is not one uncompressed gRPC message",

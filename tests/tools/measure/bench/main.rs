@@ -11,6 +11,7 @@ mod growth;
 mod grpc;
 mod histogram;
 mod http;
+mod http2;
 mod load;
 mod median;
 mod mix;
