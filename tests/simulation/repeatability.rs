@@ -20,6 +20,8 @@ fn two_processes_print_the_same_trace() {
     for seed in (first_seed()..).take(count) {
         let mut run = Command::new(std::env::current_exe().unwrap());
         run.args(["every_promise_holds_for_every_seed", "--nocapture"])
+            // With several threads, the runner prints a notice into the trace of a slow run.
+            .arg("--test-threads=1")
             .env("CONCLAVE_TEST_SEED", seed.to_string())
             .stdout(Stdio::piped());
         let [one, two] = [run.spawn(), run.spawn()].map(|process| {
