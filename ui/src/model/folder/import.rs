@@ -210,6 +210,7 @@ impl ImportFile {
         self.source_folders(folder)
             .into_iter()
             .map(|it| it.0)
+            .filter(|it| !is_reserved(it.as_bytes()))
             .max_by_key(rank)
             .unwrap_or_default()
     }
