@@ -61,12 +61,12 @@ impl LogFolder {
         if let Some(parent) = self.0.parent() {
             files::sync_directory(parent)?;
         }
-        let LogFile { path, handle, .. } = self.file("LOCK", 0, true)?;
+        let LogFile { path, handle, .. } = self.create("LOCK")?;
         named(&path, handle.try_lock().map_err(io::Error::from))?;
         Ok(handle)
     }
 
-    /// Opens all log files, oldest first.
+    /// Opens all log files for reading, oldest first. A backup program on Windows may deny writers.
     pub(super) fn files(&self) -> io::Result<Vec<LogFile>> {
         let mut starts = Vec::new();
         for entry in named(&self.0, fs::read_dir(&self.0))? {
@@ -75,20 +75,14 @@ impl LogFolder {
         starts.sort_unstable();
         starts
             .into_iter()
-            .map(|start| self.file(&name_of(start), start, false))
+            .map(|start| self.open(start, false))
             .collect()
     }
 
-    fn file(&self, name: &str, start: u64, creates: bool) -> io::Result<LogFile> {
-        let (path, mut options) = (self.0.join(name), File::options());
-        options
-            .read(true)
-            .write(true)
-            .create(creates)
-            .truncate(false);
-        // Only the start opens existing files. A write must not wait for a successor.
-        let open = || options.open(&path);
-        let handle = named(&path, if creates { open() } else { files::retry(open) })?;
+    pub(super) fn open(&self, start: u64, writes: bool) -> io::Result<LogFile> {
+        let path = self.0.join(name_of(start));
+        let open = || File::options().read(true).write(writes).open(&path);
+        let handle = named(&path, files::retry(open))?;
         Ok(LogFile {
             path,
             start,
@@ -96,9 +90,21 @@ impl LogFolder {
         })
     }
 
+    /// Does not retry, because a write must not wait for a successor.
+    fn create(&self, name: &str) -> io::Result<LogFile> {
+        let (path, mut options) = (self.0.join(name), File::options());
+        options.read(true).write(true).create(true).truncate(false);
+        let handle = named(&path, options.open(&path))?;
+        Ok(LogFile {
+            path,
+            start: 0,
+            handle,
+        })
+    }
+
     /// Opens or creates the successor, which is empty.
     pub(super) fn successor(&self) -> io::Result<LogFile> {
-        self.file(SUCCESSOR, 0, true)
+        self.create(SUCCESSOR)
     }
 
     /// Deletes an earlier run's successor, or empties it if the deletion is refused.

@@ -54,6 +54,9 @@ pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
         }
         unstarted.extend(files.pop().map(|file| (file.path, bytes.len())));
     }
+    if let Some(last) = files.last_mut() {
+        *last = folder.open(last.start, true)?;
+    }
     let (count, mut is_whole) = (files.len(), true);
     for file in files.into_iter().map(Arc::new) {
         if file.start
