@@ -89,3 +89,18 @@ test('names and values that differ by invisible characters look different', asyn
   await shows(page, 'value-invisible', 'a space at the end of line 1');
   assert.deepEqual(complaints, []);
 });
+
+test('a text that is typed during a slow search is searched too', async () => {
+  const isPartOfSearch = (url) => url.pathname === '/api/multi/keys';
+  let hold;
+  const held = new Promise((resolve) => (hold = resolve));
+  await page.goto(`${node.url}/ui/keys`);
+  await live(page);
+  await page.route(isPartOfSearch, hold, { times: 1 });
+  await page.getByTestId('key-search').fill('mott');
+  const request = await held;
+  await page.getByTestId('key-search').fill('DB-1.int');
+  await shows(page, 'matches-count', 'Searching');
+  await request.continue();
+  await shows(page, 'matches-count', '3 keys match');
+});

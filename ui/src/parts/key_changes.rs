@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use super::{Button, Line, ValueDiff, aria};
 use crate::{
     api::values,
+    browser::Loaded,
     model::{
         failure::ApiError,
         key_id,
@@ -83,7 +84,7 @@ fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
 #[component]
 pub(crate) fn ChangeDiff(row: ChangedKey) -> impl IntoView {
     let id = row.id.clone();
-    let sides = LocalResource::new(move || {
+    let sides = Loaded::new(move || {
         let ChangedKey { id, old, new, .. } = row.clone();
         async move { Ok::<_, ApiError>((value(&id, old).await?, value(&id, new).await?)) }
     });

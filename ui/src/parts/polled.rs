@@ -7,7 +7,7 @@ use std::{
 use leptos::prelude::*;
 
 use crate::{
-    browser::{is_hidden, monotonic_ms, pause, spawn},
+    browser::{Loaded, is_hidden, monotonic_ms, pause, spawn},
     model::failure::ApiError,
 };
 
@@ -88,7 +88,7 @@ fn follow(
     read: Box<dyn Fn(String) -> PolledRead>,
 ) -> Signal<PollState> {
     let last = StoredValue::new(PollState::default());
-    let resource = LocalResource::new(move || {
+    let resource = Loaded::new(move || {
         again.track();
         let (own, began_ms) = (subject.try_get().flatten(), monotonic_ms());
         let mut reading = read(own.clone().unwrap_or_default());
@@ -122,7 +122,7 @@ fn follow(
         });
     });
     Signal::derive(move || {
-        let state = resource.try_get().flatten();
+        let state = resource.get();
         state
             .filter(|it| it.subject == subject.get())
             .unwrap_or_default()

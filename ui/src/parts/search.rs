@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use super::Span;
 use crate::{
     api::{Live, search::SearchRequest},
-    browser::pause,
+    browser::{Loaded, pause},
     model::search::SearchOutcome,
 };
 
@@ -14,7 +14,7 @@ const NAMES_MS: u32 = 60;
 const VALUES_MS: u32 = 250;
 
 /// The latest outcome, with the text that was searched.
-type SearchResource = LocalResource<(String, SearchOutcome)>;
+type SearchResource = Loaded<(String, SearchOutcome)>;
 
 /// A search that follows a text. Names do not wait for the slower values. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -35,7 +35,7 @@ impl KeySearch {
             lists_prefix,
         };
         let follow = |in_values, pause_ms| {
-            LocalResource::new(move || {
+            Loaded::new(move || {
                 let typed = text.get();
                 async move {
                     pause(pause_ms).await;

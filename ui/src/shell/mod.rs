@@ -92,7 +92,8 @@ fn follow_screen(screen: Memo<Screen>) {
         screen.with(|_| ());
         if earlier.is_some() {
             after(0, || {
-                focus("main h1");
+                // A field that the user has already entered keeps the focus.
+                focus("main:not(:has(input:focus)) h1");
             });
         }
     });

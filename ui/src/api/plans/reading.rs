@@ -56,7 +56,7 @@ pub(crate) async fn read_folder(
         .ok_or_else(too_large)
 }
 
-/// Reads those of the keys that exist.
+/// Reads the keys `ids`, and skips missing ones.
 pub(crate) async fn read_keys(ids: &[String]) -> Result<KeySet, ApiError> {
     let (mut keys, mut bytes) = (KeySet::new(), 0);
     for id in ids {

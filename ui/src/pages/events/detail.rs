@@ -12,7 +12,7 @@ use crate::{
         Login,
         plans::{PlanJob, Plans},
     },
-    browser::time_of,
+    browser::{Loaded, time_of},
     model::{
         events::row::{EventRow, describe},
         news::LiveEvent,
@@ -35,7 +35,7 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
     // A row that is scrolled back into the document must not move the list while it loads.
     let least = format!("{}px", choice.detail_height.get_untracked());
     let filtered = row.clone();
-    let whole = LocalResource::new(move || choice.feed.whole_revision(filtered.clone()));
+    let whole = Loaded::new(move || choice.feed.whole_revision(filtered.clone()));
     let body = move || match whole.get() {
         Some(Ok(whole)) => {
             let note = match whole.events.len().saturating_sub(row.events.len()) as u64 {

@@ -10,6 +10,7 @@ use leptos::prelude::*;
 use super::{Pane, Spaces};
 use crate::{
     api::{Live, Login, multi},
+    browser::Loaded,
     model::{access::ListedNames, invisible::visible, text::count},
     parts::{Button, Check, Field, Line, ProblemBox, Rows, Span, Title, ViewState},
 };
@@ -40,7 +41,7 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
     let [prefix, after, conflicts, selected] =
         ["prefix", "after", "conflicts", "key"].map(|name| route.param(name));
     let typed = route.field("prefix");
-    let page = LocalResource::new(move || {
+    let page = Loaded::new(move || {
         hash.with(|_| ());
         let prefix =
             Login::of_tab().listed_prefix(ListedNames::Keys, prefix.read().as_deref(), None);

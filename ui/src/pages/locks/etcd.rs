@@ -4,6 +4,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, values},
+    browser::Loaded,
     model::{
         address::Screen,
         events::row::author,
@@ -110,7 +111,7 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
             "lk-etcd-lease",
         )
     });
-    let creation = LocalResource::new(move || values::version(id.clone(), Some(create_revision)));
+    let creation = Loaded::new(move || values::version(id.clone(), Some(create_revision)));
     let now = Live::from_context().now;
     let joined = move || match creation.get().flatten() {
         Some(it) => format!(

@@ -121,7 +121,7 @@ fn time_form(folder: OpenFolder) -> AnyView {
     .into_any()
 }
 
-/// Shows the changes `since` a point, or those of one `revision`.
+/// Chooses which changes are shown. `name` is the URL parameter: `since` or `revision`.
 fn choose(folder: OpenFolder, name: &str, value: &str) {
     let address = folder
         .route

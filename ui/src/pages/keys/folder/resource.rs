@@ -6,7 +6,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login},
-    browser::{every, is_hidden, monotonic_ms},
+    browser::{Loaded, every, is_hidden, monotonic_ms},
     model::{failure::ApiError, key_id, news::LiveEvent},
     parts::{Line, ProblemBox},
 };
@@ -21,7 +21,7 @@ const CHECK_MS: u64 = 200;
 // The type of the data is erased, because each type of resource adds much code to the page.
 type ErasedData = Arc<dyn Any + Send + Sync>;
 type ErasedRead = Pin<Box<dyn Future<Output = Result<ErasedData, ApiError>>>>;
-type ErasedResource = LocalResource<(Option<ErasedData>, String)>;
+type ErasedResource = Loaded<(Option<ErasedData>, String)>;
 
 /// The last data that was read, and the error of the latest read. Cheap to copy.
 pub(super) struct FolderResource<T>(ErasedResource, PhantomData<T>);
@@ -52,7 +52,7 @@ impl<T: Send + Sync + 'static> FolderResource<T> {
     }
 
     pub(super) fn get(self) -> Option<Arc<T>> {
-        self.0.try_get()??.0?.downcast().ok()
+        self.0.get()?.0?.downcast().ok()
     }
 
     /// Reads from the data; the default while there is none.
@@ -81,7 +81,7 @@ fn follow(
         StoredValue::new(None),
     );
     let folder = folders[0].clone();
-    let resource = LocalResource::new(move || {
+    let resource = Loaded::new(move || {
         Login::of_tab().token.track();
         is_outdated.set_value(false);
         due_ms.set_value(f64::INFINITY);

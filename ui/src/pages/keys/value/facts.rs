@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use super::{editors::KeyEditor, questions::PaneQuestion, write::clock};
 use crate::{
     api::{Health, Live, Login, multi, values},
-    browser::{node_url, spawn},
+    browser::{Loaded, node_url, spawn},
     model::{
         address::Screen,
         events::row::author,
@@ -24,9 +24,9 @@ use crate::{
 };
 
 /// Looks up the change of a key at a revision. The history may no longer have it.
-fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LocalResource<Option<KeyVersion>> {
+fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> Loaded<Option<KeyVersion>> {
     let revision = Memo::new(move |_| work.state.read().opened().map(|record| pick(record)));
-    LocalResource::new(move || values::version(work.key(), revision.get()))
+    Loaded::new(move || values::version(work.key(), revision.get()))
 }
 
 /// The key's name and its last change.
