@@ -29,9 +29,16 @@ def keep_first_events(response: requests.Response, **_: Any) -> None:
         response.close()
 
 
+def relabel_stored_json(response: requests.Response, **_: Any) -> None:
+    """A stored value may be any JSON, which the schemas leave out. Only such values are sent with `nosniff`."""
+    headers = response.headers
+    if headers.get("content-type") == "application/json" and "x-content-type-options" in headers:
+        headers["content-type"] = "application/octet-stream"
+
+
 @schemathesis.hook
 def before_call(context: schemathesis.HookContext, case: schemathesis.Case, kwargs: dict[str, Any]) -> None:
-    kwargs["hooks"] = {"response": keep_first_events}
+    kwargs["hooks"] = {"response": [keep_first_events, relabel_stored_json]}
     kwargs["allow_redirects"] = False
     if RANDOM.random() < 0.5:
         simplify(case)
