@@ -1,4 +1,4 @@
-//! The log of `-inmem`: same contract as [`super::wal`], nothing survives the process.
+//! The log of `-inmem`: same contract as [`super::Wal`], nothing survives the process.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
