@@ -91,12 +91,12 @@ test('names and values that differ by invisible characters look different', asyn
 });
 
 test('a text that is typed during a slow search is searched too', async () => {
-  const isPartOfSearch = (url) => url.pathname === '/api/multi/keys';
+  const isValueSearch = (url) => url.pathname === '/api/multi/keys' && url.searchParams.has('after');
   let hold;
   const held = new Promise((resolve) => (hold = resolve));
   await page.goto(`${node.url}/ui/keys`);
   await live(page);
-  await page.route(isPartOfSearch, hold, { times: 1 });
+  await page.route(isValueSearch, hold, { times: 1 });
   await page.getByTestId('key-search').fill('mott');
   const request = await held;
   await page.getByTestId('key-search').fill('DB-1.int');
