@@ -92,15 +92,16 @@ test('names and values that differ by invisible characters look different', asyn
 
 test('a text that is typed during a slow search is searched too', async () => {
   const isValueSearch = (url) => url.pathname === '/api/multi/keys' && url.searchParams.has('after');
-  let hold;
-  const held = new Promise((resolve) => (hold = resolve));
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
   await page.goto(`${node.url}/ui/keys`);
   await live(page);
-  await page.route(isValueSearch, hold, { times: 1 });
+  await page.route(isValueSearch, (route) => released.then(() => route.continue()));
+  const held = page.waitForRequest((request) => isValueSearch(new URL(request.url())));
   await page.getByTestId('key-search').fill('mott');
-  const request = await held;
+  await held;
   await page.getByTestId('key-search').fill('DB-1.int');
   await shows(page, 'matches-count', 'Searching');
-  await request.continue();
+  release();
   await shows(page, 'matches-count', '3 keys match');
 });
