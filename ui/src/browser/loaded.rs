@@ -1,8 +1,6 @@
 //! Data that is loaded again whenever its inputs change.
 #![expect(clippy::disallowed_types, reason = "this is the wrapper")]
 
-use std::{future::poll_fn, pin::pin, rc::Rc};
-
 use leptos::prelude::*;
 
 use super::LocalTask;
@@ -27,19 +25,12 @@ impl<T> Copy for Loaded<T> {}
 impl<T: Clone + Send + Sync + 'static> Loaded<T> {
     /// Calls `load` now, and after a signal that it reads has changed. Loads never overlap.
     pub(crate) fn new<F: Future<Output = T> + 'static>(load: impl Fn() -> F + 'static) -> Self {
-        let (value, load) = (RwSignal::new(None), Rc::new(load));
+        let value = RwSignal::new(None);
         // Boxed, because each type of resource adds much code to the page.
         let load: Box<dyn Fn() -> LocalTask> = Box::new(move || {
-            let load = Rc::clone(&load);
+            let loading = load();
             Box::pin(async move {
-                // A memo that the resource itself recomputes does not mark it dirty. So the inputs are read
-                // only once the task runs, and the rest is untracked.
-                if !value.is_disposed() {
-                    let mut loading = pin!(load());
-                    let loaded =
-                        poll_fn(|context| untrack(|| loading.as_mut().poll(context))).await;
-                    value.try_set(Some(loaded));
-                }
+                value.try_set(Some(loading.await));
             })
         });
         let loader = LocalResource::new(load);
