@@ -31,7 +31,7 @@ def keep_first_events(response: requests.Response, **_: Any) -> None:
 
 def relabel_stored_json(response: requests.Response, **_: Any) -> None:
     """A stored value may be any JSON, which the schemas leave out. Only such values are sent with `nosniff`."""
-    headers = response.headers
+    headers = response.raw.headers
     if headers.get("content-type") == "application/json" and "x-content-type-options" in headers:
         headers["content-type"] = "application/octet-stream"
 
