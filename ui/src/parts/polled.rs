@@ -97,7 +97,7 @@ fn follow(
             let Some(mut state) = last.try_get_value().filter(|_| is_wanted) else {
                 return Poll::Ready(PollState::default());
             };
-            let result = std::task::ready!(untrack(|| reading.as_mut().poll(context)));
+            let result = std::task::ready!(reading.as_mut().poll(context));
             if state.subject != own {
                 (state.subject, state.data) = (own.clone(), None);
             }

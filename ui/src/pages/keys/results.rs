@@ -36,6 +36,7 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
         keys.route.param("only"),
     );
     let root = Memo::new(move |_| scope(&route.address.read()).0);
+    // View closures read this before `matches`, which depends on it: see `ARCHITECTURE.md`.
     let has_tree = Memo::new(move |_| {
         !keys.look(Tree::is_empty) && Login::of_tab().allows(Permission::Read(&root.read()))
     });
@@ -57,15 +58,17 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
         }
     });
     let is_list = move || !matches.read().is_empty();
-    let heading = move || match (matches.read().len() as u64, search.found().note) {
-        (0, _) if !search.is_done() && !has_tree.get() => "Searching…".to_owned(),
-        (0, note) if note == MORE_STARTING => String::new(),
-        (0, note) => note,
-        (found, note) => format!(
-            "{} by name or value. {note}",
-            count(found, "key matches", "keys match")
-        ),
-    };
+    let heading = Memo::new(
+        move |_| match (matches.read().len() as u64, search.found().note) {
+            (0, _) if !search.is_done() && !has_tree.get() => "Searching…".to_owned(),
+            (0, note) if note == MORE_STARTING => String::new(),
+            (0, note) => note,
+            (found, note) => format!(
+                "{} by name or value. {note}",
+                count(found, "key matches", "keys match")
+            ),
+        },
+    );
     let line = move |key: KeyMatch| {
         let (label, excerpt) = (key.label(), key.excerpt.clone());
         let link = move || href(&key.address(route.address.get()));
@@ -79,13 +82,13 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
                 class="link-button"
                 testid="search-prefix"
                 label="Only names that start so"
-                hidden=move || !is_list() || !has_tree.get()
+                hidden=move || !has_tree.get() || !is_list()
                 on_click=move || route.open("only", prefix.get_untracked().as_deref())
             />
             <Button class="link-button" testid="folder-top" label="Folder details" hidden=is_list on_click=move || keys.show_folder(names::folder_of(&root.get_untracked()), None) />
         </div>
         <ul class="keys-matches" hidden=move || !is_list()>{move || matches.get().into_iter().map(line).collect_view()}</ul>
-        <KeyList keys hidden=Signal::derive(move || is_list() || !has_tree.get()) />
+        <KeyList keys hidden=Signal::derive(move || !has_tree.get() || is_list()) />
         <Nothing keys root=Memo::new(move |_| (search.is_done() && !is_list() && !has_tree.get()).then(|| root.get())) />
     }
 }

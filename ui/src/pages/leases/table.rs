@@ -97,7 +97,7 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
             on:click=open
         >
             <th scope="row" class="mono">
-                <a data-row="" data-noscroll href=move || route.link("lease", Some(&id()))>{id}</a>
+                <a data-row="" data-noscroll href=move || route.link("lease", Some(&untrack(id)))>{id}</a>
                 <Span class="ls-second" text=move || hexadecimal(&id()) />
             </th>
             <td>

@@ -122,7 +122,7 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
         None => format!("joined at revision {}", grouped(create_revision)),
     };
     let position = move || {
-        let (id, queue) = (own.get().id, queue.read());
+        let (queue, id) = (queue.read(), own.get().id);
         match queue.contenders.iter().position(|it| it.id == id) {
             Some(0) if queue.is_election => "Leader".to_owned(),
             Some(0) => "Holder".to_owned(),

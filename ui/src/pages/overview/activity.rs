@@ -49,15 +49,11 @@ pub(super) fn ActivityCard(shared: OverviewState) -> impl IntoView {
         let Some(prefix) = readable_prefix().filter(|_| is_known()) else {
             return String::new();
         };
-        let activity = activity.read();
+        let (is_stale, activity) = (health.is_stale.get(), activity.read());
         format!(
             "{}{}: {}{}",
             window_text(activity.window_ms),
-            if health.is_stale.get() {
-                " before the outage"
-            } else {
-                ""
-            },
+            if is_stale { " before the outage" } else { "" },
             count(activity.changes, "change", "changes"),
             if prefix.is_empty() {
                 ""
