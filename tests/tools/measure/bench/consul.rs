@@ -37,7 +37,7 @@ impl ConsulServers {
     /// The binary cannot be started.
     pub(crate) fn start(binary: &Path) -> Result<Self> {
         let root = TempDir::with_prefix("conclave-consul-")?;
-        let gossip = [(); SERVERS].map(|()| Ports::reserve().http);
+        let gossip = [(); SERVERS].map(|()| gossip_port());
         let mut servers = Vec::new();
         for (number, own_gossip) in gossip.iter().enumerate() {
             let (name, ports) = (format!("c{number}"), Ports::reserve());
@@ -96,6 +96,11 @@ impl ConsulServers {
     }
 }
 
+/// Returns a port that is free for TCP and UDP. A reserved HTTP port is free only for TCP.
+fn gossip_port() -> u16 {
+    Ports::reserve().raft
+}
+
 /// Returns the name and version, such as `Consul 1.7.3`.
 ///
 /// # Errors
@@ -109,4 +114,16 @@ pub(crate) fn version(binary: &Path) -> Result<String> {
     let path = binary.display();
     ensure!(line.starts_with("Consul"), "{path} is not Consul: `{line}`");
     Ok(line.replace(" v", " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+
+    #[test]
+    fn the_gossip_port_is_free_for_tcp_and_udp() {
+        let address = (Ipv4Addr::LOCALHOST, super::gossip_port());
+        TcpListener::bind(address).expect("TCP");
+        UdpSocket::bind(address).expect("UDP");
+    }
 }
