@@ -123,7 +123,7 @@ fn bar(row: &RatioRow, middle: u32, x: impl Fn(f64) -> f64) -> String {
     format!(
         r#"<text class="label" x="{label}" y="{baseline}">{name}</text>
 <rect x="{BARS_LEFT}" y="{top}" width="{width:.0}" height="16"/><path d="M{low:.0} {middle}H{high:.0}"/>
-<text x="{figure:.0}" y="{baseline}">{median:.2}</text>
+<text x="{figure:.0}" y="{baseline}">{median:.1}</text>
 "#
     )
 }
