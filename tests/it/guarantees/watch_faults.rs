@@ -23,6 +23,8 @@ const WRITERS: usize = 4;
 /// Timeout for the number of resumes that CI requires.
 const RESUMED_WITHIN: Duration = Duration::from_secs(90);
 const SOON: Duration = Duration::from_secs(5);
+/// The checker reads every revision, and the full campaign writes more than a node keeps by default.
+const WHOLE_HISTORY: [&str; 2] = ["-history-revisions", "10000000"];
 
 /// Returns each watcher's subscription and disconnect behaviour.
 fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
@@ -59,7 +61,8 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
 #[tokio::test]
 async fn watchers_that_resume_anywhere_see_every_change_once_and_in_order() {
     let seed = seed();
-    let mut cluster = Cluster::builder().links().start().await;
+    let builder = Cluster::builder().args(&WHOLE_HISTORY);
+    let mut cluster = builder.links().start().await;
     let addresses: Vec<_> = cluster.nodes().iter().map(TestNode::http_address).collect();
     let start = cluster[0].status_number("revision").await;
     let _crowd = crowd::start(&addresses[..1]);
