@@ -19,7 +19,10 @@ use crate::{
 
 /// Number of test files run concurrently. Each has its own browser and up to three nodes.
 /// A file often waits for timers, so two files leave two cores partly idle.
-const FILES_AT_ONCE: &str = "--test-concurrency=3";
+const FILES_AT_ONCE: usize = 3;
+/// Files with time limits of a second or less. They run last and one at a time, because other
+/// browsers make a page several times slower.
+const TIMED_FILES: [&str; 2] = ["keys.test.mjs", "walk.test.mjs"];
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
 /// Lines of Node's list of failures that are repeated at the end of the output.
@@ -32,10 +35,10 @@ const FAILURE_LINES: usize = 12;
 /// When the npm packages cannot be installed. Failed tests go in the tally instead.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     needs::with(&["node", "npm", needs::CHROMIUM], || {
-        let mut node = node(workspace)?;
-        node.env("CONCLAVE_BIN", workspace.test_server());
-        node.env_remove(dashboard::EMBEDDED).arg(FILES_AT_ONCE);
-        run_tests(workspace, node, &[])
+        run_tests(workspace, &[], FILES_AT_ONCE, |node| {
+            node.env("CONCLAVE_BIN", workspace.test_server())
+                .env_remove(dashboard::EMBEDDED);
+        })
     })
 }
 
@@ -48,11 +51,10 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
 pub(crate) fn test_long(workspace: &Workspace) -> Result<Tally> {
     needs::with(&["node", "npm", needs::CHROMIUM], || {
         run(workspace.cargo(&["build", "--locked", "--release", "--bin", "conclave"]))?;
-        let mut node = node(workspace)?;
-        node.env("CONCLAVE_BIN", workspace.release_server())
-            .env(suites::TIER, "long")
-            .arg("--test-concurrency=1");
-        run_tests(workspace, node, &[])
+        run_tests(workspace, &[], 1, |node| {
+            node.env("CONCLAVE_BIN", workspace.release_server())
+                .env(suites::TIER, "long");
+        })
     })
 }
 
@@ -64,9 +66,7 @@ pub(crate) fn test_long(workspace: &Workspace) -> Result<Tally> {
 /// When something cannot be installed or built, or a test fails.
 pub(crate) fn test_files_named(workspace: &Workspace, names: &[String]) -> Result<()> {
     build(workspace)?;
-    let mut node = node(workspace)?;
-    node.arg(FILES_AT_ONCE);
-    let tally = run_tests(workspace, node, names)?;
+    let tally = run_tests(workspace, names, FILES_AT_ONCE, |_| ())?;
     if tally.failed > 0 || tally.passed == 0 {
         bail!("{} passed, {} failed", tally.passed, tally.failed);
     }
@@ -118,7 +118,12 @@ fn node(workspace: &Workspace) -> Result<Command> {
     Ok(node)
 }
 
-fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Result<Tally> {
+fn run_tests(
+    workspace: &Workspace,
+    names: &[String],
+    at_once: usize,
+    configure: impl Fn(&mut Command),
+) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
     if files.is_empty() {
@@ -127,7 +132,23 @@ fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Resu
             names.join(" or ")
         );
     }
+    let (timed, others): (Vec<_>, Vec<_>) = files
+        .into_iter()
+        .partition(|file| TIMED_FILES.contains(&file.as_str()));
+    let mut tally = Tally::default();
+    for (files, at_once) in [(others, at_once), (timed, 1)] {
+        if !files.is_empty() {
+            let mut node = node(workspace)?;
+            configure(&mut node);
+            tally.add(run_files(node, &files, at_once));
+        }
+    }
+    Ok(tally)
+}
+
+fn run_files(mut node: Command, files: &[String], at_once: usize) -> Tally {
     node.args(["--test", TIMEOUT, "--test-reporter=spec"]);
+    node.arg(format!("--test-concurrency={at_once}"));
     node.args(files);
     let mut tally = Tally::default();
     let mut lines_to_repeat = 0;
@@ -143,7 +164,7 @@ fn run_tests(workspace: &Workspace, mut node: Command, names: &[String]) -> Resu
     if ended.is_err() && tally.failed == 0 {
         tally.failed = 1;
     }
-    Ok(tally)
+    tally
 }
 
 /// Returns the type checker for JavaScript, which is among the packages of the browser tests. It
