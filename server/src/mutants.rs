@@ -108,6 +108,8 @@ pub enum Mutant {
     OpenedFolderUnsynced = 46,
     /// M47: a torn end is cut off before the records in front of it are synced.
     UnsyncedBeforeCut = 47,
+    /// M48: a torn end is cut off before its cut marker is synced.
+    CutMarkerUnsynced = 48,
 }
 
 /// Returns whether this process has the defect.

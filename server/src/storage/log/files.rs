@@ -13,6 +13,7 @@ use crate::mutants::{self, Mutant};
 use crate::platform;
 use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
+use crate::storage::cut_marker;
 
 /// The allocated size of a file, unless its first group needs more.
 pub(super) const FILE_BYTES: u64 = 4 << 20;
@@ -61,7 +62,7 @@ impl LogFolder {
         if let Some(parent) = self.0.parent() {
             files::sync_directory(parent)?;
         }
-        let LogFile { path, handle, .. } = self.create("LOCK")?;
+        let LogFile { path, handle, .. } = Self::create(self.0.join("LOCK"))?;
         named(&path, handle.try_lock().map_err(io::Error::from))?;
         Ok(handle)
     }
@@ -91,8 +92,8 @@ impl LogFolder {
     }
 
     /// Does not retry, because a write must not wait for a successor.
-    fn create(&self, name: &str) -> io::Result<LogFile> {
-        let (path, mut options) = (self.0.join(name), File::options());
+    fn create(path: PathBuf) -> io::Result<LogFile> {
+        let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let handle = named(&path, options.open(&path))?;
         Ok(LogFile {
@@ -104,7 +105,7 @@ impl LogFolder {
 
     /// Opens or creates the successor, which is empty.
     pub(super) fn successor(&self) -> io::Result<LogFile> {
-        self.create(SUCCESSOR)
+        Self::create(self.0.join(SUCCESSOR))
     }
 
     /// Deletes an earlier run's successor, or empties it if the deletion is refused.
@@ -114,6 +115,19 @@ impl LogFolder {
             file.set_length(0)?;
             file.sync(Mutant::DeletionUnsynced)
         })
+    }
+
+    /// Creates a [`cut_marker`] durably.
+    pub(super) fn create_cut_marker(&self, file: &LogFile, offset: u64) {
+        let created = Self::create(cut_marker::path_of(&file.path, offset))
+            .and_then(|marker| marker.sync(Mutant::CutMarkerUnsynced))
+            .and_then(|()| self.sync(Mutant::CutMarkerUnsynced));
+        cut_marker::warn_if_missing(&file.path, created);
+    }
+
+    pub(super) fn remove_cut_markers(&self) -> io::Result<()> {
+        let markers = named(&self.0, cut_marker::all_in(&self.0))?;
+        markers.iter().try_for_each(|marker| remove(marker))
     }
 
     /// Gives the successor its name.

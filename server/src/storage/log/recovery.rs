@@ -12,6 +12,7 @@ use super::summary::LogSummary;
 use super::torn_end::{is_torn, used_length};
 use crate::mutants::Mutant;
 use crate::storage::codec::invalid;
+use crate::storage::cut_marker;
 
 const BAD_RECORD: &str = "a record is incomplete, or its checksum does not match";
 
@@ -37,7 +38,7 @@ pub(super) struct FileUsage {
     pub(super) allocated: Option<u64>,
 }
 
-/// Reads the log. The caller must sync the last file and the folder.
+/// Reads the log. The caller must sync the last file, delete the cut markers, and sync the folder.
 pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
     let (mut log, mut bytes, mut files) = (RecoveredLog::default(), Vec::new(), folder.files()?);
     let (mut unstarted, mut written) = (Vec::new(), Vec::new());
@@ -70,7 +71,9 @@ pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
         }
         read_whole(&file, &mut bytes)?;
         let end = log.replay(&file, &bytes)?;
-        let may_be_torn = log.files.len() == count && is_torn(&bytes, end, log.last.salt, &written);
+        let may_be_torn = log.files.len() == count
+            && (is_torn(&bytes, end, log.last.salt, &written)
+                || cut_marker::path_of(&file.path, end as u64).exists());
         if end == 0 || (end < bytes.len() && !may_be_torn) {
             return Err(file.damaged(end, BAD_RECORD));
         }
@@ -88,7 +91,7 @@ pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
         files::remove(&path)?;
         folder.sync(Mutant::DeletionUnsynced)?;
     }
-    log.cut_end(&bytes)?;
+    log.cut_end(folder, &bytes)?;
     Ok(log)
 }
 
@@ -140,7 +143,7 @@ impl RecoveredLog {
     }
 
     /// Removes what follows the last record, unless it is allocated space. `bytes` are the last file's.
-    fn cut_end(&mut self, bytes: &[u8]) -> io::Result<()> {
+    fn cut_end(&mut self, folder: &LogFolder, bytes: &[u8]) -> io::Result<()> {
         let end = self.last.end as usize;
         let Some(file) = self.files.back().filter(|_| end < bytes.len()) else {
             return Ok(());
@@ -150,6 +153,7 @@ impl RecoveredLog {
             report_cut(&file.path, end, used - end);
             // The records before the cut may be unsynced, and must not tear once the zeros are gone.
             file.sync(Mutant::UnsyncedBeforeCut)?;
+            folder.create_cut_marker(file, self.last.end);
             return file.set_length(self.last.end);
         }
         self.last.allocated = Some(bytes.len() as u64);

@@ -77,6 +77,7 @@ impl LogWriter {
             // Raft takes all that was read as durable, but a killed process may have left records or
             // a rename unsynced.
             writer.timed(|| last.sync(Mutant::OpenedFileUnsynced))?;
+            writer.folder.remove_cut_markers()?;
             writer.folder.sync(Mutant::OpenedFolderUnsynced)?;
         } else {
             writer.write_group(&[])?;

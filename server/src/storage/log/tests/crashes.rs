@@ -145,6 +145,39 @@ fn each_missing_sync_is_found() {
 }
 
 #[test]
+fn a_second_power_cut_may_interrupt_the_cut_of_an_appended_end() {
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[entry(0, 0, 10)], false);
+    let acknowledged = LogModel::of(&log);
+    write(&mut log, &[entry(0, 1, 2_000)], false);
+    let mut torn = image_of(folder.path());
+    torn.last_entry().unwrap().get_mut().truncate(1_500);
+    let violation = || {
+        let random = &mut random();
+        (0..50).find_map(|_| {
+            let mut run = CrashRun {
+                disk: ModelDisk::with(torn.clone()),
+                allowed: vec![acknowledged.clone()],
+                random,
+            };
+            (0..2).find_map(|_| match run.live() {
+                Err(LifeEnd::Violation(violation)) => Some(violation),
+                _ => None,
+            })
+        })
+    };
+    assert_eq!(violation(), None);
+
+    let folder = folder_with(&torn);
+    open(folder.path()).unwrap();
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+
+    mutants::choose(Some(Mutant::CutMarkerUnsynced));
+    assert!(violation().is_some());
+}
+
+#[test]
 fn every_subset_of_the_sectors_of_the_last_group_may_be_lost() {
     // Moves the group through a sector, so that its boundaries fall into every part of a record.
     for (number, shift) in (0..SECTOR_BYTES).step_by(5).enumerate() {

@@ -1,0 +1,39 @@
+//! An empty file whose name says where a log's torn end is being cut off.
+//!
+//! A file system may zero the end of the last block before it stores the shorter length. After a
+//! power cut between the two, only the marker tells those zeros from damage. Every start deletes
+//! the markers before the log takes a write.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+const EXTENSION: &str = "cut";
+
+/// Returns the marker's path for a cut of `log` at `offset`.
+pub(crate) fn path_of(log: &Path, offset: u64) -> PathBuf {
+    log.with_extension(format!("{offset}.{EXTENSION}"))
+}
+
+pub(crate) fn all_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let paths = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    let mut paths = paths.collect::<io::Result<Vec<_>>>()?;
+    paths.retain(|path| path.extension().is_some_and(|it| it == EXTENSION));
+    Ok(paths)
+}
+
+pub(crate) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
+    let markers = all_in(from)?;
+    let mut names = markers.iter().filter_map(|it| it.file_name());
+    names.try_for_each(|name| fs::write(to.join(name), []))
+}
+
+/// Takes the result of creating a marker. A failure is no error, because a node must also start with
+/// a full disk.
+pub(crate) fn warn_if_missing(log: &Path, created: io::Result<()>) {
+    if let Err(error) = created {
+        tracing::warn!(
+            "cannot create the file that protects the repair of `{}` from a power cut: {error}",
+            log.display()
+        );
+    }
+}
