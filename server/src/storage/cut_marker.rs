@@ -21,6 +21,7 @@ pub(crate) fn all_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
+#[cfg(not(feature = "simulation"))]
 pub(crate) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     let markers = all_in(from)?;
     let mut names = markers.iter().filter_map(|it| it.file_name());
