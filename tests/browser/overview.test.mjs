@@ -414,7 +414,14 @@ test('OV-10 a node without keys says what to do, writes the first key, and when 
     await page.getByText('Copied').waitFor();
     await page.setViewportSize(TELEPHONE);
     await noSidewaysScroll(page);
+    // The answer arrives after the heartbeat that removes the button.
+    await page.route(/\/api\/keys.*hello/, async (route) => {
+      const response = await route.fetch();
+      await page.getByTestId('first-key').waitFor({ state: 'detached' });
+      await route.fulfill({ response });
+    }, { times: 1 });
     await page.getByTestId('first-key').click();
+    await page.getByRole('link', { name: 'View key' }).waitFor();
     await hint.locator('li[data-done]').waitFor();
     await page.getByTestId('first-close').click();
     await hint.waitFor({ state: 'detached' });

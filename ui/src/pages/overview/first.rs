@@ -5,7 +5,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login, write::ApiWrite},
-    browser::{node_url, spawn, store, stored},
+    browser::{node_url, spawn_apart, store, stored},
     model::address::{Address, Screen},
     parts::{Button, Command, Line, Toasts, href, link_to},
 };
@@ -84,10 +84,12 @@ pub(super) fn FirstSteps() -> impl IntoView {
 #[component]
 fn FirstKey() -> impl IntoView {
     let (failure, is_busy) = (RwSignal::new(String::new()), RwSignal::new(false));
+    let toasts = Toasts::from_context();
     let create = move || {
         is_busy.set(true);
         failure.set(String::new());
-        spawn(async move {
+        // A heartbeat that counts the new key removes this component, possibly before the answer.
+        spawn_apart(async move {
             // Another client may have created the key since the last heartbeat.
             let write = ApiWrite::put(KEY)
                 .cas(0)
@@ -96,11 +98,13 @@ fn FirstKey() -> impl IntoView {
             match write.send(|_| ()).await {
                 Ok(_) => {
                     let link = ("View key", link_to(Screen::Keys, "key", KEY));
-                    Toasts::from_context().show(format!("Key \"{KEY}\" created."), Some(link));
+                    toasts.show(format!("Key \"{KEY}\" created."), Some(link));
                 }
                 Err(why) => {
-                    failure.set(why.sentence());
-                    is_busy.set(false);
+                    if let Some(unshown) = failure.try_set(why.sentence()) {
+                        toasts.show(format!("Creating \"{KEY}\": {unshown}"), None);
+                    }
+                    is_busy.try_set(false);
                 }
             }
         });
