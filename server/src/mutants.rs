@@ -87,29 +87,13 @@ pub enum Mutant {
     WaitForSilentVoter = 36,
     /// M37: only syncs are timed, and not the other waits of the log's thread, such as a hung read.
     QueuedWorkUntimed = 37,
-    /// M38: only the first group of a log file has a mark. The tests of `storage::log` detect M38 to
-    /// M47.
+    /// M38: only the first group of a log file has a mark. The tests of `storage::log` detect it.
     MarkMissing = 38,
-    /// M39: a group of log records is not synced.
-    GroupUnsynced = 39,
-    /// M40: a full log file is cut without a sync.
-    ClosedFileUnsynced = 40,
-    /// M41: a new log file gets its name before it is synced.
-    SuccessorUnsynced = 41,
-    /// M42: the name of a new log file is not synced.
-    RenameUnsynced = 42,
-    /// M43: a log file is extended without a sync.
-    AllocationUnsynced = 43,
-    /// M44: the deletion of a log file is not synced before the next one.
-    DeletionUnsynced = 44,
-    /// M45: the last log file is not synced at a start.
-    OpenedFileUnsynced = 45,
-    /// M46: the log's folder is not synced at a start.
-    OpenedFolderUnsynced = 46,
-    /// M47: a torn end is cut off before the records in front of it are synced.
-    UnsyncedBeforeCut = 47,
-    /// M48: a torn end is cut off before its cut marker is synced.
-    CutMarkerUnsynced = 48,
+    /// M49: a restarted voter votes before the leader lease that it may have granted has expired.
+    /// The simulation detects M49 and M50.
+    RestartForgetsLease = 49,
+    /// M50: a leader without a quorum never pauses its heartbeats.
+    NeverSilent = 50,
 }
 
 /// Returns whether this process has the defect.

@@ -7,7 +7,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use super::files::{self, LogFolder};
-use crate::mutants::Mutant;
 use crate::runtime::clock;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,7 +16,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Deletes a file durably. Versions up to 0.4.0 refuse a gap between files, so it must be the oldest.
 pub(super) fn delete(folder: &LogFolder, path: &Path) -> io::Result<()> {
     files::remove(path)?;
-    folder.sync(Mutant::DeletionUnsynced)
+    folder.sync()
 }
 
 /// Deletes the received files in order, until the sender is dropped. A refusal holds up all later files.

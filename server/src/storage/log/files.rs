@@ -1,5 +1,5 @@
 //! The log's files and their folder. Every change of them passes through here, so that the tests can
-//! interrupt the log after each one.
+//! interrupt the log after each one. Syncs track their caller, so that the tests can drop those of one line.
 
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 #[cfg(test)]
 use super::tests::disk::{DiskCall, observe};
-use crate::mutants::{self, Mutant};
 use crate::platform;
 use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
@@ -33,7 +32,7 @@ pub(super) struct LogFile {
     handle: File,
 }
 
-fn name_of(start: u64) -> String {
+pub(super) fn name_of(start: u64) -> String {
     let mut digits = format!("{start:020}");
     for at in [17, 14, 11, 8, 5, 2] {
         digits.insert(at, '_');
@@ -59,9 +58,7 @@ impl LogFolder {
     /// Creates the folder durably, and locks it until the result is dropped.
     pub(super) fn lock(&self) -> io::Result<File> {
         named(&self.0, fs::create_dir_all(&self.0))?;
-        if let Some(parent) = self.0.parent() {
-            files::sync_directory(parent)?;
-        }
+        self.sync_parent()?;
         let LogFile { path, handle, .. } = Self::create(self.0.join("LOCK"))?;
         named(&path, handle.try_lock().map_err(io::Error::from))?;
         Ok(handle)
@@ -93,6 +90,8 @@ impl LogFolder {
 
     /// Does not retry, because a write must not wait for a successor.
     fn create(path: PathBuf) -> io::Result<LogFile> {
+        #[cfg(test)]
+        observe(&path, || DiskCall::Create);
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let handle = named(&path, options.open(&path))?;
@@ -111,17 +110,17 @@ impl LogFolder {
     /// Deletes an earlier run's successor, or empties it if the deletion is refused.
     pub(super) fn remove_successor(&self) -> io::Result<()> {
         remove(&self.0.join(SUCCESSOR)).or_else(|_refused| {
-            let file = self.successor()?;
-            file.set_length(0)?;
-            file.sync(Mutant::DeletionUnsynced)
+            let leftover = self.successor()?;
+            leftover.set_length(0)?;
+            leftover.sync()
         })
     }
 
     /// Creates a [`cut_marker`] durably.
     pub(super) fn create_cut_marker(&self, file: &LogFile, offset: u64) {
         let created = Self::create(cut_marker::path_of(&file.path, offset))
-            .and_then(|marker| marker.sync(Mutant::CutMarkerUnsynced))
-            .and_then(|()| self.sync(Mutant::CutMarkerUnsynced));
+            .and_then(|marker| marker.sync())
+            .and_then(|()| self.sync());
         cut_marker::warn_if_missing(&file.path, created);
     }
 
@@ -143,13 +142,18 @@ impl LogFolder {
         })
     }
 
-    pub(super) fn sync(&self, skipped_by: Mutant) -> io::Result<()> {
-        if mutants::is(skipped_by) {
-            return Ok(());
-        }
+    #[track_caller]
+    pub(super) fn sync(&self) -> io::Result<()> {
         #[cfg(test)]
         observe(&self.0, || DiskCall::SyncFolder);
         named(&self.0, files::sync_directory(&self.0))
+    }
+
+    #[track_caller]
+    fn sync_parent(&self) -> io::Result<()> {
+        #[cfg(test)]
+        observe(&self.0, || DiskCall::SyncParent);
+        self.0.parent().map_or(Ok(()), files::sync_directory)
     }
 }
 
@@ -205,10 +209,8 @@ impl LogFile {
     }
 
     /// Syncs the bytes and the length.
-    pub(super) fn sync(&self, skipped_by: Mutant) -> io::Result<()> {
-        if mutants::is(skipped_by) {
-            return Ok(());
-        }
+    #[track_caller]
+    pub(super) fn sync(&self) -> io::Result<()> {
         #[cfg(test)]
         observe(&self.path, || DiskCall::Sync);
         named(&self.path, self.handle.sync_data())

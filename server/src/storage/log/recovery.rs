@@ -10,7 +10,6 @@ use super::index::EntryIndex;
 use super::record::{self, LogRecord, MarkSalt};
 use super::summary::LogSummary;
 use super::torn_end::{is_torn, used_length};
-use crate::mutants::Mutant;
 use crate::storage::codec::invalid;
 use crate::storage::cut_marker;
 
@@ -89,7 +88,7 @@ pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
     for (path, length) in unstarted {
         report_cut(&path, 0, length);
         files::remove(&path)?;
-        folder.sync(Mutant::DeletionUnsynced)?;
+        folder.sync()?;
     }
     log.cut_end(folder, &bytes)?;
     Ok(log)
@@ -152,7 +151,7 @@ impl RecoveredLog {
         if used > end {
             report_cut(&file.path, end, used - end);
             // The records before the cut may be unsynced, and must not tear once the zeros are gone.
-            file.sync(Mutant::UnsyncedBeforeCut)?;
+            file.sync()?;
             folder.create_cut_marker(file, self.last.end);
             return file.set_length(self.last.end);
         }

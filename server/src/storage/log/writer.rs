@@ -76,9 +76,9 @@ impl LogWriter {
         if let Some(last) = writer.files.back() {
             // Raft takes all that was read as durable, but a killed process may have left records or
             // a rename unsynced.
-            writer.timed(|| last.sync(Mutant::OpenedFileUnsynced))?;
+            writer.timed(|| last.sync())?;
             writer.folder.remove_cut_markers()?;
-            writer.folder.sync(Mutant::OpenedFolderUnsynced)?;
+            writer.folder.sync()?;
         } else {
             writer.write_group(&[])?;
         }
@@ -139,23 +139,14 @@ impl LogWriter {
         LogRecord::Mark(vote, mark).encode(header)
     }
 
-    /// Writes `header` and the buffered records after the last record, and syncs them.
-    fn write_buffer(
-        &mut self,
-        file: &LogFile,
-        header: &[u8],
-        skipped_by: Mutant,
-    ) -> io::Result<()> {
+    /// Puts `header` before the buffered records. Returns where the group starts in the buffer, and in
+    /// the last file. The caller must write and sync it.
+    fn place_group(&mut self, header: &[u8]) -> (usize, u64) {
         let from = HEADER_BYTES - header.len();
         self.buffer[from..HEADER_BYTES].copy_from_slice(header);
         let offset = self.last.end + std::mem::take(&mut self.early_mark);
-        let group = &self.buffer[from..];
-        self.timed(|| {
-            file.write(group, offset)
-                .and_then(|()| file.sync(skipped_by))
-        })?;
-        self.last.end = offset + group.len() as u64;
-        Ok(())
+        self.last.end = offset + (self.buffer.len() - from) as u64;
+        (from, offset)
     }
 
     fn append(&mut self, file: &LogFile) -> io::Result<()> {
@@ -163,7 +154,11 @@ impl LogWriter {
         if self.early_mark == 0 {
             self.put_mark(&mut header)?;
         }
-        self.write_buffer(file, &header, Mutant::GroupUnsynced)
+        let (from, offset) = self.place_group(&header);
+        self.timed(|| {
+            file.write(&self.buffer[from..], offset)?;
+            file.sync()
+        })
     }
 
     /// Closes the last file, and writes the buffered records to its successor.
@@ -172,7 +167,7 @@ impl LogWriter {
         if let Some(last) = self.files.back() {
             // An early mark goes too: it could be torn, in a file that no longer ends in zeros.
             last.set_length(self.last.end)?;
-            self.timed(|| last.sync(Mutant::ClosedFileUnsynced))?;
+            self.timed(|| last.sync())?;
             start = last.start + self.last.end;
         }
         (self.last, self.early_mark, self.has_successor) = (FileUsage::default(), 0, false);
@@ -181,9 +176,13 @@ impl LogWriter {
         self.put_mark(&mut header)?;
         let file = self.folder.successor()?;
         self.last.allocated = self.extend(&file, self.buffer.len() as u64);
-        self.write_buffer(&file, &header, Mutant::SuccessorUnsynced)?;
+        let (from, offset) = self.place_group(&header);
+        self.timed(|| {
+            file.write(&self.buffer[from..], offset)?;
+            file.sync()
+        })?;
         let file = Arc::new(self.folder.publish(file, start)?);
-        self.timed(|| self.folder.sync(Mutant::RenameUnsynced))?;
+        self.timed(|| self.folder.sync())?;
         self.files.push_back(file.clone());
         Ok(file)
     }
@@ -205,7 +204,7 @@ impl LogWriter {
             if self.last.allocated.is_none() {
                 return Ok(());
             }
-            self.timed(|| file.sync(Mutant::AllocationUnsynced))?;
+            self.timed(|| file.sync())?;
         }
         if !self.has_successor {
             let successor = self.folder.successor();

@@ -1,9 +1,8 @@
 //! After a kill or a power cut at any step, the log opens with all that was acknowledged.
 
-use super::disk::{DiskCall, ModelDisk, calls_of};
+use super::disk::{DiskCall, ModelDisk, calls_of, drop_syncs_of};
 use super::*;
-use crate::mutants::{self, Mutant};
-use crate::storage::log::files::{SECTOR_BYTES, start_of};
+use crate::storage::log::files::{SECTOR_BYTES, name_of, start_of};
 use crate::storage::log::torn_end::{is_torn, used_length};
 use crate::util::testing::rounds;
 
@@ -11,6 +10,12 @@ use crate::util::testing::rounds;
 const CUTS_PER_CALL: usize = 3;
 /// On average, a process is killed during one in this many calls.
 const CALLS_PER_KILL: usize = 20;
+/// The one sync that is only a precaution. Recovery never reads the successor, and the sync before its
+/// rename covers the emptying too.
+const REDUNDANT_SYNC: &str = "leftover.sync()";
+
+/// A disk, and the logs that it may hold.
+type FirstState = (ModelDisk, Vec<LogModel>);
 
 /// The lives of one log.
 struct CrashRun<'a> {
@@ -100,21 +105,79 @@ impl CrashRun<'_> {
     }
 }
 
-/// Gives each of `logs` ten lives, and returns the first violation.
-fn first_violation(logs: u64) -> Option<String> {
+fn new_folder() -> FirstState {
+    let folder = scratch();
+    let mut disk = ModelDisk::default();
+    let (_lock, calls) = calls_of(|| LogFolder(folder.path().join("raft")).lock().unwrap());
+    for (name, call) in calls {
+        disk.apply(&name, call);
+    }
+    (disk, vec![LogModel::default()])
+}
+
+/// A power cut has torn a file that is not allocated. A second one may interrupt the repair.
+fn torn_appended_end() -> FirstState {
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[entry(0, 0, 10)], false);
+    let acknowledged = LogModel::of(&log);
+    write(&mut log, &[entry(0, 1, 4_000)], false);
+    let mut torn = image_of(folder.path());
+    torn.last_entry().unwrap().get_mut().truncate(3_500);
+    (ModelDisk::with(torn), vec![acknowledged])
+}
+
+/// A kill has left a whole record and a part of the next one, both unsynced.
+fn half_written_group() -> FirstState {
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[LogRecord::Vote(Vote::new(1, 1))], false);
+    write(&mut log, &[entry(1, 0, 10)], false);
+    let mut disk = ModelDisk::with(image_of(folder.path()));
+    let group = [entry(1, 1, 1_200), entry(1, 2, 2_000)];
+    let allowed = prefixes(LogModel::of(&log), &group);
+    write(&mut log, &group, false);
+    let (name, mut bytes) = image_of(folder.path()).pop_last().unwrap();
+    bytes.truncate(5 * SECTOR_BYTES);
+    disk.apply(&name, DiskCall::Write(0, bytes));
+    (disk, allowed)
+}
+
+/// A version up to 0.4.0 has named two files, and a power cut has taken their records.
+fn unstarted_files() -> FirstState {
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[entry(0, 0, 10)], false);
+    let mut image = image_of(folder.path());
+    let end = image[&name_of(0)].len() as u64;
+    image.insert(name_of(end), vec![0; 100]);
+    image.insert(name_of(end + 100), Vec::new());
+    (ModelDisk::with(image), vec![LogModel::of(&log)])
+}
+
+/// Continues new logs, and states that those reach rarely or never. This takes no number of rounds:
+/// the real code must pass the same search that finds each dropped sync.
+fn first_violation() -> Option<String> {
     let random = &mut random();
-    for _ in 0..logs {
-        let mut run = CrashRun {
-            disk: ModelDisk::default(),
-            allowed: vec![LogModel::default()],
-            random,
-        };
-        for _ in 0..10 {
-            if let Err(LifeEnd::Violation(violation)) = run.live() {
-                return Some(violation);
-            }
-            if run.random.below(3) == 0 {
-                run.disk = ModelDisk::with(run.disk.after_power_cut(run.random));
+    for round in 0..rounds(100) {
+        for ((disk, allowed), lives) in [
+            (torn_appended_end(), 2),
+            (half_written_group(), 2),
+            (unstarted_files(), 1),
+            (new_folder(), 10),
+        ] {
+            let mut run = CrashRun {
+                disk,
+                allowed,
+                random,
+            };
+            for _ in 0..lives {
+                if let Err(LifeEnd::Violation(violation)) = run.live() {
+                    return Some(format!("round {round}: {violation}"));
+                }
+                if run.random.below(3) == 0 {
+                    run.disk = ModelDisk::with(run.disk.after_power_cut(run.random));
+                }
             }
         }
     }
@@ -122,59 +185,36 @@ fn first_violation(logs: u64) -> Option<String> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "too slow without /dev/shm")]
 fn a_kill_or_a_power_cut_after_any_call_loses_nothing() {
-    assert_eq!(first_violation(rounds(100)), None);
+    assert_eq!(first_violation(), None);
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "too slow without /dev/shm")]
 fn each_missing_sync_is_found() {
-    for mutant in [
-        Mutant::GroupUnsynced,
-        Mutant::ClosedFileUnsynced,
-        Mutant::SuccessorUnsynced,
-        Mutant::RenameUnsynced,
-        Mutant::AllocationUnsynced,
-        Mutant::DeletionUnsynced,
-        Mutant::OpenedFileUnsynced,
-        Mutant::OpenedFolderUnsynced,
-        Mutant::UnsyncedBeforeCut,
-    ] {
-        mutants::choose(Some(mutant));
-        assert!(first_violation(300).is_some(), "{mutant:?}");
-    }
+    let (redundant, mut sites): (Vec<_>, Vec<_>) = sync_sites::all()
+        .into_iter()
+        .partition(|site| site.code == REDUNDANT_SYNC);
+    assert_eq!(redundant.len(), 1);
+    sites.retain(|site| {
+        drop_syncs_of(site.clone());
+        let violation = first_violation();
+        println!("{site:?}: {violation:?}");
+        violation.is_none()
+    });
+    assert!(
+        sites.is_empty(),
+        "no crash needs these syncs; add a first state that does: {sites:#?}"
+    );
 }
 
 #[test]
-fn a_second_power_cut_may_interrupt_the_cut_of_an_appended_end() {
-    let folder = scratch();
-    let mut log = open(folder.path()).unwrap();
-    write(&mut log, &[entry(0, 0, 10)], false);
-    let acknowledged = LogModel::of(&log);
-    write(&mut log, &[entry(0, 1, 2_000)], false);
-    let mut torn = image_of(folder.path());
-    torn.last_entry().unwrap().get_mut().truncate(1_500);
-    let violation = || {
-        let random = &mut random();
-        (0..50).find_map(|_| {
-            let mut run = CrashRun {
-                disk: ModelDisk::with(torn.clone()),
-                allowed: vec![acknowledged.clone()],
-                random,
-            };
-            (0..2).find_map(|_| match run.live() {
-                Err(LifeEnd::Violation(violation)) => Some(violation),
-                _ => None,
-            })
-        })
-    };
-    assert_eq!(violation(), None);
-
-    let folder = folder_with(&torn);
+fn a_start_leaves_no_cut_marker() {
+    let (disk, _) = torn_appended_end();
+    let folder = folder_with(&disk.after_kill());
     open(folder.path()).unwrap();
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
-
-    mutants::choose(Some(Mutant::CutMarkerUnsynced));
-    assert!(violation().is_some());
 }
 
 #[test]

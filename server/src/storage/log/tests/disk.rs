@@ -1,31 +1,47 @@
 //! Records the log's calls to the file system, and derives what a power cut could leave of them.
 //!
 //! Each unsynced sector, length and change of the folder survives or not, whatever the others do. Only
-//! appended bytes survive as a prefix: a real file system reports the rest as holes.
+//! appended bytes survive as a prefix: a real file system reports the rest as holes. A new file may
+//! be lost until both the file and its folder are synced.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::panic::Location;
 use std::path::Path;
 
 use super::FolderImage;
+use super::sync_sites::SyncSite;
 use crate::storage::log::files::SECTOR_BYTES;
 use crate::util::testing::Xorshift;
 
 #[derive(Debug, Clone)]
 pub(in crate::storage::log) enum DiskCall {
+    Create,
     Write(usize, Vec<u8>),
     SetLength(usize),
     Sync,
     Rename(String),
     Remove,
     SyncFolder,
+    SyncParent,
 }
 
 thread_local! {
     static CALLS: RefCell<Option<Vec<(String, DiskCall)>>> = const { RefCell::new(None) };
+    static DROPPED: RefCell<Option<SyncSite>> = const { RefCell::new(None) };
 }
 
+/// From now on, the syncs of this one line do not reach the disks of this thread.
+pub(super) fn drop_syncs_of(site: SyncSite) {
+    DROPPED.set(Some(site));
+}
+
+#[track_caller]
 pub(in crate::storage::log) fn observe(path: &Path, call: impl FnOnce() -> DiskCall) {
+    let caller = Location::caller();
+    if DROPPED.with_borrow(|site| site.as_ref().is_some_and(|it| it.is_at(caller))) {
+        return;
+    }
     CALLS.with_borrow_mut(|calls| {
         if let Some(calls) = calls {
             calls.push((
@@ -50,6 +66,7 @@ struct ModelFile {
     write_ends: Vec<usize>,
     /// The offset from which bytes were appended since the sync.
     appended_from: Option<usize>,
+    was_never_synced: bool,
 }
 
 impl ModelFile {
@@ -105,6 +122,8 @@ pub(super) struct ModelDisk {
     /// The names with their positions in `files`: now, and at the last sync of the folder.
     names: BTreeMap<String, usize>,
     synced_names: BTreeMap<String, usize>,
+    /// Until then, a power cut may take the whole folder.
+    is_parent_synced: bool,
 }
 
 impl ModelDisk {
@@ -113,13 +132,17 @@ impl ModelDisk {
         Self {
             files: image.into_values().map(ModelFile::synced).collect(),
             synced_names: names.clone(),
+            is_parent_synced: true,
             names,
         }
     }
 
     fn file(&mut self, name: &str) -> &mut ModelFile {
         let position = self.names.entry(name.to_owned()).or_insert_with(|| {
-            self.files.push(ModelFile::synced(Vec::new()));
+            self.files.push(ModelFile {
+                was_never_synced: true,
+                ..ModelFile::synced(Vec::new())
+            });
             self.files.len() - 1
         });
         &mut self.files[*position]
@@ -127,6 +150,9 @@ impl ModelDisk {
 
     pub(super) fn apply(&mut self, name: &str, call: DiskCall) {
         match call {
+            DiskCall::Create => {
+                self.file(name);
+            }
             DiskCall::Write(offset, bytes) => self.file(name).write(offset, &bytes),
             DiskCall::SetLength(length) => {
                 let mut bytes = self.file(name).current();
@@ -140,6 +166,7 @@ impl ModelDisk {
             }
             DiskCall::Remove => drop(self.names.remove(name)),
             DiskCall::SyncFolder => self.synced_names = self.names.clone(),
+            DiskCall::SyncParent => self.is_parent_synced = true,
         }
     }
 
@@ -152,9 +179,15 @@ impl ModelDisk {
 
     pub(super) fn after_power_cut(&self, random: &mut Xorshift) -> FolderImage {
         let mut image = FolderImage::new();
+        if !self.is_parent_synced && random.below(2) == 0 {
+            return image;
+        }
         for (name, position) in self.synced_names.iter().chain(&self.names) {
-            if self.names.get(name) == self.synced_names.get(name) || random.below(2) == 0 {
-                image.insert(name.clone(), self.files[*position].after_power_cut(random));
+            let file = &self.files[*position];
+            let is_durable =
+                !file.was_never_synced && self.names.get(name) == self.synced_names.get(name);
+            if is_durable || random.below(2) == 0 {
+                image.insert(name.clone(), file.after_power_cut(random));
             }
         }
         image

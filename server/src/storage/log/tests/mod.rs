@@ -5,7 +5,10 @@
 mod crashes;
 mod damage;
 pub(super) mod disk;
+// raft-log compiles only on Unix.
+#[cfg(unix)]
 mod earlier_versions;
+mod sync_sites;
 mod threads;
 
 use std::collections::BTreeMap;
