@@ -46,6 +46,7 @@ pub struct Error {
     pub(crate) request_id: Option<String>,
     cause: Option<ErrorCause>,
     refusal: Option<Box<Refusal>>,
+    plain_status: Option<StatusCode>,
 }
 
 /// A node's error response. The code stays text, because newer nodes may have more codes.
@@ -67,6 +68,7 @@ impl Error {
             request_id: None,
             cause: None,
             refusal: None,
+            plain_status: None,
         }
     }
 
@@ -82,11 +84,15 @@ impl Error {
     /// Reads an error response of the server `from`, which may be a proxy.
     pub(crate) fn of_response(from: &impl fmt::Display, status: StatusCode, body: &[u8]) -> Self {
         let Ok(mut refusal) = serde_json::from_slice::<Refusal>(body) else {
-            return Self::unavailable(match status.is_server_error() {
-                true => format!("{from} returned {status}"),
-                false => format!("{from} returned {status} and may not be a Conclave node"),
-            })
-            .caused_by(ErrorCause::NotANode);
+            let message = if status.is_server_error() {
+                format!("{from} returned {status}")
+            } else {
+                format!("{from} returned {status} and may not be a Conclave node")
+            };
+            return Self {
+                plain_status: Some(status),
+                ..Self::unavailable(message).caused_by(ErrorCause::NotANode)
+            };
         };
         refusal.json = String::from_utf8_lossy(body).trim_end().to_owned();
         let (kind, message) = match status.as_u16() {
@@ -144,6 +150,13 @@ impl Error {
     #[must_use]
     pub fn status(&self) -> Option<u16> {
         Some(self.refusal.as_ref()?.status)
+    }
+
+    /// Returns the HTTP status of an error response that is not the API's JSON, such as that of a proxy
+    /// or of `/readyz`. [`Self::status`] is `None` then.
+    #[must_use]
+    pub fn plain_status(&self) -> Option<u16> {
+        Some(self.plain_status?.as_u16())
     }
 
     /// Returns the node's error response as JSON.

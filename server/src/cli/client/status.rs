@@ -108,8 +108,7 @@ async fn suspension(connection: &ClusterFlags, address: &str) -> Option<HealthVe
         .send()
         .await
         .err()?;
-    // A probe answers in plain text, so the error has its status only in the message.
-    error.to_string().contains("returned 503").then(|| {
+    (error.plain_status() == Some(503)).then(|| {
         let headline = format!("The node at {address} serves no keys or locks.");
         HealthVerdict::new("not-ready", Tone::Danger, "Not ready", headline)
             .advising("", "Its log and its /readyz say why, and what to do.")
