@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use tonic::{Code, Status};
 
-use super::error;
+use super::error::{self, StatusCause};
 use crate::gateway::{Caller, GatewayError};
 use crate::runtime::clock;
 use crate::security::{
@@ -119,12 +119,10 @@ impl EtcdClient {
 
     /// Refuses a connection that others could read.
     pub(super) fn check_private(&self) -> Result<(), Status> {
-        match self.is_tls || self.address.is_loopback() {
-            true => Ok(()),
-            false => Err(error::own(
-                Code::PermissionDenied,
-                "this node is secured: use https://. A token that was sent without TLS must be revoked",
-            )),
+        if self.is_tls || self.address.is_loopback() {
+            Ok(())
+        } else {
+            Err(error::tls_required())
         }
     }
 }
@@ -152,16 +150,32 @@ pub(super) fn certificate_end(client: Option<&EtcdClient>) -> impl Future<Output
 
 /// Returns the code under which the audit log and the metrics count a refusal of access.
 pub(super) fn refusal_code(status: &Status) -> Option<ErrorCode> {
-    let text = status.message();
-    match status.code() {
-        Code::Unauthenticated => Some(ErrorCode::Unauthenticated),
-        Code::InvalidArgument
-            if text.ends_with("user name is empty") || text.ends_with("user ID or password") =>
-        {
-            Some(ErrorCode::Unauthenticated)
+    match StatusCause::of(status) {
+        Some(StatusCause::AccessRefused(code)) => Some(code),
+        _ => (status.code() == Code::Unauthenticated).then_some(ErrorCode::Unauthenticated),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::ServiceError;
+
+    #[test]
+    fn a_refusal_is_audited_by_its_cause_and_not_by_its_text() {
+        for (status, code) in [
+            (
+                Status::from(GatewayError::NoToken),
+                Some(ErrorCode::Unauthenticated),
+            ),
+            (error::bad_token(), Some(ErrorCode::Unauthenticated)),
+            (error::bad_password(), Some(ErrorCode::Unauthenticated)),
+            (error::denied(), Some(ErrorCode::Forbidden)),
+            (error::tls_required(), Some(ErrorCode::TlsRequired)),
+            (ServiceError::ReadOnly.into(), None),
+            (error::invalid("a client's text: user name is empty"), None),
+        ] {
+            assert_eq!(refusal_code(&status), code, "{status}");
         }
-        Code::PermissionDenied if text == error::denied().message() => Some(ErrorCode::Forbidden),
-        Code::PermissionDenied if text.contains("without TLS") => Some(ErrorCode::TlsRequired),
-        _ => None,
     }
 }

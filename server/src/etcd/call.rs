@@ -14,6 +14,7 @@ use tonic::{Code, Status};
 
 use super::connection::EtcdConnection;
 use super::deadline::CallDeadline;
+use super::error::StatusCause;
 use super::messages::cluster::ResponseHeader;
 use super::messages::json_form;
 use super::{error, grpc};
@@ -279,7 +280,7 @@ impl EtcdCall {
             };
             // Clients open a stream again after code 14, but take code 8 as final.
             let reply = reply.map_err(|status| {
-                if status.message() == error::overloaded().message() {
+                if StatusCause::of(&status) == Some(StatusCause::Overloaded) {
                     Status::unavailable(status.message())
                 } else {
                     status

@@ -167,9 +167,7 @@ pub(super) fn authenticate(
         token.claims.name == request.name && call.edge.check_still_valid(&token).is_ok()
     });
     if !is_valid {
-        return Err(error::invalid(
-            "authentication failed, invalid user ID or password",
-        ));
+        return Err(error::bad_password());
     }
     call.reply(&AuthenticateResponse {
         header: present(call)?,

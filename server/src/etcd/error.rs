@@ -1,5 +1,9 @@
 //! Errors as etcd's clients expect them. Clients match the texts that begin with `etcdserver: `.
 
+use std::error::Error as _;
+use std::sync::Arc;
+
+use conclave_shared::ErrorCode;
 use http::StatusCode;
 use tonic::{Code, Status};
 
@@ -7,7 +11,27 @@ use crate::gateway::GatewayError;
 use crate::node::ServiceError;
 use crate::state::{InvalidBatch, LeaseRefusal, Rejection};
 
-const MALFORMED: &str = "conclave: the request ";
+/// Tells apart errors that share a gRPC code. It is the source of a [`Status`], which is never sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("{self:?}")]
+pub(super) enum StatusCause {
+    Malformed,
+    ClientDeadline,
+    NoLeader,
+    Overloaded,
+    AccessRefused(ErrorCode),
+}
+
+impl StatusCause {
+    pub(super) fn of(status: &Status) -> Option<Self> {
+        status.source()?.downcast_ref().copied()
+    }
+
+    fn attach(self, mut status: Status) -> Status {
+        status.set_source(Arc::new(self));
+        status
+    }
+}
 
 /// Returns an error that etcd has too.
 pub(super) fn known(code: Code, text: &str) -> Status {
@@ -26,11 +50,11 @@ pub(super) fn own(code: Code, text: impl std::fmt::Display) -> Status {
 
 /// Returns the error of a request that breaks the protocol. gRPC has the codes 2 and 13 for that.
 pub(super) fn malformed(code: Code, why: impl std::fmt::Display) -> Status {
-    Status::new(code, format!("{MALFORMED}{why}"))
+    StatusCause::Malformed.attach(own(code, format_args!("the request {why}")))
 }
 
 pub(super) fn deadline_exceeded() -> Status {
-    Status::deadline_exceeded("context deadline exceeded")
+    StatusCause::ClientDeadline.attach(Status::deadline_exceeded("context deadline exceeded"))
 }
 
 pub(super) fn too_large() -> Status {
@@ -49,7 +73,7 @@ pub(super) fn late_body() -> Status {
 }
 
 pub(super) fn no_leader() -> Status {
-    known(Code::Unavailable, "no leader")
+    StatusCause::NoLeader.attach(known(Code::Unavailable, "no leader"))
 }
 
 pub(super) fn stopped() -> Status {
@@ -62,15 +86,31 @@ pub(super) fn outcome_unknown() -> Status {
 }
 
 pub(super) fn overloaded() -> Status {
-    known(Code::ResourceExhausted, "too many requests")
+    StatusCause::Overloaded.attach(known(Code::ResourceExhausted, "too many requests"))
 }
 
 pub(super) fn bad_token() -> Status {
     known(Code::Unauthenticated, "invalid auth token")
 }
 
+fn no_token() -> Status {
+    StatusCause::AccessRefused(ErrorCode::Unauthenticated).attach(invalid("user name is empty"))
+}
+
+pub(super) fn bad_password() -> Status {
+    let text = "authentication failed, invalid user ID or password";
+    StatusCause::AccessRefused(ErrorCode::Unauthenticated).attach(invalid(text))
+}
+
+pub(super) fn tls_required() -> Status {
+    let text =
+        "this node is secured: use https://. A token that was sent without TLS must be revoked";
+    StatusCause::AccessRefused(ErrorCode::TlsRequired).attach(own(Code::PermissionDenied, text))
+}
+
 pub(super) fn denied() -> Status {
-    known(Code::PermissionDenied, "permission denied")
+    StatusCause::AccessRefused(ErrorCode::Forbidden)
+        .attach(known(Code::PermissionDenied, "permission denied"))
 }
 
 pub(super) fn unsupported(what: impl std::fmt::Display) -> Status {
@@ -88,7 +128,9 @@ pub(super) fn internal(cause: impl std::fmt::Display) -> Status {
 /// Returns the status for metrics and the audit log, where a malformed request is no server error.
 pub(super) fn counted_status(status: &Status) -> StatusCode {
     match status.code() {
-        Code::Unknown | Code::Internal if status.message().starts_with(MALFORMED) => {
+        Code::Unknown | Code::Internal
+            if StatusCause::of(status) == Some(StatusCause::Malformed) =>
+        {
             StatusCode::BAD_REQUEST
         }
         code => http_status(code),
@@ -116,7 +158,7 @@ pub(super) const fn http_status(code: Code) -> StatusCode {
 impl From<GatewayError> for Status {
     fn from(error: GatewayError) -> Self {
         match error {
-            GatewayError::NoToken => invalid("user name is empty"),
+            GatewayError::NoToken => no_token(),
             GatewayError::Expired { .. } | GatewayError::Revoked(_) => bad_token(),
             GatewayError::Forbidden(detail) => {
                 tracing::debug!("refused a request of the etcd API: {detail}");

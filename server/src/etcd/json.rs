@@ -13,6 +13,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
+use super::error::StatusCause;
 use super::methods::{MethodHandler, MethodRow};
 use super::{error, probes};
 use crate::serving::browser;
@@ -143,7 +144,7 @@ pub(super) fn objects(chunks: RequestStream) -> RequestStream {
 pub(super) fn failure(status: &Status) -> Response<Body> {
     let (text, code) = (status.message(), status.code());
     let body = json!({"error": text, "code": code as i32, "message": text});
-    let http = if text == error::deadline_exceeded().message() {
+    let http = if StatusCause::of(status) == Some(StatusCause::ClientDeadline) {
         StatusCode::GATEWAY_TIMEOUT
     } else {
         error::http_status(code)

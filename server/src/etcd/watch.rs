@@ -9,6 +9,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use tonic::{Code, Status};
 
 use super::call::{EncodedReply, EtcdCall, REPLY_COPIES, ReplyStream, RequestStream, header};
+use super::error::StatusCause;
 use super::keys::{RECORD_BYTES, key_value};
 use super::messages::keys::KeyValue;
 use super::messages::watch::{
@@ -62,7 +63,7 @@ pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStr
 
 /// etcd's Go client gives up its watches after "no leader", and resumes them after another code 14.
 fn resumable(status: Status) -> Status {
-    if status.message() == error::no_leader().message() {
+    if StatusCause::of(&status) == Some(StatusCause::NoLeader) {
         error::own(
             Code::Unavailable,
             "this node is starting, stopping or behind",
