@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_shared::limits;
 
+use super::error::SourceError;
 use super::{SourceKeys, SourceValue, memory};
 use crate::cli::client::{import, key_name};
 
@@ -42,7 +43,7 @@ impl<'a> KeyCollector<'a> {
     }
 
     /// Adds a key whose name is relative to the source's top.
-    pub(super) fn add(&mut self, name: &[u8], value: SourceValue) -> Result<(), String> {
+    pub(super) fn add(&mut self, name: &[u8], value: SourceValue) -> Result<(), SourceError> {
         let Some(source_folder) = &self.source_folder else {
             self.doubled_names += usize::from(name.starts_with(self.folder.as_bytes()));
             return self.insert(name, value);
@@ -81,7 +82,11 @@ impl<'a> KeyCollector<'a> {
 
     /// Adds a key that has its whole name. An export does not record which folder was exported, so
     /// only the user can say what a key outside the target means.
-    pub(super) fn add_exported(&mut self, key: &[u8], value: SourceValue) -> Result<(), String> {
+    pub(super) fn add_exported(
+        &mut self,
+        key: &[u8],
+        value: SourceValue,
+    ) -> Result<(), SourceError> {
         if self.source_folder.is_some() {
             return self.add(key, value);
         }
@@ -95,7 +100,7 @@ impl<'a> KeyCollector<'a> {
         self.insert(rest, value)
     }
 
-    fn insert(&mut self, name: &[u8], value: SourceValue) -> Result<(), String> {
+    fn insert(&mut self, name: &[u8], value: SourceValue) -> Result<(), SourceError> {
         let key = [self.folder.as_bytes(), name].concat();
         let steps = self.bytes / MEMORY_STEP_BYTES;
         self.bytes += key.len() + value.bytes.len();
@@ -117,12 +122,15 @@ impl<'a> KeyCollector<'a> {
         } else if self.keys.contains_key(&key) {
             "is given twice; remove one"
         } else if self.bytes > SOURCE_BYTES || self.keys.len() == SOURCE_KEYS {
-            return Err(too_large());
+            return Err(SourceError::Other(too_large()));
         } else {
             self.keys.insert(key, value);
             return Ok(());
         };
-        Err(format!("the key `{}` {problem}", key_name::shown(&key)))
+        Err(SourceError::Other(format!(
+            "the key `{}` {problem}",
+            key_name::shown(&key)
+        )))
     }
 
     pub(super) fn warn(&mut self, warning: impl FnOnce() -> String) {

@@ -3,6 +3,7 @@
 use adotenv::{DiagnosticCode, Severity};
 
 use super::collector::KeyCollector;
+use super::error::SourceError;
 use super::{SourceValue, memory};
 
 /// An estimate of the memory that the parser and the keys take for a line.
@@ -10,7 +11,7 @@ const LINE_MEMORY_BYTES: usize = 600;
 /// The same for a backslash, which may get a diagnostic.
 const ESCAPE_MEMORY_BYTES: usize = 200;
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     let escape_bytes = text.matches('\\').count() * ESCAPE_MEMORY_BYTES;
     memory::check_room(text.lines().count() * LINE_MEMORY_BYTES + escape_bytes + 2 * text.len())?;
     let (document, diagnostics) = adotenv::parse(text);
@@ -28,7 +29,9 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
             code if code.severity() == Severity::Error => code.message(),
             _ => continue,
         };
-        return Err(format!("line {line}: not a valid .env file: {reason}"));
+        return Err(SourceError::Syntax(format!(
+            "line {line}: not a valid .env file: {reason}"
+        )));
     }
     for entry in document.entries() {
         let (line, name) = (entry.line(), entry.key());
@@ -37,7 +40,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
         }
         let value = SourceValue::plain(entry.value().unwrap_or_default());
         keys.add(name.as_bytes(), value)
-            .map_err(|reason| format!("line {line}: {reason}"))?;
+            .map_err(|error| error.map_message(|reason| format!("line {line}: {reason}")))?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 use configparser::ini::Ini;
 
 use super::collector::KeyCollector;
+use super::error::SourceError;
 use super::{SourceValue, at_line};
 
 const COMMENT_MARKS: [char; 2] = ['#', ';'];
@@ -13,7 +14,7 @@ enum IniLine {
     Entry(String, Option<String>),
 }
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     let mut parser = Ini::new_cs();
     parser.set_inline_comment_symbols(Some(&[]));
     let mut lines = (1..)
@@ -43,10 +44,10 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
                 (name, String::new())
             }
             _ => {
-                return Err(at_line(
+                return Err(SourceError::Syntax(at_line(
                     number,
                     "not valid INI: expected [section] or name = value; to store files as they are, name their directory",
-                ));
+                )));
             }
         };
         let (name, written) = (format!("{folder}{name}"), value.trim_end());
@@ -58,7 +59,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
             name.as_bytes(),
             SourceValue::plain(quoted.unwrap_or(written)),
         )
-        .map_err(|reason| at_line(number, &reason))?;
+        .map_err(|error| error.at_line(number))?;
     }
     Ok(())
 }

@@ -3,13 +3,13 @@
 //! Version 0.4.0 had no INI reader. Files that use the syntax of the other two must keep their keys.
 
 use super::collector::KeyCollector;
-use super::memory::NO_MEMORY;
+use super::error::SourceError;
 use super::{dotenv, ini, nested_toml};
 
 /// A format's name for `--format`, and its reader.
 pub(super) type NamedReader = (
     &'static str,
-    fn(&str, &mut KeyCollector<'_>) -> Result<(), String>,
+    fn(&str, &mut KeyCollector<'_>) -> Result<(), SourceError>,
 );
 
 pub(super) const INI: NamedReader = ("ini", ini::read);
@@ -22,7 +22,7 @@ pub(super) fn read(
     text: &str,
     [(first, read_first), (second, read_second)]: [NamedReader; 2],
     keys: &mut KeyCollector<'_>,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     let mut second_keys = keys.clone();
     match read_first(text, keys) {
         Ok(()) => {
@@ -34,7 +34,7 @@ pub(super) fn read(
             Ok(())
         }
         // The keys must not depend on the free memory.
-        Err(reason) if reason.ends_with(NO_MEMORY) => Err(reason),
+        Err(error @ SourceError::NoMemory(_)) => Err(error),
         Err(reason) => {
             *keys = second_keys;
             read_second(text, keys).map_err(|other| if first == INI.0 { reason } else { other })

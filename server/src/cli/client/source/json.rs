@@ -9,15 +9,18 @@ use jsonc_parser::{Scanner, ScannerOptions};
 use serde::de::IgnoredAny;
 
 use super::collector::KeyCollector;
+use super::error::SourceError;
 use super::{SourceValue, at_offset};
 
 /// Reads the result of [`without_comments`].
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
     JsonSlice::parse(text)?.for_each_key("", &mut |name, value, json| match value {
-        Some(list) if json.text().starts_with('[') => {
-            keys.add(name.as_bytes(), SourceValue::list(list))
-        }
-        Some(value) => keys.add(name.as_bytes(), SourceValue::plain(value)),
+        Some(list) if json.text().starts_with('[') => keys
+            .add(name.as_bytes(), SourceValue::list(list))
+            .map_err(SourceError::into_message),
+        Some(value) => keys
+            .add(name.as_bytes(), SourceValue::plain(value))
+            .map_err(SourceError::into_message),
         None => {
             keys.warn(|| json.at(&format!("`{name}` is null, and makes no key")));
             Ok(())

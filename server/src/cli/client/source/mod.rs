@@ -5,6 +5,7 @@
 mod collector;
 mod directory;
 mod dotenv;
+mod error;
 mod format;
 mod ini;
 mod ini_overlap;
@@ -25,6 +26,7 @@ use encoding_rs::Encoding;
 use encoding_rs::mem::decode_latin1;
 
 use self::collector::{KeyCollector, SOURCE_BYTES};
+use self::error::SourceError;
 use self::format::{Reading, SourceFormat};
 use super::folders::folder_name;
 use super::import::{self, ExportFormat};
@@ -122,7 +124,8 @@ pub(super) fn read(
             ErrorKind::OutOfMemory => invalid(path, memory::NO_MEMORY),
             _ => ToolError::reading(path, &error),
         })?;
-        read_file(path, bytes, flags.format, &mut keys).map_err(|reason| invalid(path, &reason))?;
+        read_file(path, bytes, flags.format, &mut keys)
+            .map_err(|error| invalid(path, &error.into_message()))?;
     } else if flags.format.is_some() {
         return Err(ToolError::new(
             Status::Usage,
@@ -143,9 +146,9 @@ fn read_file(
     bytes: Vec<u8>,
     format: Option<SourceFormat>,
     keys: &mut KeyCollector<'_>,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     if bytes.len() > SOURCE_BYTES {
-        return Err(collector::too_large());
+        return Err(SourceError::Other(collector::too_large()));
     }
     // For the decoded text, and for a reader's copy of one huge value.
     memory::check_room(2 * bytes.len())?;
@@ -168,36 +171,39 @@ fn read_file(
         |it| Ok(Reading::Named(it)),
     )? {
         Reading::Named(format) => read_as(format, text, keys),
-        Reading::Guessed(format) => read_as(format, text, keys).map_err(|reason| {
-            if reason.contains(": not ") {
-                reason + "; if the format is another, such as ini or properties, add --format"
-            } else {
-                reason
-            }
+        Reading::Guessed(format) => read_as(format, text, keys).map_err(|error| match error {
+            SourceError::Syntax(reason) => SourceError::Syntax(
+                reason + "; if the format is another, such as ini or properties, add --format",
+            ),
+            other => other,
         }),
         Reading::Either(readers) => ini_overlap::read(text, readers, keys),
         Reading::JsonOrExport => {
             let text = &json::without_comments(text)?;
             match SourceFormat::of_json(text)? {
-                SourceFormat::Json => json::read(text, keys),
+                SourceFormat::Json => Ok(json::read(text, keys)?),
                 export => read_as(export, text, keys),
             }
         }
     }
 }
 
-fn read_as(format: SourceFormat, text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+fn read_as(
+    format: SourceFormat,
+    text: &str,
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), SourceError> {
     match format {
-        SourceFormat::Json => json::read(&json::without_comments(text)?, keys),
+        SourceFormat::Json => Ok(json::read(&json::without_comments(text)?, keys)?),
         SourceFormat::Yaml => yaml::read(text, keys),
         SourceFormat::Ini => ini::read(text, keys),
         SourceFormat::Properties => properties::read(text, keys),
         SourceFormat::Toml => nested_toml::read(text, keys),
         SourceFormat::Env => dotenv::read(text, keys),
-        SourceFormat::Export => read_export(text, None, keys),
-        SourceFormat::Conclave => read_export(text, Some(ExportFormat::Conclave), keys),
-        SourceFormat::Etcd => read_export(text, Some(ExportFormat::Etcd), keys),
-        SourceFormat::Consul => read_export(text, Some(ExportFormat::Consul), keys),
+        SourceFormat::Export => Ok(read_export(text, None, keys)?),
+        SourceFormat::Conclave => Ok(read_export(text, Some(ExportFormat::Conclave), keys)?),
+        SourceFormat::Etcd => Ok(read_export(text, Some(ExportFormat::Etcd), keys)?),
+        SourceFormat::Consul => Ok(read_export(text, Some(ExportFormat::Consul), keys)?),
     }
 }
 
@@ -227,6 +233,7 @@ fn read_export(
             ..SourceValue::plain(entry.value)
         };
         keys.add_exported(&entry.key, value)
+            .map_err(SourceError::into_message)
     });
     // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.
     let with_own_flag = |message: String| message.replace(" --from", " --format");
@@ -262,4 +269,39 @@ fn about(path: &Path, message: &str) -> String {
 
 fn invalid(path: &Path, reason: &str) -> ToolError {
     ToolError::new(Status::Data, about(path, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_syntax_error_in_a_guessed_format_suggests_another_format() {
+        for (name, text, is_suggested) in [
+            ("env", "A=1\nB='2\n", true),
+            ("toml", "a = 1\nb = [\n", true),
+            ("yaml", "a: 1\nb: [\n", true),
+            ("ini", "; a\nb c\n", true),
+            ("named.toml", "a = 1\nb = [\n", false),
+            ("yaml", "a: 1\n'b: not c': 2\n'b: not c': 3\n", false),
+        ] {
+            let keys = &mut KeyCollector::default();
+            let error = read_file(Path::new(name), text.into(), None, keys).unwrap_err();
+            let message = error.into_message();
+            assert_eq!(message.ends_with("add --format"), is_suggested, "{message}");
+        }
+    }
+
+    #[test]
+    fn a_lack_of_memory_does_not_choose_the_other_format() {
+        let greedy: ini_overlap::NamedReader = ("toml", |_, _| {
+            memory::check_room(usize::MAX).map_err(|error| error.at_line(1))
+        });
+        let read = ini_overlap::read(
+            "a = 1",
+            [greedy, ini_overlap::INI],
+            &mut KeyCollector::default(),
+        );
+        assert!(matches!(read, Err(SourceError::NoMemory(_))), "{read:?}");
+    }
 }

@@ -8,6 +8,7 @@ use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
 
 use super::collector::KeyCollector;
+use super::error::SourceError;
 use super::{SourceValue, at_offset, memory};
 
 // Estimates of the parser's memory for a byte of the file, a token, a value and a table.
@@ -16,20 +17,20 @@ const TOKEN_MEMORY_BYTES: usize = 72;
 const VALUE_MEMORY_BYTES: usize = 200;
 const TABLE_MEMORY_BYTES: usize = 1_300;
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     check_size(text, keys)?;
     let root = DeTable::parse(text).map_err(|error| {
         let reason = format!("not valid TOML: {}", error.message());
         match error.span() {
-            Some(span) => at_offset(text, span.start, &reason),
-            None => reason,
+            Some(span) => SourceError::Syntax(at_offset(text, span.start, &reason)),
+            None => SourceError::Other(reason),
         }
     })?;
     add_table(text, root.get_ref(), "", keys)
 }
 
 /// The parser builds the whole tree first, which can take a hundred times the file's size.
-fn check_size(text: &str, keys: &KeyCollector<'_>) -> Result<(), String> {
+fn check_size(text: &str, keys: &KeyCollector<'_>) -> Result<(), SourceError> {
     let mut memory_bytes = text.len() * BYTE_MEMORY_BYTES;
     let (mut open_lists, mut commas, mut dots) = (0_usize, 0, 0);
     for token in Source::new(text).lex() {
@@ -55,7 +56,11 @@ fn check_size(text: &str, keys: &KeyCollector<'_>) -> Result<(), String> {
             commas = 0;
         } else if 2 * commas > limits::VALUE_BYTES && keys.takes_all() {
             let reason = "a list is one value, and this one is above the limit of 1 MiB";
-            return Err(at_offset(text, token.span().start(), reason));
+            return Err(SourceError::Other(at_offset(
+                text,
+                token.span().start(),
+                reason,
+            )));
         }
     }
     memory::check_room(memory_bytes)
@@ -66,11 +71,11 @@ fn add_table(
     table: &DeTable<'_>,
     folder: &str,
     keys: &mut KeyCollector<'_>,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     for (name, item) in table {
         let at_name = |reason: &str| at_offset(text, name.span().start, reason);
         if name.get_ref().is_empty() {
-            return Err(at_name("a name is empty"));
+            return Err(SourceError::Other(at_name("a name is empty")));
         }
         let name = format!("{folder}{}", name.get_ref());
         let value = match item.get_ref() {
@@ -83,7 +88,7 @@ fn add_table(
             _ => SourceValue::plain(literal(text, item)),
         };
         keys.add(name.as_bytes(), value)
-            .map_err(|reason| at_name(&reason))?;
+            .map_err(|error| error.map_message(at_name))?;
     }
     Ok(())
 }

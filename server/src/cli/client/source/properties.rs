@@ -5,6 +5,7 @@ use encoding_rs::UTF_8;
 use java_properties::{LineContent, PropertiesIter};
 
 use super::collector::{KeyCollector, SOURCE_KEYS, too_large};
+use super::error::SourceError;
 use super::{SourceValue, at_line};
 
 /// The length of `\uXXXX`.
@@ -12,20 +13,20 @@ const ESCAPE_BYTES: usize = 6;
 /// Longest spelling of a name and a value within their limits.
 const ENTRY_BYTES: usize = ESCAPE_BYTES * (limits::LONG_KEY_BYTES + limits::VALUE_BYTES);
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     for entry in PropertiesIter::new_with_encoding(prepare(text)?.as_bytes(), UTF_8) {
         let entry = entry.map_err(|error| {
-            at_line(
+            SourceError::Syntax(at_line(
                 error.line_number().unwrap_or(1),
                 r"not a valid .properties file: \u needs the four hex digits of a character; write \\ for a backslash",
-            )
+            ))
         })?;
         let line = entry.line_number();
         let LineContent::KVPair(name, value) = entry.consume_content() else {
             continue;
         };
         if name.is_empty() {
-            return Err(at_line(line, "a name is empty"));
+            return Err(SourceError::Other(at_line(line, "a name is empty")));
         }
         if keys.remove(name.as_bytes()) {
             keys.warn(|| format!("line {line}: `{name}` is given again; the last value counts"));
@@ -34,7 +35,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
             keys.warn(|| format!("line {line}: the value of `{name}` is stored with its quotation marks, as Java reads it"));
         }
         keys.add(name.as_bytes(), SourceValue::plain(value))
-            .map_err(|reason| at_line(line, &reason))?;
+            .map_err(|error| error.at_line(line))?;
     }
     Ok(())
 }

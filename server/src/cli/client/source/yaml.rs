@@ -5,20 +5,21 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::collector::KeyCollector;
+use super::error::SourceError;
 use super::yaml_tree::{self, YamlContent, YamlMember, YamlNode};
 use super::{SourceValue, at_line};
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
+pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     let Some((line, root)) = yaml_tree::parse(text)? else {
         return Ok(());
     };
     match &root.content {
         YamlContent::Map(members) => add_map(members, "", keys),
         YamlContent::Null(_) => Ok(()),
-        _ => Err(at_line(
+        _ => Err(SourceError::Other(at_line(
             line,
             "expected a YAML mapping, such as `name: value`; to store files as they are, name their directory",
-        )),
+        ))),
     }
 }
 
@@ -26,17 +27,17 @@ fn add_map(
     members: &[YamlMember<'_>],
     folder: &str,
     keys: &mut KeyCollector<'_>,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     for member in members {
         let line = member.line;
         if member.name.is_empty() {
-            return Err(at_line(line, "a name is empty"));
+            return Err(SourceError::Other(at_line(line, "a name is empty")));
         }
         let name = format!("{folder}{}", member.name);
         if name.len() > limits::LONG_KEY_BYTES {
-            return Err(format!(
+            return Err(SourceError::Other(format!(
                 "line {line}: the name `{name:.100}…` is longer than 4,096 bytes"
-            ));
+            )));
         }
         if member.name.starts_with('\u{a0}') {
             keys.warn(|| {
@@ -66,7 +67,7 @@ fn add_map(
             }
         };
         keys.add(name.as_bytes(), value)
-            .map_err(|reason| at_line(line, &reason))?;
+            .map_err(|error| error.at_line(line))?;
     }
     Ok(())
 }

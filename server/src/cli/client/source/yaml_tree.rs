@@ -11,6 +11,7 @@ use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, 
 
 use super::at_line;
 use super::collector::SOURCE_BYTES;
+use super::error::SourceError;
 
 /// Most names and values of a file, also within lists.
 const MAX_NODES: usize = 3_000_000;
@@ -48,7 +49,7 @@ struct ExpandedSize {
 }
 
 /// A node with its line, or `None` at the end of a list, a mapping or the file.
-type NextNode<'a> = Result<Option<(usize, Rc<YamlNode<'a>>)>, String>;
+type NextNode<'a> = Result<Option<(usize, Rc<YamlNode<'a>>)>, SourceError>;
 
 pub(super) fn parse(text: &str) -> NextNode<'_> {
     // As in libyaml, which most other readers use.
@@ -76,16 +77,16 @@ struct TreeBuilder<'a> {
 
 impl<'a> TreeBuilder<'a> {
     /// Returns the event that starts the next node, and its line.
-    fn event(&mut self) -> Result<Option<(usize, Event<'a>)>, String> {
+    fn event(&mut self) -> Result<Option<(usize, Event<'a>)>, SourceError> {
         for parsed in &mut self.parser {
             let (event, span) = parsed.map_err(|error| syntax_error(self.text, &error))?;
             let line = span.tag_start().unwrap_or(span.start).line();
             match event {
                 Event::DocumentStart { .. } if self.nodes > 0 => {
-                    return Err(at_line(
+                    return Err(SourceError::Other(at_line(
                         line,
                         "a second YAML document starts here; give each document its own file",
-                    ));
+                    )));
                 }
                 Event::SequenceEnd { .. } | Event::MappingEnd { .. } => break,
                 _ if event.is_node() => return Ok(Some((line, event))),
@@ -100,7 +101,7 @@ impl<'a> TreeBuilder<'a> {
             return Ok(None);
         };
         if level > MAX_LEVELS {
-            return Err(at_line(line, TOO_DEEP));
+            return Err(SourceError::Other(at_line(line, TOO_DEEP)));
         }
         let (anchor, nodes_before, bytes_before) = (event.anchor_id(), self.nodes, self.bytes);
         let tag = tag_name(&event).map_err(|reason| at_line(line, &reason))?;
@@ -133,10 +134,13 @@ impl<'a> TreeBuilder<'a> {
 
     fn alias(&mut self, anchor: usize, line: usize, level: usize) -> NextNode<'a> {
         let Some(node) = self.anchors.get(&anchor).cloned() else {
-            return Err(at_line(line, "an alias stands inside its own anchor"));
+            return Err(SourceError::Other(at_line(
+                line,
+                "an alias stands inside its own anchor",
+            )));
         };
         if level + node.size.levels > MAX_LEVELS {
-            return Err(at_line(line, TOO_DEEP));
+            return Err(SourceError::Other(at_line(line, TOO_DEEP)));
         }
         self.count(node.size.nodes, node.size.bytes, line)?;
         Ok(Some((line, node)))
@@ -154,22 +158,22 @@ impl<'a> TreeBuilder<'a> {
         Ok(())
     }
 
-    fn list(&mut self, line: usize, level: usize) -> Result<YamlContent<'a>, String> {
+    fn list(&mut self, line: usize, level: usize) -> Result<YamlContent<'a>, SourceError> {
         let (mut items, mut least_json_bytes) = (Vec::new(), 0);
         while let Some((_, item)) = self.node(level + 1)? {
             least_json_bytes += item.size.bytes + item.size.nodes;
             if least_json_bytes > limits::VALUE_BYTES {
-                return Err(at_line(
+                return Err(SourceError::Other(at_line(
                     line,
                     "a list is one value, and this one is above the limit of 1 MiB; each alias counts as a copy",
-                ));
+                )));
             }
             items.push(item);
         }
         Ok(YamlContent::List(items.into()))
     }
 
-    fn map(&mut self, level: usize) -> Result<YamlContent<'a>, String> {
+    fn map(&mut self, level: usize) -> Result<YamlContent<'a>, SourceError> {
         let (mut members, mut names, mut merge_key) = (Vec::new(), HashSet::new(), None);
         while let Some((line, key)) = self.node(level + 1)?
             && let Some((_, value)) = self.node(level + 1)?
@@ -177,10 +181,10 @@ impl<'a> TreeBuilder<'a> {
             let (YamlContent::Null(name) | YamlContent::Plain(name) | YamlContent::Text(name)) =
                 &key.content
             else {
-                return Err(at_line(
+                return Err(SourceError::Other(at_line(
                     line,
                     "a name must be text, not a list or a mapping; put a template's `{{ … }}` in quotes",
-                ));
+                )));
             };
             let member = YamlMember {
                 line,
@@ -188,9 +192,9 @@ impl<'a> TreeBuilder<'a> {
                 value,
             };
             if !names.insert(Rc::clone(&member.name)) {
-                return Err(format!(
+                return Err(SourceError::Other(format!(
                     "line {line}: the name `{name:.100}` is given twice; remove one"
-                ));
+                )));
             }
             if name == "<<" && matches!(key.content, YamlContent::Plain(_)) {
                 merge_key = Some(member);
@@ -205,20 +209,20 @@ impl<'a> TreeBuilder<'a> {
     }
 }
 
-fn syntax_error(text: &str, error: &ScanError) -> String {
+fn syntax_error(text: &str, error: &ScanError) -> SourceError {
     let line = error.marker().line();
     if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) {
-        return at_line(line, TOO_DEEP);
+        return SourceError::Other(at_line(line, TOO_DEEP));
     }
     let mut near = (1..=line).zip(text.lines()).skip(line.saturating_sub(2));
     let hint = near
         .find(|(_, it)| it.contains('\u{a0}'))
         .map(|(line, _)| format!("; line {line} has a no-break space (U+00A0)"));
-    format!(
+    SourceError::Syntax(format!(
         "line {line}: not valid YAML: {}{}",
         error.info(),
         hint.unwrap_or_default()
-    )
+    ))
 }
 
 /// Puts the merged members first. A mapping's own value wins, and then that of the earliest source.

@@ -1,0 +1,34 @@
+//! Why a source is refused.
+
+/// Each variant holds the message for the user.
+#[derive(Debug)]
+pub(super) enum SourceError {
+    /// A line breaks the rules of the format, so the file may have another format.
+    Syntax(String),
+    /// The same source may be accepted with more memory.
+    NoMemory(String),
+    Other(String),
+}
+
+impl SourceError {
+    pub(super) fn map_message(mut self, change: impl FnOnce(&str) -> String) -> Self {
+        let (Self::Syntax(message) | Self::NoMemory(message) | Self::Other(message)) = &mut self;
+        *message = change(message);
+        self
+    }
+
+    pub(super) fn at_line(self, line: usize) -> Self {
+        self.map_message(|message| super::at_line(line, message))
+    }
+
+    pub(super) fn into_message(self) -> String {
+        let (Self::Syntax(message) | Self::NoMemory(message) | Self::Other(message)) = self;
+        message
+    }
+}
+
+impl From<String> for SourceError {
+    fn from(message: String) -> Self {
+        Self::Other(message)
+    }
+}
