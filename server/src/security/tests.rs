@@ -1,7 +1,6 @@
 //! Tests of secrets, certificates and tokens without a node.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 
 use conclave_shared::api::access::{Permission, SecurityMode, TokenClaims};
 use tokio::net::{TcpListener, TcpStream};
@@ -99,6 +98,7 @@ fn a_secret_is_read_however_it_was_saved() {
 }
 
 #[test]
+#[cfg(unix)]
 fn a_directory_with_a_secret_never_counts_as_open() {
     let folder = tempfile::tempdir().unwrap();
     let (directory, stored) = (folder.path(), folder.path().join(SECRET_FILE));
@@ -121,17 +121,24 @@ fn a_directory_with_a_secret_never_counts_as_open() {
     );
     let id = Some(new.id().to_owned());
     assert_eq!(find(None), Ok((id.clone(), 0)));
-    assert_eq!(find(Some(&gone)), Ok((id.clone(), 1)));
+    assert_eq!(find(Some(&gone)), Ok((id, 1)));
     let unreadable = find(Some(directory));
     assert!(matches!(unreadable, Err(SecretFileError::Inaccessible(_))));
-    fs::set_permissions(&stored, fs::Permissions::from_mode(0o644)).unwrap();
-    assert_eq!(find(None), Ok((id, 1)));
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::PermissionsExt as _;
+        fs::set_permissions(&stored, fs::Permissions::from_mode(0o644)).unwrap();
+        assert_eq!(find(None), Ok((Some(new.id().to_owned()), 1)));
+    }
 
     fs::write(&stored, "").unwrap();
     assert!(find(None).is_err());
-    fs::remove_file(&stored).unwrap();
-    std::os::unix::fs::symlink(&gone, &stored).unwrap();
-    assert!(find(None).is_err());
+    #[cfg(unix)]
+    {
+        fs::remove_file(&stored).unwrap();
+        std::os::unix::fs::symlink(&gone, &stored).unwrap();
+        assert!(find(None).is_err());
+    }
 }
 
 #[test]
