@@ -145,6 +145,14 @@ const LOCKS: &[(&str, Printed)] = &[
     ("unlock held", Exact),
 ];
 
+/// The lock `held` is held with the fencing token `{token}`. `{foreign}` is a node of another cluster.
+const CONDITIONS: &[(&str, Printed)] = &[
+    ("unlock held --if-token 1", Exact),
+    ("unlock held --if-token {token}", Numbers),
+    ("unlock held --if-token {token}", Exact),
+    ("status -a {http},{foreign}", Prose),
+];
+
 /// The lease 7 exists.
 const LEASES: &[(&str, Printed)] = &[
     ("put /leased 1 --lease 7", Numbers),
@@ -217,5 +225,12 @@ pub(crate) async fn facts() -> RecordedFacts {
     let lease = json!({"id": "7", "ttl_ms": 650_000}).to_string();
     node.post("/api/leases", &lease).await.expect_status(201);
     shell.record(LEASES).await;
+    let held = node.post("/api/locks/held", &lock).await.expect_status(200);
+    let foreign = Cluster::single().await;
+    shell.names.extend([
+        ("{token}", held.json()["token"].to_string()),
+        ("{foreign}", foreign[0].http_address()),
+    ]);
+    shell.record(CONDITIONS).await;
     shell.facts
 }

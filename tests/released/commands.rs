@@ -53,6 +53,7 @@ const ANYWHERE: &[&str] = &[
     "-c absent.toml data",
     "-c wrong.toml data",
     "-id n -haddr localhost:{free} -raddr localhost:{other} foreign",
+    "-id n -haddr localhost:{free} -raddr localhost:{other} -secret foreign unreadable-secret",
 ];
 
 const WHILE_A_NODE_RUNS: &[&str] = &[

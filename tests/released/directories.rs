@@ -5,8 +5,8 @@
 //! Raft address in 127.0.0.0/8, and only one such cluster runs at a time. HTTP addresses change on
 //! every start.
 
-use std::fs;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
@@ -27,6 +27,10 @@ const TURN_WITHIN: Duration = Duration::from_secs(180);
 const SOON: Duration = Duration::from_secs(30);
 const DIRECTORIES: &str = "cluster";
 const BACKUP: &str = "backup.snap";
+/// A file that ends in this many zeros counts as allocated ahead.
+const MIN_ALLOCATED_BYTES: usize = 4096;
+/// In the recorded name of an allocated file, its full length follows this text.
+const LENGTH_SEPARATOR: &str = ".zeros-to-";
 /// Fields that vary between runs: durations and HTTP addresses.
 const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
@@ -247,7 +251,7 @@ async fn record(folder: &Path) {
         fs::remove_dir_all(&saved).expect("an old recording");
     }
     for node in cluster.nodes() {
-        copy(&node.data_dir(), &saved.join(node.name())).expect("a saved directory");
+        save(&node.data_dir(), &saved.join(node.name())).expect("a saved directory");
     }
 }
 
@@ -330,14 +334,48 @@ async fn fill_multi_master(cluster: &Cluster) {
     .await;
 }
 
+/// Records a data directory. Allocated files are stored without their final zeros.
+pub(crate) fn save(from: &Path, to: &Path) -> io::Result<()> {
+    copy_files(from, to, |name, bytes, folder| {
+        if !is_allocated(bytes) {
+            return fs::write(folder.join(name), bytes);
+        }
+        let last = bytes.iter().rposition(|byte| *byte != 0);
+        let name = format!("{name}{LENGTH_SEPARATOR}{}", bytes.len());
+        fs::write(folder.join(name), &bytes[..last.map_or(0, |at| at + 1)])
+    })
+}
+
+/// Copies a recorded data directory, and gives allocated files their zeros back.
 pub(crate) fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    copy_files(from, to, |name, bytes, folder| {
+        let Some((name, length)) = name.split_once(LENGTH_SEPARATOR) else {
+            return fs::write(folder.join(name), bytes);
+        };
+        let mut file = File::create(folder.join(name))?;
+        file.write_all(bytes)?;
+        file.set_len(length.parse().map_err(io::Error::other)?)
+    })
+}
+
+pub(crate) fn is_allocated(file: &[u8]) -> bool {
+    file.ends_with(&[0; MIN_ALLOCATED_BYTES])
+}
+
+/// Calls `write` with each file's name, its contents, and its folder below `to`.
+fn copy_files(
+    from: &Path,
+    to: &Path,
+    write: fn(&str, &[u8], &Path) -> io::Result<()>,
+) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        match from.is_dir() {
-            true => copy(&from, &to)?,
-            false => drop(fs::copy(&from, &to)?),
+        let name = entry?.file_name();
+        let source = from.join(&name);
+        if source.is_dir() {
+            copy_files(&source, &to.join(name), write)?;
+        } else {
+            write(&name.to_string_lossy(), &fs::read(source)?, to)?;
         }
     }
     Ok(())

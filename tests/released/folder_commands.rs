@@ -126,6 +126,22 @@ const DOUBTFUL: &[(&str, Printed)] = &[
     ("rollback absent --to {empty}", Numbers),
 ];
 
+/// The flags and refusals that prevent such slips.
+const SAFEGUARDS: &[(&str, Printed)] = &[
+    ("env dotenv --keep-case", Exact),
+    ("env edited --override --trim", Exact),
+    ("rollback prod --to {empty} --non-empty", Exact),
+    ("rollback prod --to {good} --non-empty", Numbers),
+    ("mirror prod kept --once", Numbers),
+    ("mirror absent kept --once", Numbers),
+    ("mirror prod replaced --once", Numbers),
+    ("mirror absent replaced --once --allow-empty", Numbers),
+    ("apply next prod --id first", Exact),
+    ("rollback prod --to {empty} --id back", Exact),
+    ("cp -r prod other --id copy", Exact),
+    ("mv -r prod other --id move", Exact),
+];
+
 /// Runs every command against a new node.
 pub(crate) async fn facts() -> RecordedFacts {
     let cluster = Cluster::single().await;
@@ -144,10 +160,10 @@ pub(crate) async fn facts() -> RecordedFacts {
     shell.names.extend([("{empty}", empty), ("{good}", good)]);
     let exported = shell.run("export prod/").await.stdout;
     fs::write(folder.join("exported"), exported).expect("a file");
-    for lines in [CHANGES, READERS, DOUBTFUL] {
+    for lines in [CHANGES, READERS, DOUBTFUL, SAFEGUARDS] {
         shell.record(lines).await;
     }
-    for mirror in ["live", "first", "emptied"] {
+    for mirror in ["live", "first", "emptied", "kept", "replaced"] {
         let files = files_in(&folder.join(mirror).join("current"));
         let at = format!("the mirror `{mirror}`");
         shell.facts.insert(at, json!({"files": files}));

@@ -8,11 +8,14 @@ use conclave_tests::tools::{run, text};
 use conclave_tests::{Request, TestNode};
 use serde_json::json;
 
-use crate::directories::{contents, copy, named, restored};
+use crate::directories::{contents, copy, is_allocated, named, restored, save};
 use crate::format4::prepare;
 use crate::recording::{self, RecordedFacts};
 
 const DIRECTORY: &str = "killed";
+const LOG_FILE: &str = "raft/r-00_000_000_000_000_000_000.wal";
+/// The only release with this recording that does not allocate its log ahead.
+const UNALLOCATED_RELEASE: &str = "0.4.0";
 
 /// Returns what a start finds in the directory, and what a backup of the directory has.
 pub(crate) async fn facts(from: &Path) -> RecordedFacts {
@@ -26,9 +29,16 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     for to in [&node.data_dir(), &stopped] {
         copy(&saved, to).expect("a recorded directory");
     }
+    let log = fs::read(stopped.join(LOG_FILE)).expect("a recorded log");
+    assert_eq!(
+        is_allocated(&log),
+        !from.ends_with(UNALLOCATED_RELEASE),
+        "whether the log of {saved:?} is allocated ahead"
+    );
     let backup = ["backup", "--data-dir", &text(&stopped), "--out", "saved"];
     run(&folder, &backup, 0).await;
     node.start().await;
+    assert!(!node.stderr().contains("torn end"), "{}", node.log_tail());
     let mut started = contents(node).await;
     // The node has other addresses in each run.
     started["members"].take();
@@ -58,7 +68,7 @@ async fn record(saved: &Path) {
     if saved.exists() {
         fs::remove_dir_all(saved).expect("an old recording");
     }
-    copy(&node.data_dir(), saved).expect("a saved directory");
+    save(&node.data_dir(), saved).expect("a saved directory");
 }
 
 /// Makes one write of each kind, with `part` in its name or value.

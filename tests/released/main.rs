@@ -1,7 +1,7 @@
 //! Backward compatibility with releases: responses, output, exit codes, data directories, backups,
 //! the client crate, and the names of flags, variables, settings, metrics and error codes.
 //!
-//! Each release has a folder of recordings, named after its commit. The server under test gets the same requests and must preserve statuses,
+//! Each release has a folder of recordings, named after its version. The server under test gets the same requests and must preserve statuses,
 //! exit codes, error codes, JSON field names and types, and significant
 //! headers. Additions are allowed, and human-readable text is not compared.
 //! `changes.toml` lists the intended differences.
@@ -10,14 +10,17 @@
 //! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=b4c6f4b \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.4.0 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=1493535 \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.5.0 cargo test --test released
 //! ```
+
+#![cfg(target_os = "linux")]
 
 mod answers;
 mod client_commands;
 mod client_crate;
 mod commands;
+mod conditions;
 mod difference;
 mod directories;
 mod etcd;
@@ -33,6 +36,7 @@ mod recording;
 mod routes;
 mod secured;
 mod shape;
+mod sources;
 
 #[tokio::test]
 async fn every_route_of_a_node_answers_as_released() {
@@ -57,6 +61,11 @@ async fn every_client_command_prints_and_ends_as_released() {
 #[tokio::test]
 async fn every_folder_command_prints_and_ends_as_released() {
     recording::check("folder-commands", &folder_commands::facts().await);
+}
+
+#[tokio::test]
+async fn every_kind_of_source_gives_its_released_keys() {
+    recording::check("sources", &sources::facts().await);
 }
 
 #[tokio::test]

@@ -146,6 +146,13 @@ async fn hand_over(cluster: &Cluster, answers: &mut Answers) {
     for redirected in REDIRECTED {
         answers.ask_until(&cluster[0], *redirected, is(3)).await;
     }
+    for (line, class) in [
+        ("POST /api/cluster/transfer?from=node2", 4),
+        ("POST /api/cluster/transfer?from=node1", 2),
+    ] {
+        let transfer = (line, "", r#"{"to":"node1"}"#);
+        answers.ask_until(&cluster[0], transfer, is(class)).await;
+    }
 }
 
 const REDIRECTED: &[RequestSpec] = &[
@@ -156,6 +163,7 @@ const REDIRECTED: &[RequestSpec] = &[
 
 async fn shrink(cluster: &Cluster, answers: &mut Answers) {
     let node = &cluster[0];
+    answers.keep("node3-id", &cluster[3].status().await["id"]);
     for (ask, class) in REMOVALS {
         answers.ask_until(node, *ask, is(*class)).await;
     }
@@ -177,6 +185,19 @@ const REMOVALS: &[(RequestSpec, u16)] = &[
     (("POST /api/cluster/members/absent/promote", "", ""), 4),
     (
         ("DELETE /api/cluster/members/node3?dry_run=true", "", ""),
+        2,
+    ),
+    (
+        ("POST /api/cluster/members/node3/promote?id=999", "", ""),
+        4,
+    ),
+    (("DELETE /api/cluster/members/node3?id=999", "", ""), 4),
+    (
+        (
+            "DELETE /api/cluster/members/node3?id={node3-id}&dry_run=true",
+            "",
+            "",
+        ),
         2,
     ),
     (("DELETE /api/cluster/members/node3?when=now", "", ""), 4),

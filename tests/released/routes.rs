@@ -4,8 +4,8 @@ use conclave_tests::{Cluster, Response, TestNode};
 
 use crate::answers::{Answers, RequestSpec};
 use crate::folder_routes::FOLDERS;
-use crate::metrics;
 use crate::recording::RecordedFacts;
+use crate::{conditions, metrics};
 
 const FORM: &str = "Content-Type: application/x-www-form-urlencoded";
 const JSON: &str = "Accept: application/json";
@@ -33,6 +33,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     answers.ask_all(node, HISTORY).await;
     answers.ask_all(node, LEASES).await;
     answers.ask_all(node, FOLDERS).await;
+    conditions::ask(node, &mut answers).await;
     answers.ask_all(node, WRONG_METHODS).await;
     answers.ask_all(node, REFUSED_CHANGES).await;
     let series = ("GET /api/metrics/series?range=15m&step=1s", "", "");
