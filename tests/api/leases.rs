@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::api::leases::{HOUR_MS, all_keys, attach, grant, grant_request, lease};
 use conclave_tests::api::requests::look_up;
 use conclave_tests::api::watch::{SOON, changes, open, put, revision};
+use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
 use conclave_tests::secured::secret_at;
 use conclave_tests::sse::Subscription;
@@ -81,18 +82,31 @@ async fn a_lease_expires_one_ttl_after_its_renewal_with_all_keys_at_one_revision
     const TTL_MS: u64 = 2_000;
     let cluster = Cluster::single().await;
     let node = &cluster[0];
-    let id = grant(node, TTL_MS).await;
-    attach(node, &id, &["c", "a", "b"]).await;
-    // Otherwise the first deadline would be too close to the second to tell them apart.
-    let mut since = 0;
-    wait_for("the lease has aged", SOON, async || {
-        since = put(node, "other", "1").await;
-        let left = lease(node, &id).await["ttl_ms"].as_u64().unwrap();
-        (left < TTL_MS - 400).then_some(()).ok_or(left.to_string())
+    let clock = grant(node, HOUR_MS).await;
+    let log_time = async || HOUR_MS - lease(node, &clock).await["ttl_ms"].as_u64().unwrap();
+    let (id, since, sent) = wait_for("a renewal in time", RECOVERED_WITHIN, async || {
+        let earliest_end = log_time().await + TTL_MS;
+        let id = grant(node, TTL_MS).await;
+        let attached = transact(node, ["c", "a", "b"].map(|key| put_op(key, &id)).into()).await;
+        // Otherwise the first deadline would be too close to the second to tell them apart.
+        let aged = log_time().await + 400;
+        let since = wait_for("the lease has aged", SOON, async || {
+            let since = put(node, "other", "1").await;
+            let now = log_time().await;
+            (now > aged).then_some(since).ok_or(now.to_string())
+        })
+        .await;
+        let sent = Instant::now();
+        let renewed = renew(node, &id).await;
+        // On a stalled machine the lease rightly ends first. Only log time can excuse that.
+        if renewed.status == 404 && log_time().await >= earliest_end {
+            return Err(renewed.text());
+        }
+        attached.expect_status(200);
+        renewed.expect_status(200);
+        Ok((id, since, sent))
     })
     .await;
-    let sent = Instant::now();
-    renew(node, &id).await.expect_status(200);
     removal(node, since, "expire").await;
     // Log time counts whole milliseconds.
     let lived = sent.elapsed();

@@ -183,19 +183,35 @@ async fn a_session_keeps_its_place_and_the_holder_its_token() {
 }
 
 #[tokio::test]
-async fn a_claim_can_be_renewed_and_ends_without_a_renewal() {
+async fn a_renewal_starts_the_ttl_of_a_claim_again() {
+    let cluster = Cluster::start().await;
+    let node = &cluster[0];
+    let holder = take(node, "l", "one").await;
+    // The claim's age and its deadline, both in log time since the grant.
+    let times = async || {
+        let lock = page(node, "l").await.json();
+        let age = lock["held_ms"].as_u64().expect("an age");
+        (age, age + lock["ttl_ms"].as_u64().expect("a TTL"))
+    };
+    let before = wait_for("the claim has aged", SOON, async || {
+        node.put("/api/keys/advances-log-time", "1").await;
+        let (age, deadline) = times().await;
+        assert_eq!(deadline, 60_000);
+        (age > 0).then_some(age).ok_or(age.to_string())
+    })
+    .await;
+    let body = json!({"session": holder.session}).to_string();
+    let renewed = cluster[1].post("/api/locks/l/renew", &body).await;
+    assert_eq!(renewed.expect_status(200).json()["ttl_ms"], 60_000);
+    let (after, deadline) = times().await;
+    let expected = before + 60_000..=after + 60_000;
+    assert!(expected.contains(&deadline), "{deadline}, not {expected:?}");
+}
+
+#[tokio::test]
+async fn a_claim_ends_without_a_renewal() {
     const TTL: Duration = Duration::from_secs(1);
     let cluster = Cluster::start().await;
-    let body = json!({"session": take(&cluster[0], "long", "one").await.session}).to_string();
-    let renewed = cluster[1]
-        .post("/api/locks/long/renew", &body)
-        .await
-        .expect_status(200);
-    assert!(
-        renewed.json()["ttl_ms"].as_u64() > Some(1_000),
-        "{renewed:?}"
-    );
-
     let began = Instant::now();
     let holder = held(&cluster[0].send(&claim("l", "one", 1_000, 0)).await);
     let next = held(&cluster[2].send(&claim("l", "two", 60_000, 10_000)).await);
