@@ -74,7 +74,7 @@ const follow = () =>
     return false;
   });
 
-test('EV-1 the log follows its end, stops when the reader scrolls up, and is paused, cleared and exported', async () => {
+test('the log follows its end, stops when the reader scrolls up, and is paused, cleared and exported', async () => {
   const { page, complaints, close } = await eventsPage();
   for (let n = 0; n < 60; n += 1) await put(`follow/${n}`);
   await newest(page, 'follow/59');
@@ -109,7 +109,7 @@ test('EV-1 the log follows its end, stops when the reader scrolls up, and is pau
   await close();
 });
 
-test('EV-2 filters stand in the address, the node applies them, and what they left out comes back without them', async () => {
+test('filters stand in the address, the node applies them, and what they left out comes back without them', async () => {
   const { page, complaints, close } = await eventsPage();
   const streams = [];
   page.on('request', (request) => {
@@ -157,7 +157,7 @@ test('EV-2 filters stand in the address, the node applies them, and what they le
   await close();
 });
 
-test('EV-3 a row says revision, time, kind, key, size and by whom, and opens to what changed', async () => {
+test('a row says revision, time, kind, key, size and by whom, and opens to what changed', async () => {
   const { page, complaints, close } = await eventsPage();
   const key = 'row/<b>"ключ"</b>';
   await put(key, 'one\ntwo\n');
@@ -200,7 +200,7 @@ test('leaving the screen and coming back loses nothing', async () => {
   await close();
 });
 
-longTest(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page responsive and its memory bounded`, async () => {
+longTest(`${PER_SECOND} changes a second for ${BURST_S} s leave the page responsive and its memory bounded`, async () => {
   const { page, complaints, close } = await eventsPage('?prefix=burst/');
   const at = await cluster.leader();
   let written = 0;
@@ -237,7 +237,7 @@ longTest(`EV-4 ${PER_SECOND} changes a second for ${BURST_S} s leave the page re
   await close();
 });
 
-longTest('EV-5 500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
+longTest('500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
   const { page, allow, close } = await eventsPage('?prefix=whole/');
   allow(...FAULTS, /503/);
   await follow();
@@ -279,7 +279,7 @@ longTest('EV-5 500 writes come once each and in order, whatever becomes of the s
   await close();
 });
 
-test('EV-5 changes that nobody keeps any more are a row that says so', async () => {
+test('changes that nobody keeps any more are a row that says so', async () => {
   // A node in memory keeps changes of a few dozen MiB at most.
   const forgetful = await startNode('forgetful', ['-inmem']);
   try {
@@ -314,7 +314,7 @@ test('EV-5 changes that nobody keeps any more are a row that says so', async () 
   }
 });
 
-test('EV-6 the log is read aloud on demand only, and has rows of leaders that come and go', async () => {
+test('the log is read aloud on demand only, and has rows of leaders that come and go', async () => {
   const { page, allow, close } = await eventsPage();
   allow(...FAULTS);
   assert.equal(await log(page).getAttribute('role'), 'log');
@@ -337,7 +337,7 @@ test('EV-6 the log is read aloud on demand only, and has rows of leaders that co
   await close();
 });
 
-test('G-7 MO the screen breaks no rule of accessibility and fits a desk and a telephone', async () => {
+test('the screen breaks no rule of accessibility and fits a desk and a telephone', async () => {
   // The policy would refuse the checker itself; every other test runs under it.
   const { page, close } = await eventsPage('?prefix=look', { bypassCSP: true });
   for (const [n, size] of [12, 4_000, 80].entries()) await put(`look/app/settings/${n}`, 'x'.repeat(size));

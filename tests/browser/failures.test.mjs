@@ -71,7 +71,7 @@ const setHidden = (page, hidden) =>
     document.dispatchEvent(new Event('visibilitychange'));
   }, hidden);
 
-test('F-1 a node that is cut off says so, how old its copy is, and where to look instead', async () => {
+test('a node that is cut off says so, how old its copy is, and where to look instead', async () => {
   const { follower, leader, other } = await aFollower();
   const { page, complaints } = await openAt(follower, '/ui/events?prefix=a%2F');
   cluster.cut(follower);
@@ -97,7 +97,7 @@ test('F-1 a node that is cut off says so, how old its copy is, and where to look
   assert.deepEqual(complaints, []);
 });
 
-test('F-2 without a majority anywhere the page says that no node can commit, and stays', async () => {
+test('without a majority anywhere the page says that no node can commit, and stays', async () => {
   const { follower } = await aFollower();
   const { page, complaints } = await openAt(follower, '/ui/nodes');
   for (const id of cluster.ids) cluster.cut(id);
@@ -115,7 +115,7 @@ test('F-2 without a majority anywhere the page says that no node can commit, and
 });
 
 // In CI, `walk.test.mjs` heals a partition.
-longTest('F-3 when the partition heals, the page says once what was caught up, without a reload', async () => {
+longTest('when the partition heals, the page says once what was caught up, without a reload', async () => {
   const { follower, other } = await aFollower();
   const { page, complaints } = await openAt(follower);
   const { page: elsewhere } = await openAt(other);
@@ -141,7 +141,7 @@ longTest('F-3 when the partition heals, the page says once what was caught up, w
   assert.deepEqual(complaints, []);
 });
 
-test('F-4 another leader is shown at once and announced once; the page stays as it was', async () => {
+test('another leader is shown at once and announced once; the page stays as it was', async () => {
   const { leader, follower } = await aFollower();
   const { page, complaints } = await openAt(follower, '/ui/events?prefix=kept');
   await live(page, leader);
@@ -164,7 +164,7 @@ test('F-4 another leader is shown at once and announced once; the page stays as 
   assert.deepEqual(complaints, []);
 });
 
-test('F-5 a leader without a majority is shown as unconfirmed, and since when', async () => {
+test('a leader without a majority is shown as unconfirmed, and since when', async () => {
   const { leader } = await aFollower();
   const { page, complaints } = await openAt(leader);
   for (const id of cluster.ids) cluster.cut(id);
@@ -181,7 +181,7 @@ test('F-5 a leader without a majority is shown as unconfirmed, and since when', 
   assert.deepEqual(complaints, []);
 });
 
-test('F-6 a node that is killed is said to be lost, tried again, and is live within 3 s of its return', async () => {
+test('a node that is killed is said to be lost, tried again, and is live within 3 s of its return', async () => {
   const { follower, leader } = await aFollower();
   const { page, complaints, allow } = await openAt(follower);
   allow(...FAULTS);
@@ -207,7 +207,7 @@ test('F-6 a node that is killed is said to be lost, tried again, and is live wit
   assert.deepEqual(complaints, []);
 });
 
-test('F-6 a frozen node is lost after five silent seconds', async () => {
+test('a frozen node is lost after five silent seconds', async () => {
   const { follower } = await aFollower();
   const { page, allow, complaints } = await openAt(follower);
   allow(...FAULTS);
@@ -226,7 +226,7 @@ test('F-6 a frozen node is lost after five silent seconds', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('F-6 a browser without a network says so, and is back as soon as it has one', async () => {
+test('a browser without a network says so, and is back as soon as it has one', async () => {
   const { follower } = await aFollower();
   const { page, allow, complaints } = await openPage(`http://${ELSEWHERE}:${cluster.node(follower).port}/ui/`, {
     allow: [/Cross-Origin-Opener-Policy/],
@@ -250,7 +250,7 @@ test('F-6 a browser without a network says so, and is back as soon as it has one
   assert.deepEqual(complaints, []);
 });
 
-test(`F-7 ${WRITES} writes are there once each and in order, although the page's node is killed`, async () => {
+test(`${WRITES} writes are there once each and in order, although the page's node is killed`, async () => {
   const { follower, other } = await aFollower();
   const { page, allow, complaints } = await openAt(follower, '/ui/events?prefix=f7%2F');
   allow(...FAULTS);
@@ -285,7 +285,7 @@ test(`F-7 ${WRITES} writes are there once each and in order, although the page's
   assert.deepEqual(complaints, []);
 });
 
-test('F-8 an answer that is no stream ends nothing: the page asks again from where it was', async () => {
+test('an answer that is no stream ends nothing: the page asks again from where it was', async () => {
   const { follower } = await aFollower();
   const { page, allow, complaints } = await openAt(follower);
   allow(...FAULTS);
@@ -308,7 +308,7 @@ test('F-8 an answer that is no stream ends nothing: the page asks again from whe
   assert.deepEqual(complaints, []);
 });
 
-test('F-9 when its place is no longer kept, the stream goes on from the oldest that is', async () => {
+test('when its place is no longer kept, the stream goes on from the oldest that is', async () => {
   const { follower } = await aFollower();
   const { page, allow, complaints } = await openAt(follower);
   allow(...FAULTS, /status of 410/);
@@ -328,7 +328,7 @@ test('F-9 when its place is no longer kept, the stream goes on from the oldest t
   assert.deepEqual(complaints, []);
 });
 
-test('F-10 a hidden tab lets its stream go, and resumes it when it is seen', async () => {
+test('a hidden tab lets its stream go, and resumes it when it is seen', async () => {
   const { follower } = await aFollower();
   const { page, complaints } = await openAt(follower);
   const watchers = async () => (await cluster.status(follower)).watchers;
@@ -353,7 +353,7 @@ test('F-10 a hidden tab lets its stream go, and resumes it when it is seen', asy
   assert.deepEqual(complaints, []);
 });
 
-test('F-11 a page whose files are gone says how to get the new version', async () => {
+test('a page whose files are gone says how to get the new version', async () => {
   const { follower } = await aFollower();
   const { page, allow } = await openPage('about:blank');
   allow(/404/, /wasm/i);
@@ -362,7 +362,7 @@ test('F-11 a page whose files are gone says how to get the new version', async (
   await page.getByText('reload the page to get the new version').waitFor({ timeout: SHOWN_WITHIN_MS });
 });
 
-test("F-12 ages are counted by the node's clock, whatever the browser's says", async () => {
+test("ages are counted by the node's clock, whatever the browser's says", async () => {
   const { follower } = await aFollower();
   const { page, complaints } = await openPage('about:blank');
   await page.addInitScript(() => {
@@ -384,7 +384,7 @@ test("F-12 ages are counted by the node's clock, whatever the browser's says", a
   assert.deepEqual(complaints, []);
 });
 
-test('F-14 without JavaScript or WebAssembly the page says what it needs', async () => {
+test('without JavaScript or WebAssembly the page says what it needs', async () => {
   const { follower } = await aFollower();
   const { url } = cluster.node(follower);
   const still = await openPage(`${url}/ui/`, { javaScriptEnabled: false });

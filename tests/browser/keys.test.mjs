@@ -96,7 +96,7 @@ async function openKeys(query = '', options = {}) {
 
 const query = (page) => new URL(page.url()).searchParams;
 
-test('KV-1 keys are a tree by the delimiter of the address, or a flat list', async () => {
+test('keys are a tree by the delimiter of the address, or a flat list', async () => {
   const { page, complaints, close, key, folder, rows } = await openKeys();
   await folder('app/').waitFor();
   assert.deepEqual((await rows()).toSorted(), ['app/', 'hostile/', 'lone', 'zoo/']);
@@ -133,7 +133,7 @@ test('KV-1 keys are a tree by the delimiter of the address, or a flat list', asy
   await close();
 });
 
-test('KV-1 MO on a narrow page the pane takes the place of the list', async () => {
+test('on a narrow page the pane takes the place of the list', async () => {
   const { page, complaints, close, key } = await openKeys('', { viewport: { width: 360, height: 740 } });
   await key('lone').click();
   const pane = page.locator('.keys-right');
@@ -152,7 +152,7 @@ test('KV-1 MO on a narrow page the pane takes the place of the list', async () =
   await close();
 });
 
-test('KV-3 the scope is said, and the search asks the node', async () => {
+test('the scope is said, and the search asks the node', async () => {
   const { page, complaints, close, key, scope, rows } = await openKeys();
   await scope(/^\d+ keys/);
   await page.keyboard.press('/');
@@ -172,7 +172,7 @@ test('KV-3 the scope is said, and the search asks the node', async () => {
   await close();
 });
 
-test('KV-4 puts and deletes appear in place, and nothing else moves', async () => {
+test('puts and deletes appear in place, and nothing else moves', async () => {
   for (let at = 0; at < 60; at += 1) await put(`live/${String(at).padStart(2, '0')}`, 'v');
   const { page, complaints, close, key, folder } = await openKeys();
   await folder('live/').click();
@@ -219,7 +219,7 @@ test('KV-4 puts and deletes appear in place, and nothing else moves', async () =
   await close();
 });
 
-test('KV-5 a long name keeps its last segment, and is whole as title and in the clipboard', async () => {
+test('a long name keeps its last segment, and is whole as title and in the clipboard', async () => {
   const long = `services/${'very-long-segment/'.repeat(8)}instance-17`;
   await put(long, 'x');
   const { page, complaints, close, key } = await openKeys('?view=flat&prefix=services/', { permissions: ['clipboard-read'] });
@@ -239,7 +239,7 @@ test('KV-5 a long name keeps its last segment, and is whole as title and in the 
   await close();
 });
 
-test('KV-16 a new key is completed and checked while it is typed, and created once', async () => {
+test('a new key is completed and checked while it is typed, and created once', async () => {
   const { page, complaints, close, key } = await openKeys();
   await page.getByTestId('key-new').click();
   const name = page.getByTestId('key-name');
@@ -303,7 +303,7 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
   await close();
 });
 
-test(`KV-2 a list of ${MANY} keys`, async () => {
+test(`a list of ${MANY} keys`, async () => {
   const filled = await fill('bulk/', MANY);
   const { page, complaints, close, folder, key, scope } = await openKeys();
   await folder('bulk/').waitFor();
@@ -378,7 +378,7 @@ test(`KV-2 a list of ${MANY} keys`, async () => {
   const most = await page.getByTestId('key-list').evaluate((list) => list.querySelectorAll('[role=row]').length);
 
   const slow = Math.max(0, ...(await tasks()));
-  console.log(`KV-2: ${MANY} keys put in ${filled} ms; first rows after ${firstRows.toFixed(0)} ms, all loaded after ${loaded} ms; ` +
+  console.log(`${MANY} keys put in ${filled} ms; first rows after ${firstRows.toFixed(0)} ms, all loaded after ${loaded} ms; ` +
     `at most ${Math.max(scrolled.rows, most)} rows; blank for at most ${scrolled.blank.toFixed(0)} ms, slowest frame ${scrolled.slowest.toFixed(0)} ms; ` +
     `longest task ${slow.toFixed(0)} ms; PageDown went to ${paged}`);
   assert.ok(firstRows < FIRST_ROWS_MS, `first rows after ${firstRows} ms`);
@@ -404,7 +404,7 @@ test(`job 2: a key is found among ${MANY}`, async () => {
   await close();
 });
 
-test('G-7 MO the screen breaks no rule of accessibility and fits, in either theme', async () => {
+test('the screen breaks no rule of accessibility and fits, in either theme', async () => {
   const { page, close, key } = await openKeys('?open=app/', { bypassCSP: true });
   /** Checks what the page shows at both sizes, in both themes. */
   const check = async (name) => {

@@ -51,7 +51,7 @@ async function screen(id, key, options) {
   return opened;
 }
 
-test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, and the way of the request', async () => {
+test('each cell has the value, its revision, how far it is behind, and the way of the request', async () => {
   const { revision } = await cluster.api('PUT', '/api/keys/app/one', 'a value that is longer than a cell shows');
   for (const id of cluster.ids) await cluster.caughtUp(id);
   const { page, complaints, close } = await screen(followers[0], 'app/one');
@@ -76,7 +76,7 @@ test('LAB-1 LAB-3 each cell has the value, its revision, how far it is behind, a
   await close();
 });
 
-test('LAB-2 a probe counts the key up and reads every cell at once', async () => {
+test('a probe counts the key up and reads every cell at once', async () => {
   const { page, complaints, close } = await screen(followers[0]);
   await page.getByTestId('lab-begin').click();
   await page.waitForURL('**/ui/lab?key=lab%2Fprobe');
@@ -94,7 +94,7 @@ test('LAB-2 a probe counts the key up and reads every cell at once', async () =>
   await close();
 });
 
-test('LAB-2 no other key than the probe is written, and no probe that is not a counter', async () => {
+test('no other key than the probe is written, and no probe that is not a counter', async () => {
   const stored = async (key) => (await fetch(`${cluster.node(leader).url}/api/keys/${key}?level=consistent`)).text();
   await cluster.api('PUT', '/api/keys/app/limit', '200');
   await cluster.api('PUT', '/api/keys/lab/probe', 'precious');
@@ -108,7 +108,7 @@ test('LAB-2 no other key than the probe is written, and no probe that is not a c
   await close();
 });
 
-test('LAB-4 the minority of a partition gives its old value at stale and refuses the rest', async () => {
+test('the minority of a partition gives its old value at stale and refuses the rest', async () => {
   const [served, cutOff] = followers;
   await cluster.api('PUT', '/api/keys/lab/probe', '1');
   await cluster.caughtUp(cutOff);
@@ -162,7 +162,7 @@ test('nodes that refuse every read are not said to return a value', async (t) =>
   await says(page.getByTestId('lab-verdict'), new RegExp(`^${leader} returns the newest value at every level. ${followers.join(' and ')} refused`));
 });
 
-test('LAB-6 a node that the browser cannot reach says so within two seconds', async () => {
+test('a node that the browser cannot reach says so within two seconds', async () => {
   const [served, frozen] = followers;
   const { page, allow, close } = await screen(served, 'app/one');
   allow(...FAULTS);
@@ -185,7 +185,7 @@ test('LAB-6 a node that the browser cannot reach says so within two seconds', as
   await close();
 });
 
-test('G-7 MO the screen breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+test('the screen breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const { page, close } = await screen(leader, 'app/one', { bypassCSP: true });
   await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
     await noSidewaysScroll(page);

@@ -71,7 +71,7 @@ async function take(page, name, { ttl = SHORT_MS, who = 'Ada' } = {}) {
   await page.getByTestId('lock-take').click();
 }
 
-test('LK-1 a lock is shown with its holder, its token and the time left, and its token never goes back', async () => {
+test('a lock is shown with its holder, its token and the time left, and its token never goes back', async () => {
   const held = await claim('shown/1', 'job-7');
   await queue('shown/1', 'job-8');
   const { page, complaints, close } = await locksPage();
@@ -110,7 +110,7 @@ test('LK-1 a lock is shown with its holder, its token and the time left, and its
   await close();
 });
 
-test('LK-2 a lock opens its queue, and a hand-over moves it one step and is said', async () => {
+test('a lock opens its queue, and a hand-over moves it one step and is said', async () => {
   const holder = await claim('queue', 'first');
   const { session } = await queue('queue', 'second');
   await queue('queue', 'third');
@@ -137,7 +137,7 @@ test('LK-2 a lock opens its queue, and a hand-over moves it one step and is said
   await close();
 });
 
-test('LK-3 a tab takes a lock, renews it, says so on every screen, and can leave a line', async () => {
+test('a tab takes a lock, renews it, says so on every screen, and can leave a line', async () => {
   const { page, complaints, close } = await locksPage('', { allow: [LOCKED] });
   await take(page, 'tab/own');
   await mine(page, 'tab/own', 'held').waitFor();
@@ -172,7 +172,7 @@ test('LK-3 a tab takes a lock, renews it, says so on every screen, and can leave
   await close();
 });
 
-test('LK-3 locks of any name are taken and given back', async () => {
+test('locks of any name are taken and given back', async () => {
   const { page, complaints, close } = await locksPage();
   for (const name of ['a/../b', '..', '<img src=x onerror=alert(1)>', 'it\'s "100%" + ключ', '?name=x&force=true']) {
     await take(page, name);
@@ -187,7 +187,7 @@ test('LK-3 locks of any name are taken and given back', async () => {
   await close();
 });
 
-test('LK-4 a tab that is cut off says loudly that it no longer holds its lock, and which token is current', async () => {
+test('a tab that is cut off says loudly that it no longer holds its lock, and which token is current', async () => {
   const { page, allow, complaints, close } = await locksPage();
   await take(page, 'lost');
   await mine(page, 'lost', 'held').waitFor();
@@ -227,7 +227,7 @@ test('LK-4 a tab that is cut off says loudly that it no longer holds its lock, a
   await close();
 });
 
-test('LK-5 a lock is given back by the button, by leaving the page, and by its TTL', async () => {
+test('a lock is given back by the button, by leaving the page, and by its TTL', async () => {
   const crashed = await locksPage();
   await take(crashed.page, 'crashed');
   await mine(crashed.page, 'crashed', 'held').waitFor();
@@ -260,7 +260,7 @@ test('LK-5 a lock is given back by the button, by leaving the page, and by its T
   await crashed.page.context().close();
 });
 
-test('LK-6 a lock is broken with its name typed, and the answer has the old and the new token', async () => {
+test('a lock is broken with its name typed, and the answer has the old and the new token', async () => {
   const { token } = await claim('force', 'victim');
   await queue('force', 'heir');
   const { page, complaints, close } = await locksPage('?lock=force');
@@ -286,7 +286,7 @@ test('LK-6 a lock is broken with its name typed, and the answer has the old and 
   await close();
 });
 
-test(`LK-7 of two tabs never both hold, in ${HAND_OVERS} hand-overs, and tokens rise`, async () => {
+test(`of two tabs never both hold, in ${HAND_OVERS} hand-overs, and tokens rise`, async () => {
   const tabs = [await locksPage('', { allow: [LOCKED] }), await locksPage('', { allow: [LOCKED] })];
   for (const { page } of tabs) {
     await page.evaluate(() => {
@@ -327,7 +327,7 @@ test(`LK-7 of two tabs never both hold, in ${HAND_OVERS} hand-overs, and tokens 
   }
 });
 
-test('LK-8 the shown command works with this lock and its token, and not with the token before', async () => {
+test('the shown command works with this lock and its token, and not with the token before', async () => {
   const old = await claim('guard/1', 'before');
   await breakIt('guard/1');
   const { token } = await claim('guard/1', 'now');
@@ -346,7 +346,7 @@ test('LK-8 the shown command works with this lock and its token, and not with th
   await close();
 });
 
-test('LK-9 the screen is left again and again while news of locks come, and the dashboard goes on', async () => {
+test('the screen is left again and again while news of locks come, and the dashboard goes on', async () => {
   const { page, complaints, close } = await locksPage();
   let isOver = false;
   const changes = (async () => {
@@ -373,7 +373,7 @@ test('LK-9 the screen is left again and again while news of locks come, and the 
   await close();
 });
 
-test('G-7 MO the screen breaks no rule of accessibility and fits a desk and a telephone', async () => {
+test('the screen breaks no rule of accessibility and fits a desk and a telephone', async () => {
   await claim('jobs/nightly', 'job-7');
   await queue('jobs/nightly', 'job-8');
   await claim('backup', 'host-12');

@@ -57,7 +57,7 @@ async function pointAt(page, id, share) {
   await page.mouse.move(box.x + box.width * share, box.y + box.height / 2);
 }
 
-test('ME-1 every chart says what the node measured', async () => {
+test('every chart says what the node measured', async () => {
   const { page, complaints, close } = await show();
   assert.deepEqual(await charts(page).evaluateAll((all) => all.map((one) => one.dataset.chart)), CHARTS);
   const { keys, term, locks } = await cluster.status(node.id);
@@ -76,7 +76,7 @@ test('ME-1 every chart says what the node measured', async () => {
   await close();
 });
 
-test('ME-2 one crosshair stands on all charts, holds on a click, and a series can be seen alone', async () => {
+test('one crosshair stands on all charts, holds on a click, and a series can be seen alone', async () => {
   const { page, complaints, close } = await show();
   await pointAt(page, 'writes', 0.9);
   const cursors = page.locator('.metrics-cursor');
@@ -122,7 +122,7 @@ test('ME-2 one crosshair stands on all charts, holds on a click, and a series ca
   await close();
 });
 
-test('ME-3 ME-4 a new leader is marked on every chart, and seconds without figures are a gap with a label', async () => {
+test('a new leader is marked on every chart, and seconds without figures are a gap with a label', async () => {
   // Another may have been elected since: a follower that freezes brings no new leader.
   node = cluster.node(await cluster.waitForLeader());
   const { page, close } = await show('', { allow: FAULTS });
@@ -155,7 +155,7 @@ test('ME-3 ME-4 a new leader is marked on every chart, and seconds without figur
   await close();
 });
 
-test('ME-5 the range is in the address, each chart is a table too, and Prometheus has its own address', async () => {
+test('the range is in the address, each chart is a table too, and Prometheus has its own address', async () => {
   const asked = [];
   const { page, complaints, close } = await open(browser, `${node.url}/ui/metrics`, { permissions: ['clipboard-read'], allow: [LEFT] });
   page.on('request', (request) => request.url().includes('/series?') && asked.push(new URL(request.url()).searchParams.get('range')));
@@ -227,7 +227,7 @@ async function manyFigures(route) {
   await route.fulfill({ response: answer, json: said });
 }
 
-longTest('ME-6 a tick of seven nodes\' figures costs some milliseconds of script', async () => {
+longTest('a tick of seven nodes\' figures costs some milliseconds of script', async () => {
   const { page, complaints, close } = await open(browser, `${node.url}/ui/`, { allow: [LEFT] });
   await page.route('**/api/metrics/series?*', manyFigures);
   await live(page);
@@ -265,7 +265,7 @@ longTest('ME-6 a tick of seven nodes\' figures costs some milliseconds of script
   await close();
 });
 
-test('F-13 each kind of refusal has words of its own, and one that is not known says status and body', async () => {
+test('each kind of refusal has words of its own, and one that is not known says status and body', async () => {
   const { page, close } = await show('', { allow: FAULTS.concat(/status of \d+/) });
   const problem = (status, code, more = {}) => ({
     status,
@@ -297,7 +297,7 @@ test('F-13 each kind of refusal has words of its own, and one that is not known 
   await close();
 });
 
-test('G-6 charts without an answer keep what they have, say why, and try again', async () => {
+test('charts without an answer keep what they have, say why, and try again', async () => {
   const { page, close } = await show('', { allow: FAULTS.concat(/503/) });
   const refusal = { status: 503, contentType: 'application/problem+json', body: '{"type":"about:blank","title":"Unavailable","status":503,"detail":"The node is starting.","code":"unavailable"}' };
   await page.route('**/api/metrics/series?*', (route) => route.fulfill(refusal));
@@ -315,7 +315,7 @@ test('G-6 charts without an answer keep what they have, say why, and try again',
   await close();
 });
 
-test('MO G-7 the screen fits a telephone and breaks no rule in either theme', async () => {
+test('the screen fits a telephone and breaks no rule in either theme', async () => {
   const { page, close } = await show('?table=keys', { bypassCSP: true });
   await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
     await noSidewaysScroll(page);

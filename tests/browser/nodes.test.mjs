@@ -63,7 +63,7 @@ const has = (locator, name, value) =>
     throw new Error(`it is ${now}`);
   }, SEEN_WITHIN_MS);
 
-test('ND-1 every member has a row with its role, lag, version and its own dashboard', async () => {
+test('every member has a row with its role, lag, version and its own dashboard', async () => {
   const { page, complaints, close } = await screen(followers[0]);
   assert.equal(await page.getByTestId('node-row').count(), 3);
   for (const id of cluster.ids) {
@@ -84,7 +84,7 @@ test('ND-1 every member has a row with its role, lag, version and its own dashbo
   await close();
 });
 
-test('ND-2 a member that is cut off is unreachable, and falls behind', async () => {
+test('a member that is cut off is unreachable, and falls behind', async () => {
   const [cutOff] = followers;
   const { page, complaints, allow, close } = await screen(leader);
   allow(...FAULTS);
@@ -103,7 +103,7 @@ test('ND-2 a member that is cut off is unreachable, and falls behind', async () 
   await close();
 });
 
-test('F-2 a page of a node without leader shows what the others say of themselves, and changes nothing', async () => {
+test('a page of a node without leader shows what the others say of themselves, and changes nothing', async () => {
   const [served] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${leader}` });
   allow(...FAULTS);
@@ -125,7 +125,7 @@ test('F-2 a page of a node without leader shows what the others say of themselve
   await close();
 });
 
-test('ND-3 the details of a node have its facts', async () => {
+test('the details of a node have its facts', async () => {
   const { page, complaints, close } = await screen(followers[0]);
   await row(page, leader).getByTestId('node-open').click();
   await page.waitForURL(`**/ui/nodes?node=${leader}`);
@@ -154,7 +154,7 @@ test('on a telephone, the details of a node come into sight', async (t) => {
   }), 5_000);
 });
 
-test('ND-4 a leader steps down and another voter is made to lead, from a page of any node', async () => {
+test('a leader steps down and another voter is made to lead, from a page of any node', async () => {
   const [served, chosen] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${leader}` });
   allow(...FAULTS);
@@ -176,7 +176,7 @@ test('ND-4 a leader steps down and another voter is made to lead, from a page of
   await close();
 });
 
-test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', async () => {
+test('a dead node keeps its row and its last figures, and blanks nobody', async () => {
   const [dead] = followers;
   const { page, complaints, allow, close } = await screen(leader);
   allow(...FAULTS, ...STARTING);
@@ -209,7 +209,7 @@ test('ND-6 a dead node keeps its row and its last figures, and blanks nobody', a
   await close();
 });
 
-test('ND-4 ND-5 a voter is removed by its name, and another directory takes its place', async () => {
+test('a voter is removed by its name, and another directory takes its place', async () => {
   const [served, gone] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${gone}` });
   allow(...FAULTS, ...STARTING, /status of 409/);
@@ -246,7 +246,7 @@ test('ND-4 ND-5 a voter is removed by its name, and another directory takes its 
   await close();
 });
 
-test('G-7 MO the screen breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+test('the screen breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const { page, close } = await screen(leader, { query: `?node=${leader}`, bypassCSP: true, allow: FAULTS });
   await page.getByTestId('node-detail').waitFor();
   const looks = (check) => eachLook(page, [[1280, 800], [360, 740]], check);

@@ -54,7 +54,7 @@ const hasAttribute = (page, id, name, value) =>
   page.waitForSelector(`[data-testid="${id}"][${name}="${value}"]`, { state: 'attached' });
 const write = (n, via) => cluster.api('PUT', `/api/keys/jobs/${n}`, 'again', via);
 
-test('OV-1 the first sentence says what the cluster can lose', async () => {
+test('the first sentence says what the cluster can lose', async () => {
   const [leader] = await roles();
   for (const id of cluster.ids) {
     const { page, complaints, close } = await overview(id);
@@ -69,7 +69,7 @@ test('OV-1 the first sentence says what the cluster can lose', async () => {
   }
 });
 
-test('OV-2 seats stand in the order of names, and each acknowledgement is one tick on its chord', async () => {
+test('seats stand in the order of names, and each acknowledgement is one tick on its chord', async () => {
   const [leader, shown, other] = await roles();
   const { page, complaints, close } = await overview(shown, { reducedMotion: 'no-preference' });
   await hasRole(page, leader, 'leader');
@@ -90,7 +90,7 @@ test('OV-2 seats stand in the order of names, and each acknowledgement is one ti
   await close();
 });
 
-test('OV-2 a reader who wants no motion gets none', async () => {
+test('a reader who wants no motion gets none', async () => {
   const [, shown, other] = await roles();
   const { page, close } = await overview(shown, { reducedMotion: 'reduce' });
   await eventually('a tick', async () => (await beats(page, other)) > 0);
@@ -100,7 +100,7 @@ test('OV-2 a reader who wants no motion gets none', async () => {
   await close();
 });
 
-test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop and its lag grows', async () => {
+test('a follower that is cut off: its ticks stop and its lag grows', async () => {
   const [leader, shown, cut] = await roles();
   const { page, allow, complaints, close } = await overview(shown);
   await hasRole(page, cut, 'follower');
@@ -136,7 +136,7 @@ test('OV-2 OV-3 OV-5 a follower that is cut off: its ticks stop and its lag grow
   await close();
 });
 
-test('OV-4 the picture says term, rate, and since when the leader leads', async () => {
+test('the picture says term, rate, and since when the leader leads', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   const { term } = await cluster.status(leader);
@@ -156,7 +156,7 @@ test('OV-4 the picture says term, rate, and since when the leader leads', async 
   await close();
 });
 
-test('OV-7 the last eight events and the node\'s figures stand at the side', async () => {
+test('the last eight events and the node\'s figures stand at the side', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   for (let n = 0; n < 10; n += 1) await write(`seen-${n}`, leader);
@@ -182,7 +182,7 @@ test('OV-7 the last eight events and the node\'s figures stand at the side', asy
   await close();
 });
 
-test('OV-8 the same facts stand in a table, and the picture has words', async () => {
+test('the same facts stand in a table, and the picture has words', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
@@ -223,7 +223,7 @@ async function noOverlap(page, width) {
   }, 5_000);
 }
 
-test('OV-9 at any width nothing overlaps and nothing scrolls sideways', async () => {
+test('at any width nothing overlaps and nothing scrolls sideways', async () => {
   const [, shown] = await roles();
   const { page, close } = await overview(shown);
   for (const width of [360, 639, 640, 768, 1024, 1280, 1920, 2560]) {
@@ -289,7 +289,7 @@ function large(status, voters, learners) {
   return { status: members[0].status, cluster };
 }
 
-test('OV-9 seven voters and four learners sit without overlap, and a candidate has its mark', async () => {
+test('seven voters and four learners sit without overlap, and a candidate has its mark', async () => {
   const [leader] = await roles();
   const heartbeat = large(await cluster.status(leader), 7, 4);
   const context = await browser.newContext({ viewport: DESK });
@@ -325,7 +325,7 @@ test('OV-9 seven voters and four learners sit without overlap, and a candidate h
   await context.close();
 });
 
-test('MO the screen fits a desk and a telephone in both themes', async () => {
+test('the screen fits a desk and a telephone in both themes', async () => {
   const [, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   for (let n = 0; n < 8; n += 1) await write(n);
@@ -344,7 +344,7 @@ test('MO the screen fits a desk and a telephone in both themes', async () => {
   await close();
 });
 
-test('G-7 the screen breaks no rule of accessibility', async () => {
+test('the screen breaks no rule of accessibility', async () => {
   const [, shown] = await roles();
   for (const query of IS_LONG ? ['', '?view=table'] : ['']) {
     // The policy would refuse the checker itself; every other test runs under it.
@@ -355,7 +355,7 @@ test('G-7 the screen breaks no rule of accessibility', async () => {
   }
 });
 
-test('OV-6 an election is told with its term and its time, and its end moves the seal', async () => {
+test('an election is told with its term and its time, and its end moves the seal', async () => {
   const [leader, shown] = await roles();
   const { page, allow, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
@@ -376,7 +376,7 @@ test('OV-6 an election is told with its term and its time, and its end moves the
   await close();
 });
 
-test('OV-1 OV-6 a node that is cut off says so, and the picture agrees', async () => {
+test('a node that is cut off says so, and the picture agrees', async () => {
   const [leader, shown, other] = await roles();
   const { page, allow, close } = await overview(shown);
   await eventually('a tick', async () => (await beats(page, other)) > 0);
@@ -397,7 +397,7 @@ test('OV-1 OV-6 a node that is cut off says so, and the picture agrees', async (
   await close();
 });
 
-test('OV-10 a node without keys says what to do, writes the first key, and when silent says how old all is', async () => {
+test('a node without keys says what to do, writes the first key, and when silent says how old all is', async () => {
   const node = await startNode('node0');
   try {
     const { page, allow, complaints, close } = await open(browser, `${node.url}/ui/`, {

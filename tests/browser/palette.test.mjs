@@ -45,7 +45,7 @@ async function ask(page, text) {
 
 const focused = (page, selector) => page.waitForFunction((selector) => document.activeElement?.matches(selector), selector);
 
-test('G-2 what is shown is in the address: reload and Back bring it back', async () => {
+test('what is shown is in the address: reload and Back bring it back', async () => {
   const { page, complaints, close } = await show('metrics?range=15m&table=keys');
   await page.getByTestId('table').waitFor();
   await page.getByTestId('nav-nodes').click();
@@ -61,7 +61,7 @@ test('G-2 what is shown is in the address: reload and Back bring it back', async
   await close();
 });
 
-test('G-3 a key with any name is reached by its name in the query', async () => {
+test('a key with any name is reached by its name in the query', async () => {
   const { page, close } = await show('', { allow: FAULTS.concat(/404/) });
   for (const key of ['a/../b', '<i>&?#%2F', 'ключ']) {
     await ask(page, key);
@@ -75,7 +75,7 @@ test('G-3 a key with any name is reached by its name in the query', async () => 
   await close();
 });
 
-test('G-4 the palette finds screens, nodes, keys and actions by a few letters', async () => {
+test('the palette finds screens, nodes, keys and actions by a few letters', async () => {
   const { page, complaints, close } = await show('', { permissions: ['clipboard-read'], allow: [/404/] });
   await page.keyboard.press('Control+k');
   await focused(page, '[data-testid=palette-input]');
@@ -124,7 +124,7 @@ test('G-4 the palette finds screens, nodes, keys and actions by a few letters', 
   await close();
 });
 
-test('G-4 keys open screens, find the search field and list themselves', async () => {
+test('keys open screens, find the search field and list themselves', async () => {
   const { page, complaints, close } = await show('metrics');
   for (const [letter, screen] of Object.entries(LETTERS)) {
     await page.keyboard.press('g');
@@ -150,7 +150,7 @@ test('G-4 keys open screens, find the search field and list themselves', async (
   await close();
 });
 
-test('G-4 no single key works while somebody types, and all can be switched off', async () => {
+test('no single key works while somebody types, and all can be switched off', async () => {
   const { page, complaints, close } = await show('events');
   await page.locator('main :is([data-search], input[type=search])').first().focus();
   await page.keyboard.type('gm?');
@@ -188,7 +188,7 @@ test('G-4 no single key works while somebody types, and all can be switched off'
   await close();
 });
 
-test('G-5 the theme is kept, and set before the program runs', async () => {
+test('the theme is kept, and set before the program runs', async () => {
   const { page, complaints, allow, close } = await show('', { colorScheme: 'light' });
   const ground = () => page.evaluate(() => getComputedStyle(document.documentElement).backgroundColor);
   const light = await ground();
@@ -216,7 +216,7 @@ test('G-5 the theme is kept, and set before the program runs', async () => {
   await close();
 });
 
-test('G-7 the keyboard reaches everything: skip link, one title a screen, a ring round what has the focus', async () => {
+test('the keyboard reaches everything: skip link, one title a screen, a ring round what has the focus', async () => {
   const { page, complaints, close } = await show();
   await page.keyboard.press('Tab');
   await focused(page, '.skip');
@@ -243,7 +243,7 @@ test('G-7 the keyboard reaches everything: skip link, one title a screen, a ring
   await close();
 });
 
-test('G-7 no screen and no layer breaks a rule of accessibility in either theme', async () => {
+test('no screen and no layer breaks a rule of accessibility in either theme', async () => {
   for (const colorScheme of IS_LONG ? ['light', 'dark'] : ['dark']) {
     const { page, close } = await show('', { colorScheme, bypassCSP: true, allow: [/404/] });
     // Each screen's own file checks it too, with content.
@@ -265,7 +265,7 @@ test('G-7 no screen and no layer breaks a rule of accessibility in either theme'
   }
 });
 
-test('MO a telephone has a bar of five and a sheet for the rest', async () => {
+test('a telephone has a bar of five and a sheet for the rest', async () => {
   const { page, complaints, close } = await show('', { viewport: TELEPHONE, hasTouch: true });
   const bar = page.locator('.rail > .rail-item');
   assert.equal(await bar.count(), 5);
@@ -303,7 +303,7 @@ test('MO a telephone has a bar of five and a sheet for the rest', async () => {
   await close();
 });
 
-test('MO between a telephone and a desk the rail is of icons whose words come with pointer and focus', async () => {
+test('between a telephone and a desk the rail is of icons whose words come with pointer and focus', async () => {
   const { page, close } = await show('', { viewport: { width: 800, height: 600 } });
   assert.equal(Math.round((await page.locator('.rail').boundingBox()).width), 56);
   const word = page.getByTestId('nav-keys').locator('.rail-word');

@@ -48,7 +48,7 @@ async function pageOf(node, host = 'localhost') {
   return { page, close };
 }
 
-test('LAB-6 a page reads of every member at every level, and sees who answered', async () => {
+test('a page reads of every member at every level, and sees who answered', async () => {
   for (const host of ['localhost', '127.0.0.1']) {
     const { page, close } = await pageOf(cluster.nodes[0], host);
     for (const node of cluster.nodes) {

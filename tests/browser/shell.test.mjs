@@ -39,7 +39,7 @@ async function openPage(url, options) {
   return opened;
 }
 
-test('G-1 the status line is on every screen and says who answers, what it is and how it is heard', async () => {
+test('the status line is on every screen and says who answers, what it is and how it is heard', async () => {
   const { page, complaints } = await openPage(`${node.url}/ui/`);
   for (const screen of SCREENS) {
     await page.getByTestId(`nav-${screen || 'overview'}`).click();
@@ -58,7 +58,7 @@ test('G-1 the status line is on every screen and says who answers, what it is an
   assert.deepEqual(complaints, []);
 });
 
-test('G-1 a write shows on an open page within a heartbeat', async () => {
+test('a write shows on an open page within a heartbeat', async () => {
   const { page, complaints } = await openPage(`${node.url}/ui/`);
   await live(page, 'node0');
   const { revision } = await call(node, 'PUT', '/api/keys/shell', 'value');
@@ -67,7 +67,7 @@ test('G-1 a write shows on an open page within a heartbeat', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('G-1 a page whose stream is slow to open is in no trouble', async () => {
+test('a page whose stream is slow to open is in no trouble', async () => {
   const { page, complaints } = await openPage('about:blank');
   let open;
   const held = new Promise((resolve) => (open = resolve));
@@ -87,7 +87,7 @@ test('G-1 a page whose stream is slow to open is in no trouble', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('G-6 a mistake in the program leaves a message and a way to begin anew', async () => {
+test('a mistake in the program leaves a message and a way to begin anew', async () => {
   const { page } = await openPage(`${node.url}/ui/`);
   await live(page, 'node0');
   await page.evaluate(() => {
@@ -107,7 +107,7 @@ test('G-6 a mistake in the program leaves a message and a way to begin anew', as
   assert.equal(await page.locator('main h1').count(), 1);
 });
 
-test('G-8 eight tabs at once all load, and the one that is looked at listens', async () => {
+test('eight tabs at once all load, and the one that is looked at listens', async () => {
   const context = await browser.newContext();
   closing.push(() => context.close());
   // A browser opens them behind the first one; this one takes every page for a visible one.
@@ -168,7 +168,7 @@ test('a request that times out beside a live stream advises closing a window', a
   assert.equal(await page.getByTestId('connection').textContent(), 'Live');
 });
 
-test('G-9 another dashboard than this one is offered quietly', async () => {
+test('another dashboard than this one is offered quietly', async () => {
   const { page, complaints, allow } = await openPage('about:blank');
   let asked = 0;
   await page.route('**/api/status', async (route) => {
@@ -196,7 +196,7 @@ test('G-9 another dashboard than this one is offered quietly', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('G-10 a read-only node says so, and writes are off with the reason', async () => {
+test('a read-only node says so, and writes are off with the reason', async () => {
   const reader = await startNode('reader', ['-read-only']);
   closing.push(() => reader.stop());
   const { page, complaints } = await openPage(`${reader.url}/ui/`);
@@ -212,7 +212,7 @@ test('G-10 a read-only node says so, and writes are off with the reason', async 
   assert.deepEqual(complaints, []);
 });
 
-test('G-11 numbers are grouped', async () => {
+test('numbers are grouped', async () => {
   const { page, complaints } = await openPage('about:blank');
   await page.route('**/api/status', async (route) => {
     const answer = await route.fetch();
@@ -225,7 +225,7 @@ test('G-11 numbers are grouped', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('G-11 an age ticks by the node\'s clock, and hovering it gives the exact time', async () => {
+test('an age ticks by the node\'s clock, and hovering it gives the exact time', async () => {
   await call(node, 'PUT', '/api/keys/aged', 'value');
   const { page, complaints } = await openPage(`${node.url}/ui/keys?key=aged&past=open`);
   const age = page.getByTestId('history-row').locator('time');
@@ -239,7 +239,7 @@ test('G-11 an age ticks by the node\'s clock, and hovering it gives the exact ti
   assert.deepEqual(complaints, []);
 });
 
-longTest('G-7 MO the status line breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+longTest('the status line breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const { page } = await openPage(`${node.url}/ui/lab`, { bypassCSP: true });
   await live(page, 'node0');
   await eachLook(page, [[1280, 800], [800, 600], [360, 740]], async (name) => {

@@ -1,5 +1,5 @@
 // The value pane on a cluster of three real nodes: views, editing, conflicts, lost answers, deletion
-// and history (KV-6 to KV-12, KV-14).
+// and history.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -71,7 +71,7 @@ const says = (page, testid, pattern) => eventually(`${testid} says ${pattern}`, 
   throw new Error(text);
 });
 
-test('KV-6 a value shows as JSON, text and bytes, with its stamps and the holder of its lock', async () => {
+test('a value shows as JSON, text and bytes, with its stamps and the holder of its lock', async () => {
   const value = '{"big": 9007199254740993, "name": "Räksmörgås"}';
   const { revision } = await put('app/config', value, { type: 'application/json', more: '&ttl=1h' });
   const lock = await cluster.api('POST', '/api/locks/app%2Fconfig', { owner: 'job-7', ttl_ms: 600_000 }, 'node0');
@@ -95,7 +95,7 @@ test('KV-6 a value shows as JSON, text and bytes, with its stamps and the holder
   await close();
 });
 
-test('KV-6 a large value shows its first 64 KiB until all of it is asked for', async () => {
+test('a large value shows its first 64 KiB until all of it is asked for', async () => {
   const line = 'a line of forty characters, give or take\n';
   const value = line.repeat(8_000);
   await put('large', value);
@@ -111,7 +111,7 @@ test('KV-6 a large value shows its first 64 KiB until all of it is asked for', a
   await close();
 });
 
-test('KV-6 bytes are shown, taken and replaced as such, never edited as text', async () => {
+test('bytes are shown, taken and replaced as such, never edited as text', async () => {
   const bytes = Buffer.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0, 255, 254]);
   await put('pictures/seal', bytes, { type: 'image/png' });
   const { page, editor, complaints, close } = await openKey('pictures/seal');
@@ -134,7 +134,7 @@ test('KV-6 bytes are shown, taken and replaced as such, never edited as text', a
   await close();
 });
 
-test('KV-6 without a leader the node shows its own copy, says so, and reads again when there is one', async () => {
+test('without a leader the node shows its own copy, says so, and reads again when there is one', async () => {
   await put('alone', 'mine to see');
   await put('alone too', 'at once');
   const leader = await cluster.leader();
@@ -166,7 +166,7 @@ test('KV-6 without a leader the node shows its own copy, says so, and reads agai
   await close();
 });
 
-test('KV-7 JSON is checked while it is typed, and formatted without being read', async () => {
+test('JSON is checked while it is typed, and formatted without being read', async () => {
   await put('json', '{"id":9007199254740993,"price":1.10,"b":1,"a":2,"a":3}', { type: 'application/json' });
   const { page, editor, complaints, close } = await openKey('json');
   await page.getByTestId('value-format').click();
@@ -189,7 +189,7 @@ test('KV-7 JSON is checked while it is typed, and formatted without being read',
   await close();
 });
 
-test('KV-7 that a value would stop being JSON is asked once', async () => {
+test('that a value would stop being JSON is asked once', async () => {
   await put('asked', '{"a":1}', { type: 'application/json' });
   const { page, editor, complaints, close } = await openKey('asked');
   await editor.fill('{"a":1');
@@ -209,7 +209,7 @@ test('KV-7 that a value would stop being JSON is asked once', async () => {
   await close();
 });
 
-test('KV-8 a draft is saved by key, marked in the title, and survives other screens and keys', async () => {
+test('a draft is saved by key, marked in the title, and survives other screens and keys', async () => {
   await put('draft', 'one\r\ntwo\r\n', { more: '&ttl=10m' });
   await put('other', 'x');
   const { page, editor, complaints, close } = await openKey('draft');
@@ -238,7 +238,7 @@ test('KV-8 a draft is saved by key, marked in the title, and survives other scre
   await close();
 });
 
-test('KV-8 a value above the limit is refused at the button, and its text kept', async () => {
+test('a value above the limit is refused at the button, and its text kept', async () => {
   await put('huge', 'small');
   const { page, editor, complaints, close } = await openKey('huge', { allow: [REFUSALS] });
   const text = 'x'.repeat(3 << 20);
@@ -261,7 +261,7 @@ test('KV-8 a value above the limit is refused at the button, and its text kept',
   await close();
 });
 
-test('KV-9 a change underneath is told in the editor before any save, and by itself when nothing is edited', async () => {
+test('a change underneath is told in the editor before any save, and by itself when nothing is edited', async () => {
   await put('shared', 'one\n');
   const one = await openKey('shared', { via: 'node1' });
   const two = await openKey('shared', { via: 'node2' });
@@ -286,7 +286,7 @@ test('KV-9 a change underneath is told in the editor before any save, and by its
   await two.close();
 });
 
-test('KV-10 a conflict shows three texts, merges by stretch, and loses none', async () => {
+test('a conflict shows three texts, merges by stretch, and loses none', async () => {
   await put('merge', 'a\nb\nc\nd\ne\n');
   const { page, editor, complaints, close } = await openKey('merge', { allow: [REFUSALS], viewport: { width: 1400, height: 900 } });
   await editor.fill('A\nb\nc\nd\nmine\n');
@@ -323,7 +323,7 @@ test('KV-10 a conflict shows three texts, merges by stretch, and loses none', as
   await close();
 });
 
-test('KV-10 what was deleted underneath is created again only when the writer says so', async () => {
+test('what was deleted underneath is created again only when the writer says so', async () => {
   await put('gone', 'one\n');
   const { page, editor, complaints, close } = await openKey('gone', { allow: [REFUSALS] });
   await editor.fill('mine\n');
@@ -339,7 +339,7 @@ test('KV-10 what was deleted underneath is created again only when the writer sa
   await close();
 });
 
-test('KV-11 a lost answer is asked for, and the save neither doubled nor denied', async () => {
+test('a lost answer is asked for, and the save neither doubled nor denied', async () => {
   await put('lost', 'one');
   const { page, editor, complaints, allow, close } = await openKey('lost');
   allow(...FAULTS, /ERR_FAILED/);
@@ -368,7 +368,7 @@ test('KV-11 a lost answer is asked for, and the save neither doubled nor denied'
   await close();
 });
 
-test('KV-11 a leader that freezes during a save costs no text and writes it once', async () => {
+test('a leader that freezes during a save costs no text and writes it once', async () => {
   await put('frozen', 'one');
   const leader = await cluster.leader();
   const via = cluster.ids.find((id) => id !== leader);
@@ -391,7 +391,7 @@ test('KV-11 a leader that freezes during a save costs no text and writes it once
   await close();
 });
 
-test('KV-12 a deletion names what it deletes, and can be undone with bytes, type and time to live', async () => {
+test('a deletion names what it deletes, and can be undone with bytes, type and time to live', async () => {
   const { revision } = await put('doomed/<b>', '{"a": 1}\n', { type: 'application/x-thing', more: '&ttl=10m' });
   const { page, complaints, close } = await openKey('doomed/<b>', { allow: [REFUSALS] });
   await page.getByTestId('key-delete').click();
@@ -428,7 +428,7 @@ test('KV-12 a deletion names what it deletes, and can be undone with bytes, type
   await close();
 });
 
-test('KV-12 a deletion of what has changed meanwhile is refused', async () => {
+test('a deletion of what has changed meanwhile is refused', async () => {
   await put('kept', 'one');
   const { page, complaints, close } = await openKey('kept', { allow: [REFUSALS] });
   let released;
@@ -447,7 +447,7 @@ test('KV-12 a deletion of what has changed meanwhile is refused', async () => {
   await close();
 });
 
-test('KV-14 the history lists versions, compares any two, and restores one', async () => {
+test('the history lists versions, compares any two, and restores one', async () => {
   const first = await put('past', 'a\nport 8080\nc\n');
   await put('past', 'a\nport 8443\nc\n', { via: 'node1' });
   await cluster.api('DELETE', target('past'));
@@ -476,7 +476,7 @@ test('KV-14 the history lists versions, compares any two, and restores one', asy
   await close();
 });
 
-test('KV-14 a history that was cut says where it starts', async () => {
+test('a history that was cut says where it starts', async () => {
   const node = await startNode('short', ['-history-revisions', '50']);
   const write = (key, body) => call(node, 'PUT', `/api/keys/${key}`, body);
   try {
@@ -535,7 +535,7 @@ test('a key that is not there can be created, and only while it is not there', a
   await close();
 });
 
-test('G-7 MO the pane breaks no rule of accessibility and fits a telephone, in both themes', async () => {
+test('the pane breaks no rule of accessibility and fits a telephone, in both themes', async () => {
   const long = 'word '.repeat(60);
   for (const a of [1, 2]) await put('fit', `{\n  "a": ${a},\n  "long": "${long}"\n}\n`, { type: 'application/json' });
   const { page, editor, close } = await openKey('fit', { bypassCSP: true, query: '&past=open' });
