@@ -120,9 +120,9 @@ impl Claims {
                 Ok(_) => None,
                 // The session has already ended.
                 Err(why) if why.code() == Some(ErrorCode::LockLost) => None,
-                Err(why) => Some(why.sentence()),
+                Err(why) => Some(why.message()),
             };
-            self.change(number, |hold| hold.given_back(problem.as_deref()));
+            self.change(number, |hold| hold.given_back(problem.as_ref()));
         });
     }
 
@@ -265,7 +265,7 @@ async fn send_call(ask: &ClaimCall) -> ClaimReply {
 }
 
 fn refused(failure: ApiError, session: Option<&String>) -> ClaimReply {
-    let words = failure.sentence();
+    let words = failure.message();
     let may_be_applied = failure.may_be_applied();
     let ApiError::Refused {
         problem: Some(problem),

@@ -267,6 +267,7 @@ impl HttpReply {
                 .ok()
                 .map(Box::new),
             body: String::from_utf8_lossy(&self.body).into_owned(),
+            changed_nothing: false,
         }
     }
 

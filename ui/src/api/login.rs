@@ -8,7 +8,7 @@ use crate::{
     browser::{forget, listen, spawn_apart, store, stored},
     model::{
         access::{BrowserToken, ListedNames, is_private},
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         news::Interest,
     },
 };
@@ -32,7 +32,7 @@ pub(crate) struct Login {
     /// The last token that the node accepted; `None` on an open node.
     pub(crate) token: RwSignal<Option<BrowserToken>>,
     /// `Some` while the log-in screen is shown, with the reason if there is one. Requests pause meanwhile.
-    pub(crate) prompt: RwSignal<Option<String>>,
+    pub(crate) prompt: RwSignal<Option<UserMessage>>,
     is_checking: RwSignal<bool>,
     /// How often the token was replaced by one that may read less.
     pub(crate) narrowings: RwSignal<u32>,
@@ -94,7 +94,7 @@ impl Login {
             Ok(()) if token != before || was_needed => self.accept(token),
             Err(why) if needs_login(&why) => {
                 self.prompt
-                    .set(Some(token.map(|_| why.sentence()).unwrap_or_default()));
+                    .set(Some(token.map(|_| why.message()).unwrap_or_default()));
             }
             _ => {}
         }
@@ -105,9 +105,9 @@ impl Login {
     /// # Errors
     ///
     /// A message for the user.
-    pub(crate) async fn log_in(self, pasted: &str) -> Result<(), String> {
+    pub(crate) async fn log_in(self, pasted: &str) -> Result<(), UserMessage> {
         let token = BrowserToken::parse(pasted)?;
-        verify(Some(&token)).await.map_err(|why| why.sentence())?;
+        verify(Some(&token)).await.map_err(|why| why.message())?;
         store(KEPT, &token.text);
         self.accept(Some(token));
         Ok(())
@@ -127,7 +127,7 @@ impl Login {
     pub(crate) fn log_out(self) {
         forget(KEPT);
         // The user can cancel the reload to keep an unsaved edit.
-        self.prompt.set(Some(String::new()));
+        self.prompt.set(Some(UserMessage::default()));
         drop(window().location().reload());
     }
 

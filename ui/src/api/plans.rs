@@ -12,7 +12,7 @@ use leptos::prelude::*;
 use crate::{
     browser::TaskScope,
     model::{
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         plan::{PlanOutline, PlanProgress},
     },
 };
@@ -70,7 +70,7 @@ pub(crate) struct PlanRun {
     pub(crate) progress: RwSignal<PlanProgress>,
     /// The keys whose change has refused the last write.
     pub(crate) conflict: RwSignal<Option<Vec<String>>>,
-    pub(crate) problem: RwSignal<String>,
+    pub(crate) problem: RwSignal<UserMessage>,
     /// A deletion includes the keys with a TTL or a lease.
     pub(crate) takes_temporary: RwSignal<bool>,
 }
@@ -103,7 +103,7 @@ impl PlanRun {
         if is_waiting {
             self.phase.set(phase);
             self.conflict.set(None);
-            self.problem.set(String::new());
+            self.problem.set(UserMessage::default());
         }
         is_waiting
     }
@@ -120,7 +120,7 @@ impl PlanRun {
         let job = self.job.get_value();
         match Box::pin(job.outline(self.takes_temporary.get_untracked())).await {
             Ok(outline) => self.outline.set(Some(Arc::new(outline))),
-            Err(why) => self.problem.set(why.sentence()),
+            Err(why) => self.problem.set(why.message()),
         }
         self.phase.set(PlanPhase::Waiting);
     }
@@ -152,7 +152,7 @@ impl PlanRun {
                 Err(why) => {
                     self.progress.write().is_uncertain |= why.may_be_applied();
                     self.outline.set(None);
-                    self.problem.set(why.sentence());
+                    self.problem.set(why.message());
                     self.phase.set(PlanPhase::Waiting);
                 }
             }

@@ -82,7 +82,7 @@ async fn cell(key: &str, request: FetchRequest) -> Cell {
             let failure = answer.refusal();
             Cell::Refused {
                 code: failure.code(),
-                reason: failure.sentence(),
+                reason: failure.message(),
             }
         }
         Err(ApiError::TimedOut(ms)) => Cell::OutOfReach {

@@ -8,7 +8,7 @@ use crate::model::{
     access::ListedNames,
     failure::ApiError,
     key_id,
-    search::{KeyMatch, SearchOutcome, excerpt, scans},
+    search::{KeyMatch, SearchGap, SearchOutcome, excerpt, scans},
 };
 
 /// Limits of one search: its requests, each of which compares 100,000 names, and the bytes read.
@@ -16,10 +16,6 @@ const REQUESTS: usize = 100;
 const BYTES: usize = 8 << 20;
 /// A node cannot filter multi-master keys, so only this many pages of them are searched.
 const MULTI_PAGES: usize = 25;
-
-const MORE: &str = "More keys match. Add a word to narrow the search.";
-pub(crate) const MORE_STARTING: &str = "More keys start with this text.";
-const PARTIAL: &str = "Not all keys were searched, so more may match.";
 
 /// What to search for.
 #[derive(Clone, Copy)]
@@ -50,7 +46,8 @@ impl SearchRequest {
             && let Err(why) = search.run().await
         {
             let place = if in_values { "values" } else { "names" };
-            search.found.note = format!("The search in {place} has failed. {why}");
+            let start = format!("The search in {place} has failed. ");
+            search.found.gap = Some(SearchGap::Failed(why.message().prefixed(&start)));
         }
         search.found
     }
@@ -92,14 +89,14 @@ impl RunningSearch<'_> {
 
     /// Counts a request. Returns false once the search has enough keys, is outdated or at a limit.
     fn may_ask(&mut self) -> bool {
-        if self.found.note == MORE {
+        if self.found.gap == Some(SearchGap::MoreMatches) {
             return false;
         }
         self.requests += 1;
         let is_wanted = self.request.text.try_get_untracked().as_deref() == Some(self.text);
         let may_ask = is_wanted && self.requests <= REQUESTS && self.bytes < BYTES;
         if !may_ask {
-            self.found.note = PARTIAL.to_owned();
+            self.found.gap = Some(SearchGap::UnsearchedKeys);
         }
         may_ask
     }
@@ -116,7 +113,7 @@ impl RunningSearch<'_> {
                 excerpt,
             });
         } else {
-            self.found.note = MORE.to_owned();
+            self.found.gap = Some(SearchGap::MoreMatches);
         }
     }
 
@@ -144,7 +141,7 @@ impl RunningSearch<'_> {
                 self.add(key_id::of_record(record), false, String::new());
             }
             if page.next.is_some() {
-                self.found.note = MORE_STARTING.to_owned();
+                self.found.gap = Some(SearchGap::MoreWithPrefix);
             }
         }
         Ok(())
@@ -226,6 +223,6 @@ impl RunningSearch<'_> {
                 break;
             }
         }
-        self.found.note = "Not all multi-master keys were searched.".to_owned();
+        self.found.gap = Some(SearchGap::UnsearchedMultiKeys);
     }
 }

@@ -2,24 +2,73 @@
 
 use conclave_shared::{Applied, ErrorCode, Problem};
 
-/// An invisible character on both sides of the technical part of a message.
-const DETAIL_MARK: char = '\u{2063}';
-const UNCHANGED: &str = " Nothing was changed.";
-
-/// Joins a sentence and its technical text, which the page shows only on request.
-fn with_detail(sentence: &str, detail: &str) -> String {
-    format!(
-        "{sentence}.{DETAIL_MARK} ({}){DETAIL_MARK}",
-        detail.trim_end_matches('.')
-    )
+/// A text for the user. It may have a technical part, which the page shows only on request.
+/// `Display` writes the whole text.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct UserMessage {
+    start: String,
+    detail: Option<String>,
+    /// What follows the detail; empty without one.
+    end: String,
 }
 
-/// Splits a text into its plain and its technical part, if it has one.
-#[must_use]
-pub fn split_detail(text: &str) -> Option<(String, String)> {
-    let (before, rest) = text.split_once(DETAIL_MARK)?;
-    let (detail, after) = rest.rsplit_once(DETAIL_MARK)?;
-    Some(([before, after].concat(), detail.to_owned()))
+impl UserMessage {
+    fn with_detail(sentence: &str, detail: &str) -> Self {
+        Self {
+            start: format!("{sentence}."),
+            detail: Some(format!(" ({})", detail.trim_end_matches('.'))),
+            end: String::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn prefixed(mut self, text: &str) -> Self {
+        self.start.insert_str(0, text);
+        self
+    }
+
+    #[must_use]
+    pub fn suffixed(mut self, text: &str) -> Self {
+        if self.detail.is_some() {
+            self.end.push_str(text);
+        } else {
+            self.start.push_str(text);
+        }
+        self
+    }
+
+    #[must_use]
+    pub const fn is_empty(&self) -> bool {
+        self.start.is_empty()
+    }
+
+    /// Returns the plain text, and the technical part.
+    #[must_use]
+    pub fn into_parts(self) -> (String, Option<String>) {
+        (self.start + &self.end, self.detail)
+    }
+}
+
+impl From<String> for UserMessage {
+    fn from(start: String) -> Self {
+        Self {
+            start,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<&str> for UserMessage {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+impl std::fmt::Display for UserMessage {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let detail = self.detail.as_deref().unwrap_or_default();
+        write!(f, "{}{detail}{}", self.start, self.end)
+    }
 }
 
 /// Why a request failed.
@@ -32,6 +81,8 @@ pub enum ApiError {
         problem: Option<Box<Problem>>,
         /// The response body.
         body: String,
+        /// Set by [`Self::of_write`].
+        changed_nothing: bool,
     },
     /// No answer: the node is down, cut off from this browser, or the connection broke.
     Unreachable(String),
@@ -101,46 +152,58 @@ impl ApiError {
     pub fn of_write(mut self) -> Self {
         if let Self::Refused {
             problem: Some(problem),
+            changed_nothing,
             ..
         } = &mut self
             && problem.applied == Applied::No
             && is_of_any_request(problem.code)
         {
-            let reason = problem.detail.trim_end_matches('.').len();
-            problem.detail.truncate(reason);
-            problem.detail.push('.');
-            problem.detail.push_str(UNCHANGED);
+            *changed_nothing = true;
         }
         self
     }
 
     /// Returns the user-facing error message.
     #[must_use]
-    pub fn sentence(&self) -> String {
+    pub fn message(&self) -> UserMessage {
         match self {
             Self::Refused {
-                status,
-                problem,
-                body,
-            } => match problem {
-                Some(problem) => refusal(problem),
-                None => with_detail(
-                    &format!("The node returned HTTP {status}"),
-                    &first_line(body),
-                ),
-            },
-            Self::NotAllowed(message) => message.clone(),
-            Self::Unreachable(why) => with_detail("The node is unreachable", why),
-            Self::TimedOut(ms) => format!("No response within {} s.", f64::from(*ms) / 1_000.0),
-            Self::Malformed(why) => format!("Invalid response from the node: {why}"),
+                problem: Some(problem),
+                changed_nothing,
+                ..
+            } => {
+                let outcome = if *changed_nothing {
+                    " Nothing was changed."
+                } else {
+                    ""
+                };
+                refusal(problem, outcome)
+            }
+            Self::Refused { status, body, .. } => UserMessage::with_detail(
+                &format!("The node returned HTTP {status}"),
+                &first_line(body),
+            ),
+            Self::NotAllowed(message) => message.as_str().into(),
+            Self::Unreachable(why) => UserMessage::with_detail("The node is unreachable", why),
+            Self::TimedOut(ms) => {
+                format!("No response within {} s.", f64::from(*ms) / 1_000.0).into()
+            }
+            Self::Malformed(why) => format!("Invalid response from the node: {why}").into(),
             Self::Withdrawn => {
-                "No response, so the write was cancelled: nothing was changed.".to_owned()
+                "No response, so the write was cancelled: nothing was changed.".into()
             }
             Self::Unknown(id) => format!(
                 "Outcome unknown: the response was lost, and the write may or may not have \
                  been applied. Request ID: {id}."
-            ),
+            )
+            .into(),
         }
+    }
+
+    /// Returns the whole message, for places that have no button for its technical part.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        self.message().to_string()
     }
 }
 
@@ -153,27 +216,25 @@ impl std::fmt::Display for ApiError {
 impl std::error::Error for ApiError {}
 
 /// Formats an error response: its meaning for the user, the node's reason, and what to do.
-fn refusal(problem: &Problem) -> String {
+fn refusal(problem: &Problem, outcome: &str) -> UserMessage {
     let reason = &problem.detail;
     let Some(meaning) = meaning(problem.code) else {
-        return reason.clone();
+        return reason.as_str().into();
     };
     // These reasons tell the user what to change.
     let mut message = if matches!(problem.code.status(), 401 | 403 | 412 | 413) {
-        format!("{meaning}: {}.", reason.trim_end_matches('.'))
-    } else if let Some(reason) = reason.strip_suffix(UNCHANGED) {
-        with_detail(meaning, reason) + UNCHANGED
+        format!("{meaning}: {}.", reason.trim_end_matches('.')).into()
     } else {
-        with_detail(meaning, reason)
+        UserMessage::with_detail(meaning, reason).suffixed(outcome)
     };
     if let Some(ms) = problem.retry_after_ms {
         let seconds = ms.div_ceil(1_000).max(1);
-        message.push_str(&format!(" Try again in {seconds} s."));
+        message = message.suffixed(&format!(" Try again in {seconds} s."));
     }
     if problem.applied == Applied::Unknown
         && let Some(id) = &problem.request_id
     {
-        message.push_str(&format!(" Request ID: {id}."));
+        message = message.suffixed(&format!(" Request ID: {id}."));
     }
     message
 }
@@ -239,6 +300,7 @@ pub(crate) mod tests {
                 "what the node said".to_owned(),
             ))),
             body: String::new(),
+            changed_nothing: false,
         }
     }
 
@@ -270,6 +332,7 @@ pub(crate) mod tests {
                 status,
                 mut problem,
                 body,
+                changed_nothing,
             } = refused(code)
             else {
                 unreachable!()
@@ -279,20 +342,28 @@ pub(crate) mod tests {
                 status,
                 problem,
                 body,
+                changed_nothing,
             };
-            failure.sentence()
+            failure.message()
         };
         let late = with(ErrorCode::NoLeader, |problem| {
             problem.retry_after_ms = Some(1_200);
         });
-        assert!(
-            split_detail(&late).unwrap().0 == "No leader right now. Try again in 2 s.",
-            "{late}"
+        assert_eq!(
+            late.clone().prefixed("Not saved. ").to_string(),
+            "Not saved. No leader right now. (what the node said) Try again in 2 s."
+        );
+        assert_eq!(
+            late.into_parts().0,
+            "No leader right now. Try again in 2 s."
         );
         let unknown = with(ErrorCode::OutcomeUnknown, |problem| {
             problem.request_id = Some("a-1".to_owned());
         });
-        assert!(unknown.ends_with("Request ID: a-1."), "{unknown}");
+        assert!(
+            unknown.to_string().ends_with("Request ID: a-1."),
+            "{unknown}"
+        );
     }
 
     #[test]
@@ -308,14 +379,8 @@ pub(crate) mod tests {
                 !read.contains(words) && !read.contains("nothing was"),
                 "{read}"
             );
-            let write = refused(code).of_write().sentence();
-            assert!(
-                split_detail(&write)
-                    .unwrap()
-                    .0
-                    .ends_with(". Nothing was changed."),
-                "{write}"
-            );
+            let (write, _) = refused(code).of_write().message().into_parts();
+            assert!(write.ends_with(". Nothing was changed."), "{write}");
         }
         for code in [ErrorCode::PreconditionFailed, ErrorCode::OutcomeUnknown] {
             assert_eq!(refused(code).of_write(), refused(code));
@@ -328,12 +393,13 @@ pub(crate) mod tests {
             status: 502,
             problem: None,
             body: "<html>Bad gateway\nfrom a proxy".to_owned(),
+            changed_nothing: false,
         };
         assert_eq!(
-            split_detail(&failure.sentence()).unwrap(),
+            failure.message().into_parts(),
             (
                 "The node returned HTTP 502.".into(),
-                " (<html>Bad gateway)".into()
+                Some(" (<html>Bad gateway)".into())
             )
         );
     }

@@ -5,6 +5,7 @@
 
 use super::{
     address::{Address, escape},
+    failure::UserMessage,
     invisible::visible,
     key_id,
     value::secret::is_secret,
@@ -45,8 +46,33 @@ impl KeyMatch {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SearchOutcome {
     pub keys: Vec<KeyMatch>,
-    /// Why keys may be missing; empty if none are.
-    pub note: String,
+    pub gap: Option<SearchGap>,
+}
+
+/// Why a search may have missed keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SearchGap {
+    MoreMatches,
+    MoreWithPrefix,
+    UnsearchedKeys,
+    UnsearchedMultiKeys,
+    Failed(UserMessage),
+}
+
+impl SearchOutcome {
+    /// Explains why keys may be missing; empty if none are.
+    #[must_use]
+    pub fn note(&self) -> UserMessage {
+        let text = match &self.gap {
+            None => "",
+            Some(SearchGap::MoreMatches) => "More keys match. Add a word to narrow the search.",
+            Some(SearchGap::MoreWithPrefix) => "More keys start with this text.",
+            Some(SearchGap::UnsearchedKeys) => "Not all keys were searched, so more may match.",
+            Some(SearchGap::UnsearchedMultiKeys) => "Not all multi-master keys were searched.",
+            Some(SearchGap::Failed(message)) => return message.clone(),
+        };
+        text.into()
+    }
 }
 
 /// Returns the text in lower case, with the same number of characters.

@@ -3,7 +3,7 @@
 use conclave_shared::plan::{Difference, PlanValue};
 use leptos::prelude::*;
 
-use super::{Button, Line, ValueDiff, aria};
+use super::{Button, Line, MessageLine, ValueDiff, aria};
 use crate::{
     api::values,
     browser::Loaded,
@@ -91,8 +91,10 @@ pub(crate) fn ChangeDiff(row: ChangedKey) -> impl IntoView {
     move || match sides.get() {
         Some(Ok((old, new))) => view! { <ValueDiff id=id.clone() old new /> }.into_any(),
         Some(Err(why)) => {
-            let text = format!("Could not load the old and new value. {why}");
-            view! { <Line class="quiet" text /> }.into_any()
+            let text = why
+                .message()
+                .prefixed("Could not load the old and new value. ");
+            view! { <MessageLine class="quiet" text /> }.into_any()
         }
         None => view! { <Line class="waiting" text="Loading values…" /> }.into_any(),
     }

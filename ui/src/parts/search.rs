@@ -76,9 +76,7 @@ impl KeySearch {
                 found.keys.push(key);
             }
         }
-        if found.note.is_empty() {
-            found.note = rest.note;
-        }
+        found.gap = found.gap.or(rest.gap);
         found
     }
 }

@@ -6,7 +6,7 @@ use super::{Button, aria};
 use crate::{
     api::Live,
     browser::time_of,
-    model::{failure::split_detail, seats::NodeRole, text::age},
+    model::{failure::UserMessage, seats::NodeRole, text::age},
 };
 
 /// An icon from the sprite in `index.html`. It needs a label beside it.
@@ -54,16 +54,28 @@ pub(crate) fn Line(
     #[prop(optional)]
     role: Option<&'static str>,
 ) -> impl IntoView {
+    view! { <p class=class data-testid=testid id=id role=role>{text}</p> }.into_any()
+}
+
+/// A [`Line`] that may show an error.
+#[component]
+pub(crate) fn MessageLine(
+    #[prop(into)] text: Signal<UserMessage>,
+    #[prop(optional)] class: Option<&'static str>,
+    #[prop(optional)] testid: Option<&'static str>,
+    #[prop(optional)] id: Option<&'static str>,
+    #[prop(optional)] role: Option<&'static str>,
+) -> impl IntoView {
     view! { <p class=class data-testid=testid id=id role=role>{message(text)}</p> }.into_any()
 }
 
 /// A text. If it has the technical part of an error, a button shows that.
-pub(super) fn message(text: Signal<String>) -> impl IntoView {
+pub(super) fn message(text: Signal<UserMessage>) -> impl IntoView {
     let is_open = ArcRwSignal::new(false);
     move || {
-        let text = text.get();
-        let Some((plain, detail)) = split_detail(&text) else {
-            return text.into_any();
+        let (plain, detail) = text.get().into_parts();
+        let Some(detail) = detail else {
+            return plain.into_any();
         };
         let (is_shown, switch) = (is_open.get(), is_open.clone());
         view! {
@@ -119,7 +131,7 @@ pub(crate) fn Age(moment_ms: u64) -> impl IntoView {
 /// An error in place, shown while `text` is not empty.
 #[component]
 pub(crate) fn ProblemBox(
-    #[prop(into)] text: Signal<String>,
+    #[prop(into)] text: Signal<UserMessage>,
     #[prop(default = "problem")] testid: &'static str,
     #[prop(optional, into)] retry: Option<Callback<()>>,
 ) -> impl IntoView {

@@ -6,6 +6,7 @@ use super::{Button, Rows, text::message};
 use crate::{
     api::plans::{PlanJob, Plans},
     browser::{pause, spawn_apart},
+    model::failure::UserMessage,
 };
 
 /// How long a toast is shown, milliseconds.
@@ -18,7 +19,7 @@ const MOST: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Toast {
     number: u64,
-    text: String,
+    text: UserMessage,
     /// The label and target of a link after the text.
     link: Option<(&'static str, String)>,
     /// The revisions that "Undo" takes back.
@@ -39,19 +40,19 @@ impl Toasts {
     }
 
     /// Shows a toast, optionally with the label and target of a link.
-    pub(crate) fn show(self, text: String, link: Option<(&'static str, String)>) {
-        self.add(text, link, Vec::new(), SHOWN_MS);
+    pub(crate) fn show(self, text: impl Into<UserMessage>, link: Option<(&'static str, String)>) {
+        self.add(text.into(), link, Vec::new(), SHOWN_MS);
     }
 
     /// Shows a toast that offers to take back these revisions, in place of an earlier such toast.
     pub(super) fn show_undo(self, text: String, revisions: Vec<u64>) {
         self.0.write().1.retain(|toast| toast.undo.is_empty());
-        self.add(text, None, revisions, UNDO_SHOWN_MS);
+        self.add(text.into(), None, revisions, UNDO_SHOWN_MS);
     }
 
     fn add(
         self,
-        text: String,
+        text: UserMessage,
         link: Option<(&'static str, String)>,
         undo: Vec<u64>,
         shown_ms: u32,
@@ -80,8 +81,8 @@ impl Toasts {
 }
 
 /// Shows the result of an action as a toast.
-pub(crate) fn toast(text: impl Into<String>) {
-    Toasts::from_context().show(text.into(), None);
+pub(crate) fn toast(text: impl Into<UserMessage>) {
+    Toasts::from_context().show(text, None);
 }
 
 #[component]

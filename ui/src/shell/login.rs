@@ -6,7 +6,7 @@ use super::BrandMark;
 use crate::{
     api::{Login, http::page_origin},
     model::access::is_private,
-    parts::{Button, Command, Field, Line},
+    parts::{Button, Command, Field, Line, MessageLine},
 };
 
 #[component]
@@ -74,7 +74,7 @@ fn LoginForm() -> impl IntoView {
     };
     view! {
         <form on:submit=submit>
-            <Line
+            <MessageLine
                 class="problem"
                 testid="login-reason"
                 id="login-reason"

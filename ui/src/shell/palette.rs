@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     browser::{TaskScope, pause},
-    parts::{Button, Dialog, Icon, KeySearch, Line, MatchText, aria},
+    parts::{Button, Dialog, Icon, KeySearch, MatchText, MessageLine, aria},
 };
 
 /// Maximum number of keys listed for their names, and for their values.
@@ -119,7 +119,7 @@ fn PaletteLines(
         <ul class="palette-list" id="palette-list" role="listbox" aria-label="Keys and commands">
             {move || items.get().into_iter().enumerate().map(line).collect_view()}
         </ul>
-        <Line class="hint palette-note" testid="palette-note" role="status" text=move || search.found().note />
+        <MessageLine class="hint palette-note" testid="palette-note" role="status" text=move || search.found().note() />
     }
 }
 

@@ -3,6 +3,7 @@
 use conclave_shared::{ErrorCode, ReadLevel};
 
 use crate::model::{
+    failure::UserMessage,
     nodes::probe::millis,
     text::{age, grouped},
 };
@@ -56,7 +57,7 @@ pub enum Cell {
     Read(Box<LabRead>),
     Refused {
         code: Option<ErrorCode>,
-        reason: String,
+        reason: UserMessage,
     },
     /// This browser got no answer.
     OutOfReach {

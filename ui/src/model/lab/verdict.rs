@@ -160,7 +160,7 @@ mod tests {
     fn refused() -> Cell {
         Cell::Refused {
             code: Some(ErrorCode::NoLeader),
-            reason: "no leader".to_owned(),
+            reason: "no leader".into(),
         }
     }
 

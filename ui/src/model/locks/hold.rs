@@ -7,7 +7,7 @@
 
 use conclave_shared::api::events::LockChange;
 
-use crate::model::text::age;
+use crate::model::{failure::UserMessage, text::age};
 
 /// How long an acquire request is retried, milliseconds. Retries share an id, so they are
 /// idempotent.
@@ -36,7 +36,7 @@ pub struct TabClaim {
     parting: String,
     /// Why the last request's outcome is unknown. It may have created a session whose id the tab
     /// never received.
-    unclear: Option<String>,
+    unclear: Option<UserMessage>,
     /// When the in-flight request was sent.
     requested_at: Option<f64>,
     /// When the next request is due.
@@ -62,7 +62,7 @@ pub enum HoldState {
     /// The claim ended without this tab releasing it.
     Lost(LostClaim),
     /// Released or abandoned; holds the message for the user.
-    Over(String),
+    Over(UserMessage),
 }
 
 /// Details of a claim that ended without this tab releasing it.
@@ -109,9 +109,9 @@ pub enum ClaimReply {
         newer: Option<u64>,
     },
     /// No response, or an inconclusive error such as "no leader".
-    Nothing(String),
+    Nothing(UserMessage),
     /// The node refused the request.
-    Refused(String),
+    Refused(UserMessage),
 }
 
 impl TabClaim {
@@ -165,7 +165,7 @@ impl TabClaim {
         }
         if self.session.is_none() && now - self.since > CLAIM_MS {
             let text = "No response. If the lock was granted, it expires after its TTL.";
-            self.state = HoldState::Over(text.to_owned());
+            self.state = HoldState::Over(text.into());
             return None;
         }
         self.requested_at = Some(now);
@@ -299,7 +299,7 @@ impl TabClaim {
     /// the two requests cannot race.
     pub fn leave(&mut self, words: &str) -> Option<String> {
         words.clone_into(&mut self.parting);
-        self.state = HoldState::Over("Releasing…".to_owned());
+        self.state = HoldState::Over("Releasing…".into());
         if self.requested_at.is_some() {
             return None;
         }
@@ -313,21 +313,23 @@ impl TabClaim {
     /// Ends a claim that has no session to release.
     fn end(&mut self) {
         let unclear = self.unclear.take();
-        self.given_back(unclear.as_deref());
+        self.given_back(unclear.as_ref());
     }
 
     /// Records the result of the release; `problem` explains why it is not confirmed.
-    pub fn given_back(&mut self, problem: Option<&str>) {
+    pub fn given_back(&mut self, problem: Option<&UserMessage>) {
         if let HoldState::Over(words) = &mut self.state
             && !self.parting.is_empty()
         {
             *words = match problem {
-                None => std::mem::take(&mut self.parting),
-                Some(problem) => format!(
-                    "Release not confirmed. {problem} The lock expires after its TTL of {}, \
-                     once the cluster accepts writes.",
-                    age(self.ttl_ms)
-                ),
+                None => std::mem::take(&mut self.parting).into(),
+                Some(problem) => problem
+                    .clone()
+                    .prefixed("Release not confirmed. ")
+                    .suffixed(&format!(
+                        " The lock expires after its TTL of {}, once the cluster accepts writes.",
+                        age(self.ttl_ms)
+                    )),
             };
         }
     }
@@ -522,14 +524,14 @@ mod tests {
         assert!(!hold.holds(3_001.0) && !hold.is_open());
         let mut hold = held(41);
         assert_eq!(hold.leave("Released."), Some("7".to_owned()));
-        assert_ne!(hold.state, HoldState::Over("Released.".to_owned()));
+        assert_ne!(hold.state, HoldState::Over("Released.".into()));
         hold.given_back(None);
-        assert_eq!(hold.state, HoldState::Over("Released.".to_owned()));
+        assert_eq!(hold.state, HoldState::Over("Released.".into()));
         let mut hold = held(41);
         hold.leave("Released.");
-        hold.given_back(Some("There is no leader."));
+        hold.given_back(Some(&"There is no leader.".into()));
         assert!(
-            matches!(&hold.state, HoldState::Over(words) if words.contains("not confirmed")),
+            matches!(&hold.state, HoldState::Over(words) if words.to_string().contains("not confirmed")),
             "{hold:?}"
         );
     }

@@ -15,11 +15,12 @@ use crate::{
     browser::{Loaded, time_of},
     model::{
         events::row::{EventRow, describe},
+        failure::UserMessage,
         news::LiveEvent,
         plan::{ChangedKey, LISTED_KEYS, counted},
         text::count,
     },
-    parts::{Button, ChangeDiff, KeyChanges, Line, WhyOff},
+    parts::{Button, ChangeDiff, KeyChanges, Line, MessageLine, WhyOff},
 };
 
 #[component]
@@ -45,12 +46,13 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
                     count(more, "change", "changes")
                 ),
             };
-            untrack(|| revision(&whole, note))
+            untrack(|| revision(&whole, note.into()))
         }
         Some(Err(why)) => untrack(|| {
             revision(
                 &row,
-                format!("The filter may hide changes of this revision. {why}"),
+                why.message()
+                    .prefixed("The filter may hide changes of this revision. "),
             )
         }),
         None => view! { <Line class="waiting" text="Loading the revision…" /> }.into_any(),
@@ -62,7 +64,7 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
     }
 }
 
-fn revision(row: &EventRow, note: String) -> AnyView {
+fn revision(row: &EventRow, note: UserMessage) -> AnyView {
     let node = match &row.events[0] {
         LiveEvent::Key(_, change) if !change.origin.is_empty() => {
             format!(", through {}", change.origin)
@@ -100,7 +102,7 @@ fn revision(row: &EventRow, note: String) -> AnyView {
     };
     view! {
         <div class="toolbar">{button} <Line class="hint" text=facts /></div>
-        <Line class="strong" testid="event-note" text=note />
+        <MessageLine class="strong" testid="event-note" text=note />
         {keys}
         {(!others.is_empty()).then(|| view! { <pre class="ev-list">{others}</pre> })}
     }

@@ -91,7 +91,7 @@ pub(super) fn EventsPage() -> impl IntoView {
             <Title text="Events"><Tools choice /></Title>
             <filters::Filters filter />
             <Numbers feed />
-            <ProblemBox text=move || feed.failure.get().map(|why| why.sentence()).unwrap_or_default() retry=move || feed.load_older() />
+            <ProblemBox text=move || feed.failure.get().map(|why| why.message()).unwrap_or_default() retry=move || feed.load_older() />
             <log::EventLog choice filter />
             <Line class="hint" testid="events-limits" text=limits />
         </div>

@@ -11,13 +11,14 @@ use crate::{
     },
     browser::{focus, pause, spawn},
     model::{
+        failure::UserMessage,
         invisible::visible,
         key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
         value::json,
     },
-    parts::{Button, Dialog, Field, Line, Rows, Span, toast},
+    parts::{Button, Dialog, Field, Line, MessageLine, Rows, Span, toast},
 };
 
 /// Debounce delay for typing, in milliseconds.
@@ -37,7 +38,7 @@ struct CreateForm {
     /// Revision of the existing key with the typed name; 0 if the name is free.
     exists: RwSignal<u64>,
     /// The progress or error message, and whether it is about the TTL.
-    message: RwSignal<String>,
+    message: RwSignal<UserMessage>,
     is_ttl_invalid: RwSignal<bool>,
     is_busy: RwSignal<bool>,
 }
@@ -98,7 +99,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                     invalid=form.is_ttl_invalid
                     value=form.ttl
                 />
-                <Line class="danger" id="create-said" testid="create-said" role="status" text=form.message />
+                <MessageLine class="danger" id="create-said" testid="create-said" role="status" text=form.message />
                 <div class="dialog-actions">
                     <Button label="Cancel" on_click=move || form.cancel() />
                     <Button class="primary" testid="key-create" label="Create key" writes=true off=move || is_off().then(String::new) />
@@ -202,18 +203,18 @@ impl CreateForm {
             .map(ttl_seconds);
         self.is_ttl_invalid.set(matches!(seconds, Some(Err(_))));
         match seconds {
-            Some(Err(why)) => return self.message.set(why),
+            Some(Err(why)) => return self.message.set(why.into()),
             Some(Ok(seconds)) => write = write.query("ttl", &format!("{seconds}s")),
             None => {}
         }
         self.is_busy.set(true);
-        self.message.set(String::new());
+        self.message.set(UserMessage::default());
         // The write goes on if the dialog is closed, and then reports by a toast.
         expect_context::<FormDrafts>().scope.spawn(async move {
             let phase = move |phase: WritePhase| {
                 if phase != WritePhase::Sent {
                     self.message
-                        .try_set("Checking whether the key was created…".to_owned());
+                        .try_set("Checking whether the key was created…".into());
                 }
             };
             let result = write.send(phase).await;
@@ -232,9 +233,9 @@ impl CreateForm {
                 Err(why) if is_open => {
                     // Looks the name up again: somebody may have created the key.
                     self.name.notify();
-                    self.message.set(why.sentence());
+                    self.message.set(why.message());
                 }
-                Err(why) => toast(format!("Creating {name}: {why}")),
+                Err(why) => toast(why.message().prefixed(&format!("Creating {name}: "))),
             }
         });
     }

@@ -11,7 +11,7 @@ use super::{Pane, Spaces};
 use crate::{
     api::{Live, Login, multi},
     browser::Loaded,
-    model::{access::ListedNames, invisible::visible, text::count},
+    model::{access::ListedNames, failure::UserMessage, invisible::visible, text::count},
     parts::{Button, Check, Field, Line, ProblemBox, Rows, Span, Title, ViewState},
 };
 
@@ -49,9 +49,9 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
         async move {
             let (keys, has_more) = multi::page(&prefix, &after, only_conflicts)
                 .await
-                .map_err(|why| why.sentence())?;
+                .map_err(|why| why.message())?;
             let line = |key: MultiKey| (key.key, key.values.len() as u64);
-            Ok::<_, String>((keys.into_iter().map(line).collect::<Vec<_>>(), has_more))
+            Ok::<_, UserMessage>((keys.into_iter().map(line).collect::<Vec<_>>(), has_more))
         }
     });
     let listed = move || page.get().and_then(Result::ok);

@@ -6,6 +6,7 @@ use web_sys::SubmitEvent;
 use crate::{
     api::plans::{PlanJob, Plans},
     browser::{TaskScope, after},
+    model::failure::UserMessage,
     parts::{Button, Dialog, ProblemBox},
 };
 
@@ -47,7 +48,7 @@ pub(super) fn dialog(scope: TaskScope, open: RwSignal<&'static str>, form: PlanF
             <form on:submit=submit>
                 <h2>{title}</h2>
                 {fields}
-                <ProblemBox testid="form-problem" text=move || problem.get().unwrap_or_default() />
+                <ProblemBox testid="form-problem" text=move || UserMessage::from(problem.get().unwrap_or_default()) />
                 <div class="dialog-actions">
                     <Button label="Cancel" on_click=move || open.set("") />
                     <Button class="primary" label="Preview" testid="folder-preview" off=problem />

@@ -12,17 +12,17 @@ use crate::{
     api::{
         Live, Login,
         plans::{PlanJob, Plans},
-        search::MORE_STARTING,
     },
     model::{
+        failure::UserMessage,
         folder::names,
         invisible::visible,
         keys::tree::Tree,
         plan::counted,
-        search::KeyMatch,
+        search::{KeyMatch, SearchGap},
         text::{count, grouped},
     },
-    parts::{Button, Icon, KeySearch, Line, MatchText, Span, href},
+    parts::{Button, Icon, KeySearch, Line, MatchText, MessageLine, Span, href},
 };
 
 /// Maximum number of matches by the start of the name, by the rest of it, and by the value.
@@ -59,14 +59,14 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     });
     let is_list = move || !matches.read().is_empty();
     let heading = Memo::new(
-        move |_| match (matches.read().len() as u64, search.found().note) {
-            (0, _) if !search.is_done() && !has_tree.get() => "Searching…".to_owned(),
-            (0, note) if note == MORE_STARTING => String::new(),
-            (0, note) => note,
-            (found, note) => format!(
-                "{} by name or value. {note}",
-                count(found, "key matches", "keys match")
-            ),
+        move |_| match (matches.read().len() as u64, search.found()) {
+            (0, _) if !search.is_done() && !has_tree.get() => UserMessage::from("Searching…"),
+            (0, found) if found.gap == Some(SearchGap::MoreWithPrefix) => UserMessage::default(),
+            (0, found) => found.note(),
+            (total, found) => found.note().prefixed(&format!(
+                "{} by name or value. ",
+                count(total, "key matches", "keys match")
+            )),
         },
     );
     let line = move |key: KeyMatch| {
@@ -76,7 +76,7 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     };
     view! {
         <div class="keys-summary">
-            <Line class="keys-scope" testid="matches-count" role="status" text=heading />
+            <MessageLine class="keys-scope" testid="matches-count" role="status" text=heading />
             <Show when=move || has_tree.get() && !is_list()><Summary keys /></Show>
             <Button
                 class="link-button"

@@ -6,10 +6,11 @@ use leptos::prelude::*;
 use super::reads::{Lab, level_index};
 use crate::{
     model::{
+        failure::UserMessage,
         lab::{Cell, LabRead, MemberReads, guarantee, verdict::confirmed},
         text::grouped,
     },
-    parts::{Icon, Line, Rows, Span},
+    parts::{Icon, MessageLine, Rows, Span},
 };
 
 const LABEL: &str = "Results by node and level";
@@ -51,10 +52,10 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
 #[component]
 fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoView {
     let cell = move || line.read().cells[level_index(level)].clone();
-    let failed = |what: String, why: String| {
+    let failed = |what: String, why: UserMessage| {
         view! {
             <span class="lab-failed"><Icon name="warn" /><strong data-testid="lab-failed">{what}</strong></span>
-            <Line class="hint" text=why />
+            <MessageLine class="hint" text=why />
         }
         .into_any()
     };
@@ -66,7 +67,9 @@ fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoVie
             answer(*read, behind, &line.read().node, level).into_any()
         }
         Cell::Refused { reason, .. } => failed("Refused".to_owned(), reason),
-        Cell::OutOfReach { reason } => failed("Not reachable from this browser".to_owned(), reason),
+        Cell::OutOfReach { reason } => {
+            failed("Not reachable from this browser".to_owned(), reason.into())
+        }
     };
     view! {
         <td

@@ -10,14 +10,15 @@ use crate::{
     api::{Login, leases},
     browser::{after, focus, spawn_apart},
     model::{
+        failure::UserMessage,
         key_id,
         leases::hexadecimal,
         plan::counted,
         text::{age, grouped},
     },
     parts::{
-        Button, Dialog, Fact, Icon, Line, POLL_MS, Polled, ProblemBox, Toasts, ViewState, WhyOff,
-        use_polled,
+        Button, Dialog, Fact, Icon, MessageLine, POLL_MS, Polled, ProblemBox, Toasts, ViewState,
+        WhyOff, use_polled,
     },
 };
 
@@ -35,7 +36,7 @@ struct OpenLease {
     lease: Signal<Option<Arc<LeaseInfo>>>,
     polled: Polled<Option<Arc<LeaseInfo>>>,
     /// Why the last revocation failed.
-    problem: RwSignal<String>,
+    problem: RwSignal<UserMessage>,
     is_asking: RwSignal<bool>,
     is_busy: RwSignal<bool>,
 }
@@ -81,7 +82,7 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
                 <Fact label="Owner" value=of(|it| it.owner.clone().unwrap_or_default()) />
                 <Fact label="Keys" class="mono" testid="lease-count" value=of(|it| grouped(it.key_count)) />
             </dl>
-            <Line class="quiet" role="status" testid="lease-note" text=move || open.note() />
+            <MessageLine class="quiet" role="status" testid="lease-note" text=move || open.note() />
             <Button
                 class="danger-button"
                 testid="lease-revoke"
@@ -167,14 +168,12 @@ impl OpenLease {
     }
 
     /// Says why the lease is not shown, or not up to date.
-    fn note(self) -> String {
+    fn note(self) -> UserMessage {
         match (self.polled.failure(), self.polled.get().as_deref()) {
-            (Some(why), _) => why.sentence(),
-            (None, None) => "Loading lease…".to_owned(),
-            (None, Some(None)) => {
-                "This lease has expired, was revoked or never existed.".to_owned()
-            }
-            (None, Some(Some(_))) => String::new(),
+            (Some(why), _) => why.message(),
+            (None, None) => "Loading lease…".into(),
+            (None, Some(None)) => "This lease has expired, was revoked or never existed.".into(),
+            (None, Some(Some(_))) => UserMessage::default(),
         }
     }
 
@@ -183,7 +182,7 @@ impl OpenLease {
         let id = self.id.get_value();
         self.is_asking.set(false);
         self.is_busy.set(true);
-        self.problem.set(String::new());
+        self.problem.set(UserMessage::default());
         spawn_apart(async move {
             match leases::revoke(&id, keys).await {
                 Ok(()) => {
@@ -191,8 +190,8 @@ impl OpenLease {
                     self.polled.refetch();
                 }
                 Err(why) => {
-                    if let Some(unshown) = self.problem.try_set(why.sentence()) {
-                        toasts.show(format!("Revoking lease {id}: {unshown}"), None);
+                    if let Some(unshown) = self.problem.try_set(why.message()) {
+                        toasts.show(unshown.prefixed(&format!("Revoking lease {id}: ")), None);
                     }
                 }
             }

@@ -9,11 +9,12 @@ use crate::{
     api::{Live, Login},
     browser::node_url,
     model::{
+        failure::UserMessage,
         key_id,
         leases::hexadecimal,
         text::{age, count, grouped},
     },
-    parts::{Button, Command, Icon, Line, Rows, Span, TimeLeft, ViewState},
+    parts::{Button, Command, Icon, Line, MessageLine, Rows, Span, TimeLeft, ViewState},
 };
 
 #[component]
@@ -33,18 +34,20 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
         of(|list| list.count),
         page.list
             .failure()
-            .map(|why| why.sentence())
+            .map(|why| why.message())
             .unwrap_or_default(),
     ) {
-        (None, why) if why.is_empty() => "Loading leases…".to_owned(),
+        (None, why) if why.is_empty() => UserMessage::from("Loading leases…"),
         (None, why) => why,
         (Some(_), why) if !why.is_empty() => {
             let passed = page.now.get().saturating_sub(page.list.read_ms());
-            format!("Updated {} ago. {why}", age(passed))
+            why.prefixed(&format!("Updated {} ago. ", age(passed)))
         }
-        (Some(0), _) => String::new(),
-        (Some(all), _) if all == shown() => count(all, "lease", "leases"),
-        (Some(all), _) => format!("{} of {}", grouped(shown()), count(all, "lease", "leases")),
+        (Some(0), _) => UserMessage::default(),
+        (Some(all), _) if all == shown() => count(all, "lease", "leases").into(),
+        (Some(all), _) => {
+            format!("{} of {}", grouped(shown()), count(all, "lease", "leases")).into()
+        }
     };
     view! {
         <section aria-label="All leases">
@@ -70,7 +73,7 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
                 <NoLeases />
             </Show>
             <div class="toolbar">
-                <Line class="hint" testid="leases-note" text=note />
+                <MessageLine class="hint" testid="leases-note" text=note />
                 <Button label="First page" testid="leases-first" hidden=move || page.start.read().is_none() on_click=move || route.open("start", None) />
                 <Button label="Next page" testid="leases-next" hidden=move || next().is_none() on_click=move || route.open("start", next().as_deref()) />
             </div>

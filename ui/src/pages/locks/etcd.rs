@@ -8,11 +8,12 @@ use crate::{
     model::{
         address::Screen,
         events::row::author,
+        failure::UserMessage,
         key_id,
         locks::etcd::{EtcdContender, EtcdQueue, EtcdQueues},
         text::{age, grouped},
     },
-    parts::{Button, Line, Polled, Rows, Span, link_to},
+    parts::{Button, Line, MessageLine, Polled, Rows, Span, link_to},
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
@@ -22,17 +23,17 @@ const FIRST_WAITERS: usize = 3;
 pub(super) fn EtcdLocks(found: Polled<EtcdQueues>) -> impl IntoView {
     let has_any = move || found.get().is_some_and(|it| !it.queues.is_empty());
     let note = move || match (found.failure(), found.get()) {
-        (Some(why), _) if has_any() => format!("This list may be out of date. {why}"),
-        (Some(why), _) => why.sentence(),
+        (Some(why), _) if has_any() => why.message().prefixed("This list may be out of date. "),
+        (Some(why), _) => why.message(),
         (None, Some(it)) if it.is_cut => {
-            "The search has reached its limit, so some may be missing. Filter by prefix.".to_owned()
+            "The search has reached its limit, so some may be missing. Filter by prefix.".into()
         }
-        _ => String::new(),
+        _ => UserMessage::default(),
     };
     view! {
         <section hidden=move || !has_any() && note().is_empty()>
             <h2>"etcd locks and elections"</h2>
-            <Line class="hint" testid="etcd-note" text=note />
+            <MessageLine class="hint" testid="etcd-note" text=note />
             <Rows each=move || found.get().unwrap_or_default().queues.clone() key=|it| it.folder.clone() children=queue />
         </section>
     }

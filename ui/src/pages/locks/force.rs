@@ -7,8 +7,12 @@ use leptos::prelude::*;
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    model::{address::escape, failure::ApiError, text::grouped},
-    parts::{Button, Dialog, Field, Line},
+    model::{
+        address::escape,
+        failure::{ApiError, UserMessage},
+        text::grouped,
+    },
+    parts::{Button, Dialog, Field, Line, MessageLine},
 };
 
 /// The confirmation, and then the result.
@@ -45,7 +49,7 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
         force
             .value()
             .get()
-            .unwrap_or_else(|| if is_sent() { "Releasing…" } else { "" }.to_owned())
+            .unwrap_or_else(|| if is_sent() { "Releasing…" } else { "" }.into())
     };
     let close = move || page.force.set(None);
     view! {
@@ -56,7 +60,7 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
                     <Line text=warning.clone() />
                     <Field label="Type the lock name to confirm" testid="force-name" value=typed />
                 </Show>
-                <Line role="status" testid="force-result" text=result />
+                <MessageLine role="status" testid="force-result" text=result />
                 <div class="dialog-actions">
                     <Button label="Close" testid="cancel" on_click=close />
                     <Button class="danger-button" label="Force release" testid="confirm" hidden=is_sent writes=true off=move || is_off().then(String::new) />
@@ -67,7 +71,7 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
 }
 
 /// Breaks the lock if it is still held with `token`, and describes the result.
-async fn release(name: &str, token: u64) -> String {
+async fn release(name: &str, token: u64) -> UserMessage {
     let request = || {
         ApiWrite::of(
             Method::DELETE,
@@ -90,12 +94,12 @@ async fn release(name: &str, token: u64) -> String {
         Err(why) if matches!(why.status(), 409 | 412 | 423) => {
             "Nothing was released, because that holder has ended meanwhile. ".to_owned()
         }
-        Err(why) => return why.sentence(),
+        Err(why) => return why.message(),
     };
     let list = FetchRequest::get(format!("/api/locks?limit=1&prefix={}", escape(name)))
         .json()
         .await;
-    outcome + &list.map(|list| holder_now(name, &list)).unwrap_or_default()
+    UserMessage::from(outcome + &list.map(|list| holder_now(name, &list)).unwrap_or_default())
 }
 
 fn holder_now(name: &str, list: &LockList) -> String {

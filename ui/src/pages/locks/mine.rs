@@ -5,13 +5,14 @@ use leptos::prelude::*;
 use crate::{
     api::Claims,
     model::{
+        failure::UserMessage,
         locks::{
             hold::{HoldState, TabClaim},
             words,
         },
         text::{age, grouped},
     },
-    parts::{Button, Line, Rows, TimeLeft},
+    parts::{Button, MessageLine, Rows, TimeLeft},
 };
 
 /// Shows this tab's claims, except lost ones, which appear in the bar above every screen.
@@ -45,7 +46,7 @@ pub(super) fn OwnLocks() -> impl IntoView {
                 data-standing=state
                 data-token=move || claim.read().token().map(|token| token.to_string())
             >
-                <Line role="status" text=move || sentence(&claim.read().name, &claim.read()) />
+                <MessageLine role="status" text=move || sentence(&claim.read().name, &claim.read()) />
                 <div hidden=move || state() != "held"><TimeLeft left /></div>
                 <Button class="cut" testid="lock-release" label=format!("Release {name}") hidden=move || state() != "held" on_click=move || claims.leave(number, "Released.") />
                 <Button
@@ -75,8 +76,8 @@ const fn word(state: &HoldState) -> &'static str {
     }
 }
 
-fn sentence(name: &str, hold: &TabClaim) -> String {
-    match &hold.state {
+fn sentence(name: &str, hold: &TabClaim) -> UserMessage {
+    let text = match &hold.state {
         HoldState::Asking => format!("Acquiring {name}…"),
         HoldState::Waiting { position } => {
             format!("{name}: you are {}.", words::position(*position))
@@ -92,6 +93,7 @@ fn sentence(name: &str, hold: &TabClaim) -> String {
             }
         }
         HoldState::Lost(_) => String::new(),
-        HoldState::Over(words) => format!("{name}: {words}"),
-    }
+        HoldState::Over(words) => return words.clone().prefixed(&format!("{name}: ")),
+    };
+    text.into()
 }

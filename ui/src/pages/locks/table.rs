@@ -7,11 +7,11 @@ use web_sys::{Element, MouseEvent};
 use super::LocksScreen;
 use crate::{
     model::{
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         invisible::visible,
         text::{age, grouped},
     },
-    parts::{Icon, Line, Rows, Span, TimeLeft, ViewState},
+    parts::{Icon, Line, MessageLine, Rows, Span, TimeLeft, ViewState},
 };
 
 /// Shows the table or its empty state.
@@ -31,13 +31,13 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
         };
         match page.polled.failure() {
             Some(why) if locks.revision == 0 || matches!(why, ApiError::NotAllowed(_)) => {
-                why.sentence()
+                why.message()
             }
-            Some(why) => format!(
-                "{cut}Updated {} ago. {why}",
+            Some(why) => why.message().prefixed(&format!(
+                "{cut}Updated {} ago. ",
                 age(locks.passed(page.now.get()))
-            ),
-            None => cut.to_owned(),
+            )),
+            None => UserMessage::from(cut),
         }
     };
     view! {
@@ -64,7 +64,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
             <Show when=move || is_empty() && page.polled.failure().is_none() && page.etcd.get().is_none_or(|it| it.queues.is_empty())>
                 <div class="empty"><Icon name="unlock" /><Line text=none /></div>
             </Show>
-            <Line class="hint" testid="locks-note" text=note />
+            <MessageLine class="hint" testid="locks-note" text=note />
         </section>
     }
 }

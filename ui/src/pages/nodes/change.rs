@@ -11,7 +11,7 @@ use crate::{
     api::members,
     browser::spawn,
     model::{
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         nodes::{MemberCommand, change},
     },
     parts::{Button, Check, Dialog, Fact, Field, Icon, Line, ProblemBox, toast},
@@ -24,7 +24,7 @@ struct DialogState {
     node: StoredValue<String>,
     plan: RwSignal<Option<MemberPlan>>,
     /// Why the last attempt did not succeed.
-    problem: RwSignal<String>,
+    problem: RwSignal<UserMessage>,
     is_busy: RwSignal<bool>,
     /// The change was refused but can be forced, and the user chose to do so.
     needs_force: RwSignal<bool>,
@@ -129,21 +129,21 @@ fn DryRun(state: DialogState) -> impl IntoView {
 
 impl DialogState {
     async fn dry_run(self) {
-        self.problem.set(String::new());
+        self.problem.set(UserMessage::default());
         match members::plan(self.action, &self.node.get_value()).await {
             Ok(plan) => {
                 self.needs_force
                     .set(plan.refusal == Some(ErrorCode::WouldLoseQuorum));
                 self.plan.set(Some(plan));
             }
-            Err(why) => self.problem.set(why.sentence()),
+            Err(why) => self.problem.set(why.message()),
         }
     }
 
     /// Closes the dialog and shows the result on success; otherwise shows the error.
     async fn run(self, nodes: Nodes) {
         self.is_busy.set(true);
-        self.problem.set(String::new());
+        self.problem.set(UserMessage::default());
         match self.send().await {
             Ok(message) => {
                 toast(message);
@@ -154,8 +154,8 @@ impl DialogState {
                     self.needs_force.set(true);
                 }
                 let unknown = " Check the member list to see whether the change was applied.";
-                self.problem
-                    .set(why.sentence() + if why.may_be_applied() { unknown } else { "" });
+                let advice = if why.may_be_applied() { unknown } else { "" };
+                self.problem.set(why.message().suffixed(advice));
             }
         }
         self.is_busy.set(false);

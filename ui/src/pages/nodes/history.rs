@@ -6,7 +6,8 @@ use leptos::prelude::*;
 use crate::{
     api::{Live, metrics},
     browser::{is_hidden, pause, spawn},
-    parts::{Age, Line, Span},
+    model::failure::UserMessage,
+    parts::{Age, MessageLine, Span},
 };
 
 /// Polling interval, milliseconds.
@@ -19,7 +20,7 @@ pub(super) fn ClusterChanges() -> impl IntoView {
     let (live, marks, note) = (
         Live::from_context(),
         RwSignal::new(Vec::new()),
-        RwSignal::new("Loading…".to_owned()),
+        RwSignal::new(UserMessage::from("Loading…")),
     );
     spawn(async move {
         loop {
@@ -27,9 +28,9 @@ pub(super) fn ClusterChanges() -> impl IntoView {
                 note.set(match metrics::series(live, RANGE_S, 60).await {
                     Ok(series) => {
                         marks.set(series.marks);
-                        format!("What {} has seen in the last 15 minutes.", series.node)
+                        format!("What {} has seen in the last 15 minutes.", series.node).into()
                     }
-                    Err(why) => why.sentence(),
+                    Err(why) => why.message(),
                 });
             }
             pause(EVERY_MS).await;
@@ -40,7 +41,7 @@ pub(super) fn ClusterChanges() -> impl IntoView {
         <details class="nodes-list nodes-fold">
             <summary>"Leader and member changes"</summary>
             <ol data-testid="node-marks">{move || marks.get().into_iter().rev().take(SHOWN).map(line).collect_view()}</ol>
-            <Line class="hint" text=note />
+            <MessageLine class="hint" text=note />
         </details>
     }
 }

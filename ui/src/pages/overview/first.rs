@@ -6,8 +6,11 @@ use leptos::prelude::*;
 use crate::{
     api::{Live, Login, write::ApiWrite},
     browser::{node_url, spawn_apart, store, stored},
-    model::address::{Address, Screen},
-    parts::{Button, Command, Line, Toasts, href, link_to},
+    model::{
+        address::{Address, Screen},
+        failure::UserMessage,
+    },
+    parts::{Button, Command, MessageLine, Toasts, href, link_to},
 };
 
 /// The example key that the first step offers to create.
@@ -83,11 +86,12 @@ pub(super) fn FirstSteps() -> impl IntoView {
 
 #[component]
 fn FirstKey() -> impl IntoView {
-    let (failure, is_busy) = (RwSignal::new(String::new()), RwSignal::new(false));
+    let failure = RwSignal::new(UserMessage::default());
+    let is_busy = RwSignal::new(false);
     let toasts = Toasts::from_context();
     let create = move || {
         is_busy.set(true);
-        failure.set(String::new());
+        failure.set(UserMessage::default());
         // A heartbeat that counts the new key removes this component, possibly before the answer.
         spawn_apart(async move {
             // Another client may have created the key since the last heartbeat.
@@ -101,8 +105,8 @@ fn FirstKey() -> impl IntoView {
                     toasts.show(format!("Key \"{KEY}\" created."), Some(link));
                 }
                 Err(why) => {
-                    if let Some(unshown) = failure.try_set(why.sentence()) {
-                        toasts.show(format!("Creating \"{KEY}\": {unshown}"), None);
+                    if let Some(unshown) = failure.try_set(why.message()) {
+                        toasts.show(unshown.prefixed(&format!("Creating \"{KEY}\": ")), None);
                     }
                     is_busy.try_set(false);
                 }
@@ -125,6 +129,6 @@ fn FirstKey() -> impl IntoView {
                 on_click=create
             />
         </div>
-        <Line class="danger" role="alert" text=failure />
+        <MessageLine class="danger" role="alert" text=failure />
     }
 }

@@ -9,9 +9,10 @@ use crate::{
     model::{
         address::{Address, Screen},
         events::{log::FEWEST_ROWS, row::EventRow},
+        failure::UserMessage,
         text::age,
     },
-    parts::{Line, Rows, Span, href},
+    parts::{MessageLine, Rows, Span, href},
 };
 
 #[component]
@@ -45,11 +46,11 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
         }
     };
     let note = move || match changes.failure.get() {
-        Some(why) => format!("Earlier changes are not shown. {why}"),
+        Some(why) => why.message().prefixed("Earlier changes are not shown. "),
         None if changes.log.read().covered.is_some() && changes.log.read().rows.is_empty() => {
-            "No changes are kept. New changes appear here.".to_owned()
+            "No changes are kept. New changes appear here.".into()
         }
-        None => String::new(),
+        None => UserMessage::default(),
     };
     let aside = view! {
         <Span class="ov-note" text="Without repeats" />
@@ -58,7 +59,7 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
     view! {
         <Card name="ov-recent" title="Recent changes" aside=aside.into_any()>
             <ol><Rows each=move || newest.get() key=|row| row.key() children=row /></ol>
-            <Line class="quiet" text=note />
+            <MessageLine class="quiet" text=note />
         </Card>
     }
 }

@@ -12,7 +12,7 @@ use crate::{
         plans::{PlanJob, read_folder},
     },
     browser::{TaskScope, download},
-    model::{folder::names, plan::counted},
+    model::{failure::UserMessage, folder::names, plan::counted},
     pages::keys::plan_form::{COPY, PlanForm, RENAME, dialog},
     parts::{Button, Field, Line, ProblemBox},
 };
@@ -23,7 +23,7 @@ fn export_button(
     folder: OpenFolder,
     chosen: ChosenKeys,
     hidden: Signal<bool>,
-    problem: RwSignal<String>,
+    problem: RwSignal<UserMessage>,
 ) -> AnyView {
     let (scope, is_exporting) = (TaskScope::current(), RwSignal::new(false));
     let export = move || {
@@ -31,12 +31,12 @@ fn export_button(
             return;
         }
         is_exporting.set(true);
-        problem.set(String::new());
+        problem.set(UserMessage::default());
         scope.spawn(async move {
             let prefix = folder.prefix();
             match folders::export(&prefix, &chosen.get_untracked()).await {
                 Ok(bytes) => download(&(names::export_stem(&prefix) + ".jsonl"), &bytes),
-                Err(why) => problem.set(format!("Not exported. {why}")),
+                Err(why) => problem.set(why.message().prefixed("Not exported. ")),
             }
             is_exporting.set(false);
         });
@@ -57,7 +57,8 @@ fn delete_chosen(chosen: ChosenKeys) -> PlanJob {
 
 /// While keys are chosen, the buttons are for those.
 pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>, chosen: ChosenKeys) -> AnyView {
-    let (open, problem) = (RwSignal::new(""), RwSignal::new(String::new()));
+    let open = RwSignal::new("");
+    let problem = RwSignal::new(UserMessage::default());
     let is_whole = move || chosen.read().is_empty();
     let (hidden, off) = (
         Signal::derive(move || is_empty.get() || folder.prefix().is_empty() || !is_whole()),

@@ -17,7 +17,7 @@ use crate::{
         plans::{PlanJob, read_folder},
     },
     model::{
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         folder::{
             compare::{self, ComparedValues, LISTED},
             names,
@@ -52,7 +52,10 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
         typed.set(other.clone());
         match names::why_no_pair(&folder.prefix(), &other) {
             _ if other.is_empty() => offers(folder),
-            Some(text) => view! { <ProblemBox testid="folder-problem" text /> }.into_any(),
+            Some(text) => {
+                view! { <ProblemBox testid="folder-problem" text=UserMessage::from(text) /> }
+                    .into_any()
+            }
             None => comparison(folder, other),
         }
     });

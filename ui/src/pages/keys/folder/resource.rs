@@ -7,7 +7,11 @@ use leptos::prelude::*;
 use crate::{
     api::{Live, Login},
     browser::{Loaded, every, is_hidden, monotonic_ms},
-    model::{failure::ApiError, key_id, news::LiveEvent},
+    model::{
+        failure::{ApiError, UserMessage},
+        key_id,
+        news::LiveEvent,
+    },
     parts::{Line, ProblemBox},
 };
 
@@ -21,7 +25,7 @@ const CHECK_MS: u64 = 200;
 // The type of the data is erased, because each type of resource adds much code to the page.
 type ErasedData = Arc<dyn Any + Send + Sync>;
 type ErasedRead = Pin<Box<dyn Future<Output = Result<ErasedData, ApiError>>>>;
-type ErasedResource = Loaded<(Option<ErasedData>, String)>;
+type ErasedResource = Loaded<(Option<ErasedData>, UserMessage)>;
 
 /// The last data that was read, and the error of the latest read. Cheap to copy.
 pub(super) struct FolderResource<T>(ErasedResource, PhantomData<T>);
@@ -111,7 +115,7 @@ fn follow(
             }
             (
                 last.try_get_value().flatten(),
-                error.as_ref().map(sentence).unwrap_or_default(),
+                error.as_ref().map(message).unwrap_or_default(),
             )
         }
     });
@@ -134,11 +138,14 @@ fn follow(
     resource
 }
 
-fn sentence(error: &ApiError) -> String {
+fn message(error: &ApiError) -> UserMessage {
     if error.code() == Some(conclave_shared::ErrorCode::RevisionGone) {
-        format!("This point is not in the history: {error}.")
+        error
+            .message()
+            .prefixed("This point is not in the history: ")
+            .suffixed(".")
     } else {
-        error.sentence()
+        error.message()
     }
 }
 
@@ -148,7 +155,7 @@ fn status(first: ErasedResource, second: ErasedResource) -> AnyView {
         .or_else(|| failure(second))
         .unwrap_or_default()
     {
-        (Some(_), why) => format!("This may be out of date. {why}"),
+        (Some(_), why) => why.prefixed("This may be out of date. "),
         (None, why) => why,
     };
     view! {

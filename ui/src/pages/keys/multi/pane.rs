@@ -13,6 +13,7 @@ use crate::{
     browser::{after, focus, from_base64, spawn},
     model::{
         connection::StreamStatus,
+        failure::UserMessage,
         invisible,
         text::size,
         value::{
@@ -39,7 +40,7 @@ struct MultiEditor {
     /// A confirmation is open: of invalid JSON if there is a draft, else of the deletion.
     is_asking: RwSignal<bool>,
     is_busy: RwSignal<bool>,
-    problem: RwSignal<String>,
+    problem: RwSignal<UserMessage>,
     /// The reason why writes are disabled. They need no majority.
     refusal: Signal<Option<String>>,
     /// The same, or an empty reason during a write.
@@ -294,7 +295,7 @@ impl MultiEditor {
     async fn read(self, key: String) {
         match multi::key(&key).await {
             Ok(found) => drop(self.shown.try_set(Some(found))),
-            Err(why) => drop(self.problem.try_set(why.sentence())),
+            Err(why) => drop(self.problem.try_set(why.message())),
         }
     }
 
@@ -304,7 +305,7 @@ impl MultiEditor {
             return;
         };
         self.is_busy.set(true);
-        self.problem.set(String::new());
+        self.problem.set(UserMessage::default());
         let done = if content.is_some() {
             "Saved."
         } else {
@@ -316,13 +317,15 @@ impl MultiEditor {
                     toast(done);
                     self.keep(&key, None);
                 }
-                Err(why) if self.problem.is_disposed() => toast(format!("Writing {key}: {why}")),
+                Err(why) if self.problem.is_disposed() => {
+                    toast(why.message().prefixed(&format!("Writing {key}: ")))
+                }
                 Err(why) if why.may_be_applied() => {
-                    self.problem.set(format!(
-                        "{why} The values below were read again: check whether yours is among them."
+                    self.problem.set(why.message().suffixed(
+                        " The values below were read again: check whether yours is among them.",
                     ));
                 }
-                Err(why) => self.problem.set(why.sentence()),
+                Err(why) => self.problem.set(why.message()),
             }
             self.is_asking.try_set(false);
             self.read(key).await;

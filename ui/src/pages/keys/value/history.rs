@@ -8,12 +8,12 @@ use crate::{
     api::values,
     browser::{focus, spawn},
     model::{
-        failure::ApiError,
+        failure::{ApiError, UserMessage},
         plan::value_of,
         text::{grouped, size},
         value::versions::{append, join, next_page},
     },
-    parts::{Age, Button, Line, Rows, ValueDiff},
+    parts::{Age, Button, Line, MessageLine, Rows, ValueDiff},
 };
 
 /// Approximate limit on the value bytes in one page of history.
@@ -26,7 +26,7 @@ const NEW_PAGES: usize = 10;
 struct VersionList {
     work: KeyEditor,
     history: RwSignal<Option<KeyHistory>>,
-    problem: RwSignal<String>,
+    problem: RwSignal<UserMessage>,
     /// Length of the list when the user last loaded older versions.
     requested: StoredValue<usize>,
     /// Revisions of the two versions that are compared.
@@ -92,7 +92,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         </div>
         <Button label="Load older versions" testid="history-more" hidden=move || list.next_page().is_none() on_click=older />
         <Line class="quiet" testid="history-end" text=end />
-        <Line class="quiet" testid="history-failed" text=list.problem />
+        <MessageLine class="quiet" testid="history-failed" text=list.problem />
         {move || difference(list)}
     }
 }
@@ -241,9 +241,9 @@ impl VersionList {
 
     fn report(self, loaded: Result<(), ApiError>) {
         self.problem.set(match loaded {
-            Ok(()) => String::new(),
-            Err(why) if why.status() == 404 => self.nothing(),
-            Err(why) => why.sentence(),
+            Ok(()) => UserMessage::default(),
+            Err(why) if why.status() == 404 => self.nothing().into(),
+            Err(why) => why.message(),
         });
     }
 

@@ -25,7 +25,10 @@ pub(in crate::pages) use editors::start;
 
 use crate::{
     api::Login,
-    model::value::{editing::KeyState, secret},
+    model::{
+        failure::UserMessage,
+        value::{editing::KeyState, secret},
+    },
     parts::{Line, ProblemBox, Tabs, ViewState},
 };
 use editors::KeyEditor;
@@ -45,7 +48,9 @@ pub(super) fn if_readable(
     let own = key.clone();
     let denied = Memo::new(move |_| Login::of_tab().lacks(Permission::Read(&own)));
     move || match denied.get() {
-        Some(text) => view! { <ProblemBox testid="value-denied" text /> }.into_any(),
+        Some(text) => {
+            view! { <ProblemBox testid="value-denied" text=UserMessage::from(text) /> }.into_any()
+        }
         None => untrack(|| pane(&key)),
     }
 }
