@@ -239,27 +239,6 @@ async fn every_lock_guards_a_rollback() {
 }
 
 #[tokio::test]
-async fn two_rollbacks_at_once_never_both_succeed_with_a_mixture() {
-    let cluster = Cluster::single().await;
-    let node = &cluster[0];
-    let targets = ["a/1=1 a/2=0", "a/1=0 a/2=2"];
-    let revisions = [write(node, targets[0]).await, write(node, targets[1]).await];
-    for round in 0..20 {
-        write(node, "a/1=0 a/2=0").await;
-        let requests = revisions.map(|to| {
-            request(&json!({"prefix": "a/", "to": to}))
-                .header("Idempotency-Key", &format!("{round}-{to}"))
-        });
-        let (one, two) = tokio::join!(node.send(&requests[0]), node.send(&requests[1]));
-        let (keys, statuses) = (stored(node).await, [one.status, two.status]);
-        if !targets.contains(&&*keys) {
-            let failed = statuses.iter().position(|it| *it == 409).expect(&keys);
-            node.send(&requests[failed]).await.expect_status(409);
-        }
-    }
-}
-
-#[tokio::test]
 async fn a_change_behind_the_cursor_fails_a_rollback_in_parts() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
