@@ -1,8 +1,9 @@
 //! History stays whole and searchable through an upgrade, writes under the earlier version, and a
-//! second upgrade. Without `CONCLAVE_EARLIER_BIN`, this tests only the restarts.
+//! second upgrade. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use conclave_tests::api::watch::{put, revision};
 use conclave_tests::load::fleet::FleetApi;
+use conclave_tests::report::left_out;
 use conclave_tests::{Cluster, TestNode, settings};
 use serde_json::json;
 
@@ -26,8 +27,11 @@ async fn write(node: &TestNode) -> Vec<u64> {
 
 #[tokio::test]
 async fn both_versions_find_what_either_has_written() {
-    let (earlier, mut quiet) = (settings::earlier_binary(), Vec::new());
-    let earlier = earlier.as_deref();
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    let earlier = Some(earlier.as_path());
+    let mut quiet = Vec::new();
     let mut cluster = Cluster::builder().nodes(1).binary(earlier).start().await;
     let node = &mut cluster[0];
     let api = FleetApi::Native(node.http_address());
@@ -40,7 +44,7 @@ async fn both_versions_find_what_either_has_written() {
         (false, earlier),
         (true, None),
     ];
-    for (is_killed, binary) in steps.into_iter().take(earlier.map_or(2, |_| steps.len())) {
+    for (is_killed, binary) in steps {
         quiet.extend(write(node).await);
         if is_killed {
             node.kill();
