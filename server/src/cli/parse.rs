@@ -632,14 +632,11 @@ mod tests {
     #[test]
     fn bad_values_name_the_flag() {
         for (arguments, word) in [
-            (vec!["-haddr", "nonsense"], "-haddr"),
-            (vec!["-haddr", "0.0.0.0:11000"], "-hlisten"),
-            (vec!["-raddr", "0.0.0.0:11000"], "-rlisten"),
             (vec!["-id", ""], "-id"),
             (vec!["-join", "localhost:11000"], "-join"),
-            (vec!["-join-timeout", "soon"], "join-timeout"),
             (vec!["-remove-dead-after", "1s"], "remove-dead-after"),
             (vec!["-nope"], "nope"),
+            (vec!["--nope", "1"], "nope"),
             (vec!["a", "b"], "'b'"),
         ] {
             let error = run(&arguments).unwrap_err().to_string();
@@ -647,6 +644,23 @@ mod tests {
         }
         let error = with_port(&[], Some("x")).unwrap_err().to_string();
         assert!(error.contains("PORT"), "{error}");
+    }
+
+    #[test]
+    fn one_line_names_a_bad_value_and_the_flag_to_change() {
+        for (flag, value, named) in [
+            ("-haddr", "localhost", "-haddr"),
+            ("-haddr", "localhost:notaport", "-haddr"),
+            ("-raddr", "localhost:99999", "-raddr"),
+            ("-haddr", "0.0.0.0:11000", "-hlisten"),
+            ("-raddr", "0.0.0.0:12000", "-rlisten"),
+            ("-join-timeout", "soon", "-join-timeout"),
+            ("-snapshot-log-keep", "few", "-snapshot-log-keep"),
+        ] {
+            let error = run(&[flag, value]).unwrap_err().to_string();
+            let has_both = |line: &str| line.contains(named) && line.contains(value);
+            assert!(error.lines().any(has_both), "{flag} {value}: {error}");
+        }
     }
 
     #[test]
@@ -658,15 +672,16 @@ mod tests {
 
     #[test]
     fn help_is_no_error() {
-        for flag in ["-h", "-help", "--help"] {
+        let names = ["-id", "-haddr", "-raddr", "-join", "-inmem", "DATA_DIR"];
+        // `-h` is an overview, with only the main flags.
+        for (flag, names) in [("-h", &names[..4]), ("-help", &names), ("--help", &names)] {
             let all = ["conclave", flag].map(OsString::from);
-            assert!(
-                matches!(
-                    parse(all, &CompatEnvironment::default()),
-                    Ok(Invocation::Show(_))
-                ),
-                "{flag}"
-            );
+            let Ok(Invocation::Show(text)) = parse(all, &CompatEnvironment::default()) else {
+                panic!("no help for {flag}");
+            };
+            for name in names {
+                assert!(text.contains(name), "{flag}: no {name} in {text}");
+            }
         }
     }
 }

@@ -45,51 +45,6 @@ fn usual(name: &str) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn help_is_no_error_with_one_dash_or_two() {
-    for flag in ["-h", "--help", "-help"] {
-        let exit = run_node(&[flag], &[], REFUSED_WITHIN).await;
-        assert_eq!(exit.status.code(), Some(0), "{flag}: {exit:#?}");
-        // `-h` is an overview, with only the main flags.
-        let all = ["-id", "-haddr", "-raddr", "-join", "-inmem", "DATA_DIR"];
-        for known in &all[..if flag == "-h" { 4 } else { all.len() }] {
-            assert!(
-                exit.stdout.contains(known),
-                "{flag}: no {known} in {}",
-                exit.stdout
-            );
-        }
-    }
-}
-
-#[tokio::test]
-async fn an_unknown_flag_is_named() {
-    refused(&["-frobnicate"], &["frobnicate"]).await;
-    refused(&["--frobnicate", "1"], &["frobnicate"]).await;
-}
-
-#[tokio::test]
-async fn a_value_that_does_not_parse_is_named_with_its_flag() {
-    refused(&["-haddr", "localhost"], &["haddr", "localhost"]).await;
-    refused(
-        &["-haddr", "localhost:notaport"],
-        &["haddr", "localhost:notaport"],
-    )
-    .await;
-    refused(
-        &["-raddr", "localhost:99999"],
-        &["raddr", "localhost:99999"],
-    )
-    .await;
-    refused(&["-join-timeout", "soon"], &["join-timeout", "soon"]).await;
-    refused(
-        &["-snapshot-log-keep", "few"],
-        &["snapshot-log-keep", "few"],
-    )
-    .await;
-    refused(&["-id", ""], &["id"]).await;
-}
-
-#[tokio::test]
 async fn a_value_of_the_environment_that_does_not_parse_is_named() {
     let folder = TempDir::new().expect("a temporary folder");
     let data = text(&folder.path().join("data"));
@@ -174,19 +129,6 @@ async fn a_second_process_on_one_directory_is_refused() {
     let exit = run_node(&args, &[], REFUSED_WITHIN).await;
     exit.assert_refused(&[&data]);
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
-}
-
-#[tokio::test]
-async fn an_unspecified_address_needs_a_listen_flag() {
-    let ports = Ports::reserve();
-    let any = format!("0.0.0.0:{}", ports.http);
-    let raft = local(ports.raft);
-    let args = ["-id", "n", "-haddr", &any, "-raddr", &raft];
-    refused(&args, &[&any, "hlisten"]).await;
-    let http = local(ports.http);
-    let any = format!("0.0.0.0:{}", ports.raft);
-    let args = ["-id", "n", "-haddr", &http, "-raddr", &any];
-    refused(&args, &[&any, "rlisten"]).await;
 }
 
 #[tokio::test]
@@ -346,25 +288,6 @@ async fn a_used_directory_takes_new_addresses_through_the_log() {
         .await
         .expect_status(200);
     cluster.assert_converged().await;
-}
-
-#[tokio::test]
-async fn two_dashes_work_as_one() {
-    let mut cluster = Cluster::builder().nodes(1).prepare().await;
-    let doubled: Vec<_> = cluster[0]
-        .usual_args()
-        .into_iter()
-        .map(|arg| {
-            if arg.starts_with('-') {
-                format!("-{arg}")
-            } else {
-                arg
-            }
-        })
-        .collect();
-    cluster[0].set_args(doubled);
-    cluster[0].start().await;
-    assert_eq!(cluster[0].status().await["node"], "node0");
 }
 
 #[tokio::test]
