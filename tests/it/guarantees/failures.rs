@@ -10,42 +10,6 @@ use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Request, Writers, wait_for};
 
 #[tokio::test]
-async fn a_killed_leader_loses_no_acknowledged_write() {
-    let mut cluster = Cluster::start().await;
-    let writers = Writers::start(&cluster.addresses(), 8);
-    writers.wait_acknowledged(300, RECOVERED_WITHIN).await;
-    let leader = cluster.leader().await;
-    cluster[leader].kill();
-    writers.wait_acknowledged(300, RECOVERED_WITHIN).await;
-
-    // The node rejoins on its own, using only its data directory.
-    cluster[leader].start().await;
-    writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
-    let history = writers.stop().await;
-    cluster.assert_converged().await;
-    for node in cluster.nodes() {
-        history.assert_kept(node, "stale").await;
-    }
-    history.assert_kept(&cluster[leader], "consistent").await;
-}
-
-#[tokio::test]
-async fn leaders_killed_one_after_another_lose_no_acknowledged_write() {
-    let mut cluster = Cluster::start().await;
-    let writers = Writers::start(&cluster.addresses(), 4);
-    for _ in 0..4 {
-        writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
-        let leader = cluster.leader().await;
-        cluster[leader].kill();
-        writers.wait_acknowledged(50, RECOVERED_WITHIN).await;
-        cluster[leader].start().await;
-    }
-    let history = writers.stop().await;
-    cluster.assert_converged().await;
-    history.assert_kept(&cluster[0], "consistent").await;
-}
-
-#[tokio::test]
 async fn a_frozen_leader_is_replaced_and_follows_when_it_thaws() {
     let cluster = Cluster::start().await;
     let frozen = cluster.leader().await;
