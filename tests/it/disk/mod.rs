@@ -8,7 +8,6 @@ mod disk_full;
 mod failed_sync;
 mod health_reports;
 mod history_flush;
-mod history_limits;
 mod hung_leaders;
 mod large_snapshots;
 mod leases;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use conclave_tests::api::key_history::{history, put, value_at};
 use conclave_tests::campaign::{NODE_FAULTS, Nemesis, schedule};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::crowd;
@@ -15,7 +16,7 @@ use conclave_tests::settings::{rounds, seed};
 use conclave_tests::sse::{EventStream, SseItem, SseResponse, Subscription};
 use conclave_tests::watch::{Break, ReferenceLog, Watcher, WatcherEntry, WatcherPlan, check};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Interval between a client's writes, long enough for a busy machine to keep up.
 const PACE: Duration = Duration::from_millis(20);
@@ -189,13 +190,17 @@ const VALUE_BYTES: usize = 32 << 10;
 const QUIET_LOOKS: usize = 15;
 
 /// Starts a node that retains only 100 revisions and writes many more. Returns
-/// the cluster and the written revisions.
+/// the cluster and the written revisions. The first two write `changed` and `untouched`, and the
+/// last writes `changed` again.
 async fn forgetful() -> (Cluster, Vec<u64>) {
     let kept = KEPT.to_string();
     let builder = Cluster::builder().nodes(1);
     let cluster = builder.args(&["-history-revisions", &kept]).start().await;
     let mut client = cluster[0].client();
     let mut revisions = Vec::new();
+    for key in ["changed", "untouched"] {
+        revisions.push(put(&cluster[0], key, "old").await);
+    }
     for number in 0..8 * KEPT {
         let key = format!("/api/keys/k/{}", number % 7);
         let written = client
@@ -204,6 +209,7 @@ async fn forgetful() -> (Cluster, Vec<u64>) {
         let body = written.expect("an answer").json();
         revisions.push(body["revision"].as_u64().expect("a revision"));
     }
+    revisions.push(put(&cluster[0], "changed", "new").await);
     let mut looks = (0, 0);
     wait_for(
         "old changes are gone",
@@ -223,7 +229,7 @@ async fn forgetful() -> (Cluster, Vec<u64>) {
 }
 
 #[tokio::test]
-async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts() {
+async fn what_is_older_than_the_history_kept_is_refused_to_streams_and_reads() {
     let (cluster, revisions) = forgetful().await;
     let address = cluster[0].http_address();
     let opened = EventStream::open(&address, &Subscription::all().since(revisions[0])).await;
@@ -256,6 +262,29 @@ async fn what_is_older_than_the_history_kept_is_refused_before_the_stream_starts
         matches!(&opened, Ok(SseResponse::Refused(answer)) if answer.status == 410),
         "{opened:?}"
     );
+    assert_versions_are_gone(&cluster[0], revisions[0]).await;
+}
+
+async fn assert_versions_are_gone(node: &TestNode, first: u64) {
+    let gone = node
+        .get(&format!("/api/keys/changed?revision={first}"))
+        .await;
+    assert_problem(&gone, 410, "revision_gone");
+    let oldest = gone.json()["oldest"].as_u64().expect("the oldest revision");
+    assert!(oldest > first, "{gone:?}");
+    assert_eq!(
+        value_at(node, "changed", oldest).await.as_deref(),
+        Some("old")
+    );
+    let restore = format!("/api/keys/changed?restore={first}");
+    assert_problem(&node.post(&restore, "").await, 410, "revision_gone");
+    assert_eq!(history(node, "changed").await["complete"], false);
+    // An existing key is found even when none of its history is kept.
+    let untouched = history(node, "untouched").await;
+    assert_eq!(untouched["versions"], json!([]));
+    assert_eq!(untouched["complete"], false);
+    let never = node.get("/api/keys/never?history=true").await;
+    assert_problem(&never, 404, "key_not_found");
 }
 
 #[tokio::test]
@@ -286,7 +315,7 @@ async fn the_state_comes_instead_of_a_history_that_is_no_longer_kept() {
             (body["key"].as_str().unwrap_or_default().to_owned(), record)
         })
         .collect();
-    for (name, record) in state_of(node).await {
+    for (name, record) in keys_below("k/", node).await.expect("the keys") {
         assert_eq!(
             puts[&name]["mod_revision"], record["mod_revision"],
             "{name}"
