@@ -27,7 +27,7 @@ impl StatusCause {
         status.source()?.downcast_ref().copied()
     }
 
-    fn attach(self, mut status: Status) -> Status {
+    fn add_to(self, mut status: Status) -> Status {
         status.set_source(Arc::new(self));
         status
     }
@@ -50,11 +50,11 @@ pub(super) fn own(code: Code, text: impl std::fmt::Display) -> Status {
 
 /// Returns the error of a request that breaks the protocol. gRPC has the codes 2 and 13 for that.
 pub(super) fn malformed(code: Code, why: impl std::fmt::Display) -> Status {
-    StatusCause::Malformed.attach(own(code, format_args!("the request {why}")))
+    StatusCause::Malformed.add_to(own(code, format_args!("the request {why}")))
 }
 
 pub(super) fn deadline_exceeded() -> Status {
-    StatusCause::ClientDeadline.attach(Status::deadline_exceeded("context deadline exceeded"))
+    StatusCause::ClientDeadline.add_to(Status::deadline_exceeded("context deadline exceeded"))
 }
 
 pub(super) fn too_large() -> Status {
@@ -73,7 +73,7 @@ pub(super) fn late_body() -> Status {
 }
 
 pub(super) fn no_leader() -> Status {
-    StatusCause::NoLeader.attach(known(Code::Unavailable, "no leader"))
+    StatusCause::NoLeader.add_to(known(Code::Unavailable, "no leader"))
 }
 
 pub(super) fn stopped() -> Status {
@@ -86,7 +86,7 @@ pub(super) fn outcome_unknown() -> Status {
 }
 
 pub(super) fn overloaded() -> Status {
-    StatusCause::Overloaded.attach(known(Code::ResourceExhausted, "too many requests"))
+    StatusCause::Overloaded.add_to(known(Code::ResourceExhausted, "too many requests"))
 }
 
 pub(super) fn bad_token() -> Status {
@@ -94,23 +94,23 @@ pub(super) fn bad_token() -> Status {
 }
 
 fn no_token() -> Status {
-    StatusCause::AccessRefused(ErrorCode::Unauthenticated).attach(invalid("user name is empty"))
+    StatusCause::AccessRefused(ErrorCode::Unauthenticated).add_to(invalid("user name is empty"))
 }
 
 pub(super) fn bad_password() -> Status {
     let text = "authentication failed, invalid user ID or password";
-    StatusCause::AccessRefused(ErrorCode::Unauthenticated).attach(invalid(text))
+    StatusCause::AccessRefused(ErrorCode::Unauthenticated).add_to(invalid(text))
 }
 
 pub(super) fn tls_required() -> Status {
     let text =
         "this node is secured: use https://. A token that was sent without TLS must be revoked";
-    StatusCause::AccessRefused(ErrorCode::TlsRequired).attach(own(Code::PermissionDenied, text))
+    StatusCause::AccessRefused(ErrorCode::TlsRequired).add_to(own(Code::PermissionDenied, text))
 }
 
 pub(super) fn denied() -> Status {
     StatusCause::AccessRefused(ErrorCode::Forbidden)
-        .attach(known(Code::PermissionDenied, "permission denied"))
+        .add_to(known(Code::PermissionDenied, "permission denied"))
 }
 
 pub(super) fn unsupported(what: impl std::fmt::Display) -> Status {
