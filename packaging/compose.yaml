@@ -2,7 +2,7 @@
 #   conclave secret create secret && sudo chown 65532 secret
 # Compose mounts the file with its owner and mode, and the image runs as user 65532.
 x-node: &node
-  image: conclave:0.5.0
+  image: conclave:0.6.0
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
