@@ -13,7 +13,7 @@ use crate::defects::Sabotage;
 use crate::delays::Delays;
 use crate::disk::DiskCondition;
 use crate::network::SimNode;
-use crate::{faults, virtual_time};
+use crate::{faults, panics, virtual_time};
 
 /// Long enough for any step that does not wait for a hung disk or a timer.
 pub(crate) const STEP_TIMEOUT: Duration = Duration::from_millis(100);
@@ -22,7 +22,7 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `script` on a healthy cluster. Node 1 is the leader of term 1.
 pub(crate) fn with_cluster(size: u64, script: impl AsyncFnOnce(&SimCluster)) {
-    virtual_time::run(0, async {
+    let run = async {
         let plan = SimPlan {
             size,
             kept: None,
@@ -35,8 +35,11 @@ pub(crate) fn with_cluster(size: u64, script: impl AsyncFnOnce(&SimCluster)) {
         runtime::sleep(ELECTION_TIMEOUT).await;
         assert_eq!((cluster.leader(), cluster.term()), (Some(1), 1));
         script(&cluster).await;
+        assert_eq!(cluster.context.checks.lock().wrong, [""; 0]);
         cluster.end();
-    });
+    };
+    let ((), panics) = panics::during(|| virtual_time::run(0, run));
+    assert_eq!(panics, [""; 0]);
 }
 
 /// Cuts a node off until its lease has expired. It then gets only the messages of the script.
@@ -69,7 +72,7 @@ impl SimNode {
 }
 
 /// Returns a heartbeat of node 1.
-fn empty_append(term: u64) -> AppendEntriesRequest<TypeConfig> {
+pub(crate) fn empty_append(term: u64) -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest {
         vote: Vote::new_committed(term, 1),
         prev_log_id: None,
@@ -78,7 +81,7 @@ fn empty_append(term: u64) -> AppendEntriesRequest<TypeConfig> {
     }
 }
 
-async fn succeeds<E>(
+pub(crate) async fn succeeds<E>(
     reply: impl Future<Output = Result<AppendResult<TypeConfig>, E>> + Send,
 ) -> bool {
     let reply = runtime::timeout(STEP_TIMEOUT, reply).await;

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::raft_checks::ElectionCounts;
+use crate::raft_checks::RaftCounts;
 use crate::watchers::Delivery;
 use crate::workload::Notes;
 
@@ -12,7 +12,7 @@ use crate::workload::Notes;
 pub(crate) struct SimCounts(BTreeMap<&'static str, usize>);
 
 impl SimCounts {
-    pub(crate) fn of(notes: &Notes, elections: ElectionCounts) -> Self {
+    pub(crate) fn of(notes: &Notes, raft: RaftCounts) -> Self {
         let deliveries = |counts: fn(&&Delivery) -> bool| {
             notes
                 .watched
@@ -58,10 +58,12 @@ impl SimCounts {
                 "gaps",
                 deliveries(|it| matches!(it, Delivery::Gone(_) | Delivery::Reset)),
             ),
-            ("elections", elections.won),
-            ("late grants", elections.late_grants),
-            ("late refusals", elections.late_refusals),
-            ("elections in a joint configuration", elections.joint),
+            ("elections", raft.won),
+            ("late grants", raft.late_grants),
+            ("late refusals", raft.late_refusals),
+            ("elections in a joint configuration", raft.joint),
+            ("append dials", raft.append_dials),
+            ("pipelined appends", raft.pipelined_appends),
         ]))
     }
 

@@ -17,16 +17,12 @@ const MAX_RUNS: u64 = 200;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sabotage {
     Nothing,
-    /// A restarted voter votes before the leader lease that it may have granted has expired.
-    NoSilence,
     /// The view reports an applied index that is too high by one.
     AppliedAhead,
     /// The disk reports buffered writes as synced.
     EarlySync,
     /// A leader uses its own lease even when a voter grants a shorter one.
     OwnLease,
-    /// A leader without a quorum never stops sending heartbeats.
-    NeverSilent,
     /// A mutant is enabled in the server code.
     Mutant(Mutant),
 }
@@ -72,7 +68,7 @@ defects! {
     a_consistent_read_without_a_quorum:
         Sabotage::Mutant(Mutant::ReadWithoutQuorum) => OLD_CONSISTENT_READ,
     a_lease_that_a_restarted_voter_forgets:
-        Sabotage::NoSilence => OLD_DEFAULT_READ,
+        Sabotage::Mutant(Mutant::RestartForgetsLease) => OLD_DEFAULT_READ,
     an_applied_index_ahead_of_its_data:
         Sabotage::AppliedAhead => OLD_REGISTER,
     an_acknowledgement_before_the_sync:
@@ -80,7 +76,7 @@ defects! {
     a_lease_longer_than_that_of_the_voters:
         Sabotage::OwnLease => OLD_DEFAULT_READ,
     a_leader_with_one_link_left_that_never_gives_way:
-        Sabotage::NeverSilent => ONE_LINK,
+        Sabotage::Mutant(Mutant::NeverSilent) => ONE_LINK,
     an_election_that_does_not_wait_for_syncs:
         Sabotage::Mutant(Mutant::NoWaitForVotes) => SLOW_DISKS,
     a_default_read_behind_the_followers:

@@ -18,6 +18,7 @@ pub(crate) const SLOWEST_SYNC: Duration = Duration::from_secs(2);
 enum SimFault {
     Isolate,
     CutLink,
+    Jitter,
     SlowLinks,
     Crash,
     RestartLeader,
@@ -37,9 +38,10 @@ enum SimFault {
     ChangeMembers,
 }
 
-const FAULTS: [SimFault; 19] = [
+const FAULTS: [SimFault; 20] = [
     SimFault::Isolate,
     SimFault::CutLink,
+    SimFault::Jitter,
     SimFault::SlowLinks,
     SimFault::Crash,
     SimFault::RestartLeader,
@@ -131,7 +133,8 @@ async fn inject(cluster: &SimCluster, fault: SimFault) {
     match fault {
         SimFault::Isolate => isolate(cluster, one),
         SimFault::CutLink => network.cut(node, random::pick(&ids)),
-        SimFault::SlowLinks => network.slow_down(node),
+        SimFault::Jitter => network.add_jitter(node),
+        SimFault::SlowLinks => network.delay_links(one, slow_link()),
         SimFault::Crash => crash(cluster, &[node], random::below(1_500)).await,
         SimFault::RestartLeader => crash(cluster, &[leader], random::below(20)).await,
         SimFault::CrashAll => crash(cluster, &ids, random::below(500)).await,
@@ -240,6 +243,11 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
         drop(candidate.raft.trigger().elect(false).await);
     }
     runtime::sleep(Duration::from_millis(900)).await;
+}
+
+/// Returns a one-way delay. The round trip may be shorter or longer than a heartbeat's timeout.
+pub(crate) fn slow_link() -> Duration {
+    Duration::from_millis(20 + random::below(280))
 }
 
 /// Returns a sync duration that is longer than an election timeout, or nearly so.

@@ -96,7 +96,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
     }
     let is_over = AtomicBool::new(false);
     let outage = async {
-        let wrong = match random::below(10) {
+        let wrong = match random::below(11) {
             _ if others.len() == 3 && random::once_in(2) => {
                 one_link(cluster, leader, &others).await
             }
@@ -108,6 +108,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
             3 => hung_leader(cluster, leader, &others, DiskCondition::ApplyHung).await,
             4 => hung_leader(cluster, leader, &others, DiskCondition::ReadHung).await,
             5 => leader_stays(cluster, leader).await,
+            6 => slow_follower(cluster, leader, &others).await,
             _ => slow_election(cluster, leader, &others).await,
         };
         cluster.calm_down();
@@ -148,6 +149,18 @@ async fn leader_stays(cluster: &SimCluster, leader: NodeId) -> Option<String> {
     let resumes = writes_resume(cluster, &[leader], RESUMED_WITHIN).await;
     (!resumes || cluster.term() != term)
         .then(|| format!("the leader was lost with disks {ids:?} in the condition {condition:?}"))
+}
+
+/// One follower's links are slow, which is no reason for an election. The same fault on the leader is
+/// not checked here: it stops all writes once heartbeat replies come after their timeout.
+async fn slow_follower(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Option<String> {
+    let term = cluster.term();
+    let one_way = faults::slow_link();
+    cluster.network.delay_links(random::pick(others), one_way);
+    runtime::sleep(3 * cluster.election_timeout()).await;
+    let resumes = writes_resume(cluster, &[leader], RESUMED_WITHIN).await;
+    (!resumes || cluster.term() != term)
+        .then(|| format!("the leader was lost when a follower's messages took {one_way:?}"))
 }
 
 /// One voter's disk hangs and the leader is killed. The other syncs are slow enough for split votes.
@@ -242,7 +255,7 @@ pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::assumptions::with_cluster;
+    use crate::assumptions::{STEP_TIMEOUT, with_cluster};
 
     /// The target cannot catch up, or no follower can win.
     #[test]
@@ -261,6 +274,9 @@ mod tests {
                 cluster.set_disks(&[2], DiskCondition::Healthy);
                 fault(cluster);
                 leader.write(WriteRequest::own(Op::Tick)).await.unwrap();
+                // The reply to an append in flight could show the target's new term to the leader,
+                // which would end its wait early.
+                runtime::sleep(STEP_TIMEOUT).await;
 
                 let (began, name) = (clock::now(), cluster.member(3).name);
                 leader.transfer_leader(Some(name)).await.unwrap_err();

@@ -73,8 +73,10 @@ struct Fabric {
     cuts: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Nodes that answer requests but cannot open a connection, as behind a firewall.
     walled: Mutex<BTreeSet<NodeId>>,
-    /// Nodes whose messages take much longer.
-    slow: Mutex<BTreeSet<NodeId>>,
+    /// Nodes whose messages take a much longer random time.
+    jittery: Mutex<BTreeSet<NodeId>>,
+    /// The time that is added to every message to or from a node.
+    delays: Mutex<BTreeMap<NodeId, Duration>>,
     /// Bandwidth limits by node, in log entries per second.
     rates: Mutex<BTreeMap<NodeId, u64>>,
     /// Message size limits by node, in log entries. Larger messages are lost.
@@ -168,8 +170,13 @@ impl Network {
         self.0.walled.lock().insert(id);
     }
 
-    pub(crate) fn slow_down(&self, id: NodeId) {
-        self.0.slow.lock().insert(id);
+    pub(crate) fn add_jitter(&self, id: NodeId) {
+        self.0.jittery.lock().insert(id);
+    }
+
+    /// Slows all links of one node by `one_way` in each direction, without loss.
+    pub(crate) fn delay_links(&self, id: NodeId, one_way: Duration) {
+        self.0.delays.lock().insert(id, one_way);
     }
 
     /// Returns a number for a new heartbeat connection.
@@ -195,7 +202,8 @@ impl Network {
     pub(crate) fn heal(&self) {
         self.0.cuts.lock().clear();
         self.0.walled.lock().clear();
-        self.0.slow.lock().clear();
+        self.0.jittery.lock().clear();
+        self.0.delays.lock().clear();
         self.0.rates.lock().clear();
         self.0.largest.lock().clear();
         self.0.healed.notify_waiters();
@@ -213,12 +221,32 @@ impl Network {
 
     /// Simulates the transit of one message with the given number of log entries.
     pub(crate) async fn hop(&self, from: NodeId, to: NodeId, entries: u64) -> Result<(), NetLoss> {
-        let forgotten = self.0.forgotten.load(Ordering::SeqCst);
-        let slow = self.0.slow.lock().iter().any(|id| [from, to].contains(id));
-        let longest = if slow { 80_000 } else { 2_000 };
+        self.transmit(from, entries).await;
+        self.travel(from, to, entries).await
+    }
+
+    /// Waits as long as a node's bandwidth limit demands for this many log entries.
+    pub(crate) async fn transmit(&self, from: NodeId, entries: u64) {
         let rate = self.0.rates.lock().get(&from).copied();
-        let sending = rate.map_or(0, |rate| 1_000_000 * entries / rate);
-        runtime::sleep(Duration::from_micros(50 + random::below(longest) + sending)).await;
+        if let Some(rate) = rate {
+            runtime::sleep(Duration::from_micros(1_000_000 * entries / rate)).await;
+        }
+    }
+
+    /// Delays or loses a message that has left its sender.
+    pub(crate) async fn travel(
+        &self,
+        from: NodeId,
+        to: NodeId,
+        entries: u64,
+    ) -> Result<(), NetLoss> {
+        let forgotten = self.0.forgotten.load(Ordering::SeqCst);
+        let ends = [from, to];
+        let has_jitter = ends.iter().any(|id| self.0.jittery.lock().contains(id));
+        let longest = if has_jitter { 80_000 } else { 2_000 };
+        let delay_of = |id| self.0.delays.lock().get(&id).copied().unwrap_or_default();
+        let delay = delay_of(from) + delay_of(to);
+        runtime::sleep(delay + Duration::from_micros(50 + random::below(longest))).await;
         let largest = self.0.largest.lock().get(&from).copied();
         let is_unlucky = random::once_in(200) && !self.0.is_reliable.load(Ordering::SeqCst);
         if is_unlucky || largest.is_some_and(|largest| entries > largest) {
@@ -253,6 +281,11 @@ impl Endpoint {
         self.network.0.alive.lock().get(&self.id) == Some(&self.number)
     }
 
+    /// Returns whether this process can send requests.
+    pub(crate) fn can_send(&self) -> bool {
+        self.is_alive() && !self.network.0.walled.lock().contains(&self.id)
+    }
+
     /// Sends a message with the given number of log entries and waits for the response.
     pub(crate) async fn exchange<T, F>(
         &self,
@@ -265,7 +298,7 @@ impl Endpoint {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        if !self.is_alive() || self.network.0.walled.lock().contains(&self.id) {
+        if !self.can_send() {
             return Err(NetLoss);
         }
         let (answer, answered) = oneshot::channel();

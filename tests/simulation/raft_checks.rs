@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use conclave_server::node::Consensus;
+use conclave_server::node::links::AppendRequest;
 use conclave_server::raft::{Entry, LogId, NodeId, Payload, Vote};
 use parking_lot::Mutex;
 
@@ -15,6 +17,7 @@ pub(crate) const NO_MAJORITY: &str = "a leader was elected without a majority";
 pub(crate) const INCOMPLETE: &str = "a leader lacks a committed entry";
 pub(crate) const UNSYNCED_VOTE: &str = "a vote was granted before its sync";
 pub(crate) const UNSYNCED_COMMIT: &str = "an entry was committed before a majority had synced it";
+const UNANNOUNCED_COMMIT: &str = "a leader sent a commit index that its reads do not wait for";
 
 /// The voters of a membership; a joint configuration has two sides.
 pub(crate) type Sides = Vec<BTreeSet<NodeId>>;
@@ -26,13 +29,16 @@ pub(crate) fn is_majority(sides: &Sides, counts: impl Fn(NodeId) -> bool) -> boo
         .all(|side| 2 * side.iter().filter(|id| counts(**id)).count() > side.len())
 }
 
-/// How often a run reached the rare kinds of elections.
+/// How often a run reached the rare kinds of elections and of replication.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ElectionCounts {
+pub(crate) struct RaftCounts {
     pub(crate) won: usize,
     pub(crate) late_grants: usize,
     pub(crate) late_refusals: usize,
     pub(crate) joint: usize,
+    pub(crate) append_dials: usize,
+    /// Requests that were sent while an earlier one was unanswered.
+    pub(crate) pipelined_appends: usize,
 }
 
 /// The votes, leaders and commits of one run.
@@ -47,7 +53,7 @@ pub(crate) struct RaftChecks {
     commits: BTreeMap<u64, LogId>,
     /// The committed memberships by log index.
     memberships: BTreeMap<u64, Sides>,
-    pub(crate) counts: ElectionCounts,
+    pub(crate) counts: RaftCounts,
     pub(crate) wrong: Vec<String>,
 }
 
@@ -68,6 +74,14 @@ impl RaftChecks {
         }
         self.grants
             .insert((vote.leader_id.term, vote.leader_id.voted_for, voter));
+    }
+
+    /// Checks a heartbeat or an append as it leaves the leader (invariant 25).
+    pub(crate) fn sent(&mut self, leader: &Consensus, request: &AppendRequest) {
+        let index = request.leader_commit.map_or(0, |id| id.index());
+        if index > leader.announced_commit() {
+            self.wrong.push(format!("{UNANNOUNCED_COMMIT}: {index}"));
+        }
     }
 
     /// Checks a node that stores its win of `term`, and has `log`.

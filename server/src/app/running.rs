@@ -1,8 +1,7 @@
 //! Starting Raft and the service for a known identity, and stopping them.
 
 use std::collections::BTreeMap;
-use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
@@ -19,17 +18,16 @@ use crate::history::{History, Limits};
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::{
-    Addresses, LocalNode, NetworkFactory, PeerServer, PeerServices, Peers, offer_callbacks, share,
+    Addresses, LocalNode, PeerServer, PeerServices, PeerTransport, Peers, offer_callbacks, share,
 };
 use crate::node::{
-    BackgroundTasks, Consensus, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
+    BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
 };
 use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
-use crate::raft::{Member, NodeId, RaftBuildError, fatal_reason, openraft_config};
+use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
     DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
-    may_be_bound,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -197,9 +195,7 @@ async fn start_node(
     peers: &PeerServer,
     (metrics, multi): (&Metrics, &Multi),
 ) -> anyhow::Result<RunningNode> {
-    let (options, began) = (config.raft_options, clock::now());
-    let raft_config = openraft_config(&identity.cluster.to_string(), &options)
-        .map_err(|error| anyhow!("raft configuration: {error}"))?;
+    let began = clock::now();
     let has_founding_log = write_founding_log(config, &storage, &identity).await?;
     let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
     let recorder = HistoryTask::open(config, &identity, &events, (&storage, disk.clone())).await?;
@@ -207,20 +203,25 @@ async fn start_node(
         .measured(metrics.clone())
         .following(&storage.log)
         .on_disk(disk.clone());
-    let published = machine.published();
-    let local = local(config, &identity, multi, &published);
-    let (late, full_disks) = (Arc::default(), FullDisks::default());
+    let local = local(config, &identity, multi, &machine.published());
+    let full_disks = FullDisks::default();
     let (returned, returning) = mpsc::channel(RETURNING);
-    let network = network(&local, &addresses, (&late, returned)).noting(full_disks.clone());
-    let (id, log, syncs) = (identity.id, storage.log.clone(), storage.log.monitor());
-    let raft = recover(Raft::build(id, raft_config.into(), network, log, machine)).await?;
-    outlast_lease(&storage.log, &published, id, began + options.lease()).await?;
-    let consensus = Consensus::new(raft.clone(), identity.id, &options, published)
-        .on_disk(disk.clone(), full_disks)
-        .monitoring(syncs.clone())
-        .among(addresses.round_trips().clone());
-    drop(late.set(consensus.clone()));
-    raft.run();
+    let network = PeerTransport::new(&local, &addresses, full_disks.clone(), returned);
+    let syncs = storage.log.monitor();
+    let setup = ConsensusSetup {
+        cluster: identity.cluster,
+        id: identity.id,
+        options: config.raft_options,
+        began,
+        syncs: syncs.clone(),
+        round_trips: addresses.round_trips().clone(),
+        disk: disk.clone(),
+        full_disks,
+    };
+    let starting = Consensus::start(setup, storage.log.clone(), machine, network);
+    // Recovery runs on a consensus thread instead of the main thread. The allocator reuses memory
+    // best on the thread that allocated it.
+    let (consensus, raft) = AbortOnDropHandle::new(tokio::spawn(starting)).await??;
 
     let asking = Peers::new(local.clone(), addresses.clone());
     let node = Node::new(
@@ -294,32 +295,6 @@ async fn write_founding_log(
     written.await.context("cannot form the cluster")
 }
 
-/// Loads the snapshot and replays the log on a consensus thread instead of the main thread. The
-/// allocator reuses memory best on the thread that allocated it.
-async fn recover(
-    build: impl Future<Output = Result<Raft, RaftBuildError>> + Send + 'static,
-) -> anyhow::Result<Raft> {
-    let built = AbortOnDropHandle::new(tokio::spawn(build)).await?;
-    built
-        .map_err(|error| anyhow!(fatal_reason(&error)).context("cannot recover the data directory"))
-}
-
-/// Waits out any leader lease that this node may have granted before its restart. Such a lease is
-/// older than the start of recovery, so `lease_end` counts from there.
-async fn outlast_lease(
-    log: &LogStore,
-    published: &PublishedState,
-    id: NodeId,
-    lease_end: Instant,
-) -> io::Result<()> {
-    let left = lease_end.saturating_duration_since(clock::now());
-    if !left.is_zero() && may_be_bound(&mut log.clone(), published, id).await? {
-        tracing::info!("delaying Raft for {left:.0?}: a leader lease may still be running");
-        runtime::sleep(left).await;
-    }
-    Ok(())
-}
-
 fn node_options(
     config: &Config,
     identity: &Identity,
@@ -380,34 +355,6 @@ fn local(
     }
 }
 
-/// Builds the Raft network. Its hooks need [`Consensus`], which is built afterwards and supplied
-/// through `late`. When a member reconnects, replication to it resumes at once and its id is sent
-/// to `returned`.
-fn network(
-    local: &LocalNode,
-    addresses: &Addresses,
-    (late, returned): (&Arc<OnceLock<Consensus>>, mpsc::Sender<NodeId>),
-) -> NetworkFactory {
-    let notified = late.clone();
-    NetworkFactory::new(
-        local.clone(),
-        addresses.clone(),
-        local.stall(),
-        late.clone(),
-    )
-    .telling(move |member| {
-        if returned.try_send(member).is_err() {
-            tracing::debug!(
-                member,
-                "cannot queue a callback offer; retrying when the member next reconnects"
-            );
-        }
-        if let Some(consensus) = notified.get().cloned() {
-            runtime::detach(async move { consensus.replicate_at_once(member).await });
-        }
-    })
-}
-
 /// Samples the node's metrics every second. Missed samples are not filled in.
 async fn sample(node: Node, metrics: Metrics) {
     loop {
@@ -458,16 +405,21 @@ mod tests {
         };
         let (addresses, options) = (Addresses::default(), RaftOptions::default());
         let (returned, _returning) = mpsc::channel(1);
-        let network = network(&local, &addresses, (&Arc::default(), returned));
+        let network = PeerTransport::new(&local, &addresses, FullDisks::default(), returned);
         let Storage { log, snapshots } = Storage::in_memory();
         let machine = StateMachine::new(snapshots, Events::default());
-        let published = machine.published();
-        let config = Arc::new(openraft_config("c", &options).unwrap());
-        let raft = Raft::build(id, config, network, log, machine)
-            .await
-            .unwrap();
-        let consensus = Consensus::new(raft.clone(), id, &options, published);
-        raft.run();
+        let setup = ConsensusSetup {
+            cluster,
+            id,
+            options,
+            began: clock::now(),
+            syncs: log.monitor(),
+            round_trips: addresses.round_trips().clone(),
+            disk: DiskSpace::default(),
+            full_disks: FullDisks::default(),
+        };
+        let started = Consensus::start(setup, log, machine, network).await;
+        let (consensus, raft) = started.unwrap();
         let options = NodeOptions {
             max_streams: 2_048,
             cluster,

@@ -28,7 +28,7 @@ pub use accept::server::{InviteHandler, PeerServer, PeerServices};
 pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
 pub use multi::share;
-pub use raft::client::NetworkFactory;
+pub use raft::client::PeerTransport;
 pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};

@@ -39,8 +39,9 @@ use crate::runtime::clock;
 
 pub use crate::state::StateView;
 pub use background::BackgroundTasks;
-pub use consensus::Consensus;
 pub use consensus::round_trips::RoundTrips;
+pub use consensus::start::{ConsensusSetup, RaftStartError};
+pub use consensus::{Consensus, links};
 pub use error::ServiceError;
 #[cfg(not(feature = "simulation"))]
 pub(crate) use members::older_copy::MissingEntries;

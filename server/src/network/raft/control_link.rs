@@ -68,9 +68,9 @@ impl ControlLink {
     pub(in crate::network) async fn exchange(
         &mut self,
         request: Control,
-        consensus: Option<&Consensus>,
+        consensus: &Consensus,
     ) -> io::Result<(ControlReply, SyncReport)> {
-        let freshness = || consensus?.freshness();
+        let freshness = || consensus.freshness();
         while self.unanswered >= UNDER_WAY {
             self.answer().await?;
         }
@@ -86,8 +86,7 @@ impl ControlLink {
                 },
             }),
         };
-        let slow_sync =
-            consensus.map_or_else(SyncReport::default, |it| it.syncs().cluster_report());
+        let slow_sync = consensus.syncs().cluster_report();
         let frame = encode_control(&request, slow_sync)?;
         self.connection.feed(frame).await?;
         // No await between buffering and counting the request, for cancel safety.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use openraft::rt::WatchReceiver;
 
 use super::Consensus;
+use crate::mutants::{self, Mutant};
 use crate::node::leader::lost_quorum::is_silent;
 use crate::raft::NodeId;
 use crate::runtime::clock;
@@ -28,8 +29,7 @@ impl FirstQuorum {
 impl Consensus {
     /// Returns whether this leader must pause its heartbeats so that the other voters can elect a
     /// leader.
-    #[must_use]
-    pub fn is_silent(&self) -> bool {
+    pub(super) fn is_silent(&self) -> bool {
         let acked = {
             let metrics = self.raft.data_metrics();
             let acked = metrics.borrow_watched().last_quorum_acked;
@@ -48,5 +48,6 @@ impl Consensus {
             .filter_map(|follower| follower.last_ack)
             .min();
         newest.is_some_and(|newest| is_silent(lost_for, newest, self.longest_lease()))
+            && !mutants::is(Mutant::NeverSilent)
     }
 }

@@ -18,7 +18,7 @@ use crate::raft::{LogId, NodeId, Vote};
 pub(super) struct ConfirmedEntries(Arc<Mutex<BTreeMap<NodeId, (Vote, LogId)>>>);
 
 impl ConfirmedEntries {
-    pub(in crate::network) fn note(&self, member: NodeId, vote: Vote, entry: Option<LogId>) {
+    pub(super) fn note(&self, member: NodeId, vote: Vote, entry: Option<LogId>) {
         let Some(entry) = entry else { return };
         let mut known = self.0.lock();
         match known.get(&member) {

@@ -1,0 +1,161 @@
+//! The sending end of an append connection: frames, and the detection of a stall.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::stream::{self, SplitStream};
+use futures::{SinkExt, StreamExt};
+
+use crate::network::dial::progress::{LOOKS, Movement};
+use crate::network::wire::{AppendReply, AppendRequest, Connection, decode, encode};
+use crate::node::links::{AppendReplies, AppendSink, PendingAppends};
+use crate::raft::encoded::Encoded;
+use crate::security::socket_of;
+
+/// Returns both halves of a connection. `stall` is the longest time without progress while a request
+/// is pending.
+pub(super) fn split(
+    connection: Connection,
+    pending: PendingAppends,
+    stall: Duration,
+) -> (AppendSink, AppendReplies) {
+    let movement = Movement::of(socket_of(connection.get_ref()));
+    let (sink, frames) = connection.split::<Bytes>();
+    // The sink of `SinkExt::with` would panic when it is closed after an error.
+    let sink =
+        sink.with_flat_map(|request: AppendRequest| stream::iter([encode(&Encoded(request))]));
+    let reader = ReplyReader {
+        frames,
+        pending,
+        movement,
+        stall,
+    };
+    let replies = stream::unfold(reader, |mut reader| async move {
+        Some((reader.next().await?, reader))
+    });
+    (Box::pin(sink), replies.boxed())
+}
+
+struct ReplyReader {
+    frames: SplitStream<Connection>,
+    pending: PendingAppends,
+    movement: Movement,
+    stall: Duration,
+}
+
+impl ReplyReader {
+    /// Returns `None` when the connection closes.
+    async fn next(&mut self) -> Option<io::Result<AppendReply>> {
+        loop {
+            if let Ok(frame) = tokio::time::timeout(self.stall / LOOKS, self.frames.next()).await {
+                self.movement.record_progress();
+                let reply = frame?.and_then(|frame| decode(&frame));
+                return Some(reply.map(|Encoded::<AppendReply>(reply)| reply));
+            }
+            // An idle connection is healthy, and so is one that is busy with a large request.
+            if let Some(since) = self.pending.oldest()
+                && self.movement.has_ended(since, self.stall)
+            {
+                return Some(Err(io::ErrorKind::TimedOut.into()));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::channel::mpsc;
+    use futures::stream::BoxStream;
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::network::wire::{framed, receive, send};
+    use crate::node::links::{AppendSession, RpcError};
+    use crate::raft::{Entry, LogId, Payload, Vote};
+    use crate::runtime::clock;
+    use crate::security::MaybeTls;
+
+    /// Returns the replies of a session, and the peer's end of its connection.
+    async fn session(
+        requests: mpsc::UnboundedReceiver<AppendRequest>,
+        stall: Duration,
+    ) -> (
+        BoxStream<'static, Result<AppendReply, RpcError>>,
+        Connection,
+    ) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let own = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let peer = listener.accept().await.unwrap().0;
+        let pending = PendingAppends::default();
+        let (sink, replies) = split(framed(MaybeTls::Left(own.unwrap())), pending.clone(), stall);
+        let session = AppendSession::new(requests, sink, replies, pending);
+        (session.into_replies().boxed(), framed(MaybeTls::Left(peer)))
+    }
+
+    fn log_id(index: u64) -> LogId {
+        LogId::new_term_index(3, index)
+    }
+
+    /// Returns a request with the entries after index `prev`, up to and including `last`.
+    fn request(prev: u64, last: u64) -> AppendRequest {
+        let blank = |index| Entry {
+            log_id: log_id(index),
+            payload: Payload::Blank,
+        };
+        AppendRequest {
+            vote: Vote::new_committed(3, 1),
+            prev_log_id: Some(log_id(prev)),
+            entries: (prev + 1..=last).map(blank).collect(),
+            leader_commit: Some(log_id(prev)),
+        }
+    }
+
+    async fn receive_append(peer: &mut Connection) -> io::Result<AppendRequest> {
+        receive(peer).await.map(|Encoded(request)| request)
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_does_not_answer_is_given_up_once_it_was_asked() {
+        let stall = Duration::from_millis(200);
+        let (give, requests) = mpsc::unbounded();
+        give.unbounded_send(request(4, 10)).unwrap();
+        let (mut replies, mut peer) = session(requests, stall).await;
+        let arrives = async {
+            receive_append(&mut peer).await.unwrap();
+            let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
+            send(&mut peer, &answer).await.unwrap();
+        };
+        assert!(tokio::join!(replies.next(), arrives).0.unwrap().is_ok());
+        // Idle for longer than the stall timeout.
+        let idle = tokio::time::timeout(stall * 3, replies.next()).await;
+        assert!(idle.is_err(), "an idle connection is healthy");
+        let began = clock::now();
+        give.unbounded_send(request(10, 20)).unwrap();
+        assert!(replies.next().await.unwrap().is_err());
+        assert!(clock::since(began) >= stall, "{:?}", clock::since(began));
+        assert!(replies.next().await.is_none());
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_takes_no_more_is_no_end_of_the_work() {
+        for answers in [false, true] {
+            let stall = Duration::from_secs(30);
+            let (give, requests) = mpsc::unbounded();
+            give.unbounded_send(request(4, 10)).unwrap();
+            drop(give);
+            let (mut replies, mut peer) = session(requests, stall).await;
+            let ends = async {
+                receive_append(&mut peer).await.unwrap();
+                if answers {
+                    let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
+                    send(&mut peer, &answer).await.unwrap();
+                }
+                drop(peer);
+            };
+            let first = tokio::join!(replies.next(), ends).0.unwrap();
+            assert_eq!(first.is_ok(), answers);
+            assert!(replies.next().await.is_none());
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Pipelines append requests over one connection.
+
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::{BoxFuture, OptionFuture};
+use futures::{SinkExt, Stream, StreamExt};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use super::{AppendReplies, AppendReply, AppendRequest, AppendSink, RpcError, broken, unreachable};
+use crate::runtime::clock;
+
+/// Maximum in-flight requests per append connection.
+const IN_FLIGHT: usize = 64;
+/// How long a request that only updates the commit index waits for a request with entries to
+/// replace it. Under load this saves one request per follower and batch; otherwise followers see
+/// the commit this much later.
+const COMMIT_ALONE: Duration = Duration::from_millis(1);
+
+/// When each unanswered request was issued, oldest first.
+#[derive(Debug, Clone, Default)]
+pub struct PendingAppends(Arc<Mutex<VecDeque<Instant>>>);
+
+impl PendingAppends {
+    /// Returns when the oldest unanswered request was issued.
+    #[must_use]
+    pub fn oldest(&self) -> Option<Instant> {
+        self.0.lock().front().copied()
+    }
+}
+
+/// Sends openraft's append requests until the input stream ends or the connection breaks.
+async fn send_appends(
+    input: impl Stream<Item = AppendRequest> + Unpin,
+    mut sink: AppendSink,
+    window: Arc<Semaphore>,
+    pending: PendingAppends,
+) {
+    let mut input = input.fuse();
+    // Reuse one timer: registering a new earliest timer would wake the runtime.
+    let mut alone = std::pin::pin!(tokio::time::sleep(COMMIT_ALONE));
+    while let Ok(permit) = window.acquire().await {
+        permit.forget();
+        let Some(mut request) = input.next().await else {
+            break;
+        };
+        pending.0.lock().push_back(clock::now());
+        if request.entries.is_empty() {
+            alone.as_mut().reset((clock::now() + COMMIT_ALONE).into());
+            tokio::select! {
+                biased;
+                // The next request carries the commit index too, so it replaces the empty one.
+                Some(next) = input.next() => request = next,
+                () = alone.as_mut() => {}
+            }
+        }
+        if let Err(error) = sink.send(request).await {
+            if error.kind() == io::ErrorKind::InvalidInput {
+                tracing::error!(%error, "log entries cannot be sent to a member: {error}");
+            } else {
+                tracing::debug!(%error, "append connection ended");
+            }
+            break;
+        }
+    }
+    // Signal end of stream. An error only means that the peer has already disconnected.
+    drop(sink.close().await);
+}
+
+/// One append connection. Sends only while openraft polls for a reply, in the same task.
+pub(crate) struct AppendSession {
+    replies: AppendReplies,
+    /// `None` when everything was sent.
+    sender: Option<BoxFuture<'static, ()>>,
+    window: Arc<Semaphore>,
+    pending: PendingAppends,
+}
+
+impl AppendSession {
+    pub(crate) fn new(
+        input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+        sink: AppendSink,
+        replies: AppendReplies,
+        pending: PendingAppends,
+    ) -> Self {
+        let window = Arc::new(Semaphore::new(IN_FLIGHT));
+        let sender = send_appends(input, sink, window.clone(), pending.clone());
+        Self {
+            replies,
+            sender: Some(Box::pin(sender)),
+            window,
+            pending,
+        }
+    }
+
+    /// Returns the replies, which end after the first error or refusal.
+    pub(crate) fn into_replies(self) -> impl Stream<Item = Result<AppendReply, RpcError>> {
+        futures::stream::unfold(Some(self), |session| async { session?.next().await })
+    }
+
+    /// Returns the next reply for openraft, plus the session if more replies can follow.
+    async fn next(mut self) -> Option<(Result<AppendReply, RpcError>, Option<Self>)> {
+        let reply = match self.receive().await {
+            Some(Ok(reply)) => reply,
+            Some(Err(error)) => return Some((Err(broken(error)), None)),
+            None => {
+                // A peer with a full disk closes the connection. Report an error, or openraft would
+                // keep the entries that it considers in flight.
+                let ended = unreachable(io::ErrorKind::UnexpectedEof.into());
+                return self.pending.oldest().map(|_| (Err(ended), None));
+            }
+        };
+        self.window.add_permits(1);
+        self.pending.0.lock().pop_front();
+        let session = reply.is_ok().then_some(self);
+        Some((Ok(reply), session))
+    }
+
+    /// Keeps sending requests until a reply arrives. Returns `None` when the connection closes.
+    async fn receive(&mut self) -> Option<io::Result<AppendReply>> {
+        loop {
+            let sender = OptionFuture::from(self.sender.as_mut());
+            // Poll replies first, so that a reply that has already arrived is handled before the
+            // next request is issued.
+            tokio::select! {
+                biased;
+                reply = self.replies.next() => return reply,
+                Some(()) = sender => self.sender = None,
+            }
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! openraft's network: a transport, with Conclave's rules around each call.
+//! `docs/internals/elections.md` has the reasons for the rules.
+
+use std::io;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use openraft::OptionalSend;
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::raft::{
+    AppendResult, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+
+use super::append_session::{AppendSession, PendingAppends};
+use super::confirmed::ConfirmedEntries;
+use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
+use crate::node::Consensus;
+use crate::raft::{Member, NodeId, TypeConfig, Vote};
+use crate::storage::{Snapshot, SnapshotFile};
+
+type CheckedReply = Result<AppendResult<TypeConfig>, RpcError>;
+
+/// Creates openraft's network clients.
+pub(in crate::node::consensus) struct RaftNetwork<T> {
+    transport: T,
+    /// Set before Raft runs. Raft cannot be built without this factory.
+    consensus: Arc<OnceLock<Consensus>>,
+    confirmed: ConfirmedEntries,
+}
+
+impl<T> RaftNetwork<T> {
+    pub(in crate::node::consensus) fn new(
+        transport: T,
+        consensus: Arc<OnceLock<Consensus>>,
+    ) -> Self {
+        Self {
+            transport,
+            consensus,
+            confirmed: ConfirmedEntries::default(),
+        }
+    }
+}
+
+impl<T: Transport> RaftNetworkFactory<TypeConfig> for RaftNetwork<T> {
+    type Network = RaftClient<T::Link>;
+
+    async fn new_client(&mut self, to: NodeId, member: &Member) -> Self::Network {
+        let consensus = self.consensus.get().expect("set before Raft runs");
+        RaftClient {
+            link: self.transport.link(to, member, consensus),
+            to,
+            consensus: consensus.clone(),
+            confirmed: self.confirmed.clone(),
+            is_for_heartbeats: false,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, to: NodeId, member: &Member) -> Self::Network {
+        RaftClient {
+            is_for_heartbeats: true,
+            ..self.new_client(to, member).await
+        }
+    }
+}
+
+/// An openraft network client for one member.
+pub(in crate::node::consensus) struct RaftClient<L> {
+    link: L,
+    to: NodeId,
+    consensus: Consensus,
+    confirmed: ConfirmedEntries,
+    /// openraft sends both heartbeats and entries through `stream_append`, but with separate clients.
+    is_for_heartbeats: bool,
+}
+
+impl<L: MemberLink> RaftClient<L> {
+    /// Sends log entries over a new connection, and returns the replies.
+    async fn replicate(
+        &mut self,
+        mut input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+        limit: Duration,
+    ) -> Result<BoxStream<'_, CheckedReply>, RpcError> {
+        let Some(first) = input.next().await else {
+            return Ok(stream::empty().boxed());
+        };
+        let vote = first.vote;
+        if !self.consensus.may_replicate_to(self.to, vote).await {
+            let reason = "learners wait for this term's first commit";
+            return Err(unreachable(io::Error::other(reason)));
+        }
+        let consensus = self.consensus.clone();
+        let input = stream::iter([first]).chain(input);
+        let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
+        let pending = PendingAppends::default();
+        let connection = self.link.connect_appends(pending.clone(), limit).await;
+        let (sink, replies) = connection.map_err(unreachable)?;
+        let replies = AppendSession::new(input, sink, replies, pending).into_replies();
+        Ok(replies.map(move |reply| self.check(vote, reply?)).boxed())
+    }
+
+    /// Turns the reply of a member that has lost acknowledged entries into an error.
+    fn check(&self, vote: Vote, reply: AppendReply) -> CheckedReply {
+        match &reply {
+            Ok(matching) => self.confirmed.note(self.to, vote, *matching),
+            Err(StreamAppendError::Conflict(entry)) => {
+                let checked = self.confirmed.check_missing(self.to, vote, *entry);
+                checked.map_err(unreachable)?;
+            }
+            Err(StreamAppendError::HigherVote(_)) => {}
+        }
+        Ok(reply.map_err(Into::into))
+    }
+}
+
+impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
+    type SnapshotData = SnapshotFile;
+
+    /// Sends a heartbeat.
+    async fn append_entries(&mut self, request: AppendRequest, option: RPCOption) -> CheckedReply {
+        if self.consensus.is_silent() {
+            let reason = "heartbeats are paused so that the other voters can elect a leader";
+            return Err(broken(io::Error::other(reason)));
+        }
+        self.consensus.announce_commit(request.leader_commit);
+        let vote = request.vote;
+        // `prev_log_id` is the newest entry that openraft has recorded as replicated to the member.
+        self.confirmed.note(self.to, vote, request.prev_log_id);
+        let reply = self.link.heartbeat(request, option.soft_ttl()).await?;
+        self.check(vote, reply)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, CheckedReply>, RpcError>>
+    where
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
+    {
+        if self.is_for_heartbeats {
+            return stream_append_sequential(self, input, option);
+        }
+        Box::pin(self.replicate(input, option.soft_ttl()))
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        // Only a voter that completes the handshake in time is worth waiting for.
+        self.link.connect_control(option.soft_ttl()).await?;
+        let term = request.vote.leader_id.term;
+        let _awaited = self.consensus.await_vote(self.to, term);
+        self.link.vote(request, Consensus::VOTE_WAIT).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if !self.consensus.may_ask_pre_vote(self.to, &request) {
+            return Err(broken(io::Error::other("an election is in progress")));
+        }
+        self.link.pre_vote(request, option.soft_ttl()).await
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
+        self.link.transfer_leader(request, option.soft_ttl()).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = self.link.send_snapshot(vote, snapshot, option.soft_ttl()) => {
+                sent.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))
+            }
+        }
+    }
+}
