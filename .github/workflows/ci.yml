@@ -22,14 +22,14 @@ env:
 
 jobs:
   tests:
-    name: ${{ matrix.command }}
+    name: ${{ matrix.job }}
     strategy:
       fail-fast: false
       matrix:
-        command: >-
+        job: >-
           ${{ (github.event_name == 'push' || github.event_name == 'pull_request')
-          && fromJSON('["bash .ci/run"]')
-          || fromJSON('["cargo xtask long", "cargo xtask advisories"]') }}
+          && fromJSON('["lints", "quick", "faults", "browser", "simulation"]')
+          || fromJSON('["long", "advisories"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     # The tests install Debian's packages, and need root for loop devices and network namespaces.
@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
           # The long tier builds earlier releases.
           fetch-depth: 0
-      - if: matrix.command == 'cargo xtask long'
+      - if: matrix.job == 'long'
         uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-node@v5
         with:
@@ -50,11 +50,27 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/conclave
-          key: tools-${{ matrix.command }}-${{ hashFiles('tests/tools/xtask/src/**') }}
-          restore-keys: tools-${{ matrix.command }}-
+          key: tools-${{ matrix.job }}-${{ hashFiles('tests/tools/xtask/src/**') }}
+          restore-keys: tools-${{ matrix.job }}-
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup component add clippy rustfmt
-      - run: ${{ matrix.command }}
+      # The registry, and the compiled dependencies in target/.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ matrix.job }}
+          cache-on-failure: true
+      - name: Run the checks
+        env:
+          JOB: ${{ matrix.job }}
+        run: |
+          case "$JOB" in
+          lints) bash .ci/run --only fmt --only lock --only deny --only scripts --only dashboard ;;
+          quick) bash .ci/run --only build --only test --only packaging ;;
+          faults) bash .ci/run --only faults --only clients ;;
+          browser) bash .ci/run --only browser ;;
+          simulation) bash .ci/run --only simulation ;;
+          *) cargo xtask "$JOB" ;;
+          esac
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

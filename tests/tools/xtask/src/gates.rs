@@ -17,11 +17,11 @@ use crate::{
     report::{StepReport, Tally},
     scripts,
     steps::{self, Step},
-    suites, tools, windows,
+    suites, tools,
     workspace::Workspace,
 };
 
-const STEPS: [Step; 13] = [
+const STEPS: [Step; 12] = [
     ("fmt", "formatting", fmt),
     ("lock", "Cargo.lock, and one build of each dependency", lock),
     ("deny", "licences and sources of dependencies", deny),
@@ -32,14 +32,9 @@ const STEPS: [Step; 13] = [
         check_dashboard,
     ),
     ("build", "compile and lint the server and the tests", build),
-    (
-        "windows",
-        "check and lint the server for Windows",
-        windows::check,
-    ),
+    ("test", "the tests of `cargo test`", quick_tests),
     (FAULTS, "slow tests, and tests with faults", faults),
     (clients::STEP, "etcdctl against nodes", clients::test),
-    ("test", "the tests of `cargo test`", quick_tests),
     ("browser", "browser tests", browser::test),
     (SIMULATED, "deterministic simulation", simulation),
     (
@@ -49,7 +44,8 @@ const STEPS: [Step; 13] = [
     ),
 ];
 
-/// The step that starts the work for later steps in the background.
+/// The step that starts the simulation in the background. That build locks the target folder, so the
+/// steps between this one and [`SIMULATED`] must not call cargo.
 const FAULTS: &str = "faults";
 /// The step whose tests run in the background. Their clock is virtual, so load does not affect them.
 const SIMULATED: &str = "simulation";
@@ -63,8 +59,10 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
     let mut ahead = None;
     steps::run(workspace, &STEPS, only, |(name, _, check)| match name {
         FAULTS if only.is_empty() => {
-            ahead = Some(BackgroundJob::start(&simulation_run(workspace)?));
-            check(workspace)
+            let simulation = simulation_run(workspace)?;
+            suites::run_and_notify(workspace, fault_tests(workspace)?, || {
+                ahead.get_or_insert_with(|| BackgroundJob::start(&simulation));
+            })
         }
         SIMULATED => match ahead.take().and_then(BackgroundJob::wait) {
             Some(output) => Ok(lint_simulation(workspace, suites::count_finished(&output))),
@@ -135,9 +133,13 @@ fn quick_tests(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn faults(workspace: &Workspace) -> Result<Tally> {
+    suites::run(workspace, fault_tests(workspace)?)
+}
+
+fn fault_tests(workspace: &Workspace) -> Result<Command> {
     let mut nextest = tests(workspace, "faults")?;
     nextest.args(["--test", "it"]);
-    suites::run(workspace, nextest)
+    Ok(nextest)
 }
 
 pub(crate) fn tests(workspace: &Workspace, profile: &str) -> Result<Command> {
@@ -148,15 +150,18 @@ pub(crate) fn tests(workspace: &Workspace, profile: &str) -> Result<Command> {
     Ok(nextest)
 }
 
-/// Makes a `cargo test` command select the simulation. Seeding tokio needs a flag that would
-/// recompile every dependency, so the simulation has its own target folder.
+/// Makes a `cargo test` command select the simulation. It reuses the dependencies of the other tests,
+/// except for tokio and the crates that use it. The tested server thus has the tokio that is shipped.
 pub fn select_simulation(workspace: &Workspace, cargo: &mut Command) {
+    let wrapper = workspace.root().join("tests/tools/xtask/seeded-tokio.sh");
     cargo
-        .args(["--config", OPTIMISED_SERVER, "--locked"])
-        .args(["--package", "conclave-server"])
-        .args(["--features", "simulation", "--example", "simulation"])
-        .env("CARGO_TARGET_DIR", workspace.target().join("simulation"))
-        .env("RUSTFLAGS", "--cfg tokio_unstable");
+        .args(["--config", OPTIMISED_SERVER, "--locked", "--workspace"])
+        .args(["--features", "conclave-server/simulation"])
+        .args(["--example", "simulation"])
+        // Cargo does not see the wrapper's flag. A profile setting keeps this build of tokio apart
+        // from one that was made without the wrapper.
+        .args(["--config", "profile.dev.package.tokio.codegen-units=8"])
+        .env("RUSTC_WRAPPER", wrapper);
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {

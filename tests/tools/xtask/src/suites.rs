@@ -78,12 +78,26 @@ pub(crate) fn nextest(workspace: &Workspace, profile: &str) -> Result<Command> {
 }
 
 /// Runs a command of [`nextest`], and returns its counts.
-pub(crate) fn run(workspace: &Workspace, mut nextest: Command) -> Result<Tally> {
+pub(crate) fn run(workspace: &Workspace, nextest: Command) -> Result<Tally> {
+    run_and_notify(workspace, nextest, || ())
+}
+
+/// As [`run`], and calls `on_start` when cargo has finished and the tests begin.
+pub(crate) fn run_and_notify(
+    workspace: &Workspace,
+    mut nextest: Command,
+    mut on_start: impl FnMut(),
+) -> Result<Tally> {
     let log = workspace.target().join("skipped-tests.log");
     fs::write(&log, "").context("the log of skipped tests")?;
     nextest.env("CONCLAVE_TEST_SKIP_LOG", &log);
     let mut output = String::new();
-    let ended = run_reading(nextest, |line| output.extend([line, "\n"]));
+    let ended = run_reading(nextest, |line| {
+        if line.trim_start().starts_with("Starting ") {
+            on_start();
+        }
+        output.extend([line, "\n"]);
+    });
     let mut tally = count(&output, ended.is_ok());
     for notice in BTreeSet::from_iter(fs::read_to_string(log)?.lines()) {
         repeat_at_end(&format!("skipped: {notice}"));
