@@ -2,6 +2,8 @@
 //! them, so they need neither root nor other programs. A test that takes more than 5 s belongs in
 //! `tests/it`. To run one topic: `cargo test --test api -- locks::`.
 
+#![cfg(target_os = "linux")]
+
 mod authors;
 mod changes;
 mod cluster;

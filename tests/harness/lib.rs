@@ -21,7 +21,10 @@
 //! - [`watch`]: watchers of change streams, and the checker of what they saw.
 //! - [`wait`], [`random`], [`spread`], [`report`] and [`settings`]: shared utilities.
 //!
-//! `tests/README.md` lists the environment variables.
+//! `tests/README.md` lists the environment variables. The harness needs Linux for its network
+//! namespaces and for `/proc`. On other systems, this crate and its users are empty.
+
+#![cfg(target_os = "linux")]
 
 pub mod api;
 pub mod campaign;

@@ -54,6 +54,7 @@ fn has_file_of_root(folder: &Path) -> bool {
 }
 
 #[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use super::*;
 

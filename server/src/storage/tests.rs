@@ -267,6 +267,7 @@ async fn closed_log(folder: &Path, written: Vec<Entry>) -> (PathBuf, PathBuf) {
 }
 
 /// Returns the name of the file that starts at `offset`, with digits in groups of three.
+#[cfg(target_os = "linux")]
 fn file_name(offset: u64) -> String {
     let digits = format!("{offset:020}");
     let threes = digits.as_bytes()[2..].chunks(3);
@@ -290,6 +291,7 @@ async fn an_unfinished_last_record_is_cut_off() {
 }
 
 /// A power cut may leave unwritten blocks anywhere in the last log file.
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_log_with_a_hole_opens_up_to_it() {
     const BLOCK: u64 = 4_096;
@@ -509,6 +511,7 @@ async fn read_dead(folder: &Path) -> io::Result<(FullState, LogEnd)> {
 }
 
 /// Uncommitted entries are included, up to the hole left by a power cut.
+#[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_stopped_directory_is_read_whole_and_left_as_it_is() {
     const BLOCK: u64 = 4_096;

@@ -3,15 +3,24 @@
 //!
 //! It prints one line per action and exits when its standard input is closed.
 
-use std::io::{Read as _, Write as _, stdin, stdout};
 use std::process::ExitCode;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use conclave_tests::load::lock_contenders::{Contender, ContenderEntry, Contest, LockLoss};
+#[cfg(not(target_os = "linux"))]
+#[expect(clippy::print_stderr, reason = "a command-line tool")]
+fn main() -> ExitCode {
+    eprintln!("conclave-contender needs Linux");
+    ExitCode::FAILURE
+}
 
+#[cfg(target_os = "linux")]
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
+    use std::io::{Read as _, Write as _, stdin, stdout};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use conclave_tests::load::lock_contenders::{Contender, ContenderEntry, Contest, LockLoss};
+
     let args: Vec<_> = std::env::args().skip(1).collect();
     let Some((contest, number)) = Contest::of_args(&args) else {
         return ExitCode::FAILURE;

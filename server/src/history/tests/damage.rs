@@ -189,6 +189,7 @@ fn a_place_that_cannot_be_written_is_no_reason_to_stop() {
     fs::write(dir.path(), "a file").unwrap();
     let history = dir.open(ALL);
     assert_eq!(history.taken(), Some(0), "the file is renamed");
-    let history = History::open(Path::new("/proc/history"), OWNER, ALL, u64::MAX);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let history = History::open(&file.path().join("history"), OWNER, ALL, u64::MAX);
     assert_eq!(history.taken(), None);
 }

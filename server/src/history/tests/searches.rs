@@ -1,7 +1,7 @@
 //! Reads through the name index agree with the model, whichever pages the index covers.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::FileExt as _;
+use std::io::{Seek as _, SeekFrom, Write as _};
 use std::sync::Arc;
 
 use super::*;
@@ -152,10 +152,9 @@ fn overwrite(dir: &HistoryDir, offset: u64, bytes: usize) {
     let segment = fs::File::options()
         .write(true)
         .open(dir.path().join("pages/0000000000000001"));
-    segment
-        .unwrap()
-        .write_all_at(&vec![0xaa; bytes], offset)
-        .unwrap();
+    let mut segment = segment.unwrap();
+    segment.seek(SeekFrom::Start(offset)).unwrap();
+    segment.write_all(&vec![0xaa; bytes]).unwrap();
 }
 
 #[test]

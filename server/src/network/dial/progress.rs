@@ -92,7 +92,9 @@ impl Movement {
     }
 }
 
+// Only Linux has the send counters.
 #[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;

@@ -114,7 +114,7 @@ impl DevelopmentTask {
                 };
                 let mut cargo = workspace.cargo(&["run", "--locked", "--bin", program, "--"]);
                 cargo.args(rest);
-                Err(process::become_it(cargo))
+                Err(process::become_it(&mut cargo))
             }
         }
         .map(|()| true)

@@ -1,9 +1,8 @@
 //! Builds the server for macOS and Arm with cargo-zigbuild, and tests the Arm program under
-//! `qemu-user`.
+//! `qemu-user`. Also checks that `cargo build` and `cargo test` compile for macOS and Windows.
 
 use std::{
     env, fs,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -12,8 +11,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::{
     debian, package,
-    process::{path_with, run, which},
-    tools,
+    process::{make_executable, path_with, run, which},
+    tools, windows,
     workspace::Workspace,
 };
 
@@ -54,17 +53,38 @@ pub(crate) fn build_all(workspace: &Workspace, arguments: &[String]) -> Result<(
     Ok(())
 }
 
+/// Returns the commands that check and lint all default targets, for macOS and for Windows.
+///
+/// # Errors
+///
+/// When a tool cannot be installed.
+pub(crate) fn checks(workspace: &Workspace) -> Result<[Command; 2]> {
+    let systems = [
+        (zigbuild(workspace, MACOS, "clippy")?, MACOS),
+        (windows::cargo(workspace, "clippy")?, windows::TARGET),
+    ];
+    Ok(systems.map(|(mut clippy, target)| {
+        clippy.args(["--locked", "--all-targets", "--keep-going"]);
+        clippy.args(["--target", target, "--", "-Dwarnings"]);
+        clippy
+    }))
+}
+
 /// Returns a cargo command that builds for another system, and installs what that needs.
 ///
 /// # Errors
 ///
 /// When a tool cannot be installed.
 pub(crate) fn cargo(workspace: &Workspace, target: &str) -> Result<Command> {
+    zigbuild(workspace, target, "rustc")
+}
+
+fn zigbuild(workspace: &Workspace, target: &str, subcommand: &str) -> Result<Command> {
     tools::rust_target(workspace, target)?;
     let tools = tools::ensure_python(workspace, ZIGBUILD)?;
     let mut cargo = workspace.command(tools.join("cargo-zigbuild"));
     // cargo-zigbuild finds zig through the `python3` on PATH.
-    cargo.arg("rustc").env("PATH", path_with(&[tools])?);
+    cargo.arg(subcommand).env("PATH", path_with(&[tools])?);
     Ok(cargo)
 }
 
@@ -100,7 +120,7 @@ fn emulate(workspace: &Workspace, program: &Path) -> Result<()> {
         server.set_file_name("conclave-emulated");
         let script = format!("#!/bin/sh\nexec {EMULATOR} \"$(dirname \"$0\")/conclave\" \"$@\"\n");
         fs::write(&server, script).context("the script that starts the emulator")?;
-        fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).context("its mode")?;
+        make_executable(&server)?;
     }
     let mut tests = workspace.cargo(&["test", "--locked", "--test", "api", "--", TRANSCRIPT]);
     tests.env("CONCLAVE_BIN", server);

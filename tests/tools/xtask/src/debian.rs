@@ -3,7 +3,6 @@
 use std::{
     fs::{self, OpenOptions},
     io::{ErrorKind, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
 };
 
 use anyhow::{Context, Result, bail};
@@ -67,7 +66,7 @@ impl NoServices {
     /// effect.
     fn set() -> Result<Option<Self>> {
         let mut options = OpenOptions::new();
-        options.write(true).create_new(true).mode(0o755);
+        options.write(true).create_new(true);
         let mut file = match options.open(POLICY) {
             Ok(file) => file,
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Ok(None),
@@ -75,6 +74,7 @@ impl NoServices {
         };
         let policy = Self;
         file.write_all(NO_SERVICE.as_bytes()).context(POLICY)?;
+        crate::process::make_executable(POLICY)?;
         Ok(Some(policy))
     }
 }

@@ -41,7 +41,7 @@ const STEPS: [Step; 15] = [
     ("fuzz", "the fuzz targets compile", fuzz),
     (
         "cross",
-        "the server builds for other systems",
+        "the server and the tests compile for other systems",
         other_systems,
     ),
 ];
@@ -149,5 +149,8 @@ fn fuzz(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn other_systems(workspace: &Workspace) -> Result<Tally> {
-    cross::build_all(workspace, &[]).map(|()| Tally::PASS)
+    let mut tally = count(cross::checks(workspace)?);
+    cross::build_all(workspace, &[])?;
+    tally.add(Tally::PASS);
+    Ok(tally)
 }

@@ -29,7 +29,7 @@ const NEEDS: [(&str, &str, &[&str]); 24] = [
     (
         windows::COMPILER,
         windows::COMPILER_PACKAGE,
-        &["windows", "wine"],
+        &["cross", "wine"],
     ),
     ("zsh", "zsh", &["test"]),
     ("patchelf", "patchelf", &["wine"]),

@@ -5,7 +5,6 @@ use std::{
     ffi::OsString,
     fs::File,
     io::{BufRead, BufReader},
-    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     thread,
@@ -82,11 +81,12 @@ pub fn run_within(mut command: Command, output: &Path, limit: Duration) -> Resul
     let copy = file
         .try_clone()
         .context("duplicating the log file handle")?;
+    #[cfg(unix)]
+    std::os::unix::process::CommandExt::process_group(&mut command, 0);
     let mut child = command
         .stdin(Stdio::null())
         .stdout(file)
         .stderr(copy)
-        .process_group(0)
         .spawn()
         .with_context(|| format!("cannot start {}", shown(&command)))?;
     let end = Instant::now() + limit;
@@ -125,9 +125,20 @@ pub fn output_of(mut command: Command) -> Option<String> {
 
 /// Replaces this process with `command`, which then receives signals directly. Returns only on
 /// error.
-pub(crate) fn become_it(mut command: Command) -> Error {
-    println!("    $ {}", shown(&command));
-    Error::new(command.exec()).context(format!("cannot start {}", shown(&command)))
+pub(crate) fn become_it(command: &mut Command) -> Error {
+    println!("    $ {}", shown(command));
+    #[cfg(unix)]
+    let error = std::os::unix::process::CommandExt::exec(command);
+    #[cfg(not(unix))]
+    let error = std::io::Error::from(std::io::ErrorKind::Unsupported);
+    Error::new(error).context(format!("cannot start {}", shown(command)))
+}
+
+/// Lets everybody run a script.
+pub(crate) fn make_executable(script: impl AsRef<Path>) -> Result<()> {
+    let mut chmod = Command::new("chmod");
+    chmod.arg("755").arg(script.as_ref());
+    run(chmod)
 }
 
 /// Makes `wrapper` run `command`, with its variables and working directory.

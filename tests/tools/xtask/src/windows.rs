@@ -2,7 +2,6 @@
 
 use std::{
     fs,
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -12,9 +11,8 @@ use anyhow::{Context, Result};
 use crate::{
     cross, debian,
     gates::pass,
-    lints::{compile, linting_cargo},
     needs,
-    process::{run, which, wrap},
+    process::{make_executable, run, which, wrap},
     report::Tally,
     tools,
     workspace::Workspace,
@@ -23,46 +21,34 @@ use crate::{
 pub(crate) const TARGET: &str = "x86_64-pc-windows-gnu";
 pub(crate) const COMPILER: &str = "x86_64-w64-mingw32-gcc";
 pub(crate) const COMPILER_PACKAGE: &str = "gcc-mingw-w64-x86-64-win32";
-const PORTABLE_TEST: [&str; 7] = [
-    "--locked",
-    "--target",
-    TARGET,
-    "--package",
-    "conclave-server",
-    "--test",
-    "portable",
-];
 const LEFT_OUT: &str = include_str!("../wine/left-out.txt");
 
-/// Checks and lints the server and the portable test.
-pub(crate) fn check(workspace: &Workspace) -> Result<Tally> {
-    needs::with(&[COMPILER], || {
-        tools::rust_target(workspace, TARGET)?;
-        let mut cargo = linting_cargo(workspace, &["check", "--bin", "conclave"]);
-        cargo.args(PORTABLE_TEST);
-        compile(cargo).map(|()| Tally::PASS)
-    })
-}
-
-/// Builds the release server, and returns its path.
-pub(crate) fn program(workspace: &Workspace) -> Result<PathBuf> {
+/// Returns a cargo command, and installs what it needs to compile for [`TARGET`].
+pub(crate) fn cargo(workspace: &Workspace, subcommand: &str) -> Result<Command> {
     if which(COMPILER).is_none() {
         debian::install(workspace, COMPILER_PACKAGE)?;
     }
     tools::rust_target(workspace, TARGET)?;
-    Ok(cross::build(workspace, workspace.cargo(&["rustc"]), TARGET)?.with_extension("exe"))
+    Ok(workspace.cargo(&[subcommand]))
 }
 
-/// Runs the portable test and `tests/api`, which has the transcripts, with the release server.
+/// Builds the release server, and returns its path.
+pub(crate) fn program(workspace: &Workspace) -> Result<PathBuf> {
+    Ok(cross::build(workspace, cargo(workspace, "rustc")?, TARGET)?.with_extension("exe"))
+}
+
+/// Runs `cargo test` as on Windows. Then runs `tests/api`, which has the transcripts, on Linux with
+/// the release server.
 pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
     needs::with(&[COMPILER, "patchelf", "ip"], || {
-        let program = program(workspace)?;
-        let mut portable = workspace.cargo(&["test", "--release"]);
-        portable.args(PORTABLE_TEST).env(
+        let mut tests = cargo(workspace, "test")?;
+        tests.args(["--locked", "--no-fail-fast", "--target", TARGET]);
+        tests.env(
             "CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUNNER",
             wine(workspace)?.join("run"),
         );
-        let mut tally = run_beside_wine(workspace, &portable)?;
+        let mut tally = run_beside_wine(workspace, &tests)?;
+        let program = program(workspace)?;
         let left_out = LEFT_OUT
             .lines()
             .filter(|it| !it.is_empty() && !it.starts_with('#'));
@@ -92,7 +78,7 @@ pub(crate) fn api_tests(workspace: &Workspace, program: &Path, filters: &[&str])
         program.display()
     );
     fs::write(&server, script).context("the script that starts Wine")?;
-    fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).context("its mode")?;
+    make_executable(&server)?;
     let mut tests = workspace.cargo(&["test", "--locked", "--test", "api", "--"]);
     tests.args(filters).env("CONCLAVE_BIN", server);
     run_beside_wine(workspace, &tests)

@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 /// The repository that this program was built from.
 #[derive(Debug)]
@@ -22,8 +22,12 @@ impl Workspace {
     ///
     /// # Errors
     ///
-    /// When this executable is not in a target directory.
+    /// On Windows, and when this executable is not in a target directory.
     pub fn here() -> Result<Self> {
+        ensure!(
+            env::consts::FAMILY == "unix",
+            "the development tasks need Unix: use WSL, or `cargo test`"
+        );
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let root = root
             .canonicalize()
