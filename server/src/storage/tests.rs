@@ -14,8 +14,8 @@ use openraft::type_config::TypeConfigExt;
 use openraft::{RaftLogReader, RaftSnapshotBuilder, StorageError};
 
 use super::{
-    DataDirectory, DirectoryError, Formation, FullState, Identity, LogEnd, LogPosition, LogStore,
-    Snapshots, StateMachine, Storage, Wal,
+    DataDirectory, Formation, FullState, Identity, LogEnd, LogStore, Snapshots, StateMachine,
+    Storage, Wal,
 };
 use crate::events::Events;
 use crate::metrics::Metrics;
@@ -514,6 +514,8 @@ async fn read_dead(folder: &Path) -> io::Result<(FullState, LogEnd)> {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_stopped_directory_is_read_whole_and_left_as_it_is() {
+    use super::{DirectoryError, LogPosition};
+
     const BLOCK: u64 = 4_096;
     let (folder, file) = dead_node(entries(3, 0..60, 700)).await;
     let (whole, end) = read_dead(folder.path()).await.unwrap();
