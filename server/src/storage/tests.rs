@@ -205,6 +205,7 @@ async fn entries_of_an_older_term_after_a_truncation_stay_readable() {
 
 /// Any write failure, not only a failed sync, disables the log: the node is about to stop.
 #[tokio::test]
+#[cfg_attr(windows, ignore = "a deleted file can keep its name while it is open")]
 async fn a_log_that_could_not_begin_a_new_file_takes_nothing_more() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("raft");

@@ -79,6 +79,7 @@ async fn an_idle_log_ends_with_a_mark() {
 }
 
 #[tokio::test]
+#[cfg_attr(windows, ignore = "a deleted file can keep its name while it is open")]
 async fn a_refused_deletion_holds_up_later_files_and_is_repeated() {
     let folder = scratch();
     let wal = log_with(&folder, 4, 3 << 20).await;
