@@ -143,7 +143,7 @@ fn half_written_group() -> FirstState {
     (disk, allowed)
 }
 
-/// A version up to 0.4.0 has named two files, and a power cut has taken their records.
+/// A version up to 0.4.0 created two log files, whose records were lost in a power cut.
 fn unstarted_files() -> FirstState {
     let folder = scratch();
     let mut log = open(folder.path()).unwrap();
