@@ -32,7 +32,7 @@ pub(in crate::storage) fn opens(bytes: &[u8]) -> bool {
     }
     file.set_len(bytes.len() as u64).expect("a length");
 
-    let open = || LogWriter::open(LogFolder(folder.path().to_owned()), LIMITS);
+    let open = || LogWriter::open(LogFolder(folder.path().to_owned()), LIMITS, &|_, _| Ok(()));
     let read = |log: &LogWriter| {
         let mut unlimited = usize::MAX;
         index::read(log.index.lock().locate(&(0..u64::MAX), &mut unlimited)).ok()

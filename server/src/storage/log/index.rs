@@ -7,14 +7,20 @@ use std::sync::Arc;
 
 use super::files::LogFile;
 use super::record::{self, LogRecord};
+use super::summary::LogSummary;
 use crate::raft::Entry;
 use crate::raft::encoded::Encoded;
 use crate::storage::codec;
 use crate::storage::log_facts::LogBounds;
 
-/// The locations of the entries, oldest first.
+/// The locations of the synced entries.
 #[derive(Debug, Default)]
-pub(super) struct EntryIndex(VecDeque<EntryRun>);
+pub(super) struct EntryIndex {
+    /// Oldest first.
+    runs: VecDeque<EntryRun>,
+    /// The summary after the last added record.
+    pub(super) summary: LogSummary,
+}
 
 /// Consecutive entries in one file, with no removed entry between them. Never empty.
 #[derive(Debug)]
@@ -44,31 +50,37 @@ impl EntryRun {
 }
 
 impl EntryIndex {
-    /// Adds a record that has `bytes` of `file`. `bounds` include the record.
+    /// Adds a record that has `bytes` of `file`. `summary` includes the record.
     pub(super) fn add<P>(
         &mut self,
         record: &LogRecord<P>,
         (file, bytes): (&Arc<LogFile>, Range<u32>),
-        bounds: &LogBounds,
+        summary: &LogSummary,
     ) {
+        self.summary = *summary;
         match record {
             LogRecord::Entry(id, _) => self.push(id.index(), file, bytes),
             LogRecord::TruncateAfter(_) | LogRecord::Purge(_) | LogRecord::State(_) => {
-                self.retain(bounds)
+                self.retain(&summary.bounds)
             }
             LogRecord::Vote(_) | LogRecord::Mark(..) | LogRecord::Commit(_) => {}
         }
     }
 
+    /// Drops all locations, and with them the open files.
+    pub(super) fn clear(&mut self) {
+        self.runs.clear();
+    }
+
     fn push(&mut self, index: u64, file: &Arc<LogFile>, bytes: Range<u32>) {
-        match self.0.back_mut() {
+        match self.runs.back_mut() {
             Some(run)
                 if run.file.start == file.start && run.next() == index && !run.is_truncated =>
             {
                 run.offsets.push(bytes.start);
                 run.end = bytes.end;
             }
-            _ => self.0.push_back(EntryRun {
+            _ => self.runs.push_back(EntryRun {
                 file: file.clone(),
                 first: index,
                 offsets: vec![bytes.start],
@@ -79,7 +91,7 @@ impl EntryIndex {
     }
 
     fn retain(&mut self, bounds: &LogBounds) {
-        self.0.retain_mut(|run| {
+        self.runs.retain_mut(|run| {
             let kept = run.count_before(bounds.next());
             run.is_truncated |= kept < run.offsets.len();
             run.end = run.offset(kept);
@@ -93,19 +105,19 @@ impl EntryIndex {
 
     /// Returns the start of the oldest file that has an entry.
     pub(super) fn oldest_file(&self) -> Option<u64> {
-        self.0.front().map(|run| run.file.start)
+        self.runs.front().map(|run| run.file.start)
     }
 
     /// Returns the first entry within `bounds` that no file has.
     pub(super) fn first_missing(&self, bounds: &LogBounds) -> Option<u64> {
         let follow = |next, run: &EntryRun| if run.first == next { run.next() } else { next };
-        Some(self.0.iter().fold(bounds.first(), follow)).filter(|next| *next < bounds.next())
+        Some(self.runs.iter().fold(bounds.first(), follow)).filter(|next| *next < bounds.next())
     }
 
     /// Locates the entries in `range`, up to the one that uses up `bytes_left`.
     pub(super) fn locate(&self, range: &Range<u64>, bytes_left: &mut usize) -> Vec<StoredEntries> {
-        let first = self.0.partition_point(|run| run.next() <= range.start);
-        let located = self.0.range(first..).map_while(|run| {
+        let first = self.runs.partition_point(|run| run.next() <= range.start);
+        let located = self.runs.range(first..).map_while(|run| {
             let from = run.count_before(range.start);
             let start = run.offset(from);
             let offsets = run.offsets.get(from..run.count_before(range.end))?;

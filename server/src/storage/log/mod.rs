@@ -39,6 +39,7 @@ use files::LogFolder;
 use index::EntryIndex;
 use queue::{LogQueue, SyncWaiter, stopped};
 use record::LogRecord;
+use recovery::LogCheck;
 use writer::{FileLimits, LogWriter};
 
 /// Handle to the durable log; clones share it. Dropping the last clone closes the log in the background.
@@ -72,11 +73,21 @@ impl Wal {
     ///
     /// # Errors
     ///
-    /// The log is damaged, or the disk fails. `WouldBlock` if the log is open.
+    /// `InvalidData` if files are damaged or missing, and `WouldBlock` if the log is open. Other kinds
+    /// come from the file system.
     pub fn open(directory: &Path, metrics: Metrics) -> io::Result<Self> {
+        Self::open_checked(directory, metrics, &|_, _| Ok(()))
+    }
+
+    /// As [`Self::open`], but `check` may refuse the verified log before any log file is changed.
+    pub(super) fn open_checked(
+        directory: &Path,
+        metrics: Metrics,
+        check: LogCheck<'_>,
+    ) -> io::Result<Self> {
         let folder = LogFolder(directory.to_owned());
         let lock = folder.lock()?;
-        let writer = LogWriter::open(folder.clone(), FileLimits::USUAL)?;
+        let writer = LogWriter::open(folder.clone(), FileLimits::USUAL, check)?;
         let (queue, (running, has_threads)) = (Arc::<LogQueue>::default(), watch::channel(()));
         queue.state.lock().summary = writer.summary;
         let wal = Self(Arc::new(WalInner {
@@ -101,7 +112,7 @@ impl Wal {
     pub(super) async fn close(&self) {
         self.0.queue.close();
         self.0.running.closed().await;
-        *self.0.index.lock() = EntryIndex::default();
+        self.0.index.lock().clear();
     }
 
     pub(super) fn monitor(&self) -> &SyncMonitor {
@@ -114,6 +125,12 @@ impl Wal {
 
     pub(super) fn vote(&self) -> Option<Vote> {
         self.0.queue.state.lock().summary.vote
+    }
+
+    /// Returns the vote and the bounds as of the last completed sync, also after [`Self::close`].
+    pub(super) fn synced(&self) -> (Option<Vote>, LogBounds) {
+        let summary = self.0.index.lock().summary;
+        (summary.vote, summary.bounds)
     }
 
     /// Reads `[start, end)`, stopping after the entry that reaches `max_bytes`.

@@ -10,10 +10,15 @@ use super::index::EntryIndex;
 use super::record::{self, LogRecord, MarkSalt};
 use super::summary::LogSummary;
 use super::torn_end::{is_torn, used_length};
+use crate::raft::Vote;
 use crate::storage::codec::invalid;
 use crate::storage::cut_marker;
+use crate::storage::log_facts::LogBounds;
 
 const BAD_RECORD: &str = "a record is incomplete, or its checksum does not match";
+
+/// May refuse a verified log by its vote and bounds, before any file is changed.
+pub(super) type LogCheck<'a> = &'a dyn Fn(Option<Vote>, LogBounds) -> io::Result<()>;
 
 #[derive(Debug, Default)]
 pub(super) struct RecoveredLog {
@@ -38,7 +43,7 @@ pub(super) struct FileUsage {
 }
 
 /// Reads the log. The caller must sync the last file, delete the cut markers, and sync the folder.
-pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
+pub(super) fn recover(folder: &LogFolder, check: LogCheck<'_>) -> io::Result<RecoveredLog> {
     let (mut log, mut bytes, mut files) = (RecoveredLog::default(), Vec::new(), folder.files()?);
     let (mut unstarted, mut written) = (Vec::new(), Vec::new());
     // Versions up to 0.4.0 name a file before they write it, and before they sync its predecessor.
@@ -83,6 +88,7 @@ pub(super) fn recover(folder: &LogFolder) -> io::Result<RecoveredLog> {
             "`{folder}` is damaged: a file is missing or too short, so the log cannot be read from entry {index} on"
         )));
     }
+    check(log.summary.vote, log.summary.bounds)?;
 
     folder.remove_successor()?;
     for (path, length) in unstarted {
@@ -129,7 +135,7 @@ impl RecoveredLog {
             self.index.add(
                 &record,
                 (file, at as u32..(at + size) as u32),
-                &self.summary.bounds,
+                &self.summary,
             );
             at += size;
         }

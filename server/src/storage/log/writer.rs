@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::files::{FILE_BYTES, LogFile, LogFolder, SECTOR_BYTES};
 use super::index::EntryIndex;
 use super::record::{LogRecord, MARK_BYTES, MarkSalt, SyncMark};
-use super::recovery::{self, FileUsage};
+use super::recovery::{self, FileUsage, LogCheck};
 use super::summary::LogSummary;
 use crate::mutants::{self, Mutant};
 use crate::runtime::clock;
@@ -59,8 +59,12 @@ pub(super) struct LogWriter {
 
 impl LogWriter {
     /// Opens or creates the log in a folder that the caller has locked.
-    pub(super) fn open(folder: LogFolder, limits: FileLimits) -> io::Result<Self> {
-        let log = recovery::recover(&folder)?;
+    pub(super) fn open(
+        folder: LogFolder,
+        limits: FileLimits,
+        check: LogCheck<'_>,
+    ) -> io::Result<Self> {
+        let log = recovery::recover(&folder, check)?;
         let mut writer = Self {
             folder,
             summary: log.summary,
@@ -120,7 +124,7 @@ impl LogWriter {
         let mut index = self.index.lock();
         for (record, size) in records.iter().zip(sizes) {
             self.summary.apply(record)?;
-            index.add(record, (&file, at..at + size), &self.summary.bounds);
+            index.add(record, (&file, at..at + size), &self.summary);
             at += size;
         }
         Ok(())

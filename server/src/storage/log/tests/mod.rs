@@ -103,7 +103,7 @@ fn entry(term: u64, index: u64, bytes: usize) -> LogRecord {
 }
 
 fn open(folder: &Path) -> io::Result<LogWriter> {
-    LogWriter::open(LogFolder(folder.to_owned()), SMALL)
+    LogWriter::open(LogFolder(folder.to_owned()), SMALL, &|_, _| Ok(()))
 }
 
 /// Does what the log's threads do after a group.

@@ -104,7 +104,8 @@ async fn a_refused_deletion_holds_up_later_files_and_is_repeated() {
 async fn a_start_opens_only_the_last_file_for_writing() {
     let folder = scratch();
     log_with(&folder, 3, 3 << 20).await.close().await;
-    let log = super::super::recovery::recover(&LogFolder(folder.path().to_owned())).unwrap();
+    let files = LogFolder(folder.path().to_owned());
+    let log = super::super::recovery::recover(&files, &|_, _| Ok(())).unwrap();
     let writable = log.files.iter().map(|it| it.set_length(0).is_ok());
     assert_eq!(Vec::from_iter(writable), [false, false, true]);
 }
