@@ -175,10 +175,12 @@ impl LogFile {
     /// Replaces the contents of `buffer`.
     pub(super) fn read(&self, range: Range<u32>, buffer: &mut Vec<u8>) -> io::Result<()> {
         buffer.resize(range.len(), 0);
-        named(
-            &self.path,
-            self.handle.read_exact_at(buffer, range.start.into()),
-        )
+        match self.handle.read_exact_at(buffer, range.start.into()) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
+                Err(self.damaged(range.start as usize, "the file has become shorter"))
+            }
+            read => named(&self.path, read),
+        }
     }
 
     /// See [`platform::written_ranges`].

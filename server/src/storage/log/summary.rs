@@ -4,7 +4,6 @@ use std::io;
 
 use super::record::LogRecord;
 use crate::raft::Vote;
-use crate::storage::codec::invalid;
 use crate::storage::log_facts::LogBounds;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -20,8 +19,11 @@ impl LogSummary {
     ///
     /// The record cannot follow the earlier ones. No version opens such a log.
     pub(super) fn apply<P>(&mut self, record: &LogRecord<P>) -> io::Result<()> {
-        let require =
-            |holds: bool, fault: &str| holds.then_some(()).ok_or_else(|| invalid(fault.to_owned()));
+        let require = |holds: bool, fault: &str| {
+            holds
+                .then_some(())
+                .ok_or_else(|| io::Error::other(fault.to_owned()))
+        };
         let bounds = &mut self.bounds;
         match *record {
             LogRecord::Vote(vote) | LogRecord::Mark(vote, _) => {

@@ -9,6 +9,7 @@ use super::*;
 use crate::metrics::Metrics;
 use crate::runtime;
 use crate::storage::Wal;
+use crate::storage::log::files::name_of;
 use crate::storage::log::torn_end::used_length;
 
 async fn wait_until(holds: impl Fn() -> bool + Sync) {
@@ -108,4 +109,39 @@ async fn a_start_opens_only_the_last_file_for_writing() {
     let log = super::super::recovery::recover(&files, &|_, _| Ok(())).unwrap();
     let writable = log.files.iter().map(|it| it.set_length(0).is_ok());
     assert_eq!(Vec::from_iter(writable), [false, false, true]);
+}
+
+#[tokio::test]
+async fn only_damage_is_invalid_data() {
+    let folder = scratch();
+    log_with(&folder, 3, 100).await.close().await;
+    let wal = Wal::open(folder.path(), Metrics::default()).unwrap();
+    let misplaced = wal.append(entries(1, 9..10, 0), IOFlushed::noop());
+    assert_eq!(misplaced.unwrap_err().kind(), io::ErrorKind::Other);
+    fs::write(folder.path().join(name_of(0)), []).unwrap();
+    let shortened = wal.read(0, 3, usize::MAX).await;
+    assert_eq!(shortened.unwrap_err().kind(), io::ErrorKind::InvalidData);
+}
+
+#[tokio::test]
+async fn a_check_gets_what_was_synced_and_refuses_before_a_repair() {
+    let folder = scratch();
+    let wal = log_with(&folder, 3, 100).await;
+    wal.save_committed(id(1, 1)).unwrap();
+    let (_, bounds) = wal.synced();
+    assert_eq!((bounds.last, bounds.committed), (Some(id(1, 2)), None));
+    wal.close().await;
+    assert_eq!(wal.synced(), (wal.vote(), wal.bounds()));
+
+    let mut torn = image_of(folder.path());
+    torn.last_entry().unwrap().get_mut().push(1);
+    for (image, expected) in [(torn, wal.synced()), Default::default()] {
+        let folder = folder_with(&image);
+        let refused = Wal::open_checked(folder.path(), Metrics::default(), &|vote, bounds| {
+            assert_eq!((vote, bounds), expected);
+            Err(io::Error::other("too old"))
+        });
+        assert_eq!(refused.unwrap_err().to_string(), "too old");
+        assert_eq!(image_of(folder.path()), image);
+    }
 }
