@@ -93,7 +93,6 @@ impl MemoryLog {
         {
             inner.entries.pop_front();
         }
-        inner.bounds.purged = inner.bounds.purged.max(Some(upto));
-        inner.bounds.last = inner.bounds.last.max(Some(upto));
+        inner.bounds.purge(upto);
     }
 }

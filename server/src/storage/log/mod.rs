@@ -201,7 +201,7 @@ impl Wal {
     /// Queues the commit index, unless it is that of a snapshot beyond the log's end.
     pub(super) fn save_committed(&self, id: LogId) -> io::Result<()> {
         let bounds = self.bounds();
-        match bounds.committed < Some(id) && Some(id) <= bounds.last {
+        match bounds.committed < Some(id) && Some(id) <= bounds.last && id.index() < bounds.next() {
             true => self.submit(LogRecord::Commit(id)),
             false => Ok(()),
         }
@@ -242,7 +242,15 @@ impl Wal {
     /// Drops entries up to `upto` and starts a sync, after which their files are deleted. On a full
     /// disk no other write would start that sync.
     pub(super) fn purge(&self, upto: LogId) -> io::Result<()> {
-        let record = (upto.index() >= self.bounds().first()).then_some((LogRecord::Purge(upto), 0));
+        let bounds = self.bounds();
+        if bounds
+            .last
+            .is_some_and(|last| last > upto && last.index() <= upto.index())
+        {
+            // Versions up to 0.5.0 would keep this entry of a higher term as the last one.
+            self.truncate_after(bounds.committed)?;
+        }
+        let record = (upto.index() >= bounds.first()).then_some((LogRecord::Purge(upto), 0));
         self.0.queue.submit(record, Some(Box::new(drop)))
     }
 }

@@ -53,10 +53,7 @@ impl LogSummary {
                 )?;
                 bounds.last = bounds.last.min(last);
             }
-            LogRecord::Purge(upto) => {
-                bounds.purged = bounds.purged.max(Some(upto));
-                bounds.last = bounds.last.max(Some(upto));
-            }
+            LogRecord::Purge(upto) => bounds.purge(upto),
             LogRecord::State(summary) => *self = summary,
         }
         let LogBounds {

@@ -60,7 +60,7 @@ impl raft_log::Types for WalTypes {
 }
 
 /// Checks that raft-log reads `model`, and lets it write further groups.
-fn continue_with_raft_log(folder: &Path, model: &mut LogModel, random: &mut Xorshift) {
+pub(super) fn continue_with_raft_log(folder: &Path, model: &mut LogModel, random: &mut Xorshift) {
     let mut config = Config::new(folder.to_str().unwrap());
     config.wal.chunk_max_size = Some(SMALL.bytes as usize);
     config.wal.read_buffer_size = Some(4_096);

@@ -8,9 +8,9 @@ use openraft::storage::IOFlushed;
 use super::*;
 use crate::metrics::Metrics;
 use crate::runtime;
-use crate::storage::Wal;
 use crate::storage::log::files::name_of;
 use crate::storage::log::torn_end::used_length;
+use crate::storage::{MemoryLog, Wal};
 
 async fn wait_until(holds: impl Fn() -> bool + Sync) {
     let waiting = async {
@@ -143,5 +143,33 @@ async fn a_check_gets_what_was_synced_and_refuses_before_a_repair() {
         });
         assert_eq!(refused.unwrap_err().to_string(), "too old");
         assert_eq!(image_of(folder.path()), image);
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_higher_term() {
+    for (committed, upto) in [(None, 100), (Some(id(1, 1)), 100), (None, 50)] {
+        let (folder, memory) = (scratch(), MemoryLog::default());
+        let (snapshot, next) = (id(2, upto), entries(2, upto + 1..upto + 3, 10));
+        memory.append(entries(3, 0..51, 10));
+        memory.purge(snapshot);
+        assert_eq!(memory.bounds().last, Some(snapshot));
+
+        let wal = log_with(&folder, 3, 10).await;
+        wal.save_vote(Vote::new(4, 1)).await.unwrap();
+        wal.append(entries(3, 3..51, 10), IOFlushed::noop())
+            .unwrap();
+        if let Some(id) = committed {
+            wal.save_committed(id).unwrap();
+            wal.save_committed(snapshot).unwrap();
+        }
+        assert_eq!(wal.bounds().committed, committed);
+        wal.purge(snapshot).unwrap();
+        wal.append(next.clone(), IOFlushed::noop()).unwrap();
+        wal.close().await;
+        let model = &mut LogModel::of(&open(folder.path()).unwrap());
+        assert_eq!(model.entries, next);
+        #[cfg(unix)]
+        earlier_versions::continue_with_raft_log(folder.path(), model, &mut random());
     }
 }
