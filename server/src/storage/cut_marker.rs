@@ -1,8 +1,8 @@
-//! An empty file whose name says where a log's torn end is being cut off.
+//! An empty file whose name says where version 0.5.0 was cutting off a log's torn end.
 //!
 //! A file system may zero the end of the last block before it stores the shorter length. After a
-//! power cut between the two, only the marker tells those zeros from damage. Every start deletes
-//! the markers before the log takes a write.
+//! power cut between the two, only the marker tells those zeros from damage. This version writes no
+//! markers: a start finishes the cut, and deletes them.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -26,15 +26,4 @@ pub(crate) fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
     let markers = all_in(from)?;
     let mut names = markers.iter().filter_map(|it| it.file_name());
     names.try_for_each(|name| fs::write(to.join(name), []))
-}
-
-/// Takes the result of creating a marker. A failure is no error, because a node must also start with
-/// a full disk.
-pub(crate) fn warn_if_missing(log: &Path, created: io::Result<()>) {
-    if let Err(error) = created {
-        tracing::warn!(
-            "cannot create the file that protects the repair of `{}` from a power cut: {error}",
-            log.display()
-        );
-    }
 }

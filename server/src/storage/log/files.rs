@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 #[cfg(test)]
-use super::tests::disk::{DiskCall, observe};
+use super::tests::disk::{DiskCall, IS_NEARLY_FULL, observe};
 use crate::platform;
 use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
@@ -18,7 +18,7 @@ use crate::storage::cut_marker;
 pub(super) const FILE_BYTES: u64 = 4 << 20;
 /// The unit that a disk writes whole or not at all. An allocated file ends in this many zeros.
 pub(super) const SECTOR_BYTES: usize = 512;
-/// The next file, until it has its first records.
+/// The next file until it has its first records, or the repaired copy of the last file.
 const SUCCESSOR: &str = "next.tmp";
 
 #[derive(Debug, Clone)]
@@ -116,17 +116,26 @@ impl LogFolder {
         })
     }
 
-    /// Creates a [`cut_marker`] durably.
-    pub(super) fn create_cut_marker(&self, file: &LogFile, offset: u64) {
-        let created = Self::create(cut_marker::path_of(&file.path, offset))
-            .and_then(|marker| marker.sync())
-            .and_then(|()| self.sync());
-        cut_marker::warn_if_missing(&file.path, created);
+    /// Replaces a closed file with `bytes` in one step. The caller must sync the folder, or remove the
+    /// successor after an error.
+    pub(super) fn replace(&self, start: u64, bytes: &[u8]) -> io::Result<()> {
+        let copy = self.successor()?;
+        copy.write(bytes, 0)?;
+        #[cfg(test)]
+        if IS_NEARLY_FULL.get() {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        copy.sync()?;
+        self.publish(copy, start).map(drop)
     }
 
-    pub(super) fn remove_cut_markers(&self) -> io::Result<()> {
-        let markers = named(&self.0, cut_marker::all_in(&self.0))?;
-        markers.iter().try_for_each(|marker| remove(marker))
+    /// A marker that stays does no harm, because the log's next mark overrides it.
+    pub(super) fn discard_cut_markers(&self) {
+        for marker in cut_marker::all_in(&self.0).unwrap_or_default() {
+            if let Err(error) = remove(&marker) {
+                tracing::warn!("cannot delete a file that is no longer needed: {error}");
+            }
+        }
     }
 
     /// Gives the successor its name.

@@ -9,7 +9,7 @@ use super::files::{self, FILE_BYTES, LogFile, LogFolder};
 use super::index::EntryIndex;
 use super::record::{self, LogRecord, MarkSalt};
 use super::summary::LogSummary;
-use super::torn_end::{is_torn, used_length};
+use super::torn_end::{is_torn, marks_after, used_length};
 use crate::raft::Vote;
 use crate::storage::codec::invalid;
 use crate::storage::cut_marker;
@@ -42,7 +42,7 @@ pub(super) struct FileUsage {
     pub(super) allocated: Option<u64>,
 }
 
-/// Reads the log. The caller must sync the last file, delete the cut markers, and sync the folder.
+/// Reads the log. The caller must sync the last file and the folder, and then delete the cut markers.
 pub(super) fn recover(folder: &LogFolder, check: LogCheck<'_>) -> io::Result<RecoveredLog> {
     let (mut log, mut bytes, mut files) = (RecoveredLog::default(), Vec::new(), folder.files()?);
     let (mut unstarted, mut written) = (Vec::new(), Vec::new());
@@ -77,7 +77,8 @@ pub(super) fn recover(folder: &LogFolder, check: LogCheck<'_>) -> io::Result<Rec
         let end = log.replay(&file, &bytes)?;
         let may_be_torn = log.files.len() == count
             && (is_torn(&bytes, end, log.last.salt, &written)
-                || cut_marker::path_of(&file.path, end as u64).exists());
+                || (cut_marker::path_of(&file.path, end as u64).exists()
+                    && marks_after(&bytes, end, log.last.salt).next().is_none()));
         if end == 0 || (end < bytes.len() && !may_be_torn) {
             return Err(file.damaged(end, BAD_RECORD));
         }
@@ -96,8 +97,21 @@ pub(super) fn recover(folder: &LogFolder, check: LogCheck<'_>) -> io::Result<Rec
         files::remove(&path)?;
         folder.sync()?;
     }
-    log.cut_end(folder, &bytes)?;
-    Ok(log)
+    log.without_torn_end(folder, &bytes)
+}
+
+/// Shortens a closed file to `kept`. A power cut during a cut in place can leave zeros within the old
+/// length. They look like damage, unless the file was allocated.
+fn cut(folder: &LogFolder, start: u64, kept: &[u8]) -> io::Result<()> {
+    let Err(error) = folder.replace(start, kept) else {
+        return Ok(());
+    };
+    tracing::warn!("cannot copy the last log file, so its end is cut off in place: {error}");
+    folder.remove_successor()?;
+    let file = folder.open(start, true)?;
+    // The records before the cut may be unsynced, and must not tear once the zeros are gone.
+    file.sync()?;
+    file.set_length(kept.len() as u64)
 }
 
 fn read_whole(file: &LogFile, bytes: &mut Vec<u8>) -> io::Result<()> {
@@ -148,22 +162,23 @@ impl RecoveredLog {
     }
 
     /// Removes what follows the last record, unless it is allocated space. `bytes` are the last file's.
-    fn cut_end(&mut self, folder: &LogFolder, bytes: &[u8]) -> io::Result<()> {
+    fn without_torn_end(mut self, folder: &LogFolder, bytes: &[u8]) -> io::Result<Self> {
         let end = self.last.end as usize;
         let Some(file) = self.files.back().filter(|_| end < bytes.len()) else {
-            return Ok(());
+            return Ok(self);
         };
         let used = self.last.salt.map_or(bytes.len(), |_| used_length(bytes));
         if used > end {
             report_cut(&file.path, end, used - end);
-            // The records before the cut may be unsynced, and must not tear once the zeros are gone.
-            file.sync()?;
-            folder.create_cut_marker(file, self.last.end);
-            return file.set_length(self.last.end);
+            let start = file.start;
+            // Windows may refuse to replace an open file.
+            drop(self);
+            cut(folder, start, &bytes[..end])?;
+            return recover(folder, &|_, _| Ok(()));
         }
         self.last.allocated = Some(bytes.len() as u64);
         // A copy of the file may be sparse.
         file.reserve(bytes.len() as u64);
-        Ok(())
+        Ok(self)
     }
 }

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use super::files::SECTOR_BYTES;
-use super::record::{self, BadRecord, LogRecord, MarkSalt};
+use super::record::{self, BadRecord, LogRecord, MarkSalt, SyncMark};
 
 /// Returns the length without the zeros at the end.
 pub(super) fn used_length(bytes: &[u8]) -> usize {
@@ -30,7 +30,7 @@ pub(super) fn is_torn(
     if used <= at {
         return true;
     }
-    if (at + 1..used).any(|offset| is_mark(bytes, offset, salt)) {
+    if marks_after(bytes, at, salt).next().is_some() {
         return false;
     }
     let Err(BadRecord::Invalid { checked }) = record::parse(&bytes[at..]) else {
@@ -52,9 +52,18 @@ pub(super) fn is_torn(
     hole < end || used_length(&bytes[at..hole]) == 0
 }
 
-fn is_mark(bytes: &[u8], offset: usize, salt: Option<MarkSalt>) -> bool {
-    // The type of a vote, and a short field. Longer records would make the search quadratic.
-    matches!(bytes[offset..], [0, 0, 0, 0, 0, 0, 0, 1..=255, ..])
-        && matches!(record::parse(&bytes[offset..]), Ok((LogRecord::Mark(_, mark), _))
-            if mark.offset == offset as u64 && salt.is_none_or(|salt| salt == mark.salt))
+/// Returns the valid marks after offset `at`. Without a `salt`, marks with any salt count.
+pub(super) fn marks_after(
+    bytes: &[u8],
+    at: usize,
+    salt: Option<MarkSalt>,
+) -> impl DoubleEndedIterator<Item = SyncMark> {
+    (at + 1..used_length(bytes))
+        // The type of a vote, and a short field. Longer records would make the search quadratic.
+        .filter(|offset| matches!(bytes[*offset..], [0, 0, 0, 0, 0, 0, 0, 1..=255, ..]))
+        .filter_map(|offset| match record::parse(&bytes[offset..]) {
+            Ok((LogRecord::Mark(_, mark), _)) if mark.offset == offset as u64 => Some(mark),
+            _ => None,
+        })
+        .filter(move |mark| salt.is_none_or(|salt| salt == mark.salt))
 }

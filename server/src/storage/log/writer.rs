@@ -81,8 +81,8 @@ impl LogWriter {
             // Raft takes all that was read as durable, but a killed process may have left records or
             // a rename unsynced.
             writer.timed(|| last.sync())?;
-            writer.folder.remove_cut_markers()?;
             writer.folder.sync()?;
+            writer.folder.discard_cut_markers();
         } else {
             writer.write_group(&[])?;
         }

@@ -1,7 +1,8 @@
 //! After a kill or a power cut at any step, the log opens with all that was acknowledged.
 
-use super::disk::{DiskCall, ModelDisk, calls_of, drop_syncs_of};
+use super::disk::{DiskCall, IS_NEARLY_FULL, ModelDisk, calls_of, drop_syncs_of};
 use super::*;
+use crate::storage::cut_marker;
 use crate::storage::log::files::{SECTOR_BYTES, name_of, start_of};
 use crate::storage::log::torn_end::{is_torn, used_length};
 use crate::util::testing::rounds;
@@ -127,6 +128,20 @@ fn torn_appended_end() -> FirstState {
     (ModelDisk::with(torn), vec![acknowledged])
 }
 
+/// A power cut has interrupted version 0.5.0 while it cut off that end in place.
+fn interrupted_cut() -> FirstState {
+    let (disk, allowed) = torn_appended_end();
+    let (mut image, name) = (disk.after_kill(), name_of(0));
+    let repaired = folder_with(&image);
+    open(repaired.path()).unwrap();
+    let end = image_of(repaired.path())[&name].len();
+    image.get_mut(&name).unwrap()[end..SECTOR_BYTES].fill(0);
+    assert!(check(&image, &allowed).is_err());
+    let marker = cut_marker::path_of(Path::new(&name), end as u64);
+    image.insert(marker.display().to_string(), Vec::new());
+    (ModelDisk::with(image), allowed)
+}
+
 /// A kill has left a whole record and a part of the next one, both unsynced.
 fn half_written_group() -> FirstState {
     let folder = scratch();
@@ -160,12 +175,15 @@ fn unstarted_files() -> FirstState {
 fn first_violation() -> Option<String> {
     let random = &mut random();
     for round in 0..rounds(100) {
-        for ((disk, allowed), lives) in [
-            (torn_appended_end(), 2),
-            (half_written_group(), 2),
-            (unstarted_files(), 1),
-            (new_folder(), 10),
+        for ((disk, allowed), lives, is_nearly_full) in [
+            (torn_appended_end(), 2, false),
+            (interrupted_cut(), 2, false),
+            (half_written_group(), 2, false),
+            (half_written_group(), 2, true),
+            (unstarted_files(), 1, false),
+            (new_folder(), 10, false),
         ] {
+            IS_NEARLY_FULL.set(is_nearly_full);
             let mut run = CrashRun {
                 disk,
                 allowed,
@@ -210,11 +228,19 @@ fn each_missing_sync_is_found() {
 }
 
 #[test]
-fn a_start_leaves_no_cut_marker() {
-    let (disk, _) = torn_appended_end();
-    let folder = folder_with(&disk.after_kill());
-    open(folder.path()).unwrap();
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+fn a_repair_writes_no_cut_marker_and_leaves_only_the_log() {
+    for is_nearly_full in [true, false] {
+        IS_NEARLY_FULL.set(is_nearly_full);
+        for (disk, allowed) in [torn_appended_end(), interrupted_cut()] {
+            let folder = folder_with(&disk.after_kill());
+            let (log, calls) = calls_of(|| open(folder.path()).unwrap());
+            assert_eq!(allowed, [LogModel::of(&log)]);
+            for (name, call) in calls {
+                assert!(!matches!(call, DiskCall::Create) || name == "next.tmp");
+            }
+            assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        }
+    }
 }
 
 #[test]

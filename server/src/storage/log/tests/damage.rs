@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::mutants::{self, Mutant};
+use crate::storage::cut_marker;
 use crate::storage::log::files::{FILE_BYTES, SECTOR_BYTES};
-use crate::storage::log::record::{MARK_BYTES, SyncMark};
+use crate::storage::log::record::{self, MARK_BYTES, SyncMark};
 use crate::storage::log::torn_end::used_length;
 
 /// Returns a closed log with one group for each entry.
@@ -133,5 +134,22 @@ fn the_largest_numbers_fit_a_mark_and_the_start_of_a_file() {
     assert_eq!(
         LogModel::of(&open(folder.path()).unwrap()),
         LogModel::of(&log)
+    );
+}
+
+#[test]
+fn a_stale_cut_marker_neither_stops_a_start_nor_hides_damage() {
+    let mut image = log_of(4, 10);
+    let folder = folder_with(&image);
+    let (name, mut bytes) = image.pop_last().unwrap();
+    let (path, second) = (folder.path().join(name), record::parse(&bytes).unwrap().1);
+    // A folder cannot be deleted as a file.
+    fs::create_dir(cut_marker::path_of(&path, second as u64)).unwrap();
+    open(folder.path()).unwrap();
+    bytes[second] ^= 1;
+    fs::write(path, bytes).unwrap();
+    assert_eq!(
+        open(folder.path()).unwrap_err().kind(),
+        io::ErrorKind::InvalidData
     );
 }

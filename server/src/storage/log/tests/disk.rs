@@ -2,10 +2,10 @@
 //!
 //! Each unsynced sector, length and change of the folder survives or not, whatever the others do. Only
 //! appended bytes survive as a prefix: a real file system reports the rest as holes. A new file may
-//! be lost until both the file and its folder are synced.
+//! be lost until both the file and its folder are synced. A rename over a file leaves one of the two.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::Location;
 use std::path::Path;
 
@@ -27,6 +27,8 @@ pub(in crate::storage::log) enum DiskCall {
 }
 
 thread_local! {
+    /// The disks of this thread have room only for the log's own files.
+    pub(in crate::storage::log) static IS_NEARLY_FULL: Cell<bool> = const { Cell::new(false) };
     static CALLS: RefCell<Option<Vec<(String, DiskCall)>>> = const { RefCell::new(None) };
     static DROPPED: RefCell<Option<SyncSite>> = const { RefCell::new(None) };
 }
@@ -122,6 +124,8 @@ pub(super) struct ModelDisk {
     /// The names with their positions in `files`: now, and at the last sync of the folder.
     names: BTreeMap<String, usize>,
     synced_names: BTreeMap<String, usize>,
+    /// The files that a rename has replaced.
+    replaced: BTreeSet<usize>,
     /// Until then, a power cut may take the whole folder.
     is_parent_synced: bool,
 }
@@ -132,6 +136,7 @@ impl ModelDisk {
         Self {
             files: image.into_values().map(ModelFile::synced).collect(),
             synced_names: names.clone(),
+            replaced: BTreeSet::new(),
             is_parent_synced: true,
             names,
         }
@@ -162,7 +167,7 @@ impl ModelDisk {
             DiskCall::Sync => *self.file(name) = ModelFile::synced(self.file(name).current()),
             DiskCall::Rename(new) => {
                 let position = self.names.remove(name).unwrap();
-                self.names.insert(new, position);
+                self.replaced.extend(self.names.insert(new, position));
             }
             DiskCall::Remove => drop(self.names.remove(name)),
             DiskCall::SyncFolder => self.synced_names = self.names.clone(),
@@ -184,8 +189,9 @@ impl ModelDisk {
         }
         for (name, position) in self.synced_names.iter().chain(&self.names) {
             let file = &self.files[*position];
-            let is_durable =
-                !file.was_never_synced && self.names.get(name) == self.synced_names.get(name);
+            let is_durable = !file.was_never_synced
+                && (self.names.get(name) == self.synced_names.get(name)
+                    || self.replaced.contains(position));
             if is_durable || random.below(2) == 0 {
                 image.insert(name.clone(), file.after_power_cut(random));
             }
