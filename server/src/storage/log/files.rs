@@ -12,7 +12,7 @@ use super::tests::disk::{DiskCall, IS_NEARLY_FULL, observe};
 use crate::platform;
 use crate::platform::files::{self, FileExt as _};
 use crate::storage::codec::invalid;
-use crate::storage::cut_marker;
+use crate::storage::{cut_marker, disk_space};
 
 /// The allocated size of a file, unless its first group needs more.
 pub(super) const FILE_BYTES: u64 = 4 << 20;
@@ -136,6 +136,15 @@ impl LogFolder {
                 tracing::warn!("cannot delete a file that is no longer needed: {error}");
             }
         }
+    }
+
+    /// Returns true if space that a file releases may not be available again.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        #[cfg(test)]
+        if IS_NEARLY_FULL.get() {
+            return true;
+        }
+        !fs4::statvfs(&self.0).is_ok_and(|it| disk_space::free_space(&it) >= 2 * FILE_BYTES)
     }
 
     /// Gives the successor its name.

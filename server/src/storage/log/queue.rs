@@ -173,7 +173,7 @@ impl LogQueue {
                     writer.allocate()?;
                 }
                 LogJob::Idle => writer.mark_early()?,
-                LogJob::Close => return writer.mark_early(),
+                LogJob::Close => return writer.close(),
             }
         }
     }

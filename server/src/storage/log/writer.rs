@@ -230,15 +230,34 @@ impl LogWriter {
             match file.write(&mark, self.last.end) {
                 Ok(()) => self.early_mark = mark.len() as u64,
                 // Not every file system reserves space. The next group writes the same bytes.
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        ErrorKind::StorageFull | ErrorKind::QuotaExceeded
-                    ) => {}
+                Err(error) if is_disk_full(&error) => {}
                 Err(error) => return Err(error),
             }
         }
         Ok(())
+    }
+
+    /// Ends the last file with a mark, and changes its length. rsync compares only lengths and whole
+    /// seconds, so it would skip a file that it has just copied. No write may follow.
+    pub(super) fn close(&mut self) -> io::Result<()> {
+        self.mark_early()?;
+        let Some((file, allocated)) = self.files.back().zip(self.last.allocated) else {
+            return Ok(());
+        };
+        let resized = if self.folder.is_nearly_full() {
+            // The next start needs this space for its vote.
+            file.set_length(allocated + 1)
+        } else {
+            // The mark must not tear once the zeros are gone. A power cut may leave either length.
+            self.timed(|| file.sync())
+                .and_then(|()| file.set_length(self.last.end + self.early_mark))
+        };
+        // The disk may fill up before the next start.
+        file.reserve(allocated);
+        match resized {
+            Err(error) if is_disk_full(&error) => Ok(()),
+            resized => resized,
+        }
     }
 
     /// Closes the oldest files that have no entry left, and returns their paths.
@@ -251,6 +270,13 @@ impl LogWriter {
             .map(|file| file.path.clone())
             .collect()
     }
+}
+
+fn is_disk_full(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+    )
 }
 
 /// Unit tests need the same bytes in every run.

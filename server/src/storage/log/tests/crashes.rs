@@ -11,6 +11,8 @@ use crate::util::testing::rounds;
 const CUTS_PER_CALL: usize = 3;
 /// On average, a process is killed during one in this many calls.
 const CALLS_PER_KILL: usize = 20;
+/// On average, a process stops after one in this many groups.
+const GROUPS_PER_STOP: usize = 20;
 /// The one sync that is only a precaution. Recovery never reads the successor, and the sync before its
 /// rename covers the emptying too.
 const REDUNDANT_SYNC: &str = "leftover.sync()";
@@ -87,7 +89,7 @@ impl CrashRun<'_> {
         self.try_power_cuts()
     }
 
-    /// Opens the log, and writes until the process is killed.
+    /// Opens the log, and writes until the process is killed or stops.
     fn live(&mut self) -> Result<(), LifeEnd> {
         let image = self.disk.after_kill();
         check(&image, &self.allowed).map_err(LifeEnd::Violation)?;
@@ -102,6 +104,9 @@ impl CrashRun<'_> {
             self.acknowledge(&model)?;
             let is_idle = self.random.below(3) == 0;
             self.interrupt(|| finish_group(&mut log, is_idle))?;
+            if self.random.below(GROUPS_PER_STOP) == 0 {
+                return self.interrupt(|| log.close().unwrap());
+            }
         }
     }
 }
@@ -170,11 +175,32 @@ fn unstarted_files() -> FirstState {
     (ModelDisk::with(image), vec![LogModel::of(&log)])
 }
 
+/// Only such a mark can tear, and few random stops write one.
+fn stop_with_a_mark_in_two_sectors(random: &mut Xorshift) -> Result<(), LifeEnd> {
+    IS_NEARLY_FULL.set(false);
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[LogRecord::Vote(Vote::new(1, 1))], false);
+    let end = || used_length(&image_of(folder.path())[&name_of(0)]);
+    while !(480..500).contains(&(end() % SECTOR_BYTES)) {
+        write(&mut log, &[], false);
+    }
+    let mut run = CrashRun {
+        disk: ModelDisk::with(image_of(folder.path())),
+        allowed: vec![LogModel::of(&log)],
+        random,
+    };
+    run.interrupt(|| log.close().unwrap())
+}
+
 /// Continues new logs, and states that those reach rarely or never. This takes no number of rounds:
 /// the real code must pass the same search that finds each dropped sync.
 fn first_violation() -> Option<String> {
     let random = &mut random();
     for round in 0..rounds(100) {
+        if let Err(LifeEnd::Violation(violation)) = stop_with_a_mark_in_two_sectors(random) {
+            return Some(format!("round {round}, at a stop: {violation}"));
+        }
         for ((disk, allowed), lives, is_nearly_full) in [
             (torn_appended_end(), 2, false),
             (interrupted_cut(), 2, false),

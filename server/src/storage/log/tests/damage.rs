@@ -7,15 +7,22 @@ use crate::storage::log::files::{FILE_BYTES, SECTOR_BYTES};
 use crate::storage::log::record::{self, MARK_BYTES, SyncMark};
 use crate::storage::log::torn_end::used_length;
 
-/// Returns a closed log with one group for each entry.
+/// Returns an idle log with one group for each entry.
 fn log_of(entries: u64, bytes: usize) -> FolderImage {
+    let [idle, _] = idle_and_closed(entries, bytes);
+    idle
+}
+
+fn idle_and_closed(entries: u64, bytes: usize) -> [FolderImage; 2] {
     let folder = scratch();
     let mut log = open(folder.path()).unwrap();
     write(&mut log, &[LogRecord::Vote(Vote::new(1, 1))], false);
     for index in 0..entries {
         write(&mut log, &[entry(1, index, bytes)], index + 1 == entries);
     }
-    image_of(folder.path())
+    let idle = image_of(folder.path());
+    log.close().unwrap();
+    [idle, image_of(folder.path())]
 }
 
 fn is_refused(image: &FolderImage, text: &str) -> bool {
@@ -50,16 +57,19 @@ fn unnoticed(image: &FolderImage, size: usize, damage: impl Fn(&mut [u8])) -> us
 #[test]
 fn every_flipped_bit_before_a_mark_is_refused() {
     for bit in 0..8 {
-        assert_eq!(unnoticed(&log_of(4, 10), 1, |byte| byte[0] ^= 1 << bit), 0);
+        for image in idle_and_closed(4, 10) {
+            assert_eq!(unnoticed(&image, 1, |byte| byte[0] ^= 1 << bit), 0);
+        }
     }
 }
 
 #[test]
 fn every_zeroed_sector_before_a_mark_is_refused_unless_the_marks_are_missing() {
-    let count = || unnoticed(&log_of(17, 700), SECTOR_BYTES, |sector| sector.fill(0));
-    assert_eq!(count(), 0);
+    let count =
+        || idle_and_closed(17, 700).map(|it| unnoticed(&it, SECTOR_BYTES, |sector| sector.fill(0)));
+    assert_eq!(count(), [0, 0]);
     mutants::choose(Some(Mutant::MarkMissing));
-    assert!(count() > 0);
+    assert!(count()[0] > 0);
 }
 
 #[test]

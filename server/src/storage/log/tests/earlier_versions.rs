@@ -117,6 +117,9 @@ fn both_sides_read_and_continue_the_random_logs_of_the_other() {
                     random.below(2) == 0,
                 );
             }
+            if random.below(2) == 0 {
+                log.close().unwrap();
+            }
         }
     }
 }

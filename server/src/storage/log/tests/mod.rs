@@ -203,3 +203,27 @@ fn records_that_earlier_versions_refuse_are_refused() {
         assert!(model.summary.apply(&record).is_err(), "{record:?}");
     }
 }
+
+#[test]
+fn a_stop_changes_the_length_of_the_last_file_and_cuts_it_only_if_the_disk_has_room() {
+    for is_nearly_full in [true, false] {
+        disk::IS_NEARLY_FULL.set(is_nearly_full);
+        let folder = scratch();
+        let last_file = || image_of(folder.path()).pop_last().unwrap().1;
+        let mut lengths = Vec::new();
+        for term in 1..4 {
+            let mut log = open(folder.path()).unwrap();
+            write(&mut log, &[LogRecord::Vote(Vote::new(term, 1))], false);
+            write(&mut log, &[entry(term, term - 1, 10)], false);
+            lengths.push(last_file().len());
+            log.close().unwrap();
+            let closed = last_file();
+            assert!(!lengths.contains(&closed.len()));
+            lengths.push(closed.len());
+            assert_eq!(
+                closed[closed.len() - 24..].starts_with(b"testsalt"),
+                !is_nearly_full
+            );
+        }
+    }
+}
