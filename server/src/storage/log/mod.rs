@@ -12,6 +12,9 @@ mod index;
 mod queue;
 mod record;
 mod recovery;
+#[cfg(not(feature = "simulation"))]
+#[allow(dead_code, reason = "`recover` does not call it yet")]
+mod salvage;
 mod summary;
 mod tail;
 #[cfg(test)]
@@ -40,6 +43,9 @@ use index::EntryIndex;
 use queue::{LogQueue, SyncWaiter, stopped};
 use record::LogRecord;
 use recovery::LogCheck;
+#[cfg(not(feature = "simulation"))]
+#[allow(unused_imports, reason = "`recover` does not call it yet")]
+pub(super) use salvage::cut_at_damage;
 use writer::{FileLimits, LogWriter};
 
 /// Handle to the durable log; clones share it. Dropping the last clone closes the log in the background.

@@ -8,6 +8,8 @@ pub(super) mod disk;
 // raft-log compiles only on Unix.
 #[cfg(unix)]
 mod earlier_versions;
+#[cfg(not(feature = "simulation"))]
+mod salvage;
 mod sync_sites;
 mod threads;
 
