@@ -51,7 +51,7 @@ pub(super) struct BackupFlags {
     #[command(flatten)]
     source: BackupSource,
 
-    /// The file to create, a pipe, or `-` for standard output.
+    /// The file to create, a pipe, or `-` for standard output. A terminal is refused.
     #[arg(long, value_name = "FILE")]
     pub(super) out: PathBuf,
 

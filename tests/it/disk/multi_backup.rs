@@ -193,3 +193,38 @@ async fn damage_is_named_and_costs_no_other_keys() {
     partial.assert_refused(&["multi-master keys were not saved", LOG]);
     assert!(folder.join("b").exists() && !folder.join("b.multi").exists());
 }
+
+#[tokio::test]
+async fn an_output_that_would_damage_the_backup_is_refused() {
+    let cluster = Cluster::single().await;
+    for (out, status, said) in [
+        ("-", 64, "leave out -t"),
+        ("/dev/stdout", 64, "leave out -t"),
+        ("/dev/tty >/dev/null", 64, "leave out -t"),
+        ("/dev/fd/3 3>&1 >/dev/null", 64, "leave out -t"),
+        ("- >mixed 2>&1", 64, ""),
+        ("- 2>&1 | cat", 0, "2>backup.log"),
+        ("- >/dev/null 2>&1", 0, ""),
+        ("- >saved", 0, "saved the backup"),
+    ] {
+        let backup = format!(
+            "\"$PROGRAM\" backup --from {} --out {out}",
+            cluster[0].http_address()
+        );
+        let output = std::process::Command::new("script")
+            .args(["--quiet", "--return", "--command", &backup, "/dev/null"])
+            .env("PROGRAM", conclave_tests::cluster::conclave())
+            .current_dir(cluster.folder())
+            .output()
+            .expect("script starts");
+        let shown = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(status), "{out}: {shown}");
+        assert!(shown.contains(said), "{out}: {shown}");
+    }
+    run(
+        cluster.folder(),
+        &["restore", "--in", "saved", "--out", "new"],
+        0,
+    )
+    .await;
+}

@@ -120,6 +120,14 @@ pub fn is_on_disk(file: &File) -> io::Result<bool> {
     Ok(file.metadata()?.is_file())
 }
 
+/// Returns true if standard error goes to the same file or pipe.
+pub fn is_standard_error(file: &File) -> io::Result<bool> {
+    let errors = File::from(io::stderr().as_fd().try_clone_to_owned()?).metadata()?;
+    let found = file.metadata()?;
+    Ok(!found.file_type().is_char_device()
+        && (found.dev(), found.ino()) == (errors.dev(), errors.ino()))
+}
+
 pub fn standard_output() -> io::Result<File> {
     io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }

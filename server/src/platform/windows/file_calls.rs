@@ -196,6 +196,11 @@ pub fn is_on_disk(file: &File) -> io::Result<bool> {
     Ok(winapi_util::file::typ(file)?.is_disk())
 }
 
+/// Not detected on Windows.
+pub const fn is_standard_error(_: &File) -> io::Result<bool> {
+    Ok(false)
+}
+
 pub fn standard_output() -> io::Result<File> {
     io::stdout()
         .as_handle()
