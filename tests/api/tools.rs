@@ -109,7 +109,14 @@ async fn a_stopped_node_is_saved_and_damage_is_named() {
         "{}",
         tried.stdout
     );
+    for out in [&[][..], &["--out", "unused"], &["--out", &data]] {
+        let verify = [&["restore", "--in", "b", "--dry-run"], out].concat();
+        let verified = run(&folder, &verify, 0).await;
+        assert!(verified.stdout.contains("keys 100"), "{verified:?}");
+        assert!(verified.stderr.contains("no multi-master part"));
+    }
     let restored = run(&folder, &["restore", "--in", "b", "--out", "r/new"], 0).await;
+    assert!(restored.stderr.contains("no multi-master part"));
     assert!(restored.stdout.contains("keys 100"), "{}", restored.stdout);
     assert_eq!(names(&folder), ["b", "r"]);
     assert_eq!(names(&folder.join("r")), ["new"]);
@@ -210,6 +217,8 @@ async fn damaged_backups(folder: &Path) {
         .await;
         assert_eq!(exit.status.code(), Some(65), "{what}: {exit:#?}");
         exit.assert_refused(&["`bad`", "damaged"]);
+        let verify = ["restore", "--in", "bad", "--dry-run"];
+        refused(folder, &verify, 65, &["`bad`", "damaged"]).await;
         fs::remove_file(bad).expect("the file");
     }
 }

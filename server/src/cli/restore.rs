@@ -15,7 +15,7 @@ use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
 use crate::backup::BOTH_PARTS;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, state_file};
-use crate::storage::FullState;
+use crate::storage::{FullState, StateSummary};
 
 /// Creates a new one-node cluster from a backup.
 ///
@@ -29,11 +29,12 @@ use crate::storage::FullState;
     max_term_width = 100,
     after_help = "\
 Examples:
+  conclave restore --in conclave-2026-01-31.snap --dry-run
   conclave restore --in conclave-2026-01-31.snap --out ./node0 --id node0
   conclave -id node0 ./node0
   conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
 
-Exit codes: 0 restored, 64 invalid command line, 65 the file is damaged or not a backup,
+Exit codes: 0 restored or verified, 64 invalid command line, 65 the file is damaged or not a backup,
 66 no such file, 73 the directory is not empty or cannot be created, 74 disk error,
 78 the clock is wrong."
 )]
@@ -43,8 +44,12 @@ pub(super) struct Restore {
     pub(super) r#in: PathBuf,
 
     /// Data directory to create. It must be empty or not exist.
-    #[arg(long, value_name = "DIR")]
-    pub(super) out: PathBuf,
+    #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
+    out: Option<PathBuf>,
+
+    /// Verify the backup and print what it contains. Writes nothing, and ignores --out.
+    #[arg(long)]
+    dry_run: bool,
 
     #[command(flatten)]
     pub(super) node: NewNode,
@@ -53,27 +58,20 @@ pub(super) struct Restore {
 pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, ToolError> {
     let path = &options.r#in;
     // Fail on an unreadable file before creating anything.
-    let mut input = open(path, say).map_err(|error| ToolError::reading(path, &error))?;
+    let input = open(path, say).map_err(|error| ToolError::reading(path, &error))?;
     let second_file = find_multi_file(path);
-    let inputs = [&**path, second_file.as_deref().unwrap_or(path)];
-    let new = NewDirectory::at(&options.out, &inputs)?;
+    let second_file = second_file.as_deref();
+    let Some(out) = options.out.as_ref().filter(|_| !options.dry_run) else {
+        return dry_run(options, input, second_file, say);
+    };
+    let new = NewDirectory::at(out, &[path, second_file.unwrap_or(path)])?;
     let multi_copy = new.work.path().join("multi.state");
-    let mut start = read_start(&mut input, path)?;
-    let mut multi = None;
-    if start == BOTH_PARTS {
-        start.clear();
-        multi = Some((path, copy_multi(&mut input, path, &multi_copy)?));
-    }
-    let whole = FullState::of_snapshot(start.chain(input));
-    let whole = whole.map_err(|error| unreadable(path, &error))?;
-    if let (None, Some(path)) = (multi, &second_file) {
-        let mut file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
-        multi = Some((path, copy_multi(&mut file, path, &multi_copy)?));
-        state_file::check_end(&mut file, path).map_err(|error| ToolError::reading(path, &error))?;
-    }
+    let (whole, multi) = read_parts(input, (path, second_file), |input, path| {
+        copy_multi(input, path, &multi_copy)
+    })?;
     let (figures, member) = (whole.figures(), new_member(&options.node, None));
     let first = revisions::first(&options.node, &whole)?;
-    let unwritable = |error| ToolError::writing(&options.out, &error);
+    let unwritable = |error| ToolError::writing(out, &error);
     let identity = whole
         .found(&new.path(), &member, 0, first)
         .await
@@ -84,7 +82,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         multi_line = format!("restored `{}`: multi-master keys {keys}\n", path.display());
     }
     new.publish(say)?;
-    say_age_and_memory(&figures, multi.map(|it| it.1).unwrap_or_default(), say);
+    say_contents(&figures, multi, say);
     Ok(Report::new(format!(
         "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
          a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
@@ -95,22 +93,71 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         identity.cluster,
         identity.name,
         identity.id,
-        options.out.display(),
-        how_to_start(&member, &options.out)
+        out.display(),
+        how_to_start(&member, out)
     )))
 }
 
-/// Reads and verifies a whole backup, and returns it without its multi-master keys.
-pub(super) fn read_replicated_state(
+/// The file that has a backup's multi-master keys, with their totals.
+type MultiSource<'a> = Option<(&'a Path, MultiTotals)>;
+
+/// Reads and verifies a backup. `read_multi` consumes the multi-master keys, from either file.
+fn read_parts<'a>(
     mut input: impl Read,
-    path: &Path,
-) -> Result<FullState, ToolError> {
+    (path, second_file): (&'a Path, Option<&'a Path>),
+    read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
+) -> Result<(FullState, MultiSource<'a>), ToolError> {
     let mut start = read_start(&mut input, path)?;
+    let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();
-        state_file::verify(&mut input, path).map_err(|error| unreadable(path, &error))?;
+        multi = Some((path, read_multi(&mut input, path)?));
     }
-    FullState::of_snapshot(start.chain(input)).map_err(|error| unreadable(path, &error))
+    let whole = FullState::of_snapshot(start.chain(input));
+    let whole = whole.map_err(|error| unreadable(path, &error))?;
+    if let (None, Some(path)) = (multi, second_file) {
+        let mut file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
+        multi = Some((path, read_multi(&mut file, path)?));
+        state_file::check_end(&mut file, path).map_err(|error| ToolError::reading(path, &error))?;
+    }
+    Ok((whole, multi))
+}
+
+/// Makes every check of a restore that does not concern the new directory.
+fn dry_run(
+    options: &Restore,
+    input: impl Read,
+    second_file: Option<&Path>,
+    say: fn(&str),
+) -> Result<Report, ToolError> {
+    let path = &options.r#in;
+    let (whole, multi) = read_parts(input, (path, second_file), verify_multi)?;
+    revisions::first(&options.node, &whole)?;
+    let figures = whole.figures();
+    say_contents(&figures, multi, say);
+    let multi_line = multi.map_or_else(String::new, |(path, MultiTotals { keys, .. })| {
+        format!("verified `{}`: multi-master keys {keys}\n", path.display())
+    });
+    Ok(Report::new(format!(
+        "verified `{}`: {}\n{multi_line}dry run: nothing was created",
+        path.display(),
+        summary(&figures)
+    )))
+}
+
+fn say_contents(figures: &StateSummary, multi: MultiSource<'_>, say: fn(&str)) {
+    say_age_and_memory(figures, multi.map(|it| it.1).unwrap_or_default(), say);
+    if multi.is_none() {
+        say(
+            "the backup has no multi-master part. If the cluster had such keys, \
+             use --in FILE with FILE.multi beside it",
+        );
+    }
+}
+
+/// Reads and verifies a whole backup, and returns it without its multi-master keys.
+pub(super) fn read_replicated_state(input: impl Read, path: &Path) -> Result<FullState, ToolError> {
+    Ok(read_parts(input, (path, None), verify_multi)?.0)
 }
 
 /// Reads as many bytes as [`BOTH_PARTS`] has.
@@ -139,8 +186,12 @@ fn find_multi_file(path: &Path) -> Option<PathBuf> {
     files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
 }
 
+fn verify_multi(mut input: &mut dyn Read, path: &Path) -> Result<MultiTotals, ToolError> {
+    state_file::verify(&mut input, path).map_err(|error| unreadable(path, &error))
+}
+
 /// Verifies and copies the multi-master keys.
-fn copy_multi(input: &mut impl Read, path: &Path, to: &Path) -> Result<MultiTotals, ToolError> {
+fn copy_multi(input: &mut dyn Read, path: &Path, to: &Path) -> Result<MultiTotals, ToolError> {
     let unwritable = |error| ToolError::writing(to, &error);
     let copy = File::create_new(to).map_err(unwritable)?;
     let totals =

@@ -303,7 +303,11 @@ fn cluster_routes() -> Vec<RouteRow> {
             .returns(200, json::<cluster::DataFormat>())
             .errors(&[Write, Format]),
         get("/api/cluster/snapshot", api::backup::download)
-            .about(Cluster, Needs::ReadAll, "Download a backup")
+            .about(
+                Cluster,
+                Needs::ReadAll,
+                "Download a backup without the multi-master keys",
+            )
             .takes(&[p::BACKUP])
             .returns(200, FILE)
             .errors(&[Read, Backup]),

@@ -173,6 +173,8 @@ async fn damage_is_named_and_costs_no_other_keys() {
         let refused = run(&folder, &["restore", "--in", "a", "--out", "new"], 65).await;
         refused.assert_refused(&["a.multi", "damaged"]);
         assert!(!folder.join("new").exists());
+        let refused = run(&folder, &["restore", "--in", "a", "--dry-run"], 65).await;
+        refused.assert_refused(&["a.multi", "damaged"]);
     }
 
     cluster[0].stop().await;
@@ -227,4 +229,24 @@ async fn an_output_that_would_damage_the_backup_is_refused() {
         0,
     )
     .await;
+}
+
+#[tokio::test]
+async fn a_dry_run_finds_the_keys_in_a_stream_and_in_a_download() {
+    let cluster = filled().await;
+    let (folder, http) = (cluster.folder(), cluster[0].http_address());
+    fs::write(folder.join("stream"), piped(folder, &["--from", &http])).unwrap();
+    for (name, part) in [
+        ("alone", "cluster"),
+        ("both", "cluster"),
+        ("both.multi", "multi"),
+    ] {
+        let download = cluster[0].get(&format!("/api/{part}/snapshot")).await;
+        fs::write(folder.join(name), &download.body).unwrap();
+    }
+    for (name, has_keys) in [("stream", true), ("both", true), ("alone", false)] {
+        let exit = run(folder, &["restore", "--in", name, "--dry-run"], 0).await;
+        assert_eq!(exit.stdout.contains("multi-master keys 3"), has_keys);
+        assert_eq!(exit.stderr.contains("no multi-master part"), !has_keys);
+    }
 }

@@ -18,7 +18,7 @@ use crate::serving::Edge;
 use crate::serving::browser::cross_site;
 
 /// `GET /api/cluster/snapshot?level=`: streams a snapshot as fresh as a read at that
-/// level. The default level is `consistent`.
+/// level. The default level is `consistent`. The multi-master keys are in [`download_multi`].
 pub(crate) async fn download(
     State(edge): State<Edge>,
     request: Request,
