@@ -42,7 +42,12 @@ async fn alert_rules_and_grafana_name_metrics_that_a_cluster_has() {
 #[test]
 fn the_manifests_have_this_version() {
     let image = format!("image: conclave:{}\n", env!("CARGO_PKG_VERSION"));
-    for file in ["compose.yaml", "conclave.yaml", "restore.yaml"] {
+    for file in [
+        "compose.yaml",
+        "conclave.yaml",
+        "restore.yaml",
+        "verify-backup.yaml",
+    ] {
         assert!(packaging(file).contains(&image), "{file} has no `{image}`");
     }
 }

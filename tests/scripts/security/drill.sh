@@ -31,12 +31,13 @@ new_volume() {
 }
 # inside N COMMAND...: replaces this shell with a command in a container.
 inside() { exec ip netns exec "node$1" env -i PATH=/usr/bin "${variables[@]}" "$(type -P chroot)" --userspec="$user" "root$1" "${@:2}"; }
-# Stands in for the two docker commands of the manual. `docker run` makes the program process 1.
+# Stands in for the docker commands of the manual. `docker run` makes the program process 1.
 docker() {
   case "$*" in
     "exec conclave "*) (inside 0 "${@:3}") ;;
     "run --rm -i -v conclave:/data conclave:"*)
       unshare -pf --kill-child env -i PATH=/usr/bin "${variables[@]}" "$(type -P chroot)" --userspec="$user" root0 conclave "${@:7}" ;;
+    "run --rm -i conclave:"*) (inside 0 conclave "${@:5}") ;;
     *) fail "unknown command: docker $*" ;;
   esac
 }
@@ -69,6 +70,9 @@ api 0 "locks/job?token=$token" -XDELETE >/dev/null
 lost_token=$(api 0 locks/job -d '{"ttl_ms": 600000}' | number token)
 jobs -p | xargs kill -9 || true; wait 2>/dev/null || true
 
+manual docker run --rm -i conclave: >out
+grep -q 'multi-master keys' out || fail "the dry run found no multi-master keys: $(<out)"
+
 # All disks are lost. The restored cluster has only IPv6.
 hosts=(\[fd00::{1,2,3}\])
 for n in 0 1 2; do
@@ -81,7 +85,7 @@ eventually compgen -G 'root0/data/restore-unfinished-*/LOCK'
 kill -9 $!; wait 2>/dev/null || true; exec 3>&-
 in_node0() { (inside 0 conclave "$@"); }
 exits 1 'unfinished restore' in_node0 -id node0
-manual docker run
+manual docker run --rm -i -v
 start_all
 
 has_all() { [ -z "$(keys "$1" | comm -23 before -)" ]; }

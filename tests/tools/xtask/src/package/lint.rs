@@ -62,6 +62,7 @@ fn manifest(workspace: &Workspace) -> Result<()> {
         "--strict",
         "packaging/conclave.yaml",
         "packaging/restore.yaml",
+        "packaging/verify-backup.yaml",
     ]);
     run(validator)
 }

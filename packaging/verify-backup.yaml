@@ -1,0 +1,24 @@
+# Verifies a backup from standard input, and writes nothing. docs/backup.md has the commands.
+apiVersion: v1
+kind: Pod
+metadata:
+  name: conclave-verify
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 65532
+    runAsGroup: 65532
+    seccompProfile: {type: RuntimeDefault}
+  containers:
+    - name: verify
+      image: conclave:0.6.0
+      args: [restore, --in, "-", --dry-run]
+      stdin: true
+      stdinOnce: true
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
