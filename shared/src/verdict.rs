@@ -7,6 +7,7 @@ mod divergence;
 mod secrets;
 mod settings;
 mod stalled_disks;
+mod two_leaders;
 
 pub use divergence::differing_members;
 
@@ -89,6 +90,9 @@ impl HealthVerdict {
             );
         }
         let members = MemberViews { status, cluster };
+        if let Some(verdict) = members.two_leaders(direct) {
+            return verdict;
+        }
         let mut verdict = members.availability(direct);
         members.report_distrust(&mut verdict);
         members.warn_of_stored_secrets(&mut verdict);

@@ -24,11 +24,6 @@ pub(super) struct NodeLocation {
     pub(super) raft: String,
     pub(super) http: String,
     pub(super) cluster_id: Option<String>,
-    /// Why the node has no leader.
-    pub(super) waiting_for: Option<String>,
-    /// The answer came from the Raft port, which does not tell whether there is a leader.
-    #[serde(skip)]
-    pub(super) is_from_raft_port: bool,
 }
 
 /// While there is no leader, identifies the nodes listed in `-join` and `-cluster`. Members of this
@@ -75,8 +70,6 @@ pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<Nod
             raft: reply.member.raft,
             http: reply.member.http,
             cluster_id: Some(cluster.to_string()),
-            waiting_for: None,
-            is_from_raft_port: true,
         }),
         FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
     }

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, anyhow};
-use conclave_shared::Role;
 use conclave_shared::api::cluster::DiskState;
+use conclave_shared::{MemberAddress, Role};
+use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::bootstrap::healing;
+use super::bound_recorder::{BoundRecorder, OlderCopy};
 use super::parts::{NodeParts, member};
 use super::{disk, locate};
 use crate::config::{Config, HistoryOptions};
@@ -32,20 +35,40 @@ use crate::storage::{
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
 const RETURNING: usize = 64;
+const MEMBERSHIP_WAIT: Duration = Duration::from_secs(3);
+const MEMBERSHIP_POLL: Duration = Duration::from_millis(10);
 
 /// A running node, with the tasks and stores that it needs until it stops.
 #[derive(Debug)]
 pub(super) struct RunningNode {
     pub(super) node: Node,
+    /// The identity as it was at the start.
+    pub(super) identity: Identity,
     /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
     _background_tasks: BackgroundTasks,
     recorder: HistoryTask,
     multi: Multi,
-    log: LogStore,
+    pub(super) log: LogStore,
+    bound: Option<BoundRecorder>,
 }
 
 impl RunningNode {
+    /// Returns the members, which Raft publishes shortly after it starts.
+    pub(super) async fn wait_for_membership(&self) -> Vec<MemberAddress> {
+        let until = clock::now() + MEMBERSHIP_WAIT;
+        while self.node.members().is_empty() && clock::now() < until {
+            runtime::sleep(MEMBERSHIP_POLL).await;
+        }
+        self.node.members()
+    }
+
+    /// Returns the index of the last entry in the log, or in a snapshot that was just installed.
+    pub(super) fn last_index(&self) -> u64 {
+        let applied = self.node.status().applied_index;
+        applied.max(self.log.next_index().saturating_sub(1))
+    }
+
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
     /// log and the history.
     pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
@@ -87,9 +110,15 @@ impl RunningNode {
     async fn close(self, peers: &PeerServer, why: &'static str) {
         self.multi.hand_on().await;
         peers.wait(why);
+        self.stop_raft(None).await;
+    }
+
+    /// Stops Raft at once, and closes the files. With `older_copy`, no later start resumes this id.
+    pub(super) async fn stop_raft(self, older_copy: Option<OlderCopy>) {
         self.node.shutdown().await;
         self.log.close().await;
-        self.recorder.stop().await;
+        let bound = OptionFuture::from(self.bound.map(|bound| bound.finish(older_copy)));
+        futures::future::join(bound, self.recorder.stop()).await;
     }
 
     /// Closes the history after Raft has stopped with a fatal error.
@@ -171,6 +200,18 @@ pub(super) async fn start(
     }
     let keeping = (parts.metrics, parts.multi);
     let mut started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
+    if let Some(path) = &parts.config.data_dir {
+        let node = &started.node;
+        let log = started.log.clone();
+        started.bound = Some(BoundRecorder::start(
+            path.clone(),
+            &started.identity,
+            node.clone(),
+            log,
+        ));
+        let leftovers = healing::report_leftovers(node.clone(), path.clone());
+        started.tasks.push(runtime::spawn(leftovers));
+    }
     if parts.config.etcd.is_some() {
         let raising = started.node.clone().keep_raising_format();
         let addresses =
@@ -261,6 +302,8 @@ async fn start_node(
         node,
         _background_tasks: background_tasks,
         recorder,
+        identity,
+        bound: None,
         log: storage.log,
         multi: multi.clone(),
     })

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::bootstrap::StartupData;
+use super::bootstrap::StartPlan;
 use crate::gateway::Gateway;
 use crate::platform;
 use crate::runtime::clock;
@@ -65,10 +65,10 @@ impl ServiceManager {
     }
 
     /// Reports the state of `gateway` from now on. Call it once the ports are bound.
-    pub(super) fn follow(&self, gateway: &Gateway, data: &StartupData) {
+    pub(super) fn follow(&self, gateway: &Gateway, plan: &StartPlan) {
         self.node.get_or_init(|| ListeningNode {
             gateway: gateway.clone(),
-            has_data: data.identity.is_some(),
+            has_data: plan.depends_on_data(),
         });
     }
 }

@@ -11,6 +11,7 @@ use clap::{Args, Parser};
 use conclave_shared::ReadLevel;
 
 use super::backup_source::{BackupOrigin, BackupReader};
+use super::damaged_directory::DamageFlags;
 use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
@@ -58,6 +59,8 @@ pub(super) struct BackupFlags {
     /// Read level: `consistent`, `default`, or `stale` for the node's local state.
     #[arg(long, value_name = "LEVEL", default_value = "consistent")]
     pub(super) level: ReadLevel,
+    #[command(flatten)]
+    pub(super) damage: DamageFlags,
     #[command(flatten)]
     pub(super) credentials: CredentialFlags,
     #[command(flatten)]

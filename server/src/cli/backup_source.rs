@@ -14,6 +14,7 @@ use tokio::runtime::Handle;
 use tokio::task::block_in_place;
 
 use super::backup::BackupFlags;
+use super::damaged_directory::{self, DamageFlags};
 use super::from_etcd::EtcdSource;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
@@ -22,7 +23,7 @@ use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, MultiState, state_file};
 use crate::runtime::clock;
 use crate::security::SECRET_FILE;
-use crate::storage::{DataDirectory, FullState, StateSummary};
+use crate::storage::{DataDirectory, StateSummary};
 
 /// Where a backup is taken from.
 #[derive(Debug)]
@@ -41,7 +42,7 @@ const PROGRESS: Duration = Duration::from_secs(2);
 /// The source of a backup.
 pub(super) enum BackupReader<'a> {
     Running(RunningSource<'a>),
-    Stopped(DataDirectory),
+    Stopped(DataDirectory, DamageFlags, fn(&str)),
     Etcd(EtcdSource),
 }
 
@@ -81,9 +82,7 @@ impl<'a> BackupReader<'a> {
                 )?)
             }
             BackupOrigin::Directory(path) => {
-                let directory = DataDirectory::open_stopped(path)?;
-                directory.identity(None)?;
-                Self::Stopped(directory)
+                Self::Stopped(DataDirectory::open_stopped(path)?, options.damage, say)
             }
         })
     }
@@ -91,7 +90,7 @@ impl<'a> BackupReader<'a> {
     pub(super) fn is_secured(&self) -> bool {
         match self {
             Self::Running(source) => source.options.credentials.logs_in(),
-            Self::Stopped(directory) => directory.path().join(SECRET_FILE).exists(),
+            Self::Stopped(directory, ..) => directory.path().join(SECRET_FILE).exists(),
             Self::Etcd(source) => source.is_secured(),
         }
     }
@@ -109,11 +108,12 @@ impl<'a> BackupReader<'a> {
                 let copied = StateSummary::of_snapshot(Tee(&mut download, &mut *out));
                 copied.map_err(|error| out.blame(&error, download.failure(&error)))
             }
-            Self::Stopped(directory) => {
+            Self::Stopped(directory, damage, say) => {
                 let work = scratch(directory, beside)?;
                 let unreadable = |error: &io::Error| ToolError::reading(directory.path(), error);
-                let whole = FullState::of_directory(directory, &work.subfolder("log")?).await;
-                let (whole, _) = whole.map_err(|error| unreadable(&error))?;
+                let (node, _) = damaged_directory::read(directory, &work).await?;
+                damage.check(&node, *say)?;
+                let whole = node.state;
                 let written = whole.write(&mut *out);
                 written.map_err(|error| out.blame(&error, unreadable(&error)))?;
                 Ok(whole.figures())
@@ -147,7 +147,7 @@ impl<'a> BackupReader<'a> {
                 let download = source.download("/api/multi/snapshot").await?;
                 Ok(Some(MultiPart::Download(Box::new(download))))
             }
-            Self::Stopped(directory) => {
+            Self::Stopped(directory, ..) => {
                 let work = scratch(directory, beside)?;
                 let [from, to] = [directory.path(), work.path()].map(|it| it.join(multi::FOLDER));
                 let state = multi::copy_folder(&from, &to);

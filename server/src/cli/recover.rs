@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
+use super::damaged_directory::{self, DamageFlags};
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, how_to_start, new_member};
 use super::revisions;
@@ -13,7 +14,7 @@ use super::tool::{Report, Status, ToolError, summary};
 use super::work_folder::WorkFolder;
 use crate::multi;
 use crate::security::Secret;
-use crate::storage::{DataDirectory, FullState, Identity, LogEnd, StateSummary};
+use crate::storage::{DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode};
 
 /// Creates a new one-node cluster from the data directory of a dead member.
 ///
@@ -46,9 +47,12 @@ pub(super) struct Recover {
     #[arg(long, value_name = "DIR", required_unless_present = "dry_run")]
     pub(super) out: Option<PathBuf>,
 
-    /// Only print what would be recovered.
+    /// Only print what would be recovered, also of a damaged directory.
     #[arg(long)]
     pub(super) dry_run: bool,
+
+    #[command(flatten)]
+    damage: DamageFlags,
 
     #[command(flatten)]
     pub(super) node: NewNode,
@@ -56,32 +60,35 @@ pub(super) struct Recover {
 
 pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
     let dead = DataDirectory::open_stopped(&options.data_dir)?;
-    let identity = dead.identity(None)?.ok_or_else(|| {
+    if ![IDENTITY_FILE, "raft"]
+        .iter()
+        .any(|it| dead.path().join(it).exists())
+    {
         let path = options.data_dir.display();
         let text = format!("`{path}` is not a data directory: it has no node.json");
-        ToolError::new(Status::Data, text)
-    })?;
+        return Err(ToolError::new(Status::Data, text));
+    }
     let Some(out) = options.out.as_ref().filter(|_| !options.dry_run) else {
-        let work = WorkFolder::anywhere(dead.path())?;
-        let (whole, end) = read(&dead, &work, say).await?;
-        let found = describe(&identity, &whole.figures(), end);
-        let multi = copy_multi(dead.path(), work.path())?;
-        return Ok(Report::new(format!(
-            "{found}{multi}\nnothing was created: --dry-run"
-        )));
+        return dry_run(options, &dead, say).await;
     };
     refuse_inside(out, &options.data_dir)?;
     let new = NewDirectory::at(out, &[])?;
-    let (whole, end) = read(&dead, &new.work, say).await?;
-    let figures = whole.figures();
-    let found = describe(&identity, &figures, end);
-    let first = revisions::first(&options.node, &whole)?;
-    let before = figures.members.get(&identity.id).map(|(member, _)| member);
+    let (node, identity) = read(&dead, &new.work, say).await?;
+    options.damage.check(&node, say)?;
+    let figures = node.state.figures();
+    let found = describe(identity.as_ref(), &node);
+    let first = revisions::first(&options.node, &node.state)?;
+    let id = identity.as_ref().map(|identity| identity.id);
+    let id = id.or_else(|| Some(LowerBound::read(dead.path())?.node_id));
+    let before = id
+        .and_then(|id| figures.members.get(&id))
+        .map(|(member, _)| member);
     let mut requested = options.node.clone();
-    requested.id.get_or_insert_with(|| identity.name.clone());
+    requested.id = requested.id.or(identity.map(|identity| identity.name));
     let member = new_member(&requested, before);
-    let made = whole
-        .found(&new.path(), &member, end.voted, first)
+    let made = node
+        .state
+        .found(&new.path(), &member, node.end.voted, first)
         .await
         .map_err(|error| ToolError::writing(out, &error))?;
     let multi = copy_multi(dead.path(), &new.path())?;
@@ -100,14 +107,38 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
     )))
 }
 
+async fn dry_run(
+    options: &Recover,
+    dead: &DataDirectory,
+    say: fn(&str),
+) -> Result<Report, ToolError> {
+    let work = WorkFolder::anywhere(dead.path())?;
+    let (node, identity) = read(dead, &work, say).await?;
+    let found = describe(identity.as_ref(), &node);
+    let multi = copy_multi(dead.path(), work.path())?;
+    let text = format!("{found}{multi}\nnothing was created: --dry-run");
+    if let Err(damaged) = options.damage.check(&node, say) {
+        // The report ranks this directory among the others.
+        super::print(&text);
+        return Err(damaged);
+    }
+    Ok(Report::new(text))
+}
+
 async fn read(
     dead: &DataDirectory,
     work: &WorkFolder,
     say: fn(&str),
-) -> Result<(FullState, LogEnd), ToolError> {
+) -> Result<(StoppedNode, Option<Identity>), ToolError> {
     say(&format!("reading `{}`", dead.path().display()));
-    let read = FullState::of_directory(dead, &work.subfolder("log")?).await;
-    read.map_err(|error| ToolError::reading(dead.path(), &error))
+    let (mut node, identity) = damaged_directory::read(dead, work).await?;
+    if !dead.path().join(IDENTITY_FILE).exists() {
+        node.damage.push(format!(
+            "`{}` has no {IDENTITY_FILE}",
+            dead.path().display()
+        ));
+    }
+    Ok((node, identity))
 }
 
 /// Copies the secret, so that the new cluster is secured too. Returns a line for the report.
@@ -164,8 +195,18 @@ fn refuse_inside(out: &Path, dead: &Path) -> Result<(), ToolError> {
     }
 }
 
-fn describe(identity: &Identity, figures: &StateSummary, end: LogEnd) -> String {
-    let (name, id, cluster) = (&identity.name, identity.id, identity.cluster);
+fn describe(identity: Option<&Identity>, node: &StoppedNode) -> String {
+    let who = identity.map_or_else(
+        || "a node without its identity".to_owned(),
+        |it| {
+            format!(
+                "node `{}` (id {}) of cluster {}",
+                it.name, it.id, it.cluster
+            )
+        },
+    );
+    let figures = &node.state.figures();
+    let end = node.end;
     let last = figures.last;
     let from = match end.snapshot {
         0 => "no snapshot".to_owned(),
@@ -184,7 +225,7 @@ fn describe(identity: &Identity, figures: &StateSummary, end: LogEnd) -> String 
         ),
     };
     format!(
-        "found node `{name}` (id {id}) of cluster {cluster}: {}\n  {from}, log up to entry {} of \
+        "found {who}: {}\n  {from}, log up to entry {} of \
          term {}, last vote in term {}\n  {suffix}\n  any writes that other members acknowledged \
          after entry {} are missing",
         summary(figures),

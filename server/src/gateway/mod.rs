@@ -35,6 +35,7 @@ pub(crate) use handles::DataReader;
 pub(crate) use need::{Need, ReadNeed};
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const REPLACING_VOTER: &str = "the node has not replaced the earlier voter of its name yet";
 
 /// A request to move this node into another cluster.
 #[derive(Debug)]
@@ -269,6 +270,7 @@ impl Gateway {
             Ok(node) if node.disk_stalled_for().is_some() => Some("the disk is stalled"),
             Ok(node) if !node.has_leader() => Some("there is no leader"),
             Ok(node) if !node.has_caught_up() => Some("the node is catching up"),
+            Ok(node) if node.is_replacing_voter() => Some(REPLACING_VOTER),
             Ok(node) if node.format() < LEASE_FORMAT => {
                 Some("the cluster does not have data format 4 yet")
             }
@@ -301,9 +303,14 @@ impl Gateway {
         Ok(self.unchecked_node()?.finds_leader().await)
     }
 
-    /// Returns true once the node's state has been current since it started.
-    pub(crate) fn has_caught_up(&self) -> bool {
-        self.unchecked_node().is_ok_and(|node| node.has_caught_up())
+    /// Returns why the node does not count as caught up.
+    pub(crate) fn catching_up(&self) -> Option<&'static str> {
+        match self.unchecked_node() {
+            Ok(node) if node.has_caught_up() => {
+                node.is_replacing_voter().then_some(REPLACING_VOTER)
+            }
+            _ => Some("the node has not caught up with a leader since it started"),
+        }
     }
 
     /// Returns the two numbers of `Conclave-Peers`: the members whose multi-master changes this

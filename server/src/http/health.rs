@@ -42,12 +42,9 @@ pub(crate) async fn readyz(State(edge): State<Edge>, uri: Uri) -> Result<Respons
                 checks.push(member(&status));
             } else {
                 checks.extend(of_status(&status, edge.waiting(Some(&status))));
-                checks.push(match edge.has_caught_up() {
-                    true => HealthCheck::passed("caught-up"),
-                    false => HealthCheck::failed(
-                        "caught-up",
-                        "the node has not caught up with a leader since it started",
-                    ),
+                checks.push(match edge.catching_up() {
+                    None => HealthCheck::passed("caught-up"),
+                    Some(why) => HealthCheck::failed("caught-up", why),
                 });
                 checks.push(disk(&status));
             }

@@ -115,6 +115,8 @@ families! {
         "Members whose state differed from this node's at the latest comparison.";
     DIVERGED = Gauge "conclave_state_diverged", "",
         "1 if this node's state differs from the state of a majority of the voters.";
+    HEALED = Gauge "conclave_healed", "",
+        "1 if this node has healed from its peers, until its old files are removed.";
     KEYS = Gauge "conclave_state_keys", "",
         "Number of keys on this node.";
     BYTES = Gauge "conclave_state", "bytes",
@@ -421,6 +423,7 @@ impl Scrape {
         page.gauge(&DIFFERING, differing)?;
         let diverged = status.map(|status| u64::from(status.diverged.contains(&status.id)));
         page.gauge(&DIVERGED, diverged)?;
+        page.gauge(&HEALED, status.map(|it| u64::from(it.healed.is_some())))?;
         page.gauge(&KEYS, status.map(|status| status.keys))?;
         page.gauge(&BYTES, status.map(|status| status.bytes))?;
         page.gauge(&LEASES, status.map(|status| status.leases))?;

@@ -378,6 +378,7 @@ mod tests {
             secret_id: None,
             secret_ids: Vec::new(),
             secret_error: None,
+            healed: None,
             exposed: false,
             format: None,
             highest_format: None,

@@ -24,6 +24,7 @@ mod raft;
 mod rpc;
 mod wire;
 
+pub use accept::callers::RaftCallers;
 pub use accept::server::{InviteHandler, PeerServer, PeerServices};
 pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
@@ -33,4 +34,5 @@ pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};
 pub use rpc::reverse::{Callbacks, offer_callbacks};
+pub use rpc::status::{PeerAddress, ask_status};
 pub use wire::{LocalNode, peek_caller};

@@ -31,6 +31,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use conclave_shared::Role;
+use conclave_shared::api::cluster::HealingStatus;
 
 use crate::metrics::Metrics;
 use crate::raft::timeouts::Timeouts;
@@ -43,8 +44,7 @@ pub use consensus::round_trips::RoundTrips;
 pub use consensus::start::{ConsensusSetup, RaftStartError};
 pub use consensus::{Consensus, links};
 pub use error::ServiceError;
-#[cfg(not(feature = "simulation"))]
-pub(crate) use members::older_copy::MissingEntries;
+pub use health::quorum::SILENT;
 pub use peer::foreign::ForeignNode;
 pub use peer::messages::{
     CallError, Invitation, MakeInvitation, PeerClient, PeerHandler, PeerReply, PeerRequest,
@@ -114,6 +114,7 @@ struct NodeInner {
     commits: leader::Commits,
     foreign_peers: peer::foreign::ForeignPeers,
     suspension: ArcSwapOption<String>,
+    healed: ArcSwapOption<HealingStatus>,
 }
 
 impl std::fmt::Debug for Node {
@@ -148,6 +149,7 @@ impl Node {
             commits: leader::Commits::default(),
             foreign_peers: peer::foreign::ForeignPeers::default(),
             suspension: ArcSwapOption::empty(),
+            healed: ArcSwapOption::empty(),
             options,
             consensus,
             peers,
@@ -158,6 +160,11 @@ impl Node {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.0.name
+    }
+
+    /// Sets the status's `healed`.
+    pub fn set_healed(&self, healed: Option<HealingStatus>) {
+        self.0.healed.store(healed.map(Arc::new));
     }
 
     /// Sets why this node must serve no data. The gateway enforces it.

@@ -45,7 +45,7 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
         Some((&FORMAT, body)) => {
             postcard::from_bytes(body).map_err(|error| invalid(format!("damaged record: {error}")))
         }
-        Some((format, _)) => Err(invalid(format!(
+        Some((format, _)) => Err(UnknownFormat::error(format!(
             "record has format {format}, but this version reads only format {FORMAT}"
         ))),
         None => Err(invalid("empty record".to_owned())),
@@ -54,6 +54,30 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
 
 pub(super) fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
+/// The cause of an `InvalidData` error for intact data that a later version has written.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct UnknownFormat(String);
+
+impl UnknownFormat {
+    pub(super) fn error(message: String) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, Self(message))
+    }
+
+    pub(super) fn is_cause_of(error: &io::Error) -> bool {
+        error.get_ref().is_some_and(|cause| cause.is::<Self>())
+    }
+}
+
+/// Gives an error another text, and keeps its kind and an [`UnknownFormat`] cause.
+pub(super) fn reworded(error: &io::Error, message: String) -> io::Error {
+    if UnknownFormat::is_cause_of(error) {
+        UnknownFormat::error(message)
+    } else {
+        io::Error::new(error.kind(), message)
+    }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
 use crate::platform::files;
 
-const OWN_ENTRIES: [&str; 18] = [
+const OWN_ENTRIES: [&str; 21] = [
     IDENTITY_FILE,
     "node.json.tmp",
     SEEKING_FILE,
@@ -17,6 +17,9 @@ const OWN_ENTRIES: [&str; 18] = [
     LOCK_FILE,
     super::etcd_addresses::FILE,
     "etcd-addresses.json.tmp",
+    super::lower_bound::FILE,
+    super::rival_cluster::FILE,
+    "suspended.json.tmp",
     "raft",
     "snapshots",
     "history",
@@ -27,7 +30,7 @@ const OWN_ENTRIES: [&str; 18] = [
     "certificate",
     "certificate.tmp",
 ];
-const LEFT: &str = "left-";
+pub(super) const LEFT: &str = "left-";
 /// Name prefixes of the folders that hold a damaged history, or the node's files from before it
 /// rejoined or moved to another cluster.
 const SET_ASIDE: [&str; 2] = ["history.broken-", LEFT];

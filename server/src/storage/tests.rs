@@ -508,7 +508,11 @@ async fn dead_node(written: Vec<Entry>) -> (tempfile::TempDir, PathBuf) {
 async fn read_dead(folder: &Path) -> io::Result<(FullState, LogEnd)> {
     let scratch = tempfile::tempdir().unwrap();
     let directory = DataDirectory::open_stopped(folder).unwrap();
-    FullState::of_directory(&directory, scratch.path()).await
+    let node = super::StoppedNode::read(&directory, None, scratch.path()).await?;
+    match node.damage.into_iter().next() {
+        Some(damage) => Err(super::codec::invalid(damage)),
+        None => Ok((node.state, node.end)),
+    }
 }
 
 /// Uncommitted entries are included, up to the hole left by a power cut.

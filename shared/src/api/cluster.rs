@@ -274,6 +274,10 @@ pub struct NodeStatus {
     /// its data directory. Null otherwise, and for versions before 0.5.0.
     #[serde(default)]
     pub secret_error: Option<String>,
+    /// Set after this node has healed from its peers, until its old files are removed. Null
+    /// otherwise, and for versions before 0.6.0.
+    #[serde(default)]
+    pub healed: Option<HealingStatus>,
     /// This node's wall clock, milliseconds since 1970.
     pub now_ms: u64,
 }
@@ -286,6 +290,20 @@ impl NodeStatus {
         let limit_ms = self.round_trip_ms.max(50).saturating_mul(20);
         self.quorum_ack_age_ms.is_some_and(|age| age < limit_ms)
     }
+}
+
+/// A healing: the node had lost Raft data, and joined its cluster again under a new id.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HealingStatus {
+    /// The Raft id that the node gave up.
+    pub old_id: u64,
+    /// What was wrong with the files.
+    pub reason: String,
+    /// The folder that has the old files.
+    pub folder: String,
+    /// When the node got its new id, milliseconds since 1970.
+    pub time_ms: u64,
 }
 
 /// A node of another cluster that has this node's address in its membership.

@@ -297,3 +297,19 @@ fn a_stored_secret_in_force_is_named_with_and_without_a_majority() {
         assert!(!found.headline.contains("Healthy"), "{found:?}");
     }
 }
+
+#[test]
+fn two_leaders_are_a_failure_only_within_one_term() {
+    let mut all = first(3, 3);
+    all[1].role = Role::Leader;
+    let alone = [status(0, 1)];
+    for seen in [verdict(&all, &[]), verdict(&alone, &[&all[1]])] {
+        assert_eq!(seen.tone, Tone::Danger);
+        assert_eq!(
+            seen.headline,
+            "Two leaders: node0 and node1 both lead term 2."
+        );
+    }
+    all[1].term = 1;
+    assert_eq!(verdict(&all, &[]).kind, "healthy");
+}

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 
 use super::candidates::{Candidates, PollRound};
 use super::identity::save_identity;
-use super::invitation;
+use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
 use crate::app::parts::NodeParts;
 use crate::app::running::{RunningNode, start};
@@ -57,7 +57,7 @@ pub(super) async fn gather(
     parts: &NodeParts<'_>,
     group: Group,
     kept: Option<SeekerState>,
-    mut storage: Storage,
+    storage: Storage,
 ) -> anyhow::Result<Option<RunningNode>> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
     // Founders before 0.4.0 name no format. After a restart of this node their cluster may be weeks
@@ -96,7 +96,7 @@ pub(super) async fn gather(
                 let own = Some(kept.directory);
                 match invitation::join(
                     parts,
-                    storage,
+                    &storage,
                     JoinOptions::new(&targets(&members), TRY),
                     own,
                 )
@@ -104,12 +104,11 @@ pub(super) async fn gather(
                 {
                     Ok(started) => return Ok(Some(started)),
                     Err(failed) => {
-                        let text = format!("cannot join yet: {:#}", failed.error);
+                        let text = format!("cannot join yet: {failed}");
                         report_waiting(parts, &mut last, &text, &problems);
-                        storage = match failed.storage {
-                            Some(storage) => storage,
-                            None => return Ok(None),
-                        };
+                        if !matches!(failed, NotJoined::Uninvited(_)) {
+                            return Ok(None);
+                        }
                     }
                 }
                 parts.presence.seek_again();

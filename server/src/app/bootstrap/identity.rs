@@ -1,131 +1,141 @@
-//! Reads a node's identity from its data directory, and saves a new one.
-
-use std::io;
-use std::time::Duration;
+//! Plans a start from the data directory and the flags, and saves a new identity.
 
 use anyhow::Context as _;
 
-use crate::app::parts::group;
+use super::decision::{DirectoryState, PeerFlags, StartDecision, decide};
+use super::healing::LostData;
+use super::survey::{Survey, open};
+use crate::app::parts::{group, member};
 use crate::config::Config;
-use crate::formation::DirectoryId;
+use crate::formation::{DirectoryId, Group, SeekerState};
 use crate::metrics::Metrics;
-use crate::runtime::clock;
-use crate::storage::{DataDirectory, DirectoryError, Formation, Identity, Storage};
+use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
-/// How long the tasks of a stopped node may take to close its log.
-const LOG_CLOSE_WAIT: Duration = Duration::from_secs(5);
-const LOG_CLOSE_PAUSE: Duration = Duration::from_millis(10);
-
-/// The contents of the data directory at startup.
-pub(in crate::app) struct StartupData {
-    /// `None` if the node has no identity yet.
-    pub(in crate::app) identity: Option<Identity>,
-    /// The directory id from before a failed join.
-    pub(super) directory: Option<DirectoryId>,
-    pub(in crate::app) storage: Storage,
+/// A [`StartDecision`], with what is needed to carry it out. A `DirectoryId` is present if an earlier,
+/// unfinished start has already given the data directory an id.
+pub(in crate::app) enum StartPlan {
+    Resume(Storage, Identity),
+    Join(Storage, Option<DirectoryId>),
+    Gather(Storage, Group, Option<SeekerState>),
+    Found(Storage, Option<DirectoryId>),
+    Heal(Identity, LostData),
 }
 
-/// Opens the storage and reads the node's identity.
+impl StartPlan {
+    /// Returns the identity of a node that is already a member.
+    pub(in crate::app) const fn identity(&self) -> Option<&Identity> {
+        match self {
+            Self::Resume(_, identity) | Self::Heal(identity, _) => Some(identity),
+            Self::Join(..) | Self::Gather(..) | Self::Found(..) => None,
+        }
+    }
+
+    /// Returns true if the start may still fail because of the node's own data.
+    pub(in crate::app) const fn depends_on_data(&self) -> bool {
+        match self {
+            Self::Heal(_, lost) => !lost.is_older_copy,
+            _ => self.identity().is_some(),
+        }
+    }
+}
+
+fn peer_flags(config: &Config) -> PeerFlags {
+    match group(config) {
+        _ if !config.join.is_empty() => PeerFlags::Join,
+        Some(group) if group.needs_others() => PeerFlags::Group,
+        Some(_) => PeerFlags::GroupOfOne,
+        None => PeerFlags::Absent,
+    }
+}
+
+/// Reads the data directory, and plans the start.
+///
+/// # Errors
+///
+/// The disk fails, or the node must not start. The message names the next step.
 pub(in crate::app) async fn load(
     config: &Config,
     directory: Option<&DataDirectory>,
     metrics: &Metrics,
-) -> anyhow::Result<StartupData> {
-    let Some(directory) = directory else {
-        return Ok(StartupData {
-            identity: None,
-            directory: None,
-            storage: Storage::in_memory(),
-        });
+) -> anyhow::Result<StartPlan> {
+    let mut survey = match directory {
+        Some(directory) => survey(config, directory, metrics).await?,
+        None => Survey {
+            storage: Some(Storage::in_memory()),
+            ..Survey::new(DirectoryState::Empty, String::new())
+        },
     };
-    let name = config.name_given.then_some(config.name.as_str());
-    let mut identity = directory.identity(name)?;
-    let mut known = None;
-    if let Some(removed) = identity.take_if(|it| it.formation == Formation::Removed) {
-        let group = group(config);
-        let seeks = !config.join.is_empty() || group.is_some_and(|group| group.needs_others());
-        if !seeks || !was_never_added(directory, &removed, metrics).await? {
-            return Err(DirectoryError::Removed {
-                path: directory.path().to_owned(),
-                name: removed.name,
-                cluster: removed.cluster,
-            }
-            .into());
-        }
+    let decision = decide(survey.state, peer_flags(config));
+    if let Some(directory) = directory
+        && survey.state == DirectoryState::NeverAdded
+        && decision != StartDecision::Stop
+    {
         // If the process restarts before the node has a new id, these files are moved back.
         let left = directory
             .set_aside()
             .context("cannot move the files of an unfinished join to a `left-N` folder")?;
         tracing::warn!(
-            "cluster {} never added this node: moved its files to `{}`, joining again",
-            removed.cluster,
+            "the cluster never added this node: moved its files to `{}`, joining again",
             left.display()
         );
-        known = removed.directory;
+        survey.storage = Some(open(directory, None, metrics).await?);
     }
-    let storage = open(directory, metrics).await?;
-    // If a join was interrupted before the first log entry, the node has never voted or
-    // acknowledged anything. Its id is then safe to discard, and the next join assigns a new one.
-    let unused =
-        |identity: &Identity| identity.formation == Formation::Joined && storage.log.is_unused();
-    if identity.is_none() && !storage.log.is_unused() {
-        return Err(DirectoryError::IdentityLost(directory.path().to_owned()).into());
+    // Keep the directory id. Other nodes may be pledged to it (see `formation`), and only a reply
+    // with the same id frees them to form or join another cluster.
+    let earlier = survey.identity.as_ref().and_then(|it| it.directory);
+    let again = || Some(SeekerState::again(earlier?, &member(config)));
+    let kept = survey.seeking.or_else(again);
+    let own = kept.as_ref().map(|kept| kept.directory);
+    let plan = || {
+        Some(match decision {
+            StartDecision::Resume => StartPlan::Resume(survey.storage?, survey.identity?),
+            StartDecision::Join => StartPlan::Join(survey.storage?, own),
+            StartDecision::Gather => StartPlan::Gather(survey.storage?, group(config)?, kept),
+            StartDecision::Found => StartPlan::Found(survey.storage?, own),
+            StartDecision::Heal => StartPlan::Heal(survey.identity?, survey.lost?),
+            StartDecision::Stop => return None,
+        })
+    };
+    plan().context(survey.refusal)
+}
+
+/// Examines the directory. A healing whose new id was never used is undone first, and starts over.
+async fn survey(
+    config: &Config,
+    directory: &DataDirectory,
+    metrics: &Metrics,
+) -> anyhow::Result<Survey> {
+    let name = config.name_given.then_some(config.name.as_str());
+    let survey = Survey::of(directory, name, metrics).await?;
+    let is_unused = matches!(
+        survey.state,
+        DirectoryState::Invited | DirectoryState::NeverAdded
+    );
+    let unused = survey
+        .identity
+        .as_ref()
+        .filter(|it| is_unused && it.unconfirmed);
+    let Some(healing) = unused.and_then(|it| HealingRecord::of(directory.path(), it)) else {
+        return Ok(survey);
+    };
+    if let Some(storage) = survey.storage {
+        storage.log.close().await;
     }
-    if identity.as_ref().is_some_and(unused) {
-        if let Some(invited) = &identity
-            && config.join.is_empty()
-            && group(config).is_none()
-        {
-            anyhow::bail!(
-                "data directory `{}` was invited to cluster {} as `{}`, but the join was never \
-                 finished. Start the node with -join and a member's address, or with its previous \
-                 flags. The directory holds no data, so you can also empty it",
-                directory.path().display(),
-                invited.cluster,
-                invited.name
-            );
-        }
-        return Ok(StartupData {
-            directory: identity.and_then(|identity| identity.directory),
-            identity: None,
-            storage,
+    let undone = directory.bring_back(&healing.folder);
+    undone.context("cannot undo an interrupted healing")?;
+    tracing::warn!("a healing was interrupted, and starts over");
+    let mut survey = Survey::of(directory, name, metrics).await?;
+    // An older copy looks intact if its bound could not be written.
+    if let Some(storage) = survey.storage.take() {
+        storage.log.close().await;
+        survey.state = DirectoryState::OlderCopy;
+        survey.lost = Some(LostData {
+            reason: healing.reason,
+            is_older_copy: true,
+            members: healing.peers,
         });
     }
-    Ok(StartupData {
-        identity,
-        directory: known,
-        storage,
-    })
-}
-
-/// Opens the storage, retrying while the log is in use. This process holds the directory lock, so
-/// only tasks of a node that has just stopped can have the log open.
-pub(super) async fn open(directory: &DataDirectory, metrics: &Metrics) -> io::Result<Storage> {
-    let until = clock::now() + LOG_CLOSE_WAIT;
-    loop {
-        match Storage::open(directory, metrics.clone()) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock && clock::now() < until => {
-                tokio::time::sleep(LOG_CLOSE_PAUSE).await;
-            }
-            opened => return opened,
-        }
-    }
-}
-
-/// Returns true if a removed node was only ever invited: it never saw itself in a committed
-/// membership, and no membership in its log makes it a voter. No quorum depends on its data.
-async fn was_never_added(
-    directory: &DataDirectory,
-    removed: &Identity,
-    metrics: &Metrics,
-) -> anyhow::Result<bool> {
-    if !removed.unconfirmed {
-        return Ok(false);
-    }
-    let storage = open(directory, metrics).await?;
-    let never_voted = storage.log.never_voted(removed.id).await?;
-    storage.log.close().await;
-    Ok(never_voted)
+    Ok(survey)
 }
 
 /// Persists an identity before it is used (invariant 10 in `docs/architecture.md`). Afterwards the

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use tokio::sync::{mpsc, oneshot};
 
 use super::identity::save_identity;
@@ -31,7 +32,18 @@ struct PendingInvite {
 /// The cluster refuses this node, or the join times out.
 pub(in crate::app) async fn join(
     parts: &NodeParts<'_>,
-    storage: Storage,
+    storage: &Storage,
+    through: JoinOptions<'_>,
+    directory: Option<DirectoryId>,
+) -> Result<RunningNode, NotJoined> {
+    let accept = async |_: &Invitation| Ok(storage.clone());
+    join_with(parts, accept, through, directory).await
+}
+
+/// As [`join`]. `accept` refuses the invitation, or returns the empty storage for it.
+pub(super) async fn join_with(
+    parts: &NodeParts<'_>,
+    accept: impl AsyncFnOnce(&Invitation) -> Result<Storage, NotJoined>,
     through: JoinOptions<'_>,
     directory: Option<DirectoryId>,
 ) -> Result<RunningNode, NotJoined> {
@@ -51,20 +63,13 @@ pub(in crate::app) async fn join(
             Err(error) => Err(error.into()),
         },
     };
-    let (invited, has_answered) = match first {
-        Ok((Some(invited), has_answered)) => (invited, has_answered),
-        Ok((None, _)) => return Err(NotJoined::before(storage, "the Raft listener stopped")),
-        Err(error) => {
-            return Err(NotJoined {
-                error,
-                storage: Some(storage),
-            });
-        }
-    };
-    let PendingInvite { invitation, reply } = invited;
+    let (invited, has_answered) = first.map_err(NotJoined::Uninvited)?;
+    let invited = invited.context("the Raft listener stopped");
+    let PendingInvite { invitation, reply } = invited.map_err(NotJoined::Uninvited)?;
+    let storage = accept(&invitation).await?;
     let leader = invitation.leader.clone();
     let adopted = adopt(parts, storage, invitation, directory).await;
-    let started = adopted.map_err(NotJoined::after)?;
+    let started = adopted.map_err(NotJoined::NotStarted)?;
     // If the leader has gone meanwhile, the join is retried below or at the next start.
     drop(reply.send(Ok(())));
     if !has_answered {
@@ -80,33 +85,25 @@ pub(in crate::app) async fn join(
             let why = "its join was not finished";
             parts.presence.elsewhere(why);
             started.stop(parts.peers, why).await;
-            return Err(NotJoined::after(error.into()));
+            return Err(NotJoined::Unfinished(error.into()));
         }
     }
     tracing::info!(%leader, "joined through `{leader}` and catching up");
     Ok(started)
 }
 
-pub(in crate::app) struct NotJoined {
-    pub(in crate::app) error: anyhow::Error,
-    /// The unchanged storage, if nothing was written.
-    pub(in crate::app) storage: Option<Storage>,
-}
-
-impl NotJoined {
-    fn before(storage: Storage, why: &'static str) -> Self {
-        Self {
-            error: anyhow::anyhow!(why),
-            storage: Some(storage),
-        }
-    }
-
-    const fn after(error: anyhow::Error) -> Self {
-        Self {
-            error,
-            storage: None,
-        }
-    }
+/// How far a failed join has got.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::app) enum NotJoined {
+    /// Nothing was written.
+    #[error("{0:#}")]
+    Uninvited(anyhow::Error),
+    /// The new identity could not be saved or started.
+    #[error("{0:#}")]
+    NotStarted(anyhow::Error),
+    /// The node has run with its new identity, and has stopped.
+    #[error("{0:#}")]
+    Unfinished(anyhow::Error),
 }
 
 fn take_invitations(invite: mpsc::Sender<PendingInvite>) -> InviteHandler {

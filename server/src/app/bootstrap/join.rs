@@ -100,17 +100,11 @@ pub(super) fn list(targets: &[HostPort]) -> String {
 pub(in crate::app) struct JoinOptions<'a> {
     pub(in crate::app) targets: &'a [HostPort],
     pub(in crate::app) limit: Duration,
-    /// Replace the member of the same name immediately, even if it was reachable a moment ago.
-    pub(in crate::app) replaces: bool,
 }
 
 impl<'a> JoinOptions<'a> {
     pub(in crate::app) const fn new(targets: &'a [HostPort], limit: Duration) -> Self {
-        Self {
-            targets,
-            limit,
-            replaces: false,
-        }
+        Self { targets, limit }
     }
 }
 
@@ -125,7 +119,7 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
         http: config.http.to_string(),
         raft: config.raft.to_string(),
         // A node without a directory is a new member at every start.
-        replace: through.replaces || config.data_dir.is_none(),
+        replace: config.data_dir.is_none(),
     };
     ask_until(
         &request,

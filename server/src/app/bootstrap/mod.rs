@@ -1,99 +1,49 @@
-//! Starts a node from its data directory: it resumes, joins, bootstraps with other nodes, or forms
-//! a cluster alone.
+//! Starts a node from its data directory: it resumes, joins, bootstraps with other nodes, forms a
+//! cluster alone, or heals.
 
+mod advice;
 mod candidates;
 mod copied;
+mod decision;
 mod gather;
+pub(super) mod healing;
 mod identity;
 pub(super) mod invitation;
 pub(super) mod join;
 pub(super) mod presence;
-mod restored;
+mod survey;
 mod wrong_cluster;
 
-use super::parts::{NodeParts, group, member, members_named};
+use super::parts::{NodeParts, group, members_named};
 use super::running::{RunningNode, start};
-use crate::formation::{DirectoryId, Group, SeekerState};
+use super::second_cluster;
+use crate::formation::DirectoryId;
+use crate::node::RaftStartError;
 use crate::raft::ClusterId;
 use crate::runtime;
-use crate::storage::{Formation, Identity, Storage};
-use identity::{open, save_identity};
+use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
+use identity::save_identity;
 use join::JoinOptions;
 
-pub(super) use identity::{StartupData, load};
+pub(super) use identity::{StartPlan, load};
+pub(super) use survey::open;
 
-/// How a node gets into a cluster. A `DirectoryId` is present if an earlier, unfinished start has
-/// already given the data directory an id.
-enum Start {
-    /// The data directory has an identity.
-    Resume(Identity),
-    /// `-join` names members.
-    Join(Option<DirectoryId>),
-    /// `-cluster` or `-discover` names nodes that may have no cluster yet.
-    Gather(Group, Option<SeekerState>),
-    /// The node founds a cluster alone.
-    Found(Option<DirectoryId>),
-}
-
-impl Start {
-    fn choose(
-        parts: &NodeParts<'_>,
-        identity: Option<Identity>,
-        earlier: Option<DirectoryId>,
-    ) -> anyhow::Result<Self> {
-        let (config, group) = (parts.config, group(parts.config));
-        if let Some(identity) = identity {
-            if !config.join.is_empty() || group.is_some() {
-                tracing::info!(
-                    "this node is already a member: -join and -cluster are only used to locate peers"
-                );
-            }
-            return Ok(Self::Resume(identity));
-        }
-        let kept = match parts.directory {
-            Some(directory) => directory.seeking()?,
-            None => None,
-        };
-        // Keep the directory id. Other nodes may be pledged to it (see `formation`), and only a reply
-        // with the same id frees them to form or join another cluster.
-        let kept = kept.or_else(|| Some(SeekerState::again(earlier?, &member(config))));
-        if let Some(pledged) = kept
-            .as_ref()
-            .filter(|kept| group.is_none() && !kept.leads())
-        {
-            anyhow::bail!(
-                "the data directory is pledged to `{}` at {}, which may count it as a founding \
-                 member: start with -cluster or -discover as before, or use an empty directory",
-                pledged.pledge.name,
-                pledged.pledge.raft
-            );
-        }
-        let own = kept.as_ref().map(|kept| kept.directory);
-        Ok(match group {
-            _ if !config.join.is_empty() => Self::Join(own),
-            Some(group) => Self::Gather(group, kept),
-            None => Self::Found(own),
-        })
-    }
-}
-
-/// Resumes, joins or forms a cluster, and starts the node in it.
-pub(super) async fn run(
-    parts: &NodeParts<'_>,
-    mut data: StartupData,
-) -> anyhow::Result<RunningNode> {
+/// Carries out a plan, and starts the node.
+pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
     loop {
-        let storage = data.storage;
-        let gathered = match Start::choose(parts, data.identity, data.directory)? {
-            Start::Resume(identity) => return resume(parts, storage, identity).await,
-            Start::Join(own) => return join_named(parts, storage, own).await,
-            Start::Found(own) => return found(parts, storage, own).await,
-            Start::Gather(group, kept) => gather::gather(parts, group, kept, storage).await?,
+        let started = match plan {
+            StartPlan::Resume(storage, identity) => return resume(parts, storage, identity).await,
+            StartPlan::Join(storage, own) => return join_named(parts, storage, own).await,
+            StartPlan::Found(storage, own) => return found(parts, storage, own).await,
+            StartPlan::Gather(storage, group, kept) => {
+                gather::gather(parts, group, kept, storage).await?
+            }
+            StartPlan::Heal(old, lost) => Box::pin(healing::heal(parts, &old, &lost)).await?,
         };
-        match gathered {
+        match started {
             Some(started) => return Ok(started),
             // Loading discards the unused id of the failed join.
-            None => data = load(parts.config, parts.directory, parts.metrics).await?,
+            None => plan = load(parts.config, parts.directory, parts.metrics).await?,
         }
     }
 }
@@ -110,8 +60,7 @@ async fn join_named(
         .presence
         .elsewhere("it was started with -join and is waiting to be added");
     let through = JoinOptions::new(&config.join, config.join_timeout);
-    let joined = invitation::join(parts, storage, through, own).await;
-    joined.map_err(|failed| failed.error)
+    Ok(invitation::join(parts, &storage, through, own).await?)
 }
 
 async fn found(
@@ -144,16 +93,29 @@ async fn resume(
     copied::wait_for_original(parts, &identity).await?;
     parts.presence.member(&identity);
     let config = parts.config;
-    let (is_unfinished, is_restored) = (identity.unconfirmed, restored::is_restored(&identity));
-    let mut started = start(parts, storage, identity).await?;
-    let through = members_named(config);
-    if is_unfinished && !through.is_empty() {
+    if !config.join.is_empty() || group(config).is_some() {
+        tracing::info!(
+            "this node is already a member: -join and -cluster are only used to locate peers"
+        );
+    }
+    let started = start(parts, storage, identity.clone()).await;
+    let mut started = started.map_err(|error| with_advice(error, parts, &identity))?;
+    second_cluster::suspend_until_checked(parts, &started).await;
+    let mut through = members_named(config);
+    let healing = parts
+        .directory
+        .and_then(|it| HealingRecord::of(it.path(), &identity));
+    through.extend(
+        healing
+            .iter()
+            .flat_map(|it| healing::join_targets(&it.peers)),
+    );
+    if identity.unconfirmed && !through.is_empty() {
         let finish = join::finish(config.clone(), through, started.node.clone());
         started.tasks.push(runtime::spawn(finish));
-    } else if is_restored && !through.is_empty() && wrong_cluster::starts_alone(&started.node).await
-    {
-        started.tasks.push(restored::guard(parts, &started.node));
-    } else if let Err(error) = wrong_cluster::refuse(config, &started.node).await {
+    } else if second_cluster::checks_listed(parts, &identity) && started.node.is_sole_voter() {
+        // The node is suspended instead: an exit would advise removing restored data.
+    } else if let Err(error) = wrong_cluster::refuse(config, &started).await {
         started.stop(parts.peers, "it is stopping").await;
         return Err(error);
     } else {
@@ -163,7 +125,19 @@ async fn resume(
     Ok(started)
 }
 
-/// Restarts the node with its previous identity after a failed move or rejoin. Unlike a normal
+/// Adds the next step if Raft cannot load files whose checksums match.
+fn with_advice(error: anyhow::Error, parts: &NodeParts<'_>, identity: &Identity) -> anyhow::Error {
+    let (Some(RaftStartError::Recovery(_)), Some(directory)) =
+        (error.downcast_ref(), parts.directory)
+    else {
+        return error;
+    };
+    let members = LowerBound::of(directory.path(), identity).map(|bound| bound.members);
+    let advice = advice::after_damage(directory.path(), identity.id, &members.unwrap_or_default());
+    anyhow::anyhow!("{error:#}. Check the disk. {advice}")
+}
+
+/// Restarts the node with its previous identity after a failed move. Unlike a normal
 /// start, this also starts a removed node, because that node was running before.
 ///
 /// # Errors
@@ -174,7 +148,7 @@ pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<Ru
         && let Some(identity) = directory.identity(None)?
         && identity.formation == Formation::Removed
     {
-        let storage = open(directory, parts.metrics).await?;
+        let storage = open(directory, Some(&identity), parts.metrics).await?;
         parts.presence.member(&identity);
         let started = start(parts, storage, identity).await?;
         started.node.note_removed();
@@ -188,7 +162,7 @@ pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<Ru
 /// # Errors
 ///
 /// As [`run`].
-async fn restart(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
-    let data = load(parts.config, parts.directory, parts.metrics).await?;
-    run(parts, data).await
+pub(super) async fn restart(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
+    let plan = load(parts.config, parts.directory, parts.metrics).await?;
+    Box::pin(run(parts, plan)).await
 }

@@ -8,6 +8,7 @@ use futures::future::join_all;
 
 use crate::app::locate::{NodeLocation, who_is_at};
 use crate::app::parts::members_named;
+use crate::app::running::RunningNode;
 use crate::config::Config;
 use crate::node::Node;
 use crate::runtime::{self, clock};
@@ -26,8 +27,9 @@ const QUESTIONS: usize = 60;
 /// # Errors
 ///
 /// The flags point to another cluster. The error message explains how to join it.
-pub(in crate::app) async fn refuse(config: &Config, node: &Node) -> anyhow::Result<()> {
-    if members_named(config).is_empty() || !starts_alone(node).await {
+pub(in crate::app) async fn refuse(config: &Config, started: &RunningNode) -> anyhow::Result<()> {
+    let node = &started.node;
+    if members_named(config).is_empty() || started.wait_for_membership().await.len() > 1 {
         return Ok(());
     }
     let members = runtime::timeout(ANSWERED_WITHIN, members(config)).await;
@@ -59,16 +61,6 @@ pub(in crate::app) async fn refuse(config: &Config, node: &Node) -> anyhow::Resu
     )
 }
 
-/// Returns true if a node that has just started is the only member of its cluster.
-pub(super) async fn starts_alone(node: &Node) -> bool {
-    let until = clock::now() + ANSWERED_WITHIN;
-    // Raft publishes the membership shortly after it starts.
-    while node.status().members.is_empty() && clock::now() < until {
-        runtime::sleep(POLL).await;
-    }
-    node.status().members.len() <= 1
-}
-
 /// Warns once when the flags point to a node of another cluster.
 pub(in crate::app) async fn warn(config: Config, node: Node) {
     if members_named(&config).is_empty() {
@@ -92,7 +84,7 @@ pub(in crate::app) async fn warn(config: Config, node: Node) {
     }
 }
 
-pub(super) fn named(other: &NodeLocation) -> String {
+fn named(other: &NodeLocation) -> String {
     let cluster = other.cluster_id.as_deref().unwrap_or_default();
     format!(
         "-join or -cluster names `{}` at {}, a member of another cluster, {cluster}",

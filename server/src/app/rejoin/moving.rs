@@ -17,7 +17,7 @@ use crate::config::{FormationMode, HostPort};
 use crate::formation::{DirectoryId, FormRequest, FormationState};
 use crate::network::ask_forming;
 use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
-use crate::storage::DataDirectory;
+use crate::storage::{DataDirectory, Storage};
 
 /// Longest wait for one peer's answer.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -84,7 +84,7 @@ pub(in crate::app) async fn carry_out(
 /// # Errors
 ///
 /// A disk error, after which no node is running.
-pub(super) async fn change_identity(
+async fn change_identity(
     parts: &NodeParts<'_>,
     through: JoinOptions<'_>,
     own: Option<DirectoryId>,
@@ -97,20 +97,21 @@ pub(super) async fn change_identity(
         ),
         None => None,
     };
-    let found = bootstrap::load(parts.config, parts.directory, parts.metrics).await?;
-    match bootstrap::invitation::join(parts, found.storage, through, own).await {
+    let storage = match parts.directory {
+        Some(directory) => bootstrap::open(directory, None, parts.metrics).await?,
+        None => Storage::in_memory(),
+    };
+    match bootstrap::invitation::join(parts, &storage, through, own).await {
         Ok(started) => Ok(Ok(started)),
         Err(failed) => {
-            if let Some(storage) = failed.storage {
-                storage.log.close().await;
-            }
+            storage.log.close().await;
             parts.peers.wait("it is returning to its previous cluster");
             if let (Some(directory), Some(left)) = (parts.directory, left) {
                 directory
                     .bring_back(&left)
                     .context("cannot restore the old data files from the `left-N` folder")?;
             }
-            Ok(Err(failed.error))
+            Ok(Err(failed.into()))
         }
     }
 }

@@ -1,67 +1,86 @@
-//! Rejoins the cluster under a new id when the data directory is an older copy, such as a restored
-//! disk image. Such a directory lacks log entries that the node has acknowledged.
+//! Detects that the data directory is an older copy, such as a restored disk image, and heals it.
+//!
+//! The leader tracks which entries this node has acknowledged. A node that lacks some of them has also
+//! lost any votes that it cast after the copy was made, so it must not use its id again.
 
 use std::time::Duration;
 
-use super::moving::change_identity;
-use crate::app::bootstrap;
-use crate::app::bootstrap::join::JoinOptions;
+use conclave_shared::{NodeStatus, Role};
+
+use crate::app::bootstrap::healing::{self, HEALING, LostData};
+use crate::app::bound_recorder::OlderCopy;
 use crate::app::parts::NodeParts;
 use crate::app::running::RunningNode;
-use crate::config::HostPort;
-use crate::node::{MissingEntries, Node};
+use crate::app::{bootstrap, peer_status};
+use crate::runtime;
 
-/// Delay after a failed rejoin.
-const AGAIN: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// A leader sends heartbeats within this time of a start, so the first checks come sooner.
+const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Completes when the node's files are found to be an older copy. Backs off first if the last
-/// rejoin `failed`.
-pub(in crate::app) async fn found(node: &Node, failed: bool) -> MissingEntries {
-    if failed {
-        tokio::time::sleep(AGAIN).await;
+/// Completes when the log lacks entries that this node has acknowledged to the leader.
+pub(in crate::app) async fn found(parts: &NodeParts<'_>, started: &RunningNode) -> OlderCopy {
+    let mut pause = FIRST_INTERVAL;
+    loop {
+        runtime::sleep(pause).await;
+        pause = CHECK_INTERVAL.min(2 * pause);
+        let Some(leader) = leader_status(parts, started).await else {
+            continue;
+        };
+        let own = leader
+            .followers
+            .iter()
+            .find(|it| it.id == started.identity.id);
+        let confirmed = own.map_or(0, |own| own.match_index);
+        // Only a leader of a later term can have removed entries, so the term is read last.
+        let last = started.last_index();
+        if confirmed > last && started.log.term() == leader.term {
+            return OlderCopy {
+                confirmed,
+                members: leader.members,
+                reason: format!(
+                    "its log ends at entry {last}, but this node had acknowledged entry {confirmed}"
+                ),
+            };
+        }
     }
-    node.older_copy().await
 }
 
-/// Moves the data files to a `left-N` folder and rejoins as a new member. If the join fails,
-/// restarts with the old files. Returns the running node and whether it rejoined.
-///
-/// # Errors
-///
-/// A disk error, after which no node is running.
-pub(in crate::app) async fn rejoin(
+/// Asks whichever leader sends heartbeats. An old membership may not contain it.
+async fn leader_status(parts: &NodeParts<'_>, started: &RunningNode) -> Option<NodeStatus> {
+    let node = &started.node;
+    if let Some(leader) = node.leader_id() {
+        let remote = (leader != started.identity.id).then_some(leader)?;
+        return node.ask_peer(remote).await.ok();
+    }
+    if node.contact().since_last_contact()? > CHECK_INTERVAL {
+        return None;
+    }
+    let callers = peer_status::callers_of(parts, started.identity.cluster);
+    let statuses = peer_status::of_peers(parts.config, &callers).await;
+    let leaders = statuses.into_iter().filter(|it| it.role == Role::Leader);
+    leaders.max_by_key(|leader| leader.term)
+}
+
+/// Stops the node for good under its old id. Returns the work that heals it, which may be cancelled.
+pub(in crate::app) async fn give_up_id(
     parts: &NodeParts<'_>,
     started: RunningNode,
-    missing: MissingEntries,
-) -> anyhow::Result<(RunningNode, bool)> {
-    let MissingEntries { confirmed, last } = missing;
-    let status = started.node.status();
-    let others = status
-        .members
-        .iter()
-        .filter(|member| member.id != status.id);
-    let addresses = others.filter_map(|member| member.http.parse::<HostPort>().ok());
-    let targets: Vec<_> = addresses.collect();
-    tracing::warn!(
-        "the data directory is an older copy: its log ends at entry {last}, but this node had \
-         acknowledged entry {confirmed} to the leader. Rejoining as a new member"
-    );
-    let text = "its data directory is an older copy, so it is rejoining as a new member";
-    parts.gateway.detach(text.to_owned());
-    parts.presence.elsewhere(text);
-    started.stop(parts.peers, "it is rejoining").await;
-    let through = JoinOptions {
-        replaces: true,
-        ..JoinOptions::new(&targets, parts.config.join_timeout)
+    copy: OlderCopy,
+) -> impl Future<Output = anyhow::Result<RunningNode>> {
+    let old = started.identity.clone();
+    let lost = LostData {
+        reason: format!("the data directory is an older copy: {}", copy.reason),
+        is_older_copy: true,
+        members: copy.members.clone(),
     };
-    match change_identity(parts, through, None).await? {
-        Ok(started) => Ok((started, true)),
-        Err(error) => {
-            tracing::error!(
-                "cannot rejoin the cluster: {error:#}. The cluster needs a majority of its voters \
-                 without this node: start the other nodes. Retrying in {AGAIN:?}"
-            );
-            Ok((bootstrap::restart_previous(parts).await?, false))
+    parts.gateway.detach(HEALING);
+    parts.peers.wait(HEALING);
+    started.stop_raft(Some(copy)).await;
+    async move {
+        match healing::heal(parts, &old, &lost).await? {
+            Some(started) => Ok(started),
+            None => bootstrap::restart(parts).await,
         }
     }
 }

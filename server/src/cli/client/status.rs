@@ -34,7 +34,7 @@ pub(in crate::cli) struct StatusFlags {
     connection: ClusterFlags,
 }
 
-/// Exits with 1 if the cluster takes no writes, its replicas or secrets differ, or the addresses
+/// Exits with 1 if the cluster takes no writes or has two leaders, its replicas or secrets differ, or the addresses
 /// belong to several clusters.
 pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
     let _copies = flags.connection.credentials.copy_pipes()?;
@@ -100,7 +100,7 @@ fn client_of(connection: &ClusterFlags, address: &str) -> Result<Conclave, ToolE
         .build()?)
 }
 
-/// A restored node beside another cluster serves nothing, although its status is that of a leader.
+/// A suspended node serves nothing, although its status is that of a leader.
 async fn suspension(connection: &ClusterFlags, address: &str) -> Option<HealthVerdict> {
     let node = client_of(connection, address).ok()?;
     let error = node
@@ -177,7 +177,7 @@ fn refusing_address(
     })
 }
 
-/// Prints why a member is unreachable, or has not used the file of `-secret`.
+/// Prints why a member is unreachable, has healed, or has not used the file of `-secret`.
 fn print_errors(view: &ClusterStatus) -> Result<(), ToolError> {
     for member in &view.members {
         let node = &member.address.node;
@@ -187,6 +187,12 @@ fn print_errors(view: &ClusterStatus) -> Result<(), ToolError> {
                 .fold(error.as_str(), str::trim_start_matches);
             print_line(&escape_controls(&format!(
                 "{node} is unreachable: {error}."
+            )))?;
+        }
+        for healed in member.status.iter().flat_map(|it| &it.healed) {
+            print_line(&escape_controls(&format!(
+                "{node} has healed from its peers: {}. Check its disk, then delete `{}`.",
+                healed.reason, healed.folder
             )))?;
         }
         for error in member.status.iter().flat_map(|it| &it.secret_error) {

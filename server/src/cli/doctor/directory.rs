@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use conclave_shared::MemberAddress;
+
 use super::Finding;
 use crate::config::Config;
-use crate::raft::Member;
 use crate::storage::{DataDirectory, DirectoryError, Identity, last_known_members};
 
 /// Facts about the data directory that other checks need.
@@ -16,7 +17,7 @@ pub(super) struct DirectoryInfo {
     /// A process holds the directory's lock.
     pub(super) is_in_use: bool,
     /// The members recorded in the last snapshot.
-    pub(super) members: Vec<Member>,
+    pub(super) members: Vec<MemberAddress>,
 }
 
 pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {

@@ -1,6 +1,7 @@
 //! Incoming connections.
 
 mod admission;
+pub(super) mod callers;
 pub(super) mod server;
 mod sessions;
 mod stray_http;

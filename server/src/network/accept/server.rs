@@ -13,12 +13,14 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::admission::PeerAdmission;
+use super::callers::RaftCallers;
 use super::sessions::Sessions;
 use crate::multi::Multi;
 use crate::network::raft::snapshot_transfer::SnapshotInbox;
 use crate::network::raft::{server, snapshot_transfer};
 use crate::network::rpc::calls;
 use crate::network::rpc::form::{self, FormHandler};
+use crate::network::rpc::status::NO_MEMBER;
 use crate::network::wire::{
     Connection, FirstFrame, HANDSHAKE, Handshake, HelloAck, Introduction, Invite, InviteReply,
     JoinFrame, JoinReply, LocalNode, PROTOCOL, Purpose, receive, receive_introduced, send,
@@ -96,6 +98,7 @@ pub struct PeerServer {
     phase: Arc<ArcSwap<ServerPhase>>,
     forming: Arc<ArcSwapOption<FormHandler>>,
     admission: Arc<PeerAdmission>,
+    callers: Arc<RaftCallers>,
     sessions: Sessions,
     incoming: SnapshotInbox,
     stop: CancellationToken,
@@ -122,6 +125,7 @@ impl PeerServer {
             ))),
             forming: Arc::default(),
             admission: Arc::new(PeerAdmission::new(http_address, security)),
+            callers: Arc::default(),
             sessions: Sessions::default(),
             incoming: SnapshotInbox::default(),
             stop: CancellationToken::new(),
@@ -134,6 +138,12 @@ impl PeerServer {
                 .spawn(accept(server.clone(), listener, permits.clone()));
         }
         server
+    }
+
+    /// Returns the nodes that have dialled this node for Raft, in any phase.
+    #[must_use]
+    pub fn callers(&self) -> &RaftCallers {
+        &self.callers
     }
 
     /// Serves cluster formation requests from now on, in every phase.
@@ -236,6 +246,7 @@ async fn session(server: PeerServer, stream: TcpStream, from: SocketAddr) -> io:
     {
         return form::answer(connection, first.highest_format, &answer).await;
     }
+    server.callers.note(&first);
     match &*phase {
         ServerPhase::Starting(why) => {
             // Not an error: the peer will retry.
@@ -299,7 +310,8 @@ async fn run(
         return send_introduced(&mut connection, &invited, &running.local).await;
     }
     if let Some(reason) = mismatch(hello, &running.local) {
-        if seeks_former_member(hello, running) {
+        let is_status_query = hello.from == NO_MEMBER && hello.purpose == Purpose::Forward;
+        if is_status_query || seeks_former_member(hello, running) {
             return send(&mut connection, &HelloAck::NotYet(reason)).await;
         }
         if hello.cluster != running.local.cluster && hello.purpose != Purpose::Invite {
@@ -315,12 +327,10 @@ async fn run(
     if let Some(reason) = first.too_old(&shown_name(&hello.from_name), &running.local) {
         return server.refuse(connection, from, hello, reason).await;
     }
-    if hello.purpose == Purpose::Multi
-        && let Err(error) = running.multi.view()
-    {
-        return send(&mut connection, &HelloAck::NotYet(error.to_string())).await;
+    if let Some(reason) = postponement(hello.purpose, running) {
+        return send(&mut connection, &HelloAck::NotYet(reason)).await;
     }
-    if hello.purpose != Purpose::Join {
+    if hello.purpose != Purpose::Join && hello.from != NO_MEMBER {
         note_introduction(&first, from, running);
     }
     match &first.introduction {
@@ -343,6 +353,21 @@ async fn run(
             over.run_until_cancelled(session).await.unwrap_or(Ok(()))
         }
     }
+}
+
+/// Returns why a member's connection cannot be served now.
+fn postponement(purpose: Purpose, running: &PeerServices) -> Option<String> {
+    if purpose == Purpose::Multi {
+        return running.multi.view().err().map(|error| error.to_string());
+    }
+    // A sole voter needs no other leader. If there is one, this node is an older copy that has
+    // elected itself: it must not vote, and its entries must not pass as that leader's.
+    (purpose.is_raft() && running.consensus.is_sole_voter()).then(|| {
+        format!(
+            "`{}` is the only voter in its membership",
+            running.local.name
+        )
+    })
 }
 
 /// Returns true if a member is looking for a former member at this node's address. That is normal

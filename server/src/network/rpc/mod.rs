@@ -5,3 +5,4 @@ pub(super) mod calls;
 pub(super) mod form;
 pub(super) mod join;
 pub(super) mod reverse;
+pub(super) mod status;

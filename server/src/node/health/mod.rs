@@ -5,7 +5,7 @@ mod lag;
 pub(super) mod quorum;
 mod replicas;
 mod stalled_followers;
-mod status;
+pub(super) mod status;
 
 use std::sync::OnceLock;
 use std::time::Instant;

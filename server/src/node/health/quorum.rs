@@ -13,7 +13,7 @@ use crate::runtime::clock;
 
 /// A member that has not responded to the leader for this long is reported as dead, and a new node
 /// with the same name may replace it.
-pub(in crate::node) const SILENT: Duration = Duration::from_secs(10);
+pub const SILENT: Duration = Duration::from_secs(10);
 
 /// A longer gap between checks means that the leader was frozen, so the time for which it has had a
 /// quorum restarts from zero.

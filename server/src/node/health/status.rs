@@ -125,6 +125,7 @@ impl Node {
             secret_id: inner.options.secret_ids.first().cloned(),
             secret_ids: inner.options.secret_ids.clone(),
             secret_error: inner.options.secret_error.clone(),
+            healed: inner.healed.load().as_deref().cloned(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
             format: Some(view.format),
@@ -242,7 +243,7 @@ impl Node {
         }
     }
 
-    pub(in crate::node) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, String> {
+    pub(crate) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, String> {
         self.ask_peer_for(id).await
     }
 
@@ -299,7 +300,7 @@ fn mark_dead(members: &mut [MemberStatus]) {
     }
 }
 
-pub(super) fn addresses(facts: &Facts) -> Vec<MemberAddress> {
+pub(in crate::node) fn addresses(facts: &Facts) -> Vec<MemberAddress> {
     let members = facts.members.iter();
     members.map(|(id, it)| address(facts, *id, it)).collect()
 }

@@ -1,8 +1,7 @@
 //! Membership: adding, promoting and removing members. The leader makes one change at a time.
 
 pub(super) mod add;
-#[cfg(not(feature = "simulation"))]
-pub(super) mod older_copy;
+mod own_entry;
 mod removal;
 mod removed;
 pub(super) mod tasks;

@@ -115,8 +115,12 @@ impl Node {
         if !self.is_leader(&self.facts()) || self.next_round(ReadLevel::Consistent).await.is_err() {
             return IdStatus::Unsure;
         }
-        match self.0.consensus.facts().members.contains_key(&id) {
+        let facts = self.0.consensus.facts();
+        match facts.members.contains_key(&id) {
             true => IdStatus::Member,
+            // No membership since the id's allocation is in this log. Nobody else has confirmed the
+            // log of a sole voter, so it may be an older copy.
+            false if facts.voters.len() == 1 && id > facts.version.index() => IdStatus::Unsure,
             // The next leader may roll back an uncommitted membership entry.
             false if !self.0.consensus.is_membership_committed() => IdStatus::Unsure,
             false => IdStatus::Removed,

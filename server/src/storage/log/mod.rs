@@ -13,7 +13,6 @@ mod queue;
 mod record;
 mod recovery;
 #[cfg(not(feature = "simulation"))]
-#[allow(dead_code, reason = "`recover` does not call it yet")]
 mod salvage;
 mod summary;
 mod tail;
@@ -44,7 +43,6 @@ use queue::{LogQueue, SyncWaiter, stopped};
 use record::LogRecord;
 use recovery::LogCheck;
 #[cfg(not(feature = "simulation"))]
-#[allow(unused_imports, reason = "`recover` does not call it yet")]
 pub(super) use salvage::cut_at_damage;
 use writer::{FileLimits, LogWriter};
 

@@ -1,0 +1,107 @@
+//! Asks other nodes for their status, for a node that cannot rely on its own membership. A secured
+//! node gets answers only from holders of its secret.
+
+use std::time::Duration;
+
+use conclave_shared::{MemberAddress, NodeStatus, Role};
+use futures::future::{join, join_all};
+
+use super::http_client::{self, HttpFailure};
+use super::locate::who_is_at;
+use super::parts::{NodeParts, members_named};
+use crate::config::{Config, HostPort};
+use crate::discovery::Discovery;
+use crate::network::{LocalNode, PeerAddress, ask_status};
+use crate::raft::ClusterId;
+
+/// Time limit of one request, with its connection and handshakes: 1 s at the default `-round-trip`.
+fn answer_limit(config: &Config) -> Duration {
+    Duration::from_secs(1).max(20 * config.raft_options.round_trip)
+}
+
+/// Returns the addresses of these members of a cluster.
+pub(super) fn addresses<'a>(
+    cluster_id: &str,
+    members: impl IntoIterator<Item = &'a MemberAddress>,
+) -> Vec<PeerAddress> {
+    let address = |member: &MemberAddress| {
+        Some(PeerAddress {
+            cluster: cluster_id.parse().ok()?,
+            id: member.id,
+            raft: member.raft.clone(),
+        })
+    };
+    members.into_iter().filter_map(address).collect()
+}
+
+/// Returns the statuses of the peers that answer.
+pub(super) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<NodeStatus> {
+    let asker = LocalNode {
+        name: config.name.clone(),
+        round_trip: config.raft_options.round_trip,
+        security: config.security.clone(),
+        ..LocalNode::default()
+    };
+    let distinct = (0..peers.len()).filter(|at| !peers[..*at].contains(&peers[*at]));
+    let asked = distinct.map(|at| {
+        tokio::time::timeout(answer_limit(config), ask_status(&peers[at], asker.clone()))
+    });
+    let answers = join_all(asked).await;
+    answers.into_iter().flatten().flatten().collect()
+}
+
+/// Returns the statuses of the nodes that `-join` or `-cluster` lists, or that `-discover` finds.
+pub(super) async fn of_listed(parts: &NodeParts<'_>) -> Vec<NodeStatus> {
+    let mut listed = members_named(parts.config);
+    let adverts = parts.discovery.into_iter().flat_map(Discovery::found);
+    listed.extend(adverts.filter_map(|advert| advert.haddr.parse::<HostPort>().ok()));
+    let asked = listed.iter().map(|it| at_any_port(parts.config, it));
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+async fn at_any_port(config: &Config, address: &HostPort) -> Option<NodeStatus> {
+    let get = async |address: &HostPort| {
+        let sent = http_client::send(address, "/api/status", None, config.security.as_ref());
+        tokio::time::timeout(answer_limit(config), sent).await.ok()
+    };
+    let answer = match get(address).await? {
+        Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_)) => {
+            get(&who_is_at(address, config).await?.http.parse().ok()?).await?
+        }
+        answer => answer,
+    };
+    serde_json::from_slice(&answer.ok()?.1).ok()
+}
+
+/// Returns the nodes of a cluster that have dialled this process.
+pub(super) fn callers_of(parts: &NodeParts<'_>, cluster: ClusterId) -> Vec<PeerAddress> {
+    let mut callers = parts.peers.callers().within(Duration::MAX);
+    callers.retain(|caller| caller.cluster == cluster);
+    callers
+}
+
+pub(super) fn leads_with_quorum(status: &NodeStatus) -> bool {
+    status.role == Role::Leader && status.has_quorum()
+}
+
+/// Returns the statuses of a cluster's leaders that have a quorum. Asks the `known` members, the
+/// callers and the listed nodes, and then the leaders that they follow.
+pub(super) async fn leaders(
+    parts: &NodeParts<'_>,
+    cluster: ClusterId,
+    known: &[MemberAddress],
+) -> Vec<NodeStatus> {
+    let cluster_id = cluster.to_string();
+    let peers = [addresses(&cluster_id, known), callers_of(parts, cluster)].concat();
+    let (mut statuses, listed) = join(of_peers(parts.config, &peers), of_listed(parts)).await;
+    statuses.extend(listed.into_iter().filter(|it| it.cluster_id == cluster_id));
+    let followed = statuses.iter().flat_map(|status| {
+        let members = status.members.iter();
+        members.filter(|member| status.leader.as_ref() == Some(&member.node))
+    });
+    let unasked = followed.filter(|leader| statuses.iter().all(|it| it.id != leader.id));
+    let unasked = addresses(&cluster_id, unasked);
+    statuses.extend(of_peers(parts.config, &unasked).await);
+    statuses.retain(leads_with_quorum);
+    statuses
+}

@@ -1,0 +1,231 @@
+//! Keeps a sole voter from serving beside a cluster that claims it. Both would grant the same locks.
+//!
+//! A cluster claims a node if it has a member with that node's name and Raft address. A restored or
+//! recovered node is also claimed by every cluster that its flags list or discover. A suspension
+//! begins only if that cluster has a leader, so that the rest of a lost cluster blocks no recovery.
+
+use std::time::Duration;
+
+use conclave_shared::verdict::is_cut_off;
+use conclave_shared::{MemberAddress, NodeStatus, Role};
+use futures::future::join;
+
+use super::bound_recorder::OlderCopy;
+use super::parts::{NodeParts, members_named};
+use super::peer_status::{self, leads_with_quorum};
+use super::running::RunningNode;
+use crate::formation::normalised;
+use crate::node::Node;
+use crate::runtime;
+use crate::storage::{Formation, Identity, RivalCluster};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum pause between checks, however many new callers there are.
+const SHORT_PAUSE: Duration = Duration::from_millis(10);
+/// Checks in a row without a claim that end a suspension. One lost answer must not end it.
+const CHECKS_TO_RESUME: u32 = 3;
+/// How long a node that has dialled this node is asked for its status.
+const CALLER_AGE: Duration = Duration::from_secs(10);
+/// Time for other nodes to answer a query by mDNS.
+const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
+
+/// Returns true for a restored or recovered node whose flags name other nodes. Every other node that
+/// founds a cluster alone has the id 1, in any version.
+pub(super) fn checks_listed(parts: &NodeParts<'_>, identity: &Identity) -> bool {
+    let is_restored =
+        identity.formation == Formation::Formed && identity.founding.is_none() && identity.id > 1;
+    is_restored && (parts.discovery.is_some() || !members_named(parts.config).is_empty())
+}
+
+fn stored_rival(parts: &NodeParts<'_>, identity: &Identity) -> Option<RivalCluster> {
+    RivalCluster::read(parts.directory?.path(), &identity.cluster.to_string())
+}
+
+/// Suspends a starting node until the first check, if it has other nodes to ask.
+pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &RunningNode) {
+    let RunningNode { node, identity, .. } = started;
+    if checks_listed(parts, identity) || stored_rival(parts, identity).is_some() {
+        started.wait_for_membership().await;
+        if node.is_sole_voter() {
+            let checking = "it is checking that no other cluster claims it";
+            node.set_suspension(Some(checking.to_owned()));
+        }
+    }
+}
+
+/// Suspends and resumes the node. Returns only if the node is an older copy of a member.
+pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> OlderCopy {
+    let node = &started.node;
+    let mut guard = SoleVoterGuard {
+        parts,
+        node,
+        own_cluster_id: started.identity.cluster.to_string(),
+        checks_listed: checks_listed(parts, &started.identity),
+        rival: stored_rival(parts, &started.identity),
+        checks_left: 0,
+    };
+    if guard.checks_listed {
+        guard.wait_until_visible().await;
+    }
+    loop {
+        if !node.is_sole_voter() {
+            parts.discovery.inspect(|discovery| discovery.rest());
+            guard.resume().await;
+        } else if let Some(older_copy) = guard.check().await {
+            return older_copy;
+        }
+        runtime::sleep(SHORT_PAUSE).await;
+        drop(tokio::time::timeout(CHECK_INTERVAL, parts.peers.callers().next_new()).await);
+    }
+}
+
+struct SoleVoterGuard<'a> {
+    parts: &'a NodeParts<'a>,
+    node: &'a Node,
+    own_cluster_id: String,
+    checks_listed: bool,
+    rival: Option<RivalCluster>,
+    checks_left: u32,
+}
+
+impl SoleVoterGuard<'_> {
+    /// Waits until other nodes can see this node as a leader. Of two restored nodes that start
+    /// together, at least one then finds the other.
+    async fn wait_until_visible(&self) {
+        // A node that cannot lead stays suspended, and still gives a `stale` backup.
+        while self.node.is_sole_voter() && !leads_with_quorum(&self.node.status()) {
+            runtime::sleep(SHORT_PAUSE).await;
+        }
+        if let Some(discovery) = self.parts.discovery.filter(|_| self.node.is_sole_voter()) {
+            drop(discovery.found());
+            runtime::sleep(DISCOVERY_WAIT).await;
+        }
+    }
+
+    async fn check(&mut self) -> Option<OlderCopy> {
+        let mut peers = self.parts.peers.callers().within(CALLER_AGE);
+        if let Some(rival) = &self.rival {
+            let others = rival.members.iter().filter(|it| !self.is_own_entry(it));
+            peers.extend(peer_status::addresses(&rival.cluster_id, others));
+        }
+        let asked = peer_status::of_peers(self.parts.config, &peers);
+        let (members, mut listed) = if self.checks_listed {
+            join(asked, peer_status::of_listed(self.parts)).await
+        } else {
+            (asked.await, Vec::new())
+        };
+        if !self.node.is_sole_voter() {
+            self.resume().await;
+            return None;
+        }
+        if let Some(witness) = members.iter().find(|it| self.node.is_older_than(it)) {
+            return Some(OlderCopy {
+                confirmed: 0,
+                members: witness.members.clone(),
+                reason: format!("`{}` has voters that were added later", witness.node),
+            });
+        }
+        listed.retain(|it| it.cluster_id != self.own_cluster_id);
+        let mut claiming = members.iter().filter(|it| self.is_claimed_by(it, &members));
+        if let Some(other) = listed.iter().find(|it| self.counts(it)) {
+            self.suspend(other, explain_listed(other)).await;
+        } else if let Some(other) = claiming.find(|it| self.counts(it)) {
+            self.suspend(other, explain_claim(other)).await;
+        } else if self.checks_left > 1 {
+            self.checks_left -= 1;
+        } else {
+            self.resume().await;
+        }
+        None
+    }
+
+    fn is_own_entry(&self, member: &MemberAddress) -> bool {
+        member.node == self.node.name()
+            && normalised(&member.raft) == normalised(&self.parts.config.raft.to_string())
+    }
+
+    /// Returns whether `other` has this node as a member, and no leader among `all` contradicts that.
+    fn is_claimed_by(&self, other: &NodeStatus, all: &[NodeStatus]) -> bool {
+        let has_entry = |it: &NodeStatus| it.members.iter().any(|member| self.is_own_entry(member));
+        let mut leaders = all
+            .iter()
+            .filter(|it| it.cluster_id == other.cluster_id && leads_with_quorum(it));
+        has_entry(other) && leaders.all(has_entry)
+    }
+
+    /// Returns whether the claim of `other` begins or continues a suspension.
+    fn counts(&self, other: &NodeStatus) -> bool {
+        let is_rival = self.rival.as_ref().map(|it| &it.cluster_id) == Some(&other.cluster_id);
+        // A follower in this node's own cluster may be following this node.
+        let has_leader = if other.cluster_id == self.own_cluster_id {
+            leads_with_quorum(other)
+        } else {
+            !is_cut_off(other)
+        };
+        other.role != Role::Removed && (is_rival || has_leader)
+    }
+
+    async fn suspend(&mut self, other: &NodeStatus, reason: String) {
+        if std::mem::replace(&mut self.checks_left, CHECKS_TO_RESUME) == 0 {
+            tracing::error!("this node serves no keys or locks: {reason}");
+        }
+        self.node.set_suspension(Some(reason));
+        self.parts.gateway.follow_suspension();
+        let rival = RivalCluster {
+            own_cluster_id: self.own_cluster_id.clone(),
+            cluster_id: other.cluster_id.clone(),
+            members: other.members.clone(),
+        };
+        self.store(Some(rival)).await;
+    }
+
+    async fn resume(&mut self) {
+        if std::mem::take(&mut self.checks_left) > 0 {
+            tracing::info!("this node serves keys and locks again");
+        }
+        if self.node.suspension().is_some() {
+            self.node.set_suspension(None);
+            self.parts.gateway.follow_suspension();
+        }
+        self.store(None).await;
+    }
+
+    async fn store(&mut self, rival: Option<RivalCluster>) {
+        if std::mem::replace(&mut self.rival, rival.clone()) != rival
+            && let Some(path) = self.parts.config.data_dir.clone()
+        {
+            let stored = runtime::blocking(move || RivalCluster::store(rival.as_ref(), &path));
+            if let Err(error) = stored.await.flatten() {
+                tracing::warn!("cannot record the suspension in the data directory: {error}");
+            }
+        }
+    }
+}
+
+fn http_address(other: &NodeStatus) -> &str {
+    let own = other.members.iter().find(|member| member.id == other.id);
+    own.map_or("ADDRESS", |member| &member.http)
+}
+
+fn explain_listed(other: &NodeStatus) -> String {
+    format!(
+        "it was restored or recovered, and -join, -cluster or -discover names `{}` at {}, a member \
+         of another cluster, {}. Restore on one node only. To use this node's data, stop the nodes \
+         of the other cluster, and let them join with new data directories. To run two clusters, \
+         start this node without their addresses",
+        other.node,
+        http_address(other),
+        other.cluster_id
+    )
+}
+
+fn explain_claim(other: &NodeStatus) -> String {
+    format!(
+        "it is a cluster of its own, but `{}` of cluster {} has a member with this node's name and \
+         address. Start this node with that member's data directory, or with a new, empty directory \
+         and -join {}. To use this node's data, stop the other cluster, or remove the member there",
+        other.node,
+        other.cluster_id,
+        http_address(other)
+    )
+}

@@ -1,0 +1,61 @@
+//! The nodes that have dialled this node for Raft, of any cluster. A node whose files are lost or
+//! outdated finds its cluster through them.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::network::PeerAddress;
+use crate::network::wire::{FirstFrame, Handshake};
+use crate::runtime::clock;
+
+/// Maximum callers kept; the least recently seen is evicted.
+const MOST: usize = 16;
+/// Upper bound of `host:port`, since anyone can dial a node without a secret.
+const ADDRESS_BYTES: usize = 300;
+
+/// The latest callers, newest first.
+#[derive(Debug, Default)]
+pub struct RaftCallers {
+    seen: Mutex<VecDeque<(PeerAddress, Instant)>>,
+    has_new: Notify,
+}
+
+impl RaftCallers {
+    pub(super) fn note(&self, first: &FirstFrame<Handshake>) {
+        let hello = &first.message;
+        let raft = first.introduction.as_ref().map(|it| &it.raft);
+        let Some(raft) = raft.filter(|it| hello.purpose.is_raft() && it.len() <= ADDRESS_BYTES)
+        else {
+            return;
+        };
+        let caller = PeerAddress {
+            cluster: hello.cluster,
+            id: hello.from,
+            raft: raft.clone(),
+        };
+        let mut seen = self.seen.lock();
+        let before = seen.len();
+        seen.retain(|(old, _)| *old != caller);
+        if seen.len() == before {
+            self.has_new.notify_one();
+        }
+        seen.truncate(MOST - 1);
+        seen.push_front((caller, clock::now()));
+    }
+
+    /// Returns the nodes that have opened a connection within `age`.
+    #[must_use]
+    pub fn within(&self, age: Duration) -> Vec<PeerAddress> {
+        let seen = self.seen.lock();
+        let recent = seen.iter().filter(|(_, at)| clock::since(*at) <= age);
+        recent.map(|(caller, _)| caller.clone()).collect()
+    }
+
+    /// Waits for a node that has not called before. Serves one waiter. Cancel safe.
+    pub async fn next_new(&self) {
+        self.has_new.notified().await;
+    }
+}

@@ -1,0 +1,45 @@
+//! What the membership says about this node.
+
+use conclave_shared::{MemberAddress, NodeStatus, Role};
+
+use crate::node::Node;
+use crate::node::health::status::addresses;
+
+impl Node {
+    /// Returns the members; none until Raft has published them, shortly after a start.
+    #[must_use]
+    pub fn members(&self) -> Vec<MemberAddress> {
+        addresses(&self.0.consensus.facts())
+    }
+
+    /// See [`crate::node::Consensus::is_sole_voter`].
+    #[must_use]
+    pub fn is_sole_voter(&self) -> bool {
+        self.0.consensus.is_sole_voter()
+    }
+
+    /// Returns true while an older voter has this node's name. That voter counts as failed, so the
+    /// cluster may not tolerate another stop.
+    #[must_use]
+    pub fn is_replacing_voter(&self) -> bool {
+        self.0.consensus.has_older_voter_named(self.name())
+    }
+
+    /// Returns true if a peer's status proves that this sole voter has lost log entries. No node can
+    /// become a voter, or lead, without an entry that the sole voter has synced.
+    #[must_use]
+    pub fn is_older_than(&self, peer: &NodeStatus) -> bool {
+        self.0.consensus.refresh_facts();
+        let facts = self.0.consensus.facts();
+        let voters = || peer.members.iter().filter(|member| member.voter);
+        // An id is the index of the entry that allocated it.
+        let has_later_voter =
+            voters().any(|it| it.id > facts.version.index() && !facts.members.contains_key(&it.id));
+        let is_leading_learner = facts.learners().any(|(id, _)| id == peer.id)
+            && peer.role == Role::Leader
+            && peer.has_quorum();
+        peer.cluster_id == self.0.options.cluster.to_string()
+            && facts.voters == [self.0.consensus.id()]
+            && (has_later_voter || is_leading_learner)
+    }
+}

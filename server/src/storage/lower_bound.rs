@@ -1,0 +1,184 @@
+//! A record, outside the log, of how far the log has been synced. A log cannot show by itself that
+//! its end is missing.
+//!
+//! A stale bound is still true, so nothing waits for it. A file that is unreadable, or that names
+//! another identity, is ignored.
+
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use conclave_shared::MemberAddress;
+use serde::{Deserialize, Serialize};
+
+use super::log_facts::LogBounds;
+use super::{Identity, LogStore};
+use crate::platform::files;
+use crate::raft::{NodeId, Vote};
+
+pub(super) const FILE: &str = "lower-bound";
+/// The file is padded to this size and overwritten in place, which also works on a full disk.
+const FILE_BYTES: usize = 4_096;
+
+/// What a node's Raft files must hold at least.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SyncedPosition {
+    pub term: u64,
+    pub commit_index: u64,
+    /// The last entry if it is of `term`, else 0. Only a leader of a later term can remove it.
+    pub last_index: u64,
+}
+
+impl SyncedPosition {
+    fn of(vote: Vote, bounds: LogBounds) -> Self {
+        let term = vote.leader_id.term;
+        let committed = bounds.committed.max(bounds.purged);
+        let last = bounds.last.filter(|id| id.leader_id.term == term);
+        Self {
+            term,
+            commit_index: committed.map_or(0, |id| id.index()),
+            last_index: last.map_or(0, |id| id.index()),
+        }
+    }
+
+    /// Describes what is missing from files with a vote of `term` whose entries end at `end`.
+    #[must_use]
+    pub fn shortfall(self, term: u64, end: u64) -> Option<String> {
+        let needed = if term > self.term {
+            self.commit_index
+        } else {
+            self.commit_index.max(self.last_index)
+        };
+        (term < self.term || end < needed).then(|| {
+            format!(
+                "the log ends at entry {end} in term {term}, but had reached entry {needed} in term {}",
+                self.term
+            )
+        })
+    }
+}
+
+impl LogStore {
+    /// Returns what is durable by now; `None` before the first vote, and in memory.
+    #[must_use]
+    pub fn synced_position(&self) -> Option<SyncedPosition> {
+        let Self::Durable(wal) = self else {
+            return None;
+        };
+        let (vote, bounds) = wal.synced();
+        Some(SyncedPosition::of(vote?, bounds))
+    }
+}
+
+/// The file's contents: the CRC-32 of the JSON in hexadecimal, a space, and the JSON.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LowerBound {
+    #[serde(flatten)]
+    pub position: SyncedPosition,
+    /// The position comes from another member, which has shown that these files are an older copy.
+    pub older_copy: bool,
+    pub cluster_id: String,
+    pub node_id: NodeId,
+    /// The members, for a node that can no longer read them from its log. Empty if unknown.
+    pub members: Vec<MemberAddress>,
+}
+
+impl LowerBound {
+    /// Reads the bound of any identity. Blocks.
+    #[must_use]
+    pub fn read(directory: &Path) -> Option<Self> {
+        let text = fs::read_to_string(directory.join(FILE)).ok()?;
+        let (checksum, json) = text.lines().next()?.split_once(' ')?;
+        let is_intact = u32::from_str_radix(checksum, 16) == Ok(crc32fast::hash(json.as_bytes()));
+        serde_json::from_str(json).ok().filter(|_| is_intact)
+    }
+
+    /// Reads the bound of this identity. Blocks.
+    #[must_use]
+    pub fn of(directory: &Path, identity: &Identity) -> Option<Self> {
+        Self::read(directory)
+            .filter(|it| it.node_id == identity.id && it.cluster_id == identity.cluster.to_string())
+    }
+
+    /// Writes the bound durably. The log must have synced the position. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        let json = serde_json::to_string(self)?;
+        let mut bytes = format!("{:08x} {json}\n", crc32fast::hash(json.as_bytes())).into_bytes();
+        bytes.resize(bytes.len().next_multiple_of(FILE_BYTES), b' ');
+        let mut options = File::options();
+        options.write(true).create(true).truncate(false);
+        let mut file = options.open(directory.join(FILE))?;
+        let old_length = file.metadata()?.len();
+        file.write_all(&bytes)?;
+        if old_length > bytes.len() as u64 {
+            file.set_len(bytes.len() as u64)?;
+        }
+        file.sync_data()?;
+        if old_length == 0 {
+            files::sync_directory(directory)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::LogId;
+
+    fn position(vote_term: u64) -> SyncedPosition {
+        let bounds = LogBounds {
+            purged: None,
+            committed: Some(LogId::new_term_index(3, 10)),
+            last: Some(LogId::new_term_index(3, 12)),
+        };
+        SyncedPosition::of(Vote::new(vote_term, 1), bounds)
+    }
+
+    #[test]
+    fn only_a_later_leader_may_have_removed_uncommitted_entries() {
+        for (recorded_term, term, end, is_complete) in [
+            (3, 3, 12, true),
+            (3, 3, 11, false),
+            (3, 4, 10, true),
+            (3, 4, 9, false),
+            (4, 4, 10, true),
+            (4, 3, 12, false),
+        ] {
+            let missing = position(recorded_term).shortfall(term, end);
+            assert_eq!(
+                missing.is_none(),
+                is_complete,
+                "{recorded_term} {term} {end}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_damaged_file_never_gives_another_bound() {
+        let folder = tempfile::tempdir().unwrap();
+        let bound = LowerBound {
+            position: position(3),
+            older_copy: false,
+            cluster_id: "c".to_owned(),
+            node_id: 8,
+            members: Vec::new(),
+        };
+        bound.write(folder.path()).unwrap();
+        assert_eq!(LowerBound::read(folder.path()).as_ref(), Some(&bound));
+        let path = folder.path().join(FILE);
+        let text = fs::read_to_string(&path).unwrap();
+        let json = r#"{"term":3,"commit_index":10,"last_index":12,"older_copy":false,"cluster_id":"c","node_id":8,"members":[]}"#;
+        assert_eq!(&text.trim_end()[9..], json, "later versions read this form");
+        for at in 0..text.trim_end().len() {
+            let mut bytes = text.clone().into_bytes();
+            bytes[at] ^= 1;
+            fs::write(&path, bytes).unwrap();
+            assert_eq!(LowerBound::read(folder.path()), None, "byte {at}");
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The file that keeps a node's suspension across a restart. A missing or damaged file is ignored.
+
+use std::path::Path;
+use std::{fs, io};
+
+use conclave_shared::MemberAddress;
+use serde::{Deserialize, Serialize};
+
+use super::directory::write_durably;
+use crate::platform::files;
+
+pub(super) const FILE: &str = "suspended.json";
+
+/// A cluster beside which a sole voter must not serve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RivalCluster {
+    /// The cluster of the suspended node.
+    pub own_cluster_id: String,
+    pub cluster_id: String,
+    pub members: Vec<MemberAddress>,
+}
+
+impl RivalCluster {
+    /// Blocks.
+    #[must_use]
+    pub fn read(directory: &Path, own_cluster_id: &str) -> Option<Self> {
+        let rival: Self = serde_json::from_slice(&fs::read(directory.join(FILE)).ok()?).ok()?;
+        (rival.own_cluster_id == own_cluster_id).then_some(rival)
+    }
+
+    /// Writes the file, or deletes it if there is no rival. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn store(rival: Option<&Self>, directory: &Path) -> io::Result<()> {
+        match rival {
+            Some(rival) => write_durably(directory, FILE, rival),
+            None => files::remove(&directory.join(FILE)),
+        }
+    }
+}

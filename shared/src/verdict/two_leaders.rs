@@ -1,0 +1,29 @@
+//! The verdict on two leaders of one term, which Raft allows only if a node has lost data.
+
+use super::{HealthVerdict, MemberViews, Tone};
+use crate::api::cluster::{NodeStatus, Role};
+
+impl MemberViews<'_> {
+    pub(super) fn two_leaders(self, direct: &[&NodeStatus]) -> Option<HealthVerdict> {
+        let members = self.cluster.members.iter().flat_map(|it| &it.status);
+        let leaders: Vec<&NodeStatus> = members
+            .chain([self.status])
+            .chain(direct.iter().copied())
+            .filter(|it| it.role == Role::Leader && it.cluster_id == self.status.cluster_id)
+            .collect();
+        let headline = leaders.iter().find_map(|first| {
+            let mut others = leaders.iter();
+            let second = others.find(|it| it.term == first.term && it.id > first.id)?;
+            Some(format!(
+                "Two leaders: {} and {} both lead term {}.",
+                first.node, second.node, first.term
+            ))
+        })?;
+        let verdict = HealthVerdict::new("two-leaders", Tone::Danger, "Two leaders", headline);
+        Some(verdict.advising(
+            "They may grant the same lock, and do not see each other's writes.",
+            "Stop the node that runs on an older copy of its data. Start it with a new, empty \
+             directory and -join.",
+        ))
+    }
+}
