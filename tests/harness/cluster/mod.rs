@@ -346,8 +346,17 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// The nodes differ, or one has panicked or reported a difference.
+    /// The nodes differ, or one has panicked, healed or reported a difference.
     pub async fn assert_converged(&self) {
+        self.assert_converged_after_damage(None).await;
+    }
+
+    /// As [`Self::assert_converged`], but the node `damaged` may have healed.
+    ///
+    /// # Panics
+    ///
+    /// As that function.
+    pub async fn assert_converged_after_damage(&self, damaged: Option<usize>) {
         wait_for("equal states on all nodes", SETTLED_WITHIN, async || {
             let statuses = self.statuses().await?;
             let state = |status: &Value| {
@@ -368,8 +377,13 @@ impl Cluster {
             }
         })
         .await;
-        for node in &self.nodes {
+        for (index, node) in self.nodes.iter().enumerate() {
             let log = node.stderr();
+            assert!(
+                damaged == Some(index) || !log.contains("does not vote or serve until"),
+                "{} has healed without need:\n{log}",
+                node.name()
+            );
             assert!(
                 !log.contains("panicked at"),
                 "{} has panicked:\n{log}",

@@ -1,29 +1,44 @@
-//! Disk damage on a stopped follower: one flipped bit, or a truncated file. The follower either
-//! reaches the same state as its peers, or refuses to start and names the file. After a refusal it
-//! rejoins with an empty directory. No acknowledged write is lost and no node panics.
+//! Disk damage on a stopped member, while another member lacks the newest writes. These two start
+//! first, and would be a majority. The damaged member must be a voter again unattended, unless its
+//! `node.json` is damaged. No acknowledged write is lost and no node panics.
 //!
-//! Log files are not truncated, because a node cannot distinguish that from a torn, unacknowledged
-//! write. CI runs 6 rounds; `CONCLAVE_TEST_TIER=full` runs 300.
+//! CI runs 2 rounds; `CONCLAVE_TEST_TIER=full` runs 300.
 
 use std::fmt;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::report::measured;
+use conclave_tests::wait::keep_fault_for;
 use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
+use futures::StreamExt as _;
 
-const FLAGS: [&str; 2] = ["-snapshot-log-keep", "100"];
+const FLAGS: [&str; 2] = ["-snapshot-log-keep", "20"];
 const CLIENTS: usize = 3;
 const MOST_VALUE_BYTES: usize = 500;
 /// Acknowledged writes before and after each step of a round.
 const BETWEEN: u64 = 100;
 /// Timeout for removing a dead member.
 const REMOVED_WITHIN: Duration = Duration::from_secs(30);
-/// The parts of a data directory that may be damaged.
-const PARTS: [&str; 4] = ["raft", "snapshots", "history", "node.json"];
+/// The parts of a data directory that may be damaged; the log in half of the rounds.
+const PARTS: [&str; 8] = [
+    "raft",
+    "raft",
+    "raft",
+    "raft",
+    "snapshots",
+    "history",
+    "node.json",
+    "lower-bound",
+];
+/// Time after the last write from which a killed node must notice a lost end of its log.
+const RECORDED_AFTER: Duration = Duration::from_secs(4);
+const VOTER_WITHIN: Duration = Duration::from_secs(60);
+/// A round mostly waits.
+const ROUNDS_AT_ONCE: usize = 4;
 
 #[derive(Debug)]
 struct Damage {
@@ -38,6 +53,9 @@ struct Damage {
 enum DamageKind {
     Flipped,
     CutShort,
+    /// From a random byte to the end.
+    Zeroed,
+    Deleted,
 }
 
 impl Damage {
@@ -50,24 +68,29 @@ impl Damage {
                 break (part, files[random.below(files.len())].clone());
             }
         };
-        let kind = match part != "raft" && random.one_in(3) {
-            true => DamageKind::CutShort,
-            false => DamageKind::Flipped,
-        };
+        let kind = [
+            DamageKind::Flipped,
+            DamageKind::CutShort,
+            DamageKind::Zeroed,
+            DamageKind::Deleted,
+        ][random.below(4)];
         let mut bytes = fs::read(&file).expect("a readable file");
         // Most of the last log file is unused zeros.
         let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 1;
-        let (length, at) = (bytes.len(), random.below(used));
+        let length = bytes.len();
+        let at = match random.below(4) {
+            0 => 0,
+            1 => used - 1 - random.below(used.min(1_000)),
+            _ => random.below(used),
+        };
         match kind {
-            DamageKind::Flipped => {
-                bytes[at] ^= 1 << random.below(8);
-                fs::write(&file, &bytes).expect("a written file");
-            }
-            DamageKind::CutShort => {
-                let file = File::options().write(true).open(&file);
-                let cut = file.and_then(|file| file.set_len(at as u64));
-                cut.expect("a shorter file");
-            }
+            DamageKind::Flipped => bytes[at] ^= 1 << random.below(8),
+            DamageKind::CutShort => bytes.truncate(at),
+            DamageKind::Zeroed => bytes[at..].fill(0),
+            DamageKind::Deleted => fs::remove_file(&file).expect("a deleted file"),
+        }
+        if kind != DamageKind::Deleted {
+            fs::write(&file, &bytes).expect("a written file");
         }
         Self {
             part,
@@ -78,14 +101,9 @@ impl Damage {
         }
     }
 
-    /// Checks that the error names the damaged file. For `node.json`, naming the directory is
-    /// enough.
+    /// Checks that a message names the damaged file's folder.
     fn assert_named(&self, said: &str) {
-        let name = match self.part {
-            "node.json" => self.file.parent(),
-            _ => Some(self.file.as_path()),
-        };
-        let name = name.expect("a file in a directory").display().to_string();
+        let name = self.file.parent().expect("a folder").display().to_string();
         assert!(
             said.lines().any(|line| line.contains(&name)),
             "{self}:\n{said}"
@@ -102,6 +120,8 @@ impl fmt::Display for Damage {
         let what = match self.kind {
             DamageKind::Flipped => "a bit flipped",
             DamageKind::CutShort => "cut short",
+            DamageKind::Zeroed => "zeroed",
+            DamageKind::Deleted => "deleted",
         };
         write!(f, "{} {what} at {at} of {length}", file.display())
     }
@@ -120,28 +140,43 @@ fn files_of(path: &Path) -> Vec<PathBuf> {
     paths.iter().flat_map(|path| files_of(path)).collect()
 }
 
-/// Starts a node with damaged files. Returns its error output if it refuses to start.
-async fn start(node: &mut TestNode, damage: &Damage) -> Option<String> {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DamageOutcome {
+    Harmless,
+    Healed,
+    Refused,
+}
+
+/// Starts a node with damaged files, and waits until it is ready, waits to heal, or has ended.
+async fn start(node: &mut TestNode, damage: &Damage) -> DamageOutcome {
     let before = node.stderr().len();
     node.spawn();
-    let what = format!("ready or ended with {damage}");
-    let ended = wait_for(&what, READY_WITHIN, async || {
+    let what = format!("a start with {damage}");
+    let outcome = wait_for(&what, READY_WITHIN, async || {
         if let Some(status) = node.exited() {
-            return Ok(Some(status));
+            assert_eq!(
+                (damage.part, status.code()),
+                ("node.json", Some(1)),
+                "{damage}\n{}",
+                node.log_tail()
+            );
+            return Ok(DamageOutcome::Refused);
         }
-        match node.try_get("/readyz?verbose").await {
-            Ok(answer) if answer.status == 200 => Ok(None),
-            Ok(answer) => Err(format!("{answer:?}")),
-            Err(failure) => Err(failure.to_string()),
+        match node.try_get("/readyz").await.map_err(|it| it.to_string())? {
+            answer if answer.status == 200 => Ok(DamageOutcome::Harmless),
+            answer if answer.text().contains("waiting to heal") => Ok(DamageOutcome::Healed),
+            answer => Err(answer.text()),
         }
     });
-    let status = ended.await?;
-    let log = node.stderr();
-    let said = log.get(before..).unwrap_or_default().to_owned();
-    let has_refused = status.code().is_some_and(|code| code != 0);
-    assert!(has_refused, "{damage}: {status}\n{said}");
-    assert!(!said.contains("panicked at"), "{damage}:\n{said}");
-    Some(said)
+    let outcome = outcome.await;
+    if outcome == DamageOutcome::Healed {
+        assert!(["raft", "snapshots"].contains(&damage.part), "{damage}");
+        node.wait_logs(&["does not vote or serve until"]).await;
+    }
+    if outcome != DamageOutcome::Harmless {
+        damage.assert_named(&node.stderr()[before..]);
+    }
+    outcome
 }
 
 /// Removes a dead node from the cluster and adds it again with an empty directory.
@@ -166,80 +201,98 @@ async fn replace(cluster: &mut Cluster, dead: usize) {
     cluster[dead].start().await;
 }
 
-/// Totals over all rounds.
-#[derive(Debug, Default)]
-struct DamageCounts {
-    flipped: usize,
-    cut_short: usize,
-    refused: usize,
-    acknowledged: usize,
+/// Starts three founders, or one founder and two nodes that join it.
+async fn form(random: &mut Random) -> Cluster {
+    let mut cluster = Cluster::builder().args(&FLAGS).prepare().await;
+    if random.one_in(2) {
+        cluster.form().await;
+        return cluster;
+    }
+    let list = cluster.addresses_of(&[0, 1, 2]).join(",");
+    for node in cluster.nodes_mut() {
+        node.add_args(["-cluster", &list]);
+        node.spawn();
+    }
+    cluster.wait_voters(3).await;
+    cluster
 }
 
-/// Damages a follower's files under write load, then brings the follower back.
-async fn round(cluster: &mut Cluster, random: &mut Random, counts: &mut DamageCounts) {
-    let addresses = cluster.addresses();
-    let writers = Writers::start_with_values(&addresses, CLIENTS, MOST_VALUE_BYTES);
+/// Returns the outcome, the acknowledged writes, and the time until the cluster had three voters.
+async fn round(mut random: Random) -> (DamageOutcome, usize, Duration) {
+    let mut cluster = form(&mut random).await;
+    let victim = random.below(3);
+    let lagging = (victim + 1 + random.below(2)) % 3;
+    let intact = 3 - victim - lagging;
+    let writers = Writers::start_with_values(&cluster.addresses(), CLIENTS, MOST_VALUE_BYTES);
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
-    let followers = cluster.followers().await;
-    let victim = followers[random.below(followers.len())];
-    let snapshot = cluster[victim].post("/api/cluster/snapshot", "").await;
-    snapshot.expect_status(200);
-    writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
-    match random.one_in(2) {
-        true => cluster[victim].kill(),
-        false => assert_eq!(cluster[victim].stop().await.code(), Some(0)),
+    if !random.one_in(3) {
+        cluster[victim]
+            .post("/api/cluster/snapshot", "")
+            .await
+            .expect_status(200);
     }
-    let damage = Damage::make(&cluster[victim].data_dir(), random);
-    match damage.kind {
-        DamageKind::Flipped => counts.flipped += 1,
-        DamageKind::CutShort => counts.cut_short += 1,
+    if random.one_in(3) {
+        // This starts a second log file.
+        for number in 0..5 {
+            let key = format!("/api/keys/large-{number}");
+            cluster[victim]
+                .put(&key, &"x".repeat(900_000))
+                .await
+                .expect_status(201);
+        }
     }
-    writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
-    let refusal = start(&mut cluster[victim], &damage).await;
-    let outcome = if refusal.is_some() {
-        "refused"
-    } else {
-        "started"
-    };
-    measured(&format!("{damage}: {outcome}"));
-    if let Some(said) = refusal {
-        damage.assert_named(&said);
-        counts.refused += 1;
-        replace(cluster, victim).await;
-    }
-    cluster.wait_voters(cluster.nodes().len()).await;
+    cluster[lagging].stop().await;
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
     let history = writers.stop().await;
-    counts.acknowledged += history.acknowledged();
-    cluster.assert_converged().await;
+    if random.one_in(2) {
+        keep_fault_for(RECORDED_AFTER).await;
+        cluster[victim].kill();
+    } else {
+        assert_eq!(cluster[victim].stop().await.code(), Some(0));
+    }
+    cluster[intact].kill();
+
+    let damage = Damage::make(&cluster[victim].data_dir(), &mut random);
+    let began = Instant::now();
+    cluster[lagging].spawn();
+    let outcome = start(&mut cluster[victim], &damage).await;
+    measured(&format!("{damage}: {outcome:?}"));
+    cluster[intact].start().await;
+    if outcome == DamageOutcome::Refused {
+        replace(&mut cluster, victim).await;
+    }
+    cluster[victim].wait_ready().await;
+    cluster.wait_voters(3).await;
+    let took = began.elapsed();
+    assert!(took < VOTER_WITHIN, "{damage}: {took:?}");
+    cluster.assert_converged_after_damage(Some(victim)).await;
     history.assert_kept(&cluster[victim], "stale").await;
-    // Keep the state from growing with every round.
-    history.remove_all(&cluster[victim]).await;
+    (outcome, history.acknowledged(), took)
 }
 
 #[tokio::test]
-async fn damage_on_a_stopped_follower_is_refused_by_name_or_without_effect() {
-    let rounds = settings::rounds(settings::by_tier(3, 6), 300);
+async fn damage_on_a_stopped_member_loses_no_write() {
+    let rounds = settings::rounds(settings::by_tier(2, 8), 300);
     let mut random = Random::new(settings::seed());
-    let mut cluster = Cluster::builder().args(&FLAGS).start().await;
-    let mut counts = DamageCounts::default();
-    for _ in 0..rounds {
-        round(&mut cluster, &mut random, &mut counts).await;
-    }
-    cluster.assert_converged().await;
-    let DamageCounts {
-        flipped,
-        cut_short,
-        refused,
-        acknowledged,
-    } = counts;
+    let all = (0..rounds).map(|_| round(Random::new(random.below(usize::MAX) as u64)));
+    let results: Vec<_> = futures::stream::iter(all)
+        .buffer_unordered(ROUNDS_AT_ONCE)
+        .collect()
+        .await;
+    let [harmless, healed, refused] = [
+        DamageOutcome::Harmless,
+        DamageOutcome::Healed,
+        DamageOutcome::Refused,
+    ]
+    .map(|outcome| results.iter().filter(|it| it.0 == outcome).count());
+    let acknowledged: usize = results.iter().map(|it| it.1).sum();
+    let longest = results.iter().map(|it| it.2).max().unwrap_or_default();
     measured(&format!(
-        "{rounds} damages of stopped followers: {flipped} flipped bits, {cut_short} files cut short; {refused} \
-         refused by name, {} without effect; 0 of {acknowledged} acknowledged writes lost",
-        rounds - refused
+        "{rounds} damaged files: {healed} healed, {refused} refused for node.json, {harmless} harmless; \
+         three voters within {longest:.1?}; 0 of {acknowledged} acknowledged writes lost"
     ));
     assert!(
-        refused >= settings::rounds(0, 100),
+        healed >= settings::rounds(0, 100),
         "too few damages had an effect"
     );
 }

@@ -5,10 +5,10 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use conclave_tests::Cluster;
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::{Cluster, wait_for};
 
-fn copy_directory(from: &Path, to: &Path) {
+pub(super) fn copy_directory(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-aT").args([from, to]).status();
     assert!(copied.is_ok_and(|status| status.success()));
 }
@@ -57,6 +57,8 @@ async fn a_member_that_was_set_back_joins_again_as_a_new_one() {
         .status();
     assert!(copied.is_ok_and(|status| status.success()));
     cluster[set_back].start().await;
+    let lagging = 3 - leader - set_back;
+    cluster[lagging].kill();
     for number in 0..30 {
         let target = format!("/api/keys/later-{number}");
         cluster[leader].put(&target, "1").await.expect_status(201);
@@ -65,18 +67,28 @@ async fn a_member_that_was_set_back_joins_again_as_a_new_one() {
     cluster[set_back].stop().await;
     fs::remove_dir_all(&directory).expect("removed files");
     fs::rename(&copy, &directory).expect("the older copy");
-    cluster[set_back].start().await;
+    cluster[set_back].add_args(["-join-timeout", "1s"]);
+    cluster[set_back].spawn();
+    cluster[set_back].wait_logs(&["an older copy"]).await;
 
-    wait_for("a new member", RECOVERED_WITHIN, async || {
-        let status = cluster[set_back].try_status().await?;
-        match status["id"].as_u64() {
-            Some(new) if new != id => Ok(()),
-            _ => Err(status.to_string()),
-        }
-    })
-    .await;
+    // After a restart it must not elect the lagging node, and must not give up.
+    cluster[leader].kill();
+    cluster[set_back].kill();
+    cluster[set_back].spawn();
+    cluster[lagging].spawn();
+    cluster[set_back].wait_says(&["waiting to heal"]).await;
+    cluster[set_back].wait_logs(&["keeps trying"]).await;
+    assert!(!directory.join("left-1").exists());
+
+    cluster[leader].spawn();
+    cluster[set_back].wait_ready().await;
+    assert_eq!(cluster[set_back].status().await["healed"]["old_id"], id);
+    cluster[set_back]
+        .get("/api/keys/later-29")
+        .await
+        .expect_status(200);
     cluster.wait_voters(3).await;
-    cluster.assert_converged().await;
+    cluster.assert_converged_after_damage(Some(set_back)).await;
     assert!(
         directory.join("left-1").is_dir(),
         "the older files are kept"

@@ -43,7 +43,7 @@ async fn wait_suspended(node: &TestNode) {
     .await;
 }
 
-async fn assert_serves_nothing(node: &TestNode) {
+pub(super) async fn assert_serves_nothing(node: &TestNode) {
     for answer in [
         node.put("/api/keys/a", "2").await,
         node.get("/api/keys/a?level=stale").await,
@@ -116,7 +116,7 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
 }
 
 #[tokio::test]
-async fn only_a_cluster_with_a_leader_suspends_a_restored_node() {
+async fn a_suspension_begins_only_with_a_leader_and_outlasts_it() {
     let mut cluster = Cluster::start().await;
     // Without keys, a node that was not restored would exit, and advise removing its directory.
     back_up(&cluster, 0).await;
@@ -126,8 +126,16 @@ async fn only_a_cluster_with_a_leader_suspends_a_restored_node() {
     wait_suspended(&cluster[0]).await;
 
     cluster[2].kill();
-    cluster[0].wait_ready().await;
+    observe_for(2 * OBSERVED, async || {
+        assert_serves_nothing(&cluster[0]).await
+    })
+    .await;
+    cluster[0].kill();
+    cluster[0].spawn();
+    wait_suspended(&cluster[0]).await;
+
     cluster[1].kill();
+    cluster[0].wait_ready().await;
     cluster[1].spawn();
     observe_for(OBSERVED, async || {
         cluster[0].get("/readyz").await.expect_status(200);
