@@ -317,7 +317,10 @@ async fn found(
     has_founding_log: bool,
 ) -> anyhow::Result<()> {
     if has_founding_log {
-        raft.trigger().elect(false).await?;
+        // A sole voter elects itself at once. A second election would only cost a term and a sync.
+        if founders(config, identity).len() > 1 {
+            raft.trigger().elect(false).await?;
+        }
     } else if identity.formation == Formation::Formed {
         let formed = consensus.form(founders(config, identity)).await;
         formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;

@@ -15,6 +15,7 @@ use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
 use super::running::RunningNode;
 use crate::formation::normalised;
+use crate::network::PeerAddress;
 use crate::node::Node;
 use crate::runtime;
 use crate::storage::{Formation, Identity, RivalCluster};
@@ -63,7 +64,11 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Older
         checks_listed: checks_listed(parts, &started.identity),
         rival: stored_rival(parts, &started.identity),
         checks_left: 0,
+        has_logged: false,
     };
+    if guard.rival.is_some() {
+        guard.checks_left = CHECKS_TO_RESUME;
+    }
     if guard.checks_listed {
         guard.wait_until_visible().await;
     }
@@ -86,6 +91,7 @@ struct SoleVoterGuard<'a> {
     checks_listed: bool,
     rival: Option<RivalCluster>,
     checks_left: u32,
+    has_logged: bool,
 }
 
 impl SoleVoterGuard<'_> {
@@ -104,6 +110,11 @@ impl SoleVoterGuard<'_> {
 
     async fn check(&mut self) -> Option<OlderCopy> {
         let mut peers = self.parts.peers.callers().within(CALLER_AGE);
+        // Only a voter dials for Raft. This evidence needs no answer, which a firewall may prevent.
+        let is_later_voter = |it: &&PeerAddress| {
+            it.cluster.to_string() == self.own_cluster_id && self.node.is_later_id(it.id)
+        };
+        let later_voter = peers.iter().find(is_later_voter).cloned();
         if let Some(rival) = &self.rival {
             let others = rival.members.iter().filter(|it| !self.is_own_entry(it));
             peers.extend(peer_status::addresses(&rival.cluster_id, others));
@@ -131,6 +142,8 @@ impl SoleVoterGuard<'_> {
             self.suspend(other, explain_listed(other)).await;
         } else if let Some(other) = claiming.find(|it| self.counts(it)) {
             self.suspend(other, explain_claim(other)).await;
+        } else if let Some(caller) = later_voter {
+            self.stop_serving(explain_later_voter(&caller));
         } else if self.checks_left > 1 {
             self.checks_left -= 1;
         } else {
@@ -156,21 +169,27 @@ impl SoleVoterGuard<'_> {
     /// Returns whether the claim of `other` begins or continues a suspension.
     fn counts(&self, other: &NodeStatus) -> bool {
         let is_rival = self.rival.as_ref().map(|it| &it.cluster_id) == Some(&other.cluster_id);
-        // A follower in this node's own cluster may be following this node.
+        // A follower in this node's own cluster may be following this node, and a leader
+        // may be committing its own removal.
         let has_leader = if other.cluster_id == self.own_cluster_id {
-            leads_with_quorum(other)
+            leads_with_quorum(other) && other.members.iter().any(|it| it.id == other.id && it.voter)
         } else {
             !is_cut_off(other)
         };
         other.role != Role::Removed && (is_rival || has_leader)
     }
 
-    async fn suspend(&mut self, other: &NodeStatus, reason: String) {
-        if std::mem::replace(&mut self.checks_left, CHECKS_TO_RESUME) == 0 {
+    fn stop_serving(&mut self, reason: String) {
+        self.checks_left = CHECKS_TO_RESUME;
+        if !std::mem::replace(&mut self.has_logged, true) {
             tracing::error!("this node serves no keys or locks: {reason}");
         }
         self.node.set_suspension(Some(reason));
         self.parts.gateway.follow_suspension();
+    }
+
+    async fn suspend(&mut self, other: &NodeStatus, reason: String) {
+        self.stop_serving(reason);
         let rival = RivalCluster {
             own_cluster_id: self.own_cluster_id.clone(),
             cluster_id: other.cluster_id.clone(),
@@ -180,7 +199,8 @@ impl SoleVoterGuard<'_> {
     }
 
     async fn resume(&mut self) {
-        if std::mem::take(&mut self.checks_left) > 0 {
+        self.checks_left = 0;
+        if std::mem::take(&mut self.has_logged) {
             tracing::info!("this node serves keys and locks again");
         }
         if self.node.suspension().is_some() {
@@ -227,5 +247,13 @@ fn explain_claim(other: &NodeStatus) -> String {
         other.node,
         other.cluster_id,
         http_address(other)
+    )
+}
+
+fn explain_later_voter(caller: &PeerAddress) -> String {
+    format!(
+        "its data directory is an older copy: a voter that was added later dials it. It heals once \
+         it reaches that voter at {}; check the network",
+        caller.raft
     )
 }

@@ -65,7 +65,17 @@ impl Storage {
                 Err(invalid(format!("`{folder}` is incomplete: {missing}")))
             })
         };
-        let log = LogStore::Durable(Wal::open_checked(&log_folder, metrics, &check)?);
+        let wal = Wal::open_checked(&log_folder, metrics, &check)?;
+        // A crash can come between a received snapshot and its purge. openraft repeats that purge,
+        // unless the shorter log ends in a higher term.
+        let bounds = wal.bounds();
+        if let Some(end) = snapshot.last_log_id
+            && end.index() >= bounds.next()
+            && Some(end) < bounds.last
+        {
+            wal.purge(end).map_err(OpenError::Other)?;
+        }
+        let log = LogStore::Durable(wal);
         Ok(Self { log, snapshots })
     }
 }
@@ -77,7 +87,7 @@ fn missing_from_log(
     bound: SyncedPosition,
 ) -> Option<String> {
     let ends = bounds.last.into_iter().chain(snapshot.last_log_id);
-    let end = ends.map(|id| id.index()).max().unwrap_or(0);
+    let end = ends.max_by_key(|id| id.index());
     let term = vote.map_or(0, |vote| vote.leader_id.term);
     // This needs no bound: a vote is synced before any snapshot is written.
     let has_peers = snapshot.last_membership.nodes().count() > 1;

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::log_facts::LogBounds;
 use super::{Identity, LogStore};
 use crate::platform::files;
-use crate::raft::{NodeId, Vote};
+use crate::raft::{LogId, NodeId, Vote};
 
 pub(super) const FILE: &str = "lower-bound";
 /// The file is padded to this size and overwritten in place, which also works on a full disk.
@@ -25,6 +25,8 @@ const FILE_BYTES: usize = 4_096;
 pub struct SyncedPosition {
     pub term: u64,
     pub commit_index: u64,
+    /// The term of the entry at `commit_index`.
+    pub commit_term: u64,
     /// The last entry if it is of `term`, else 0. Only a leader of a later term can remove it.
     pub last_index: u64,
 }
@@ -37,24 +39,27 @@ impl SyncedPosition {
         Self {
             term,
             commit_index: committed.map_or(0, |id| id.index()),
+            commit_term: committed.map_or(0, |id| id.leader_id.term),
             last_index: last.map_or(0, |id| id.index()),
         }
     }
 
-    /// Describes what is missing from files with a vote of `term` whose entries end at `end`.
-    #[must_use]
-    pub fn shortfall(self, term: u64, end: u64) -> Option<String> {
-        let needed = if term > self.term {
-            self.commit_index
+    /// Describes what is missing from files with a vote of `term` and the last entry `end`.
+    pub(super) fn shortfall(self, term: u64, end: Option<LogId>) -> Option<String> {
+        let (end_term, end_index) = end.map_or((0, 0), |id| (id.leader_id.term, id.index()));
+        let (needed_term, needed_index) = if term > self.term || self.last_index == 0 {
+            (self.commit_term, self.commit_index)
         } else {
-            self.commit_index.max(self.last_index)
+            (self.term, self.commit_index.max(self.last_index))
         };
-        (term < self.term || end < needed).then(|| {
-            format!(
-                "the log ends at entry {end} in term {term}, but had reached entry {needed} in term {}",
-                self.term
-            )
-        })
+        // The term counts too: a lost truncation brings a longer tail of an earlier term back.
+        if end_index < needed_index || end_term < needed_term {
+            return Some(format!(
+                "the log ends at entry {end_index} of term {end_term}, but had reached entry \
+                 {needed_index} of term {needed_term}"
+            ));
+        }
+        (term < self.term).then(|| format!("the log lacks the vote of term {}", self.term))
     }
 }
 
@@ -128,7 +133,6 @@ impl LowerBound {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::LogId;
 
     fn position(vote_term: u64) -> SyncedPosition {
         let bounds = LogBounds {
@@ -149,13 +153,20 @@ mod tests {
             (4, 4, 10, true),
             (4, 3, 12, false),
         ] {
-            let missing = position(recorded_term).shortfall(term, end);
+            let missing =
+                position(recorded_term).shortfall(term, Some(LogId::new_term_index(3, end)));
             assert_eq!(
                 missing.is_none(),
                 is_complete,
                 "{recorded_term} {term} {end}"
             );
         }
+    }
+
+    #[test]
+    fn a_longer_tail_of_an_earlier_term_hides_no_loss() {
+        let stale = Some(LogId::new_term_index(2, 100));
+        assert!(position(3).shortfall(3, stale).is_some());
     }
 
     #[test]
@@ -172,7 +183,7 @@ mod tests {
         assert_eq!(LowerBound::read(folder.path()).as_ref(), Some(&bound));
         let path = folder.path().join(FILE);
         let text = fs::read_to_string(&path).unwrap();
-        let json = r#"{"term":3,"commit_index":10,"last_index":12,"older_copy":false,"cluster_id":"c","node_id":8,"members":[]}"#;
+        let json = r#"{"term":3,"commit_index":10,"commit_term":3,"last_index":12,"older_copy":false,"cluster_id":"c","node_id":8,"members":[]}"#;
         assert_eq!(&text.trim_end()[9..], json, "later versions read this form");
         for at in 0..text.trim_end().len() {
             let mut bytes = text.clone().into_bytes();

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::events::Events;
 use crate::metrics::Metrics;
+use crate::raft::LogId;
 
 /// The log positions found in a data directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -79,7 +80,11 @@ impl StoppedNode {
         };
         let bound = identity.map_or_else(|| LowerBound::read(path), |it| LowerBound::of(path, it));
         let bound = bound.map(|bound| bound.position).unwrap_or_default();
-        let missing = bound.shortfall(end.voted, state.figures().last.index);
+        let last = state.figures().last;
+        let missing = bound.shortfall(
+            end.voted,
+            Some(LogId::new_term_index(last.term, last.index)),
+        );
         end.voted = end.voted.max(bound.term);
         Ok(Self {
             state,

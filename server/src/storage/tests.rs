@@ -635,3 +635,23 @@ async fn the_commit_index_is_written_at_once_only_for_a_revocation() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_start_drops_a_tail_of_a_higher_term_that_the_snapshot_has_replaced() {
+    let (source, _) = dead_node(entries(2, 0..10, 8)).await;
+    let (received, _) = read_dead(source.path()).await.unwrap();
+    let (folder, _) = dead_node(entries(3, 0..5, 8)).await;
+    fs::create_dir_all(folder.path().join("snapshots")).unwrap();
+    let file = fs::File::create(folder.path().join("snapshots/10.snap"));
+    received.write(file.unwrap()).unwrap();
+
+    let directory = DataDirectory::open(folder.path()).unwrap();
+    let opened = super::Storage::open_verified(
+        &directory,
+        super::SyncedPosition::default(),
+        crate::metrics::Metrics::default(),
+    );
+    append(&mut opened.unwrap().log, entries(4, 10..11, 8))
+        .await
+        .unwrap();
+}

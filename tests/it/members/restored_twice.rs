@@ -130,8 +130,19 @@ async fn a_suspension_begins_only_with_a_leader_and_outlasts_it() {
         assert_serves_nothing(&cluster[0]).await
     })
     .await;
+    // The first check after a restart gets no answer.
     cluster[0].kill();
+    cluster[1].pause();
     cluster[0].spawn();
+    wait_for("a restart", RECOVERED_WITHIN, async || {
+        cluster[0].try_status().await
+    })
+    .await;
+    observe_for(OBSERVED / 2, async || {
+        assert_serves_nothing(&cluster[0]).await
+    })
+    .await;
+    cluster[1].resume();
     wait_suspended(&cluster[0]).await;
 
     cluster[1].kill();

@@ -30,6 +30,7 @@ async fn a_first_node_from_before_the_joins_expels_nobody_and_heals() {
     let mut cluster = Cluster::builder().prepare().await;
     let copy = cluster.folder().join("copy");
     cluster[0].start().await;
+    assert_eq!(cluster[0].status_number("term").await, 1, "one election");
     cluster[0].stop().await;
     copy_directory(&cluster[0].data_dir(), &copy);
     cluster.form().await;

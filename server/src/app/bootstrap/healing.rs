@@ -22,7 +22,7 @@ use crate::formation::normalised;
 use crate::node::{Invitation, Node, SILENT};
 use crate::raft::NodeId;
 use crate::runtime::{self, clock};
-use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
+use crate::storage::{HealingRecord, Identity, Storage};
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time beyond `-join-timeout` while a leader is only waiting out the old id's silence.
@@ -84,7 +84,6 @@ pub(super) fn join_targets(members: &[MemberAddress]) -> Vec<HostPort> {
 
 struct Healer<'a> {
     parts: &'a NodeParts<'a>,
-    directory: &'a DataDirectory,
     old: &'a Identity,
     lost: &'a LostData,
 }
@@ -100,15 +99,12 @@ pub(in crate::app) async fn heal(
     old: &Identity,
     lost: &LostData,
 ) -> anyhow::Result<Option<RunningNode>> {
-    let directory = parts.directory.context("the node has no data directory")?;
-    let healer = Healer {
-        parts,
-        directory,
-        old,
-        lost,
-    };
+    let healer = Healer { parts, old, lost };
     let reason = &lost.reason;
-    let advice = advice::after_damage(directory.path(), old.id, &lost.members);
+    let advice = parts.directory.map_or_else(
+        || "Start the node again, with -join".to_owned(),
+        |it| advice::after_damage(it.path(), old.id, &lost.members),
+    );
     tracing::error!(
         "{reason}. This node does not vote or serve until it has rejoined under a new id"
     );
@@ -127,6 +123,9 @@ pub(in crate::app) async fn heal(
                     HealingObstacle::JoinFailed(format!("{error:#}"))
                 }
                 Err(NotJoined::NotStarted(error)) => return Err(error),
+                Err(NotJoined::Unfinished(error)) if parts.directory.is_none() => {
+                    return Err(error);
+                }
                 Err(NotJoined::Unfinished(error)) => {
                     tracing::warn!("the join under a new id was not finished: {error:#}");
                     return Ok(None);
@@ -202,7 +201,11 @@ impl Healer<'_> {
         new_id: NodeId,
         peers: Vec<MemberAddress>,
     ) -> anyhow::Result<Storage> {
-        let folder = self.directory.set_aside();
+        let Some(directory) = self.parts.directory else {
+            // The snapshot of a virtual machine can roll back an `-inmem` node too.
+            return Ok(Storage::in_memory());
+        };
+        let folder = directory.set_aside();
         let record = HealingRecord {
             folder: folder.context("cannot move the old data files to a `left-N` folder")?,
             cluster_id: self.old.cluster.to_string(),
@@ -220,7 +223,7 @@ impl Healer<'_> {
             self.old.id,
             record.folder.display()
         );
-        Ok(survey::open(self.directory, None, self.parts.metrics).await?)
+        Ok(survey::open(directory, None, self.parts.metrics).await?)
     }
 }
 

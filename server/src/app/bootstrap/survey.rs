@@ -126,7 +126,14 @@ async fn without_identity(directory: &DataDirectory, metrics: &Metrics) -> anyho
             ));
         }
     };
-    let former = LowerBound::read(path).filter(|bound| bound.members.len() > 1);
+    let former = LowerBound::read(path).inspect(|bound| {
+        let cluster = &bound.cluster_id;
+        tracing::warn!(
+            "`{}` held data of cluster {cluster}, which is gone",
+            path.display()
+        );
+    });
+    let former = former.filter(|bound| bound.members.len() > 1);
     let mut survey = if let Some(bound) = former {
         let refusal = format!(
             "data directory `{}` belonged to a member of cluster {}, and has lost its identity and \

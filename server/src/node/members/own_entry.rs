@@ -4,6 +4,7 @@ use conclave_shared::{MemberAddress, NodeStatus, Role};
 
 use crate::node::Node;
 use crate::node::health::status::addresses;
+use crate::raft::NodeId;
 
 impl Node {
     /// Returns the members; none until Raft has published them, shortly after a start.
@@ -25,6 +26,13 @@ impl Node {
         self.0.consensus.has_older_voter_named(self.name())
     }
 
+    /// Returns true for an id that was allocated after this node's membership. An id is a log index.
+    #[must_use]
+    pub fn is_later_id(&self, id: NodeId) -> bool {
+        let facts = self.0.consensus.facts();
+        !facts.members.is_empty() && !facts.members.contains_key(&id) && id > facts.version.index()
+    }
+
     /// Returns true if a peer's status proves that this sole voter has lost log entries. No node can
     /// become a voter, or lead, without an entry that the sole voter has synced.
     #[must_use]
@@ -32,9 +40,7 @@ impl Node {
         self.0.consensus.refresh_facts();
         let facts = self.0.consensus.facts();
         let voters = || peer.members.iter().filter(|member| member.voter);
-        // An id is the index of the entry that allocated it.
-        let has_later_voter =
-            voters().any(|it| it.id > facts.version.index() && !facts.members.contains_key(&it.id));
+        let has_later_voter = voters().any(|voter| self.is_later_id(voter.id));
         let is_leading_learner = facts.learners().any(|(id, _)| id == peer.id)
             && peer.role == Role::Leader
             && peer.has_quorum();
