@@ -99,14 +99,14 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
 }
 
 /// The file that has a backup's multi-master keys, with their totals.
-type MultiSource<'a> = Option<(&'a Path, MultiTotals)>;
+type FoundMultiKeys<'a> = Option<(&'a Path, MultiTotals)>;
 
 /// Reads and verifies a backup. `read_multi` consumes the multi-master keys, from either file.
 fn read_parts<'a>(
     mut input: impl Read,
     (path, second_file): (&'a Path, Option<&'a Path>),
     read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
-) -> Result<(FullState, MultiSource<'a>), ToolError> {
+) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
     let mut start = read_start(&mut input, path)?;
     let mut multi = None;
     if start == BOTH_PARTS {
@@ -145,7 +145,7 @@ fn dry_run(
     )))
 }
 
-fn say_contents(figures: &StateSummary, multi: MultiSource<'_>, say: fn(&str)) {
+fn say_contents(figures: &StateSummary, multi: FoundMultiKeys<'_>, say: fn(&str)) {
     say_age_and_memory(figures, multi.map(|it| it.1).unwrap_or_default(), say);
     if multi.is_none() {
         say(
