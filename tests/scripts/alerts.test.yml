@@ -89,3 +89,10 @@ tests:
     alert_rule_test:
       - {eval_time: 1m, alertname: ConclaveSecretFallback, exp_alerts: [{exp_labels: {severity: critical, instance: stored}}]}
       - {eval_time: 4m, alertname: ConclaveSecretFallback, exp_alerts: []}
+  - name: a node has healed, and its old files are then deleted
+    interval: 1m
+    input_series:
+      - {series: 'conclave_healed{instance="n"}', values: 0 1 1 0 0}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: ConclaveNodeHealed, exp_alerts: [{exp_labels: {severity: warning, instance: "n"}}]}
+      - {eval_time: 4m, alertname: ConclaveNodeHealed, exp_alerts: []}

@@ -70,7 +70,7 @@ impl Storage {
         // unless the shorter log ends in a higher term.
         let bounds = wal.bounds();
         if let Some(end) = snapshot.last_log_id
-            && end.index() >= bounds.next()
+            && end.index() + 1 >= bounds.next()
             && Some(end) < bounds.last
         {
             wal.purge(end).map_err(OpenError::Other)?;
