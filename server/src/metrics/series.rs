@@ -319,14 +319,17 @@ mod tests {
 
     use super::*;
 
-    fn status(keys: u64) -> NodeStatus {
-        let member = |(id, node): (u64, &str)| conclave_shared::MemberAddress {
+    fn member((id, node): (u64, &str)) -> conclave_shared::MemberAddress {
+        conclave_shared::MemberAddress {
             node: node.to_owned(),
             id,
             http: String::new(),
             raft: String::new(),
             voter: true,
-        };
+        }
+    }
+
+    fn status(keys: u64) -> NodeStatus {
         NodeStatus {
             node: "node0".to_owned(),
             id: 1,

@@ -646,10 +646,10 @@ async fn a_start_drops_a_tail_of_a_higher_term_that_the_snapshot_has_replaced() 
     received.write(file.unwrap()).unwrap();
 
     let directory = DataDirectory::open(folder.path()).unwrap();
-    let opened = super::Storage::open_verified(
+    let opened = Storage::open_verified(
         &directory,
         super::SyncedPosition::default(),
-        crate::metrics::Metrics::default(),
+        Metrics::default(),
     );
     append(&mut opened.unwrap().log, entries(4, 10..11, 8))
         .await
