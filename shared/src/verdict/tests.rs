@@ -110,6 +110,7 @@ fn a_cut_off_leader_is_not_the_leader() {
     let (mut old, mut new) = (status(0, 3), status(1, 3));
     old.quorum_ack_age_ms = Some(5_000);
     new.role = Role::Leader;
+    new.term += 1;
     let found = verdict(&[old], &[&new]);
     assert_eq!(
         found.headline,
