@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::report::measured;
-use conclave_tests::wait::keep_fault_for;
+use conclave_tests::wait::{keep_fault_for, wait_closely_for};
 use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 use futures::StreamExt as _;
 
@@ -201,6 +201,18 @@ async fn replace(cluster: &mut Cluster, dead: usize) {
     cluster[dead].start().await;
 }
 
+/// Kills a node shortly after it has begun to move its old files, and starts it again.
+async fn interrupt_healing(node: &mut TestNode, random: &mut Random) {
+    let left = node.data_dir().join("left-1");
+    wait_closely_for("the old files' folder", VOTER_WITHIN, async || {
+        fs::metadata(&left).map_err(|error| error.to_string())
+    })
+    .await;
+    keep_fault_for(Duration::from_millis(1 << random.below(9))).await;
+    node.kill();
+    node.spawn();
+}
+
 /// Starts three founders, or one founder and two nodes that join it.
 async fn form(random: &mut Random) -> Cluster {
     let mut cluster = Cluster::builder().args(&FLAGS).prepare().await;
@@ -260,6 +272,8 @@ async fn round(mut random: Random) -> (DamageOutcome, usize, Duration) {
     cluster[intact].start().await;
     if outcome == DamageOutcome::Refused {
         replace(&mut cluster, victim).await;
+    } else if outcome == DamageOutcome::Healed && random.one_in(3) {
+        interrupt_healing(&mut cluster[victim], &mut random).await;
     }
     cluster[victim].wait_ready().await;
     cluster.wait_voters(3).await;
