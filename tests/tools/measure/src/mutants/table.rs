@@ -75,7 +75,7 @@ pub(crate) const MUTANTS: [MutantSpec; 21] = [
         id: "M9",
         what: "a snapshot is written in place, without sync and rename",
         check: "disk::power::power_cuts_of_one_node_lose_no_acknowledged_write",
-        words: "instead of being ready",
+        words: "has healed without need",
         budget: 300,
     },
     MutantSpec {
