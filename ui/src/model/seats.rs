@@ -146,6 +146,7 @@ pub(crate) mod tests {
             secret_id: None,
             secret_ids: Vec::new(),
             secret_error: None,
+            healed: None,
             exposed: false,
             format: None,
             highest_format: None,
