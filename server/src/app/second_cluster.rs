@@ -232,7 +232,7 @@ fn explain_listed(other: &NodeStatus) -> String {
         "it was restored or recovered, and -join, -cluster or -discover names `{}` at {}, a member \
          of another cluster, {}. Restore on one node only. To use this node's data, stop the nodes \
          of the other cluster, and let them join with new data directories. To run two clusters, \
-         start this node without their addresses",
+         start this node without those flags. If the other cluster lists it as a member, remove it there",
         other.node,
         http_address(other),
         other.cluster_id

@@ -207,7 +207,8 @@ impl Healer<'_> {
         };
         let folder = directory.set_aside();
         let record = HealingRecord {
-            folder: folder.context("cannot move the old data files to a `left-N` folder")?,
+            folder: folder.context("healing needs a writable data directory with free space: check that, and start the \
+                 node again. The old files cannot be moved to a `left-N` folder")?,
             cluster_id: self.old.cluster.to_string(),
             old_id: self.old.id,
             new_id,
