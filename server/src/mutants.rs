@@ -94,6 +94,43 @@ pub enum Mutant {
     RestartForgetsLease = 49,
     /// M50: a leader without a quorum never pauses its heartbeats.
     NeverSilent = 50,
+    /// M51: a reader needs only the leader's term report. The simulation detects M51 to M62.
+    LeaderReportSuffices = 51,
+    /// M52: a reader counts a voter that reports a later term than the leader's.
+    LaterTermCounts = 52,
+    /// M53: a reader counts the term reports of learners.
+    LearnerCounts = 53,
+    /// M54: a reader counts a quorum by its own membership, which may be outdated.
+    ReadersMembershipDecides = 54,
+    /// M55: a restarted voter reports term 0, and a reader counts lower terms.
+    TermForgottenAtRestart = 55,
+    /// M56: a leader reports a read index before the first commit of its term.
+    IndexBeforeFirstCommit = 56,
+    /// M57: a leader without a lease reports a read index. Only a rolled-back voter makes that unsafe.
+    IndexWithoutLease = 57,
+    /// M58: a leader reports its applied index instead of its commit index.
+    AppliedIndexReported = 58,
+    /// M59: a read gets the result of a round that began before it arrived.
+    ReadJoinsRunningRound = 59,
+    /// M60: a tick overtakes the queued proposals.
+    TickOvertakes = 60,
+    /// M61: renewals wait in line with large writes.
+    RenewalsWait = 61,
+    /// M62: a leader whose quorum always answers late stays the leader.
+    LateQuorumIgnored = 62,
+}
+
+/// Returns whether a leader reports a read index without a lease. The lease would hide M51 to M56.
+#[inline]
+#[must_use]
+pub fn ignores_lease_of_reports() -> bool {
+    is(Mutant::LeaderReportSuffices)
+        || is(Mutant::LaterTermCounts)
+        || is(Mutant::LearnerCounts)
+        || is(Mutant::ReadersMembershipDecides)
+        || is(Mutant::TermForgottenAtRestart)
+        || is(Mutant::IndexBeforeFirstCommit)
+        || is(Mutant::IndexWithoutLease)
 }
 
 /// Returns whether this process has the defect.

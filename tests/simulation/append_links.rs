@@ -8,6 +8,7 @@ use conclave_server::node::Consensus;
 use conclave_server::node::links::{
     AppendReplies, AppendReply, AppendRequest, AppendSink, PendingAppends,
 };
+use conclave_server::raft::Payload;
 use conclave_server::runtime::{self, clock};
 use futures::channel::mpsc;
 use futures::future::ready;
@@ -20,7 +21,7 @@ use crate::random;
 /// Like a real append connection, a request outlasts the running sync and its own on a slow disk.
 pub(crate) const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time after which a real node gives up a connection whose packets are lost.
-const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Most messages that travel in one direction of a connection, and most that wait at its end.
 const MAX_MESSAGES: usize = 64;
 
@@ -37,7 +38,7 @@ pub(crate) fn open(
         ..near.clone()
     };
     let (sink, requests) = mpsc::channel::<AppendRequest>(MAX_MESSAGES);
-    let requests = carry(&near, &far, requests, |it| it.entries.len() as u64);
+    let requests = carry(&near, &far, requests, size_in_entries);
     let replies = carry(&far, &near, answer(member, requests), |_| 0);
     let replies = fail_on_stall(replies, pending.clone());
     let mut last_sent = None;
@@ -53,6 +54,15 @@ pub(crate) fn open(
         stream::iter([Ok(request)])
     });
     (Box::pin(sink), replies)
+}
+
+/// Every 10 kB of a large command count as a further entry.
+fn size_in_entries(request: &AppendRequest) -> u64 {
+    let sizes = request.entries.iter().map(|entry| match &entry.payload {
+        Payload::Normal(command) => 1 + command.op.bytes() as u64 / 10_000,
+        _ => 1,
+    });
+    sizes.sum()
 }
 
 /// Carries one direction of a connection. `entries` returns the size of a message.

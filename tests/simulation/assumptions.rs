@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use conclave_server::mutants::{self, Mutant};
 use conclave_server::raft::{Entry, LogId, NodeId, Payload, RaftOptions, TypeConfig, Vote};
 use conclave_server::runtime;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
@@ -21,25 +22,39 @@ pub(crate) const STEP_TIMEOUT: Duration = Duration::from_millis(100);
 pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `script` on a healthy cluster. Node 1 is the leader of term 1.
-pub(crate) fn with_cluster(size: u64, script: impl AsyncFnOnce(&SimCluster)) {
+pub(crate) fn with_cluster<T>(size: u64, script: impl AsyncFnOnce(&SimCluster) -> T) -> T {
     let run = async {
         let plan = SimPlan {
             size,
             kept: None,
             round_trip: RaftOptions::ROUND_TRIP,
             sabotage: Sabotage::Nothing,
+            is_secured: true,
         };
         let cluster = SimCluster::start(plan, Delays::default()).await;
         cluster.calm_down();
         cluster.network.make_reliable();
         runtime::sleep(ELECTION_TIMEOUT).await;
         assert_eq!((cluster.leader(), cluster.term()), (Some(1), 1));
-        script(&cluster).await;
+        let result = script(&cluster).await;
         assert_eq!(cluster.context.checks.lock().wrong, [""; 0]);
         cluster.end();
+        result
     };
-    let ((), panics) = panics::during(|| virtual_time::run(0, run));
+    let (result, panics) = panics::during(|| virtual_time::run(0, run));
     assert_eq!(panics, [""; 0]);
+    result
+}
+
+/// Runs `script` on three nodes that have a planted defect.
+pub(crate) fn with_defect<T>(
+    defect: Option<Mutant>,
+    script: impl AsyncFnOnce(&SimCluster) -> T,
+) -> T {
+    mutants::choose(defect);
+    let result = with_cluster(3, script);
+    mutants::choose(None);
+    result
 }
 
 /// Cuts a node off until its lease has expired. It then gets only the messages of the script.

@@ -4,7 +4,7 @@ use conclave_server::mutants::Mutant;
 
 use crate::checks::OLD_REGISTER;
 use crate::lease_checks::{ENDED_EARLY, OUTLIVED};
-use crate::liveness::{HUNG_LEADER, ONE_LINK, SILENT_VOTER, SLOW_DISKS};
+use crate::liveness::{ONE_LINK, SILENT_VOTER, SLOW_DISKS};
 use crate::raft_checks::UNSYNCED_COMMIT;
 use crate::visibility::{OLD_CONSISTENT_READ, OLD_DEFAULT_READ, WRONG_AGE};
 use crate::watch_checks::LEFT_OUT;
@@ -83,12 +83,6 @@ defects! {
         Sabotage::Mutant(Mutant::ReadBehindFollowers) => OLD_DEFAULT_READ,
     an_age_that_ignores_the_followers:
         Sabotage::Mutant(Mutant::AgeBehindFollowers) => WRONG_AGE,
-    a_leader_that_ignores_its_hung_sync:
-        Sabotage::Mutant(Mutant::StalledSyncIgnored) => HUNG_LEADER,
-    a_leader_that_ignores_its_hung_read:
-        Sabotage::Mutant(Mutant::QueuedWorkUntimed) => HUNG_LEADER,
-    a_leader_that_ignores_its_hung_apply:
-        Sabotage::Mutant(Mutant::StalledApplyIgnored) => HUNG_LEADER,
     an_election_that_waits_for_a_silent_voter:
         Sabotage::Mutant(Mutant::WaitForSilentVoter) => SILENT_VOTER,
     a_renewal_that_leaves_the_deadline:

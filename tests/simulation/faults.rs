@@ -20,6 +20,7 @@ enum SimFault {
     CutLink,
     Jitter,
     SlowLinks,
+    SlowLink,
     Crash,
     RestartLeader,
     CrashAll,
@@ -38,11 +39,12 @@ enum SimFault {
     ChangeMembers,
 }
 
-const FAULTS: [SimFault; 20] = [
+const FAULTS: [SimFault; 21] = [
     SimFault::Isolate,
     SimFault::CutLink,
     SimFault::Jitter,
     SimFault::SlowLinks,
+    SimFault::SlowLink,
     SimFault::Crash,
     SimFault::RestartLeader,
     SimFault::CrashAll,
@@ -135,6 +137,7 @@ async fn inject(cluster: &SimCluster, fault: SimFault) {
         SimFault::CutLink => network.cut(node, random::pick(&ids)),
         SimFault::Jitter => network.add_jitter(node),
         SimFault::SlowLinks => network.delay_links(one, slow_link()),
+        SimFault::SlowLink => network.delay_link(one, random::pick(&ids), slow_link()),
         SimFault::Crash => crash(cluster, &[node], random::below(1_500)).await,
         SimFault::RestartLeader => crash(cluster, &[leader], random::below(20)).await,
         SimFault::CrashAll => crash(cluster, &ids, random::below(500)).await,
@@ -245,9 +248,9 @@ async fn cut_off_and_forget(cluster: &SimCluster) {
     runtime::sleep(Duration::from_millis(900)).await;
 }
 
-/// Returns a one-way delay. The round trip may be shorter or longer than a heartbeat's timeout.
+/// Returns a one-way delay. The round trip may be shorter or longer than a lease.
 pub(crate) fn slow_link() -> Duration {
-    Duration::from_millis(20 + random::below(280))
+    Duration::from_millis(20 + random::below(random::pick(&[280, 900])))
 }
 
 /// Returns a sync duration that is longer than an election timeout, or nearly so.

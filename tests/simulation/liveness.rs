@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use conclave_server::node::WriteRequest;
+use conclave_server::node::{ReadOptions, WriteRequest};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime::{self, clock};
 use conclave_server::state::Op;
+use conclave_shared::ReadLevel;
 use openraft_rt::WatchReceiver;
 
 use crate::cluster::SimCluster;
@@ -21,7 +22,7 @@ use crate::{faults, random};
 pub(crate) const ONE_LINK: &str = "a leader with one link left stops all writes";
 pub(crate) const SLOW_DISKS: &str = "slow disks elect no leader";
 pub(crate) const FAILED_TRANSFER: &str = "a failed transfer stops all writes";
-pub(crate) const HUNG_LEADER: &str = "a leader with a hung disk does not make way";
+const HUNG_LEADER: &str = "a leader with a hung disk does not make way";
 pub(crate) const SILENT_VOTER: &str = "a silent voter holds up the election";
 
 /// Time for a majority to resume writes after a fault on fast disks.
@@ -96,7 +97,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
     }
     let is_over = AtomicBool::new(false);
     let outage = async {
-        let wrong = match random::below(11) {
+        let wrong = match random::below(14) {
             _ if others.len() == 3 && random::once_in(2) => {
                 one_link(cluster, leader, &others).await
             }
@@ -109,6 +110,8 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
             4 => hung_leader(cluster, leader, &others, DiskCondition::ReadHung).await,
             5 => leader_stays(cluster, leader).await,
             6 => slow_follower(cluster, leader, &others).await,
+            7 | 8 => slow_leader(cluster, leader, &others).await,
+            9 => forgotten_connections(cluster, &others).await,
             _ => slow_election(cluster, leader, &others).await,
         };
         cluster.calm_down();
@@ -151,8 +154,7 @@ async fn leader_stays(cluster: &SimCluster, leader: NodeId) -> Option<String> {
         .then(|| format!("the leader was lost with disks {ids:?} in the condition {condition:?}"))
 }
 
-/// One follower's links are slow, which is no reason for an election. The same fault on the leader is
-/// not checked here: it stops all writes once heartbeat replies come after their timeout.
+/// One follower's links are slow, which is no reason for an election.
 async fn slow_follower(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Option<String> {
     let term = cluster.term();
     let one_way = faults::slow_link();
@@ -161,6 +163,53 @@ async fn slow_follower(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) 
     let resumes = writes_resume(cluster, &[leader], RESUMED_WITHIN).await;
     (!resumes || cluster.term() != term)
         .then(|| format!("the leader was lost when a follower's messages took {one_way:?}"))
+}
+
+/// The leader's links are slow, with or without writes that renew its lease. It must go on or be
+/// replaced. If it has paused its heartbeats in this term before, that can take 30 s more.
+async fn slow_leader(cluster: &SimCluster, leader: NodeId, others: &[NodeId]) -> Option<String> {
+    let one_way = faults::slow_link();
+    cluster.network.delay_links(leader, one_way);
+    cluster.quiet.store(random::once_in(2), Ordering::SeqCst);
+    let deadline = clock::now() + SLOWLY_RESUMED_WITHIN;
+    while !serves_steadily(cluster, random::pick(others)).await {
+        if clock::now() > deadline {
+            return Some(format!(
+                "no service while the leader's messages take {one_way:?}"
+            ));
+        }
+    }
+    None
+}
+
+/// A firewall forgets the connections that are in use, several times.
+async fn forgotten_connections(cluster: &SimCluster, others: &[NodeId]) -> Option<String> {
+    for _ in 0..20 {
+        cluster.network.forget();
+        runtime::sleep(Duration::from_millis(random::below(10))).await;
+    }
+    let resumes = writes_resume(cluster, &[random::pick(others)], RESUMED_WITHIN).await;
+    (!resumes).then(|| "forgotten connections stop a follower's writes".to_owned())
+}
+
+/// Returns whether a node serves three writes and three `consistent` reads in a row, with pauses.
+pub(crate) async fn serves_steadily(cluster: &SimCluster, id: NodeId) -> bool {
+    let node = cluster.node(id);
+    let options = ReadOptions::level(ReadLevel::Consistent);
+    for _ in 0..3 {
+        runtime::sleep(cluster.election_timeout()).await;
+        if node.write(probe()).await.is_err() || node.view(&options).await.is_err() {
+            return false;
+        }
+    }
+    true
+}
+
+/// Returns a write that the checks ignore.
+fn probe() -> WriteRequest {
+    WriteRequest::own(Op::AllocateNode {
+        name: "nobody".into(),
+    })
 }
 
 /// One voter's disk hangs and the leader is killed. The other syncs are slow enough for split votes.
@@ -232,7 +281,7 @@ async fn failed_transfer(
     (!is_right).then(|| format!("a transfer to the unreachable `{name}` gave {answer:?}"))
 }
 
-/// Returns whether one of these nodes accepts a write in time. The checks ignore these writes.
+/// Returns whether one of these nodes accepts a write in time.
 pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: Duration) -> bool {
     let (began, is_written) = (clock::now(), Arc::new(AtomicBool::new(false)));
     while clock::since(began) < within && !is_written.load(Ordering::SeqCst) {
@@ -241,10 +290,7 @@ pub(crate) async fn writes_resume(cluster: &SimCluster, ids: &[NodeId], within: 
         if let Some(process) = cluster.network.process(id) {
             let is_written = is_written.clone();
             runtime::detach(async move {
-                let request = WriteRequest::own(Op::AllocateNode {
-                    name: "nobody".into(),
-                });
-                is_written.fetch_or(process.node.write(request).await.is_ok(), Ordering::SeqCst);
+                is_written.fetch_or(process.node.write(probe()).await.is_ok(), Ordering::SeqCst);
             });
         }
         runtime::sleep(PROBE_INTERVAL).await;

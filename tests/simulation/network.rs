@@ -18,6 +18,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
+use crate::append_links::STALL_TIMEOUT;
 use crate::delays::DelayPoint;
 use crate::disk::RunContext;
 use crate::random;
@@ -77,6 +78,10 @@ struct Fabric {
     jittery: Mutex<BTreeSet<NodeId>>,
     /// The time that is added to every message to or from a node.
     delays: Mutex<BTreeMap<NodeId, Duration>>,
+    /// The time that is added between two nodes, by ordered pair.
+    link_delays: Mutex<BTreeMap<(NodeId, NodeId), Duration>>,
+    /// Ordered pairs whose term requests are answered despite any fault.
+    term_links: Mutex<BTreeSet<(NodeId, NodeId)>>,
     /// Bandwidth limits by node, in log entries per second.
     rates: Mutex<BTreeMap<NodeId, u64>>,
     /// Message size limits by node, in log entries. Larger messages are lost.
@@ -179,6 +184,18 @@ impl Network {
         self.0.delays.lock().insert(id, one_way);
     }
 
+    /// Slows the link between two nodes by `one_way` in each direction, without loss.
+    pub(crate) fn delay_link(&self, one: NodeId, other: NodeId, one_way: Duration) {
+        let both = [((one, other), one_way), ((other, one), one_way)];
+        self.0.link_delays.lock().extend(both);
+    }
+
+    /// Keeps the connection for term reports working. The nodes' other connections may fail.
+    #[cfg(test)]
+    pub(crate) fn pass_term_requests(&self, from: NodeId, to: NodeId) {
+        self.0.term_links.lock().insert((from, to));
+    }
+
     /// Returns a number for a new heartbeat connection.
     pub(crate) fn next_connection(&self) -> u64 {
         self.0.connections.fetch_add(1, Ordering::Relaxed)
@@ -204,6 +221,7 @@ impl Network {
         self.0.walled.lock().clear();
         self.0.jittery.lock().clear();
         self.0.delays.lock().clear();
+        self.0.link_delays.lock().clear();
         self.0.rates.lock().clear();
         self.0.largest.lock().clear();
         self.0.healed.notify_waiters();
@@ -245,7 +263,8 @@ impl Network {
         let has_jitter = ends.iter().any(|id| self.0.jittery.lock().contains(id));
         let longest = if has_jitter { 80_000 } else { 2_000 };
         let delay_of = |id| self.0.delays.lock().get(&id).copied().unwrap_or_default();
-        let delay = delay_of(from) + delay_of(to);
+        let of_link = self.0.link_delays.lock().get(&(from, to)).copied();
+        let delay = delay_of(from) + delay_of(to) + of_link.unwrap_or_default();
         runtime::sleep(delay + Duration::from_micros(50 + random::below(longest))).await;
         let largest = self.0.largest.lock().get(&from).copied();
         let is_unlucky = random::once_in(200) && !self.0.is_reliable.load(Ordering::SeqCst);
@@ -259,10 +278,12 @@ impl Network {
             }
             self.0.healed.notified().await;
         }
-        match self.0.forgotten.load(Ordering::SeqCst) == forgotten {
-            true => Ok(()),
-            false => Err(NetLoss),
+        if self.0.forgotten.load(Ordering::SeqCst) != forgotten {
+            // No reset arrives, so the sender notices the loss only as a stall.
+            runtime::sleep(STALL_TIMEOUT).await;
+            return Err(NetLoss);
         }
+        Ok(())
     }
 }
 
@@ -334,6 +355,12 @@ impl PeerClient for Endpoint {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Result<PeerReply, ServiceError>, CallError>> {
         Box::pin(async move {
+            if matches!(request, PeerRequest::Term)
+                && self.network.0.term_links.lock().contains(&(self.id, to))
+                && let Some(process) = self.network.process(to)
+            {
+                return Ok(process.node.handle(self.id, request).await);
+            }
             let cut = self.network.is_cut(self.id, to) || self.network.is_cut(to, self.id);
             let down = self.network.process(to).is_none();
             // Without a connection the request is not sent. With one, its outcome is unknown.
@@ -352,7 +379,7 @@ impl PeerClient for Endpoint {
                     ));
                 }
                 let reply = process.node.handle(from, request).await;
-                if matches!(reply, Ok(PeerReply::ReadIndex(_))) {
+                if matches!(reply, Ok(PeerReply::ReadIndex(_) | PeerReply::Term(_))) {
                     delays.pass(DelayPoint::ReadIndexReply).await;
                 }
                 reply

@@ -121,6 +121,33 @@ impl Timeouts {
         self.retry().max(self.apply()) + self.options.lease()
     }
 
+    /// Longest wait for a quorum of term reports, after which a read uses heartbeats.
+    #[must_use]
+    pub fn term_round(self) -> Duration {
+        4 * self.options.round_trip
+    }
+
+    /// Longest wait for the leader's read index: one lease for its round of heartbeats, and half a
+    /// lease for the round trip to the leader.
+    #[must_use]
+    pub fn forwarded_read_index(options: &RaftOptions) -> Duration {
+        options.lease() * 3 / 2
+    }
+
+    /// The time that all unanswered writes together should need to commit. Further writes wait.
+    /// Renewals wait that long too, so one slow disk must not extend it by much.
+    #[must_use]
+    pub fn backlog(self) -> Duration {
+        Duration::from_millis(500).max(4 * self.options.round_trip)
+            + self.allowance.min(Duration::from_secs(1))
+    }
+
+    /// Longest wait of a write for that backlog, after which it is refused.
+    #[must_use]
+    pub fn admission(self) -> Duration {
+        self.write() / 3
+    }
+
     /// Longest wait for a commit, after which the outcome is reported as unknown.
     #[must_use]
     pub fn write(self) -> Duration {
@@ -189,6 +216,10 @@ mod tests {
                         slow.forwarded_transfer(),
                     ),
                     (slow.retry(), slow.change_retry()),
+                    (
+                        slow.term_round() + Timeouts::forwarded_read_index(&options),
+                        slow.read(),
+                    ),
                     (slow.retry().max(slow.apply()), slow.read()),
                     (slow.write() + round_trip, slow.forwarded_write()),
                     (slow.retry() + slow.forwarded_write(), slow.renewal()),

@@ -333,6 +333,15 @@ impl Op {
         }
     }
 
+    /// Returns true if the operation only extends leases or lock sessions.
+    #[must_use]
+    pub const fn is_renewal(&self) -> bool {
+        matches!(
+            self,
+            Self::RenewLeases { .. } | Self::KeepClaims { .. } | Self::RenewLock { .. }
+        )
+    }
+
     /// Returns true if the operation can write a key that starts with `prefix`.
     #[must_use]
     pub fn may_put_below(&self, prefix: &str) -> bool {

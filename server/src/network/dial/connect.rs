@@ -107,17 +107,6 @@ impl Dialler {
         within(limit, there).await
     }
 
-    /// Returns a connection if one is ready; otherwise dials in the background.
-    pub(in crate::network) fn connected(
-        &self,
-        to: NodeId,
-        added_as: Option<&Member>,
-        purpose: Purpose,
-    ) -> Option<Connection> {
-        let outcome = self.dial(to, added_as, purpose);
-        self.take(&outcome, (to, purpose))?.ok()
-    }
-
     /// Starts dialling unless already in progress, and returns the shared result.
     fn dial(&self, to: NodeId, added_as: Option<&Member>, purpose: Purpose) -> Arc<DialOutcome> {
         let mut dials = self.dials.lock();

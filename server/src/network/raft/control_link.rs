@@ -1,9 +1,8 @@
 //! The sending end of a control connection: heartbeats, votes and leader transfers, answered in
 //! order.
 //!
-//! openraft times heartbeats out quickly, but a busy or slow link still delivers the reply. The
-//! connection therefore stays open and late replies are discarded; reconnecting would cost two more
-//! round trips.
+//! A request may time out although the peer was only busy or frozen. The connection then stays
+//! open, and the late reply is discarded; reconnecting would cost two more round trips.
 
 use std::io;
 use std::time::{Duration, Instant};

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
-use super::calls::serve_calls;
+use super::call_server::serve_calls;
 use crate::network::Peers;
 use crate::network::wire::{Connection, HANDSHAKE, Purpose};
 use crate::node::PeerHandler;

@@ -6,12 +6,13 @@
 //! |---|---|---|
 //! | `transfer` | on request, before its removal, at a stop | it hands over |
 //! | `full_disk` | its disk has no room | it hands over |
-//! | `stalled_commits` | it cannot commit, sync or apply | it pauses its heartbeats |
+//! | `stalled_commits` | it cannot commit, sync or apply, or its quorum always answers late | it pauses its heartbeats |
 //! | `lost_quorum` | only a minority responds | it pauses its heartbeats |
 
 pub(super) mod expiry;
 mod failover;
 mod full_disk;
+mod late_quorum;
 pub(super) mod lost_quorum;
 mod stalled_apply;
 mod stalled_commits;

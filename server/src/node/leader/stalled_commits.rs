@@ -1,5 +1,5 @@
-//! Makes a leader give way that cannot commit, sync or apply although a majority responds to
-//! heartbeats. Its links may drop large packets, for example in a tunnel, or its disk may hang.
+//! Replaces a leader that cannot commit, sync, apply or keep its lease, although a majority
+//! responds to heartbeats. Its links may be slow or drop large packets, or its disk may hang.
 //!
 //! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats,
 //! and refuses writes and reads that need a leader. When its lease expires, the other voters elect
@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use conclave_shared::MarkKind;
 use parking_lot::Mutex;
 
+use super::late_quorum::{Lateness, QuorumWatch};
 use super::stalled_apply::ApplyWatch;
 use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
@@ -24,7 +25,7 @@ use crate::runtime::clock;
 const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";
 
 /// Minimum time between the starts of two heartbeat pauses; raised to four times the length of a
-/// pause if that is longer. Does not apply to a stalled disk, which is certainly the leader's fault.
+/// pause if that is longer. `CommitWatch::may_fall_silent` has the exceptions.
 const SILENT_AGAIN_AFTER: Duration = Duration::from_secs(30);
 /// Length of a heartbeat pause, in election timeouts. Allows for two elections, in case the first
 /// fails.
@@ -45,8 +46,18 @@ struct LeadersLog {
 
 #[derive(Debug, Clone, Copy)]
 struct SilentPeriod {
+    term: Option<u64>,
     began: Instant,
     ended: Option<Instant>,
+}
+
+/// Whether the other voters could form a majority without this leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Succession {
+    Impossible,
+    /// Only with voters that this leader cannot reach. They may be dead, or may reach each other.
+    Uncertain,
+    Possible,
 }
 
 /// Stall detection state, used while this node is the leader.
@@ -71,6 +82,7 @@ struct CommitWatch {
     /// Extra time that commits may take because disks are slow.
     allowance: Duration,
     apply: ApplyWatch,
+    quorum: QuorumWatch,
     /// When this node last knew a leader.
     leader_seen: Option<Instant>,
     /// The leader cannot sync or apply.
@@ -107,18 +119,36 @@ impl CommitWatch {
         })
     }
 
-    /// Returns whether a new heartbeat pause of length `most` may begin.
-    fn may_fall_silent(&self, most: Duration, now: Instant) -> bool {
-        if self.is_disk_stalled {
-            return !self.was_silent(now);
+    /// Returns whether a new heartbeat pause of length `most` may begin. A pause stops all reads
+    /// that need a leader, so one that is likely to fail is repeated rarely.
+    fn may_fall_silent(&self, succession: Succession, most: Duration, now: Instant) -> bool {
+        let interval = SILENT_AGAIN_AFTER.max(4 * most);
+        let recent = self
+            .silence
+            .filter(|silence| now - silence.began < interval);
+        let takes_no_writes =
+            self.is_disk_stalled || self.quorum.lateness == Lateness::TooLateForWrites;
+        match succession {
+            Succession::Impossible => false,
+            // The only follower that is left may be slow, or may be catching up.
+            Succession::Uncertain if !takes_no_writes => false,
+            Succession::Possible if self.is_disk_stalled => !self.was_silent(now),
+            _ => recent.is_none_or(|silence| takes_no_writes && silence.term != self.term()),
         }
-        let pause = SILENT_AGAIN_AFTER.max(4 * most);
-        self.silence
-            .is_none_or(|silence| now.saturating_duration_since(silence.began) >= pause)
+    }
+
+    /// Returns whether the leader should give way even if entries are being committed.
+    fn is_unfit(&self) -> bool {
+        self.is_disk_stalled || (self.quorum.is_late() && !mutants::is(Mutant::LateQuorumIgnored))
+    }
+
+    fn term(&self) -> Option<u64> {
+        self.log.map(|log| log.term)
     }
 
     fn fall_silent(&mut self, now: Instant) {
         self.silence = Some(SilentPeriod {
+            term: self.term(),
             began: now,
             ended: None,
         });
@@ -127,11 +157,12 @@ impl CommitWatch {
     /// Returns whether heartbeats must resume: the pause has lasted `most`, or the stall is over.
     fn must_speak(&self, most: Duration, now: Instant) -> bool {
         let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
-        let is_over = self.waits_since.is_none() && !self.is_disk_stalled;
+        let is_over = self.waits_since.is_none() && !self.is_unfit();
         self.is_silent() && (is_over || self.silence.is_some_and(lasted))
     }
 
     fn speak(&mut self, now: Instant) {
+        self.quorum = QuorumWatch::default();
         if let Some(silence) = &mut self.silence {
             silence.ended.get_or_insert(now);
         }
@@ -151,6 +182,7 @@ impl Node {
                 self.set_silent(false);
             }
             (watch.waits_since, watch.is_reported) = (None, false);
+            watch.quorum = QuorumWatch::default();
             let was_stalled = std::mem::take(&mut watch.is_disk_stalled);
             if was_stalled || self.0.consensus.syncs().stalled_for().is_some() {
                 self.0.consensus.abandon_proposals();
@@ -163,6 +195,10 @@ impl Node {
         let answered = self.0.consensus.last_quorum_answer();
         watch.look(log, last, answered.is_some_and(|age| age <= lease), now);
         self.sample_disk(&mut watch, now);
+        if let Some(age) = answered {
+            let bytes = self.0.consensus.published().applied_bytes();
+            watch.quorum.sample(age, bytes, lease, now);
+        }
         let most = SILENT_FOR * self.0.consensus.longest_lease();
         if watch.must_speak(most, now) {
             watch.speak(now);
@@ -176,10 +212,17 @@ impl Node {
                 None => tracing::info!(target: LOG_TARGET, "log entries are committed again"),
             }
         }
-        if (stalled.is_some() || watch.is_disk_stalled)
-            && watch.may_fall_silent(most, now)
-            && self.can_be_followed(facts)
+        if (stalled.is_some() || watch.is_unfit())
+            && watch.may_fall_silent(self.succession(facts), most, now)
         {
+            if watch.quorum.is_late() {
+                tracing::warn!(
+                    target: LOG_TARGET,
+                    "a majority needs more than {:?} to answer this leader. Check its links. If \
+                     all nodes are that far apart, raise -round-trip",
+                    lease / 2
+                );
+            }
             let advantage = if watch.is_disk_stalled {
                 "a working disk"
             } else {
@@ -286,19 +329,32 @@ impl Node {
         (log, progress.last_log)
     }
 
-    /// Returns whether enough other voters are reachable and have a working disk with space, to
-    /// form a majority without this leader.
-    fn can_be_followed(&self, facts: &Facts) -> bool {
+    /// Counts the other voters whose last report showed a working disk with space.
+    fn succession(&self, facts: &Facts) -> Succession {
         let consensus = &self.0.consensus;
-        let others = facts.voters.iter().filter(|id| **id != consensus.id());
-        let able = others.filter(|id| {
-            self.answers(**id) && consensus.has_room(**id) && !self.waits_for_sync(**id)
-        });
-        consensus.is_quorum(&able.copied().collect())
+        let others = facts
+            .voters
+            .iter()
+            .copied()
+            .filter(|id| *id != consensus.id());
+        let able = others.filter(|id| consensus.has_room(*id) && !self.waits_for_sync(*id));
+        if !consensus.is_quorum(&able.clone().collect()) {
+            Succession::Impossible
+        } else if consensus.is_quorum(&able.filter(|id| self.answers(*id)).collect()) {
+            Succession::Possible
+        } else {
+            Succession::Uncertain
+        }
     }
 
     fn waits_for_sync(&self, id: NodeId) -> bool {
-        self.0.consensus.syncs().running_on(id) >= MAX_SUCCESSOR_SYNC
+        let syncs = self.0.consensus.syncs();
+        let running = if id == self.0.consensus.id() {
+            syncs.own_report().running
+        } else {
+            syncs.running_on(id)
+        };
+        running >= MAX_SUCCESSOR_SYNC
     }
 
     fn report_stall(&self, facts: &Facts, entries: u64, time: Duration) {
@@ -381,7 +437,10 @@ mod tests {
         let mut commits = CommitWatch::default();
         let stuck = |_| (log(99, 99), true);
         let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL, stuck);
-        assert!(commits.may_fall_silent(SILENCE, now) && !commits.must_speak(SILENCE, now));
+        assert!(
+            commits.may_fall_silent(Succession::Possible, SILENCE, now)
+                && !commits.must_speak(SILENCE, now)
+        );
         commits.fall_silent(now);
         // The stall is still tracked although the responses have stopped.
         let silent = |_| (log(99, 99), false);
@@ -392,7 +451,29 @@ mod tests {
         assert!(commits.must_speak(SILENCE, later + LOOK / 2));
         commits.speak(later + LOOK);
         assert!(!commits.is_silent() && !commits.must_speak(SILENCE, later + LOOK));
-        assert!(!commits.may_fall_silent(SILENCE, now + SILENT_AGAIN_AFTER - LOOK));
-        assert!(commits.may_fall_silent(SILENCE, now + SILENT_AGAIN_AFTER));
+        assert!(!commits.may_fall_silent(
+            Succession::Possible,
+            SILENCE,
+            now + SILENT_AGAIN_AFTER - LOOK
+        ));
+        assert!(commits.may_fall_silent(Succession::Possible, SILENCE, now + SILENT_AGAIN_AFTER));
+    }
+
+    #[test]
+    fn a_hung_leader_that_misses_a_voter_pauses_once_in_30_s() {
+        let mut commits = CommitWatch::default();
+        let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL, |_| {
+            (log(99, 99), true)
+        });
+        assert!(!commits.may_fall_silent(Succession::Uncertain, SILENCE, now));
+        commits.is_disk_stalled = true;
+        assert!(commits.may_fall_silent(Succession::Uncertain, SILENCE, now));
+        assert!(!commits.may_fall_silent(Succession::Impossible, SILENCE, now));
+        commits.fall_silent(now);
+        commits.speak(now + SILENCE);
+        let later = now + SILENT_AGAIN_AFTER;
+        assert!(commits.may_fall_silent(Succession::Possible, SILENCE, later - LOOK));
+        assert!(!commits.may_fall_silent(Succession::Uncertain, SILENCE, later - LOOK));
+        assert!(commits.may_fall_silent(Succession::Uncertain, SILENCE, later));
     }
 }

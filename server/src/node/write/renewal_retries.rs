@@ -3,14 +3,13 @@
 //! A renewal is sent again at once when the term changes or its outcome is unknown. Other errors go
 //! to the owner of the deadline, who tries again until then: a lease's client, or `locks`.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
-use crate::runtime::{self, clock};
+use crate::runtime::clock;
 use crate::state::{Op, Outcome};
 
 const MAX_ATTEMPTS: usize = 3;
-const TERM_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Node {
     /// Commits renewals, and repeats them when the leader changes. A frozen leader would keep them
@@ -26,18 +25,13 @@ impl Node {
         };
         for _ in 1..MAX_ATTEMPTS {
             let term = self.0.consensus.facts().term;
-            let new_term = async {
-                while self.0.consensus.facts().term == term {
-                    runtime::sleep(TERM_CHECK_INTERVAL).await;
-                }
-            };
             tokio::select! {
                 biased;
                 written = attempt(op.clone()) => match written {
                     Err(ServiceError::OutcomeUnknown { .. }) => {}
                     written => return written,
                 },
-                () = new_term => {}
+                () = self.0.consensus.term_ended(term) => {}
             }
         }
         attempt(op).await

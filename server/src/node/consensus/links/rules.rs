@@ -22,6 +22,10 @@ use crate::node::Consensus;
 use crate::raft::{Member, NodeId, TypeConfig, Vote};
 use crate::storage::{Snapshot, SnapshotFile};
 
+/// Longest wait for the reply to a heartbeat, in leases. openraft accepts a late reply, and sends no
+/// further heartbeat meanwhile. If no reply comes, that gap lets the member start an election.
+const HEARTBEAT_WAIT_LEASES: u32 = 3;
+
 type CheckedReply = Result<AppendResult<TypeConfig>, RpcError>;
 
 /// Creates openraft's network clients.
@@ -120,7 +124,7 @@ impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
     type SnapshotData = SnapshotFile;
 
     /// Sends a heartbeat.
-    async fn append_entries(&mut self, request: AppendRequest, option: RPCOption) -> CheckedReply {
+    async fn append_entries(&mut self, request: AppendRequest, _option: RPCOption) -> CheckedReply {
         if self.consensus.is_silent() {
             let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
@@ -129,7 +133,8 @@ impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
         let vote = request.vote;
         // `prev_log_id` is the newest entry that openraft has recorded as replicated to the member.
         self.confirmed.note(self.to, vote, request.prev_log_id);
-        let reply = self.link.heartbeat(request, option.soft_ttl()).await?;
+        let limit = HEARTBEAT_WAIT_LEASES * self.consensus.longest_lease();
+        let reply = self.link.heartbeat(request, limit).await?;
         self.check(vote, reply)
     }
 

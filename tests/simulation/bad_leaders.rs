@@ -1,0 +1,76 @@
+//! Leaders whose links or disks fail while their heartbeats still arrive.
+
+use std::time::Duration;
+
+use conclave_server::mutants::Mutant;
+use conclave_server::runtime;
+
+use crate::assumptions::{ELECTION_TIMEOUT, with_cluster, with_defect};
+use crate::cluster::SimCluster;
+use crate::disk::DiskCondition;
+use crate::{faults, liveness};
+
+const RESUMED_WITHIN: Duration = Duration::from_secs(10);
+
+/// Slows the leader's links, and returns whether a follower serves 10 s later.
+async fn serves_with_slow_leader(cluster: &SimCluster, round_trip_ms: u64) -> bool {
+    cluster
+        .network
+        .delay_links(1, Duration::from_millis(round_trip_ms / 2));
+    runtime::sleep(RESUMED_WITHIN).await;
+    liveness::serves_steadily(cluster, 2).await
+}
+
+#[test]
+fn a_leader_with_slow_links_goes_on_or_is_replaced() {
+    for round_trip_ms in [
+        170, 300, 340, 380, 420, 600, 780, 1_000, 1_300, 1_550, 3_000,
+    ] {
+        with_cluster(3, async |cluster| {
+            assert!(
+                serves_with_slow_leader(cluster, round_trip_ms).await,
+                "{round_trip_ms} ms"
+            );
+            assert!(
+                round_trip_ms > 300 || cluster.term() == 1,
+                "{round_trip_ms} ms"
+            );
+        });
+    }
+    let script = async |cluster: &SimCluster| serves_with_slow_leader(cluster, 1_000).await;
+    assert!(!with_defect(Some(Mutant::LateQuorumIgnored), script));
+}
+
+#[test]
+fn a_leader_with_a_hung_disk_makes_way_even_if_it_misses_a_follower() {
+    for (condition, defect) in [
+        (DiskCondition::Hung, Mutant::StalledSyncIgnored),
+        (DiskCondition::ReadHung, Mutant::QueuedWorkUntimed),
+        (DiskCondition::ApplyHung, Mutant::StalledApplyIgnored),
+    ] {
+        let resumes = async |cluster: &SimCluster| {
+            faults::leave_one_link(cluster, 1);
+            cluster.set_disks(&[1], condition);
+            liveness::writes_resume(cluster, &[2], RESUMED_WITHIN).await
+        };
+        assert!(with_defect(None, resumes), "{condition:?}");
+        assert!(!with_defect(Some(defect), resumes), "{defect:?}");
+    }
+}
+
+#[test]
+fn writes_resume_at_once_after_a_full_outage_of_any_length() {
+    with_cluster(3, async |cluster| {
+        for tenths in (10..60).step_by(7) {
+            (1..=3).for_each(|id| faults::isolate(cluster, id));
+            runtime::sleep(Duration::from_millis(100 * tenths)).await;
+            cluster.network.heal();
+            let within = Duration::from_millis(500);
+            assert!(
+                liveness::writes_resume(cluster, &[1, 2, 3], within).await,
+                "{tenths}"
+            );
+            runtime::sleep(ELECTION_TIMEOUT).await;
+        }
+    });
+}
