@@ -8,6 +8,7 @@
 //! thread.
 
 mod dialler;
+mod echo;
 mod link;
 mod live;
 mod proxy;
@@ -23,6 +24,7 @@ use tokio::task::AbortHandle;
 
 use crate::cluster::Ports;
 use crate::random::Random;
+pub use echo::measure_round_trip;
 use link::Shares;
 use live::LiveConnections;
 use proxy::Proxy;
@@ -173,6 +175,21 @@ impl Links {
         self.change(&[(from, to)], |rule| rule.delay = by);
     }
 
+    /// Adds `round_trip` to the link between two nodes, on top of [`Self::delay`]. Zero ends that.
+    pub fn detour(&self, one: usize, other: usize, round_trip: Duration) {
+        self.change(&[(one, other), (other, one)], |rule| {
+            rule.detour = round_trip / 2
+        });
+    }
+
+    /// Sets the round trip between all nodes. That is no fault: delays add to it, and healing keeps it.
+    pub fn set_distance(&self, round_trip: Duration) {
+        self.0
+            .shared
+            .rules
+            .send_modify(|rules| rules.distance = round_trip);
+    }
+
     /// Loses each chunk from one node to another with `probability`. The chunk and everything after
     /// it arrive 200 ms later, as after a TCP retransmission.
     pub fn loss(&self, from: usize, to: usize, probability: f64) {
@@ -217,6 +234,16 @@ impl Links {
     /// The socket filter cannot be attached.
     pub fn forget(&self, one: usize, other: usize) {
         self.forget_each(|from, to| (from, to) == (one, other) || (from, to) == (other, one));
+    }
+
+    /// Like [`Self::forget`] for the connections that one node has opened. A follower still gets
+    /// heartbeats, so only its own calls can reveal the loss.
+    ///
+    /// # Panics
+    ///
+    /// The socket filter cannot be attached.
+    pub fn forget_dialled_by(&self, node: usize) {
+        self.forget_each(|from, _| from == node);
     }
 
     /// Like [`Self::forget`] for all pairs of nodes.

@@ -360,10 +360,11 @@ impl Direction<'_> {
     }
 
     fn travel_time(&self, rule: &Rule) -> Duration {
+        let one_way = self.shared.rules.borrow().one_way(rule);
         if rule.loss > 0.0 && lock(&self.shared.random).chance(rule.loss) {
-            rule.delay + RETRANSMISSION
+            one_way + RETRANSMISSION
         } else {
-            rule.delay
+            one_way
         }
     }
 

@@ -19,6 +19,8 @@ pub enum DialRule {
 pub(super) struct Rule {
     pub(super) cut: bool,
     pub(super) delay: Duration,
+    /// Adds to `delay`, so that two faults can overlap.
+    pub(super) detour: Duration,
     /// Probability that a chunk is lost and retransmitted.
     pub(super) loss: f64,
     /// Bandwidth limit across all connections, in bytes per second.
@@ -31,6 +33,8 @@ pub(super) struct Rule {
 /// All rules; a direction without one lets everything pass.
 #[derive(Debug, Default)]
 pub(super) struct Rules {
+    /// The round trip of a link without faults.
+    pub(super) distance: Duration,
     directions: HashMap<(usize, usize), Rule>,
     /// Reset count per pair of nodes, keyed with the smaller index first.
     resets: HashMap<(usize, usize), u64>,
@@ -62,7 +66,12 @@ impl Rules {
 
     /// Returns the round-trip time between two nodes.
     pub(super) fn round_trip(&self, one: usize, other: usize) -> Duration {
-        self.rule(one, other).delay + self.rule(other, one).delay
+        self.one_way(&self.rule(one, other)) + self.one_way(&self.rule(other, one))
+    }
+
+    /// Returns the travel time of a chunk that is not lost.
+    pub(super) fn one_way(&self, rule: &Rule) -> Duration {
+        self.distance / 2 + rule.delay + rule.detour
     }
 
     pub(super) fn heal(&mut self) {
