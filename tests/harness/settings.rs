@@ -3,6 +3,7 @@
 use std::env;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
 use crate::random::fresh_seed;
 
@@ -13,6 +14,7 @@ const TIER: &str = "CONCLAVE_TEST_TIER";
 pub(crate) const BINARY: &str = "CONCLAVE_BIN";
 pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
+const ROUND_TRIP: &str = "CONCLAVE_TEST_RTT";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 
 /// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
@@ -70,6 +72,11 @@ fn tier() -> String {
         "{TIER}=`{tier}` is not ci, long or full"
     );
     tier
+}
+
+/// Returns the round trip in `CONCLAVE_TEST_RTT`, or zero.
+pub(crate) fn round_trip() -> Duration {
+    Duration::from_millis(set(ROUND_TRIP).unwrap_or(0))
 }
 
 /// Finds a program on PATH.

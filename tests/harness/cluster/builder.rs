@@ -8,6 +8,7 @@ use super::{Cluster, slots};
 use crate::faults::clocks;
 use crate::faults::links::Links;
 use crate::secured::TestSecret;
+use crate::settings;
 
 /// How much of the machine a test needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -149,6 +150,9 @@ impl Builder {
             root,
             _permit: permit,
         };
+        if let Some(links) = &cluster.links {
+            links.set_distance(settings::round_trip());
+        }
         for _ in 0..self.nodes {
             let index = cluster.add_node();
             if let Some(mib) = self.disk_mib {

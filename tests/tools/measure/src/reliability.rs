@@ -91,6 +91,9 @@ impl CampaignLine {
             }
             _ => command.args(["--locked", "--test", "it", "--", "--nocapture", self.test]),
         };
+        if self.name == "distant" {
+            command.env("CONCLAVE_TEST_RTT", "20");
+        }
         command.env("CONCLAVE_BIN", server).env(TIER, "full");
         command
     }
