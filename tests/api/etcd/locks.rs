@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_tests::etcd::messages::{ResponseHeader, frame};
+use conclave_tests::etcd::messages::{LockRequest, LockResponse, frame};
 use conclave_tests::etcd::{GrpcClient, GrpcStream, JsonClient, ServedCluster, json as field};
 use conclave_tests::wait_for;
 use serde_json::{Value, json};
@@ -11,22 +11,6 @@ use super::security::{client, secured};
 use super::{base64, below, pair, put, with};
 
 const SOON: Duration = Duration::from_secs(60);
-
-#[derive(prost::Message)]
-struct LockRequest {
-    #[prost(string, tag = 1)]
-    name: String,
-    #[prost(int64, tag = 2)]
-    lease: i64,
-}
-
-#[derive(prost::Message)]
-struct LockResponse {
-    #[prost(message, optional, tag = 1)]
-    header: Option<ResponseHeader>,
-    #[prost(string, tag = 2)]
-    key: String,
-}
 
 /// Dropping the result cancels the call.
 fn lock(grpc: &GrpcClient, name: &str, lease: i64) -> GrpcStream {

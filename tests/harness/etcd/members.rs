@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use super::tls::{member_flags, url};
 use crate::cluster::Ports;
 use crate::cluster::process::Process;
+use crate::faults::links::{Links, ProcessId};
 
 pub(super) const MEMBERS: usize = 3;
 
@@ -30,6 +31,7 @@ struct EtcdMember {
     name: String,
     ports: Ports,
     process: Process,
+    process_id: ProcessId,
 }
 
 impl Members {
@@ -40,13 +42,20 @@ impl Members {
     /// The binary cannot be started.
     #[must_use]
     pub fn start(binary: &Path) -> Self {
+        Self::start_behind(binary, None)
+    }
+
+    /// As [`Self::start`]. With `links`, each member's peer port gets a proxy.
+    pub(super) fn start_behind(binary: &Path, links: Option<&Links>) -> Self {
         let root = TempDir::with_prefix("conclave-etcd-").expect("a temporary folder");
         let member = |number: usize| {
             let name = format!("e{number}");
             let folder = root.path().join(&name);
             fs::create_dir(&folder).expect("the member's directory can be created");
+            let process_id = ProcessId::default();
             EtcdMember {
-                ports: Ports::reserve(),
+                ports: links.map_or_else(Ports::reserve, |it| it.add(number - 1, &process_id)),
+                process_id,
                 process: Process::new(&name, &folder),
                 name,
             }
@@ -74,7 +83,10 @@ impl Members {
     /// The process is already running or cannot be started.
     pub fn spawn(&mut self, index: usize) {
         let mut command = self.command(&self.members[index]);
-        self.members[index].process.spawn(&mut command);
+        let member = &mut self.members[index];
+        member.process.spawn(&mut command);
+        let pid = member.process.pid().as_raw_nonzero().get();
+        member.process_id.set(pid.unsigned_abs());
     }
 
     fn command(&self, member: &EtcdMember) -> Command {
@@ -91,7 +103,7 @@ impl Members {
             .arg(folder.join("data"))
             .args(["--listen-client-urls", &client])
             .args(["--advertise-client-urls", &client])
-            .args(["--listen-peer-urls", &peer])
+            .args(["--listen-peer-urls", &url(member.ports.listen)])
             .args(["--initial-advertise-peer-urls", &peer])
             .args(["--initial-cluster", &self.peers])
             // Only applies to a member without data.

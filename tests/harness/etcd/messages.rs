@@ -42,6 +42,20 @@ messages! {
         ttl: i64 = (int64, tag = 1),
         id: i64 = (int64, tag = 2),
     }
+    RenewalRequest {
+        id: i64 = (int64, tag = 1),
+    }
+    LockRequest {
+        name: String = (string, tag = 1),
+        lease: i64 = (int64, tag = 2),
+    }
+    LockResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        key: String = (string, tag = 2),
+    }
+    UnlockRequest {
+        key: String = (string, tag = 1),
+    }
     // With only its first two fields, also a request to delete.
     RangeRequest {
         key: Vec<u8> = (bytes, tag = 1),

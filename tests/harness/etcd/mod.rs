@@ -56,6 +56,7 @@ pub fn binary() -> Option<PathBuf> {
 #[derive(Debug)]
 pub struct EtcdCluster {
     members: Members,
+    links: Option<Links>,
     _permit: SemaphorePermit<'static>,
 }
 
@@ -66,9 +67,19 @@ impl EtcdCluster {
     ///
     /// A member is not healthy within thirty seconds.
     pub async fn start(binary: &Path) -> Self {
+        Self::start_behind(binary, None).await
+    }
+
+    /// As [`Self::start`], with a proxy in front of each member's peer port.
+    pub async fn with_links(binary: &Path) -> Self {
+        Self::start_behind(binary, Some(Links::start())).await
+    }
+
+    async fn start_behind(binary: &Path, links: Option<Links>) -> Self {
         let permit = slots::take(MEMBERS).await;
         let mut cluster = Self {
-            members: Members::start(binary),
+            members: Members::start_behind(binary, links.as_ref()),
+            links,
             _permit: permit,
         };
         for index in 0..MEMBERS {
@@ -170,7 +181,7 @@ impl System for EtcdCluster {
     }
 
     fn links(&self) -> Links {
-        panic!("the members of etcd have no links that can be cut");
+        self.links.clone().expect("a cluster with links")
     }
 
     /// Compares hashes that cover all keys and their history, at the newest revision.

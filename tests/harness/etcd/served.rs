@@ -12,6 +12,7 @@ use crate::cluster::{Builder, Cluster, Ports};
 use crate::faults::links::Links;
 use crate::http::body::{BodyItem, StreamResponse, StreamedBody};
 use crate::http::{Client, Request, Response};
+use crate::load::latency::ApiAddresses;
 use crate::wait::wait_for;
 
 /// Timeout for one message of a stream.
@@ -52,6 +53,18 @@ impl ServedCluster {
     #[must_use]
     pub fn client(&self, node: usize) -> JsonClient {
         JsonClient::new(&self.addresses[node])
+    }
+
+    /// Returns the addresses of each node's APIs.
+    #[must_use]
+    pub fn apis(&self) -> Vec<ApiAddresses> {
+        let nodes = self.cluster.nodes().iter().zip(&self.addresses);
+        nodes
+            .map(|(node, etcd)| ApiAddresses {
+                etcd: etcd.clone(),
+                native: Some(node.http_address()),
+            })
+            .collect()
     }
 
     async fn wait_healthy(&self, node: usize) {

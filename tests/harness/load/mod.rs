@@ -7,6 +7,7 @@ pub mod feed;
 pub mod fleet;
 pub mod fleet_resume;
 pub mod increments;
+pub mod latency;
 pub mod lock_contenders;
 pub mod marks;
 pub mod multi_values;

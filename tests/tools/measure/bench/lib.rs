@@ -7,6 +7,7 @@
 
 mod beside;
 mod consul;
+mod distance;
 mod etcd;
 mod growth;
 mod grpc;
@@ -57,6 +58,9 @@ pub fn main() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
+    if let Some(milliseconds) = options.rtt {
+        return runtime.block_on(distance::run(&options, Duration::from_millis(milliseconds)));
+    }
     if let Some(other) = &options.beside {
         return beside::run(&runtime, &options, other);
     }

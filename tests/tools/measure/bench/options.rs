@@ -13,6 +13,8 @@ use crate::rows::BenchRow;
 
 /// Maximum value size against etcd: a request must fit in one HTTP/2 frame.
 const BESIDE_ETCD: usize = 16_000;
+/// etcd runs with its default election timeout of 1 s, which must cover several round trips.
+const MAX_RTT_MS: u64 = 250;
 
 /// Starts three nodes of BINARY on this machine and prints a table with one row per benchmark.
 #[derive(Debug, Clone, Parser)]
@@ -23,8 +25,9 @@ pub(crate) struct Options {
     /// Measure running nodes instead, as `host:port` or URLs. The leader is detected.
     #[arg(long = "url", value_name = "LIST", value_delimiter = ',', value_parser = address)]
     pub(crate) urls: Vec<String>,
-    /// Duration of each measurement; 1 with --beside.
+    /// Duration of each measurement; 2 with --rtt, or else 1 with --beside.
     #[arg(long, default_value = "10", value_parser = seconds)]
+    #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "2"))]
     #[arg(default_value_if("beside", ArgPredicate::IsPresent, "1"))]
     pub(crate) seconds: Duration,
     /// Number of keys that the requests are spread over.
@@ -61,8 +64,16 @@ pub(crate) struct Options {
     /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]
     pub(crate) beside: Option<PathBuf>,
-    /// Measurements of each row per system, of which the median counts; 60 with --beside.
+    /// Put this round trip between the nodes, and measure the latency of single calls instead, on the
+    /// leader and on a follower. With --etcd or --beside, it prints ratios but fails no row.
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(1..=MAX_RTT_MS))]
+    #[arg(conflicts_with_all = ["urls", "keys", "value_bytes", "restart", "consul", "etcd_api"])]
+    #[arg(conflicts_with_all = ["growth", "profile", "secure", "plain", "streams", "rate"])]
+    pub(crate) rtt: Option<u64>,
+    /// Measurements of each row per system, of which the median counts; 60 with --beside,
+    /// unless --rtt is given.
     #[arg(long, default_value = "1", value_parser = at_least::<u64>(1))]
+    #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "1"))]
     #[arg(default_value_if("beside", ArgPredicate::IsPresent, "60"))]
     pub(crate) repeat: u64,
     /// Also print the processor time of a put by thread.
@@ -111,7 +122,9 @@ impl Options {
         );
         let (least, most) = (median::LEAST, median::MOST);
         ensure!(
-            options.beside.is_none() || (least..=most).contains(&options.repeat),
+            options.beside.is_none()
+                || options.rtt.is_some()
+                || (least..=most).contains(&options.repeat),
             "--repeat with --beside must be {least} to {most} to compute a 95 % confidence interval"
         );
         Ok(options)
