@@ -66,6 +66,15 @@ pub enum Class {
     HungOtherDisk,
     /// No sync of any node ends.
     HungDisks,
+    /// Only the leader's links are slow. The fault goes on until a write is acknowledged.
+    SlowLeader,
+    /// The same on another node.
+    SlowOther,
+    /// The same on one of the leader's links.
+    SlowLink,
+    /// A firewall forgets the connections that one follower has opened. The fault goes on until that
+    /// follower acknowledges a write, so no other fault may overlap it.
+    ForgottenFollower,
 }
 
 impl Class {
@@ -73,7 +82,12 @@ impl Class {
     pub(crate) const fn targets_leader(self) -> bool {
         matches!(
             self,
-            Self::KillLeader | Self::PauseLeader | Self::CutLeader | Self::HungLeaderDisk
+            Self::KillLeader
+                | Self::PauseLeader
+                | Self::CutLeader
+                | Self::HungLeaderDisk
+                | Self::SlowLeader
+                | Self::SlowLink
         )
     }
 
@@ -91,11 +105,12 @@ impl Class {
             Self::Ring | Self::LeaderInMinority | Self::LastLink => (1_000, 4_000),
             Self::Slow | Self::Flaky | Self::Reset | Self::Narrow => (1_000, 5_000),
             Self::LostLarge | Self::ClosedPort => (1_000, 5_000),
+            Self::SlowLeader | Self::SlowOther | Self::SlowLink => (2_000, 6_000),
             Self::Clock => (1_000, 4_000),
             Self::SlowDisk | Self::SlowDisks => (4_000, 15_000),
             Self::HungLeaderDisk | Self::HungOtherDisk | Self::HungDisks => (3_000, 10_000),
             Self::Add | Self::Remove => (500, 3_000),
-            Self::Wipe | Self::Transfer | Self::Forgotten => (0, 0),
+            Self::Wipe | Self::Transfer | Self::Forgotten | Self::ForgottenFollower => (0, 0),
         }
     }
 

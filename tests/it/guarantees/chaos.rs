@@ -1,10 +1,11 @@
 //! Overlapping faults under every kind of load, verified by all checkers.
 //!
-//! By default a secured cluster gets a hung disk on its leader, and then the first faults of each
-//! random seed that once failed.
+//! By default a secured cluster gets a hung disk on its leader, a follower with forgotten
+//! connections, slow links on its leader, and then the first faults of each random seed that
+//! once failed.
 //! `CONCLAVE_TEST_SEED` replays the faults of a run. The full tier extends the
 //! run to more than an hour, in parts of three minutes. With either, disks are slow or hang at
-//! times, and only `CONCLAVE_TEST_SECRET` secures the cluster.
+//! times, single links are slow, and only `CONCLAVE_TEST_SECRET` secures the cluster.
 
 use std::env;
 use std::path::PathBuf;
@@ -43,7 +44,7 @@ async fn no_promise_breaks_while_faults_of_all_kinds_overlap() {
     let contender = PathBuf::from(env!("CARGO_BIN_EXE_conclave-contender"));
     let seeds = settings::seeds(&ONCE_FAILED);
     let chaos = match seeds[..] {
-        [seed] => Chaos::new(seed, contender).disk_tracks(),
+        [seed] => Chaos::new(seed, contender).all_tracks(),
         _ => Chaos::of_openings(&seeds, contender).secured(),
     };
     let chaos = if settings::is_full() {

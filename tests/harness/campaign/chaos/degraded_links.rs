@@ -1,9 +1,14 @@
 //! Faults that degrade links without cutting them.
 
+use std::time::Duration;
+
+use super::liveness::MAX_PAUSE;
 use super::stage::ChaosRig;
+use crate::faults::go_on::wait_served_under_load;
 use crate::faults::link_faults;
 use crate::faults::links::DialRule;
-use crate::faults::plan::Fault;
+use crate::faults::plan::{Class, Fault};
+use crate::http::Request;
 use crate::random::Random;
 use crate::wait;
 
@@ -12,10 +17,48 @@ const LEAST_RATE: u64 = 125_000;
 const MORE_RATE: usize = 1_000_000;
 /// Largest chunk that passes when large packets are lost, in bytes.
 const LARGEST: usize = 1_400;
+/// Round trips of single slow links, in milliseconds. The first fault of a leg takes the first one.
+const DETOURS_MS: [u64; 5] = [600, 450, 300, 200, 170];
 
 impl ChaosRig<'_> {
     pub(super) async fn slow(&self, event: &Fault) -> bool {
         link_faults::slow(&self.links, self.node_count(), event).await;
+        true
+    }
+
+    pub(super) async fn detour(&self, event: &Fault) -> bool {
+        let Some(node) = self.choose(event).await else {
+            return false;
+        };
+        let mut peers = self.members();
+        peers.retain(|peer| *peer != node);
+        if event.class == Class::SlowLink {
+            peers = vec![peers[Random::new(event.choice).below(peers.len())]];
+        }
+        let round_trip =
+            Duration::from_millis(DETOURS_MS[event.choice as usize % DETOURS_MS.len()]);
+        for &peer in &peers {
+            self.links.detour(node, peer, round_trip);
+        }
+        wait::pass(event.lasts).await;
+        self.next_write().await;
+        for &peer in &peers {
+            self.links.detour(node, peer, Duration::ZERO);
+        }
+        true
+    }
+
+    /// Sends its own writes, because the check of pauses is satisfied by writes through other nodes.
+    pub(super) async fn forget_follower(&self, event: &Fault) -> bool {
+        let Some(node) = self.choose(event).await else {
+            return false;
+        };
+        let address = self.node(node).http_address();
+        let write = Request::put("/api/keys/forgotten-follower", "1");
+        // The first write opens the connection to the leader.
+        wait_served_under_load(&address, &write, MAX_PAUSE).await;
+        self.links.forget_dialled_by(node);
+        wait_served_under_load(&address, &write, MAX_PAUSE).await;
         true
     }
 

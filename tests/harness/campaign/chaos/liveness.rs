@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The longest pause of writes beside a healthy majority.
-const MAX_PAUSE: Duration = Duration::from_secs(15);
+pub(super) const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// No new fault begins in a longer pause. Otherwise no majority would stay healthy for `MAX_PAUSE`,
 /// and the next fault would free a cluster that is stuck.
 const MAX_PAUSE_WITH_NEW_FAULTS: Duration = Duration::from_secs(10);

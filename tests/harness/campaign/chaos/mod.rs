@@ -55,7 +55,7 @@ pub struct Chaos {
     /// If not empty, the faults are the first ones of each of these seeds.
     openings: Vec<u64>,
     is_secured: bool,
-    has_disk_tracks: bool,
+    has_all_tracks: bool,
     length: Duration,
     is_enough: fn(&ChaosRecord) -> bool,
     contender: PathBuf,
@@ -69,7 +69,7 @@ impl Chaos {
             seed,
             openings: Vec::new(),
             is_secured: false,
-            has_disk_tracks: false,
+            has_all_tracks: false,
             length: Duration::from_secs(20),
             is_enough: |_| false,
             contender,
@@ -104,10 +104,10 @@ impl Chaos {
         self
     }
 
-    /// Adds the tracks of slow and of hung disks.
+    /// Adds the tracks of slow disks, hung disks and single slow links.
     #[must_use]
-    pub const fn disk_tracks(mut self) -> Self {
-        self.has_disk_tracks = true;
+    pub const fn all_tracks(mut self) -> Self {
+        self.has_all_tracks = true;
         self
     }
 
@@ -127,8 +127,9 @@ impl Chaos {
         let disks = StalledDisk::of_all(&mut cluster);
         let lacking = [
             ("clocks", clocks.is_empty()),
-            ("disks", !self.has_disk_tracks),
-            ("hung disks", !self.has_disk_tracks),
+            ("disks", !self.has_all_tracks),
+            ("slow links", !self.has_all_tracks),
+            ("hung disks", !self.has_all_tracks),
         ];
         let without: Vec<_> = lacking.iter().filter(|it| it.1).map(|it| it.0).collect();
         cluster.form_of(NODES).await;

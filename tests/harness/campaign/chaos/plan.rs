@@ -18,7 +18,7 @@ pub(super) struct FaultTrack {
 type TrackSpec = (&'static str, (usize, usize), &'static [Class]);
 
 /// A new track goes last, so that a random seed keeps the faults of the other tracks.
-const KINDS: [TrackSpec; 8] = [
+const KINDS: [TrackSpec; 9] = [
     (
         "kills",
         (2_000, 6_000),
@@ -81,16 +81,31 @@ const KINDS: [TrackSpec; 8] = [
             Class::HungDisks,
         ],
     ),
+    (
+        "slow links",
+        (4_000, 12_000),
+        &[Class::SlowLeader, Class::SlowOther, Class::SlowLink],
+    ),
 ];
 
-/// Every leg begins with this fault alone. Among the tracks, a kill or a pause would soon replace a
-/// leader that does not make way by itself. The fault lasts until a revocation has arrived.
-pub(super) const FIRST_FAULT: Fault = Fault {
-    gap: Duration::ZERO,
-    class: Class::HungLeaderDisk,
-    lasts: Duration::from_secs(4),
-    choice: 0,
-};
+/// Every leg begins with these faults, one at a time. Among the tracks, a kill or a pause would soon
+/// free a cluster that is stuck.
+pub(super) const FIRST_FAULTS: [Fault; 3] = [
+    // Lasts until a revocation has arrived.
+    first_fault(Class::HungLeaderDisk, Duration::from_secs(4)),
+    first_fault(Class::ForgottenFollower, Duration::ZERO),
+    // Outlasts the leader lease and the writes in flight.
+    first_fault(Class::SlowLeader, Duration::from_secs(3)),
+];
+
+const fn first_fault(class: Class, lasts: Duration) -> Fault {
+    Fault {
+        gap: Duration::ZERO,
+        class,
+        lasts,
+        choice: 0,
+    }
+}
 
 /// All fault tracks of a leg.
 #[derive(Debug)]
@@ -128,7 +143,7 @@ impl ChaosPlan {
 
     fn faults(&self) -> impl Iterator<Item = &Fault> {
         let of_tracks = self.streams.iter().flat_map(|stream| &stream.events);
-        of_tracks.chain([&FIRST_FAULT])
+        of_tracks.chain(&FIRST_FAULTS)
     }
 
     /// Returns the number of planned faults of a class.

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use super::liveness::WritePauses;
 use super::machines::DiskFaults;
-use super::plan::{ChaosPlan, FIRST_FAULT, FaultTrack};
+use super::plan::{ChaosPlan, FIRST_FAULTS, FaultTrack};
 use super::pool::ClientPool;
 use crate::cluster::{Cluster, TestNode};
 use crate::faults::clocks::WallClock;
@@ -126,7 +126,9 @@ impl<'a> ChaosRig<'a> {
     /// Returns the moment at which the last fault ended.
     async fn inject_all(&self, plan: &ChaosPlan) -> Instant {
         self.links.seed(plan.seed);
-        self.inject(&FIRST_FAULT).await;
+        for fault in &FIRST_FAULTS {
+            self.inject(fault).await;
+        }
         let streams = plan.streams.iter().map(|stream| self.stream(stream));
         let mut streams: Vec<_> = streams.map(Box::pin).collect();
         std::future::poll_fn(|context| {
@@ -180,6 +182,7 @@ impl<'a> ChaosRig<'a> {
             Class::LeaderInMinority => self.leader_in_minority(event).await,
             Class::LastLink => self.last_link(event).await,
             Class::Slow => self.slow(event).await,
+            Class::SlowLeader | Class::SlowOther | Class::SlowLink => self.detour(event).await,
             Class::Flaky => self.flaky(event).await,
             Class::Reset => self.reset(event).await,
             Class::Narrow => self.narrow(event).await,
@@ -188,6 +191,7 @@ impl<'a> ChaosRig<'a> {
                 self.links.forget_all();
                 true
             }
+            Class::ForgottenFollower => self.forget_follower(event).await,
             Class::ClosedPort => self.closed_port(event).await,
             Class::Clock => self.clock(event).await,
             Class::SlowDisk | Class::SlowDisks => self.slow_disks(event).await,
