@@ -1,23 +1,32 @@
 //! Raft between two versions, with each as the leader: transfers, changes of the voters, snapshots,
-//! and `default` reads. `cargo xtask rolling COMMIT` provides the earlier server.
+//! and reads. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
-use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::linearizability::{self, SearchLimits};
-use conclave_tests::report::measured;
+use conclave_tests::report::{left_out, measured};
+use conclave_tests::spread::Spread;
 use conclave_tests::{Cluster, Writers, settings, wait_for};
+use futures::future::join_all;
 
 use super::rolling::{CLIENTS, settle, transfer};
 
 /// Freezes and restarts of each node as the leader.
 const ROUNDS: usize = 2;
+/// Writes under each leader, each followed by a `consistent` read on every node.
+const WRITES: usize = 60;
+/// Limits for those reads. A read that waits for a timeout exceeds one of them.
+const MEDIAN_READ: Duration = Duration::from_millis(120);
+const LONGEST_READ: Duration = Duration::from_secs(1);
+/// Makes one follower lag, so that a read which did not wait would return the previous value.
+const LAG: Duration = Duration::from_millis(10);
 
 /// Node 0 runs `first`, and all other nodes run `others`. `None` is the server under test.
-async fn start(first: Option<&Path>, others: Option<&Path>) -> Cluster {
-    let builder = Cluster::builder().args(&["-snapshot-log-keep", "0"]);
+async fn start(builder: Builder, first: Option<&Path>, others: Option<&Path>) -> Cluster {
+    let builder = builder.args(&["-snapshot-log-keep", "0"]);
     let mut cluster = builder.binary(others).prepare().await;
     // The earlier server founds the cluster, because it may not read the newest data format.
     cluster[0].set_binary(first.or(others));
@@ -86,9 +95,52 @@ async fn freeze_and_restart_leaders(cluster: &mut Cluster) {
     ));
 }
 
+/// Writes through each node in turn, and reads each value on all nodes at once.
+async fn read_each_write(cluster: &Cluster, leader: usize) {
+    let mut times = Vec::new();
+    for write in 0..WRITES {
+        let value = format!("{leader}-{write}");
+        let written = cluster[write % 3].put("/api/keys/mixed", &value).await;
+        assert!(written.status < 300, "{written:?}");
+        let reads = cluster.nodes().iter().map(async |node| {
+            let began = Instant::now();
+            let read = node.get("/api/keys/mixed?level=consistent").await;
+            assert_eq!(read.expect_status(200).text(), value, "{}", node.name());
+            began.elapsed()
+        });
+        times.push(join_all(reads).await);
+    }
+    for reader in 0..3 {
+        let spread = Spread::of(times.iter().map(|reads| reads[reader]));
+        let report = format!("consistent reads on node{reader} under node{leader}: {spread}");
+        measured(&report);
+        assert!(
+            spread.percentile(50) < MEDIAN_READ && spread.longest() < LONGEST_READ,
+            "{report}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn consistent_reads_return_the_last_write_in_every_mix_of_versions() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
+        let cluster = start(Cluster::builder().links().alone(), first, others).await;
+        for leader in 0..3 {
+            transfer(&cluster, leader).await;
+            cluster.links().delay(leader, (leader + 1) % 3, LAG);
+            read_each_write(&cluster, leader).await;
+            cluster.links().heal();
+        }
+        cluster.assert_converged().await;
+    }
+}
+
 pub(super) async fn each_version_leads(earlier: &Path) {
     for (first, others) in [(Some(earlier), None), (None, Some(earlier))] {
-        let mut cluster = start(first, others).await;
+        let mut cluster = start(Cluster::builder(), first, others).await;
         freeze_and_restart_leaders(&mut cluster).await;
         add_and_remove_a_voter(&mut cluster).await;
     }

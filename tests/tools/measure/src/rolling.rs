@@ -13,8 +13,9 @@ use xtask::{
 };
 
 /// Name prefixes of the tests that use the earlier server.
-const TESTS: [&str; 4] = [
+const TESTS: [&str; 5] = [
     "rolling::",
+    "mixed_versions::",
     "history_upgrade::",
     "format_switch::",
     "gaps::writes_pause",
