@@ -1,15 +1,17 @@
 //! Reads the status of a lock, and claims locks with a connection.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::sse::EventStream;
+use crate::sse::{EventStream, SseItem};
 use crate::{Request, Response, TestNode};
 
 pub const SOON: Duration = Duration::from_secs(5);
 /// How long a claim may outlive its TTL.
 pub const LATE: Duration = Duration::from_secs(3);
+/// The TTL of an open connection's claim.
+pub const CONNECTION_TTL: Duration = Duration::from_secs(10);
 
 /// Fetches a lock's status.
 pub async fn page(node: &TestNode, name: &str) -> Response {
@@ -40,4 +42,25 @@ pub fn connection(name: &str) -> Request {
 
 pub async fn connect(node: &TestNode, request: &Request) -> EventStream {
     EventStream::expect_open(&node.http_address(), request).await
+}
+
+/// Takes a free lock with a connection.
+pub async fn hold(node: &TestNode, name: &str) -> EventStream {
+    let mut holder = connect(node, &connection(name)).await;
+    holder.expect("granted", SOON).await;
+    holder
+}
+
+/// Checks that the holder of a lock gets nothing but pings until `end`.
+pub async fn assert_held_until(holder: &mut EventStream, end: Instant) {
+    loop {
+        match holder
+            .next(end.saturating_duration_since(Instant::now()))
+            .await
+        {
+            SseItem::Event(event) if event.name == "ping" => {}
+            SseItem::Silence => return,
+            other => panic!("the holder at {} got {other:?}", holder.address()),
+        }
+    }
 }

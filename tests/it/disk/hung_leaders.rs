@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::faults::go_on;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::{Cluster, TestNode, wait_for};
 
@@ -65,6 +66,24 @@ async fn a_leader_with_a_hung_disk_serves_no_old_read_and_makes_way() {
     let (revoked, (), ()) = tokio::join!(leader.put(REVOCATION, "{}"), reads, failover);
     assert_eq!(revoked.status, 504, "applied before the sync: {revoked:?}");
     disks[hung].go_on();
+    cluster.assert_converged().await;
+}
+
+#[tokio::test]
+async fn a_leader_with_a_hung_disk_and_one_cut_link_makes_way() {
+    /// Allows for a split vote, and for a write that the old leader still holds.
+    const MARGIN: Duration = Duration::from_secs(3);
+    let Some((cluster, disks)) = start(Cluster::builder().links()).await else {
+        return;
+    };
+    let hung = cluster.leader().await;
+    let followers = cluster.followers().await;
+    cluster.links().partition(&[hung], &followers[1..]);
+    disks[hung].stop();
+    go_on::wait_written(&cluster[followers[0]], FAILOVER_TIMEOUT + MARGIN).await;
+    go_on::wait_written(&cluster[followers[1]], MARGIN).await;
+    disks[hung].go_on();
+    cluster.links().heal();
     cluster.assert_converged().await;
 }
 

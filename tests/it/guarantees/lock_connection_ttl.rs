@@ -2,12 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::api::locks::{LATE, SOON, connect, connection, page, waiting};
+use conclave_tests::api::locks::{
+    CONNECTION_TTL, LATE, SOON, assert_held_until, connect, connection, page, waiting,
+};
 use conclave_tests::sse::SseItem;
 use conclave_tests::{Cluster, wait_for};
-
-/// The TTL of an open connection's claim.
-const CONNECTION_TTL: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn a_connection_is_kept_alive_and_told_when_its_claim_is_gone() {
@@ -66,17 +65,14 @@ async fn holder_and_waiter_outlast_an_outage_that_ends_before_their_ttl() {
     let mut waiter = connect(&cluster[leader], &connection("l")).await;
     waiter.expect("not_granted", SOON).await;
     let began = Instant::now();
-    let mut assert_held_until = async |end: Duration| loop {
-        match holder.next(end.saturating_sub(began.elapsed())).await {
-            SseItem::Event(event) if event.name == "ping" => {}
-            SseItem::Silence => break,
-            other => panic!("{other:?} after {:?}", began.elapsed()),
-        }
-    };
     cluster[follower].pause();
-    assert_held_until(OUTAGE).await;
+    assert_held_until(&mut holder, began + OUTAGE).await;
     cluster[follower].resume();
-    assert_held_until(CONNECTION_TTL + Duration::from_millis(500)).await;
+    assert_held_until(
+        &mut holder,
+        began + CONNECTION_TTL + Duration::from_millis(500),
+    )
+    .await;
     drop(holder);
     waiter.expect("granted", SOON).await;
 }

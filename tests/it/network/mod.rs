@@ -1,5 +1,7 @@
 //! Slow, broken and abandoned connections, and proxies.
 
+mod bulk_writes;
+mod busy_follower;
 mod distance;
 mod etcd_connections;
 mod fleets;
@@ -13,7 +15,9 @@ mod large_transactions;
 mod many_writers;
 mod one_link;
 mod proxies;
+mod round_trips;
 mod slow_clients;
+mod slow_leader;
 mod slow_links;
 mod stalled_requests;
 mod stalled_watchers;
