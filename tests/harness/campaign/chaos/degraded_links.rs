@@ -17,8 +17,9 @@ const LEAST_RATE: u64 = 125_000;
 const MORE_RATE: usize = 1_000_000;
 /// Largest chunk that passes when large packets are lost, in bytes.
 const LARGEST: usize = 1_400;
-/// Round trips of single slow links, in milliseconds. The first fault of a leg takes the first one.
-const DETOURS_MS: [u64; 5] = [600, 450, 300, 200, 170];
+/// Round trips of single slow links, in milliseconds. A leg begins with the first one. It exceeds
+/// the leader lease, which dense writes would otherwise renew without any heartbeat.
+const DETOURS_MS: [u64; 6] = [1_000, 600, 450, 300, 200, 170];
 
 impl ChaosRig<'_> {
     pub(super) async fn slow(&self, event: &Fault) -> bool {
