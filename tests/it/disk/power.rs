@@ -8,6 +8,7 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::loop_disk;
 use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, NativeProgram};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
@@ -15,7 +16,7 @@ use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
 use conclave_tests::report::{left_out, measured, skipped};
 use conclave_tests::settings::{self, by_tier, rounds};
-use conclave_tests::{Cluster, Random, wait_for};
+use conclave_tests::{Cluster, Random, TestNode, wait_for};
 
 /// Size of a node's sparse disk image.
 const DISK_MIB: u64 = 512;
@@ -274,8 +275,21 @@ async fn verdict(cluster: &mut Cluster, history: &WriteLog) -> Result<Option<Str
     Err("no node has exited or responded".to_owned())
 }
 
+/// Waits until the file `lower-bound` covers the whole log, and returns its text.
+async fn current_lower_bound(node: &TestNode) -> String {
+    let index = node.status_number("last_log_index").await;
+    wait_for("a current lower bound", READY_WITHIN, async || {
+        let text = std::fs::read_to_string(node.data_dir().join("lower-bound")).unwrap_or_default();
+        let json = text.split_once(' ').unwrap_or_default().1;
+        let bound: serde_json::Value = serde_json::from_str(json).unwrap_or_default();
+        let is_current = bound["last_index"].as_u64() >= Some(index);
+        is_current.then_some(text).ok_or(bound.to_string())
+    })
+    .await
+}
+
 /// Simulates a power cut after the file system journalled the new file size but before the data was
-/// written. The added blocks read as zeros and hold no acknowledged write.
+/// written. The added blocks read as zeros. The log opens only if its lower bound does not include them.
 #[tokio::test]
 async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
     const BLOCK: usize = 4_096;
@@ -284,11 +298,13 @@ async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
         .put("/api/keys/kept", "1")
         .await
         .expect_status(201);
+    let earlier_bound = current_lower_bound(&cluster[0]).await;
     let value = "x".repeat(5 * BLOCK);
     cluster[0]
         .put("/api/keys/torn", &value)
         .await
         .expect_status(201);
+    current_lower_bound(&cluster[0]).await;
     cluster[0].kill();
 
     let folder = cluster[0].data_dir().join("raft");
@@ -312,6 +328,12 @@ async fn a_log_whose_last_write_reached_the_disk_in_part_opens() {
     file.set_len(bytes.len() as u64).expect("a longer file");
     drop(file);
 
+    cluster[0].spawn();
+    assert_eq!(cluster[0].wait_exit(READY_WITHIN).await.code(), Some(1));
+    cluster[0].wait_logs(&["but had reached entry"]).await;
+
+    // A real cut comes before the sync, and so before the bound includes the write.
+    std::fs::write(cluster[0].data_dir().join("lower-bound"), earlier_bound).unwrap();
     cluster[0].start().await;
     let kept = cluster[0].get("/api/keys/kept?level=consistent").await;
     assert_eq!(kept.expect_status(200).text(), "1");
