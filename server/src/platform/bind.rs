@@ -14,7 +14,7 @@ const BACKLOG: u32 = 16_384;
 /// Binds an address. `[::]` means all addresses of both families, whatever the system's default is,
 /// and also works on a machine without IPv6.
 pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    if cfg!(windows) {
+    if cfg!(not(target_os = "linux")) {
         refuse_overlap(address)?;
     }
     let is_dual = address.ip() == Ipv6Addr::UNSPECIFIED;
@@ -27,21 +27,22 @@ pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     if is_dual {
         sockopt::set_ipv6_v6only(&socket, false)?;
     }
-    // On Windows, this option would let two programs listen on one port.
-    socket.set_reuseaddr(cfg!(unix))?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }
 
 fn socket_for(ip: IpAddr) -> io::Result<TcpSocket> {
-    if ip.is_ipv4() {
-        TcpSocket::new_v4()
+    let socket = if ip.is_ipv4() {
+        TcpSocket::new_v4()?
     } else {
-        TcpSocket::new_v6()
-    }
+        TcpSocket::new_v6()?
+    };
+    // On Windows, this option would let two programs listen on one port.
+    socket.set_reuseaddr(cfg!(unix))?;
+    Ok(socket)
 }
 
-/// Windows lets one program listen on all addresses and another on one of them, with the same port.
+/// Windows and macOS let one program listen on all addresses and another on one of them, with the same port.
 fn refuse_overlap(address: SocketAddr) -> io::Result<()> {
     let other: IpAddr = match address.ip() {
         ip if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
