@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{AlertDescription, ClientConfig, InvalidMessage, RootCertStore};
+use rustls::{AlertDescription, CertificateError, ClientConfig, InvalidMessage, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -85,6 +85,12 @@ impl Verifier {
                 "{address} has another secret, or is a proxy whose certificate is not trusted"
             ))
             .caused_by(ErrorCause::OtherSecret),
+            Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
+                denied(format!(
+                    "the certificate of {address} cannot be verified: its authority is not trusted. \
+                 Trust that authority, or the output of conclave secret certificate; commands take it as --cacert"
+                ))
+            }
             Some(rustls::Error::InvalidCertificate(reason)) => denied(format!(
                 "the certificate of {address} cannot be verified: {reason}"
             )),

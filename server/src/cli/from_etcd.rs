@@ -10,7 +10,6 @@ use clap::{Args, Command};
 use super::tool::{Status, ToolError};
 use crate::config::HostPort;
 use crate::etcd::source::{self, EtcdEndpoint, EtcdReadError};
-use crate::platform::SYSTEM_AUTHORITIES;
 use crate::security::{AuthorityFile, EtcdTls, read_text};
 use crate::storage::FullState;
 
@@ -137,10 +136,7 @@ impl EtcdLoginFlags {
     }
 
     fn tls(&self, cacert: Option<&Path>) -> Result<EtcdTls, ToolError> {
-        let mut system = SYSTEM_AUTHORITIES.into_iter().map(Path::new);
-        let cacert = cacert
-            .or_else(|| system.find(|path| path.exists()))
-            .ok_or_else(|| ToolError::new(Status::Usage, "TLS needs --cacert FILE"))?;
+        let cacert = &super::secret::authorities(cacert)?;
         let mut tls = AuthorityFile::read(cacert)
             .and_then(EtcdTls::trusting)
             .map_err(|error| ToolError::reading(cacert, &error))?;

@@ -68,12 +68,11 @@ pub(super) struct CredentialFlags {
         long,
         env = "CONCLAVE_TOKEN_FILE",
         value_name = "FILE",
-        hide_env_values = true,
-        requires = "cacert"
+        hide_env_values = true
     )]
     pub(super) token: Option<PathBuf>,
-    /// Certificates to trust, which -token needs. The output of conclave secret certificate, or the
-    /// authority of a proxy's certificate.
+    /// Certificates to trust: the output of conclave secret certificate, or the authority of a
+    /// proxy's certificate. The default for -token and https:// is the system's list.
     #[arg(
         long,
         env = "CONCLAVE_CACERT",
@@ -136,6 +135,18 @@ pub(super) fn read(path: &Path) -> Result<Secret, ToolError> {
     Secret::read(path).map_err(|error| ToolError::reading(path, &error))
 }
 
+/// Returns the file of `--cacert`, or else the system's list of authorities.
+#[expect(clippy::disallowed_methods, reason = "OpenSSL's variable is no flag")]
+pub(super) fn authorities(cacert: Option<&Path>) -> Result<PathBuf, ToolError> {
+    let variable = std::env::var_os("SSL_CERT_FILE").filter(|it| !it.is_empty());
+    let mut system = platform::SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from);
+    cacert
+        .map(PathBuf::from)
+        .or(variable.map(PathBuf::from))
+        .or_else(|| system.find(|path| path.exists()))
+        .ok_or_else(|| ToolError::new(Status::Usage, "TLS needs --cacert FILE"))
+}
+
 impl CredentialFlags {
     pub(super) const fn logs_in(&self) -> bool {
         self.token.is_some() || self.secret.is_some()
@@ -185,7 +196,10 @@ impl CredentialFlags {
             builder = builder.token(secret.token_key().root().expose());
             builder = builder.certificates(secret.certificate_pem());
         }
-        if let Some(path) = &self.cacert {
+        let has_https = addresses.to_ascii_lowercase().contains("https://");
+        let needs_authorities = self.token.is_some() || (has_https && self.secret.is_none());
+        if needs_authorities || self.cacert.is_some() {
+            let path = &authorities(self.cacert.as_deref())?;
             let pem = read_certificates(path).map_err(|error| ToolError::reading(path, &error))?;
             builder = builder.certificates(pem);
         }
