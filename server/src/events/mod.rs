@@ -23,6 +23,7 @@ mod selection;
 mod subscriptions;
 #[cfg(test)]
 mod tests;
+mod trimmed;
 
 use std::collections::VecDeque;
 use std::io;
@@ -134,6 +135,7 @@ struct EventsInner {
     watches: parking_lot::Mutex<WatchIndex>,
     selections: parking_lot::Mutex<Selections>,
     past_counts: parking_lot::Mutex<VecDeque<past::PastCount>>,
+    trimmed: parking_lot::Mutex<trimmed::DelayedFloor>,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
     /// Wakes the readers of all changes.
@@ -305,7 +307,10 @@ impl Events {
 impl Events {
     /// Attaches an archive to the ring. Later calls are ignored.
     pub fn attach(&self, archive: Arc<dyn Archive>) {
-        drop(self.0.archive.set(archive));
+        self.0.archive.get_or_init(|| {
+            self.set_trimmed(archive.floor());
+            archive
+        });
     }
 
     /// Waits until there are changes after a revision, and returns those still in the ring, up to
@@ -330,6 +335,9 @@ impl Events {
 
     /// Evicts entries after the archive has advanced or was disabled.
     pub fn make_room(&self) {
+        if let Some(archive) = self.0.archive.get() {
+            self.0.trimmed.lock().raise(archive.floor(), clock::now());
+        }
         self.0.ring.write().evict(self.taken());
         self.0.archived.notify_waiters();
     }
@@ -342,7 +350,7 @@ impl Events {
 
 /// For readers.
 impl Events {
-    /// Returns the oldest revision of the retained range.
+    /// Returns the oldest revision that a new reader gets.
     #[must_use]
     pub fn oldest(&self) -> u64 {
         let ring = self.0.ring.read().floor();
@@ -351,7 +359,8 @@ impl Events {
             .archive
             .get()
             .filter(|archive| archive.taken().is_some());
-        archive.map_or(ring, |archive| archive.floor().min(ring)) + 1
+        let kept = archive.map_or(ring, |archive| archive.floor().min(ring));
+        kept.max(self.trimmed()) + 1
     }
 
     /// Returns the last log index that has been applied and published.

@@ -190,6 +190,7 @@ impl Events {
 
     fn find_later_changes<'a>(&'a self, keys: &mut PastKeys<'a>) -> Result<(), MissingChanges> {
         let (revision, upto) = (keys.revision, keys.state.revision());
+        self.check_not_trimmed(revision)?;
         let ring = self.0.ring.read();
         if revision < ring.floor() || self.is_archive_faster(&ring, revision, upto) {
             keys.archive = self

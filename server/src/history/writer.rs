@@ -13,10 +13,13 @@ use super::{HistoryInner, Stats};
 use crate::events::RingEntry;
 use crate::runtime::clock;
 use crate::state::ChangeSet;
+use crate::util::floor_file;
 
 /// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next
 /// write.
 const TRIMMED_AT_ONCE: usize = 512;
+/// A page is trimmed by its newest change, so it may span only this fraction of the age limit.
+const PAGES_PER_AGE: u32 = 64;
 /// Overhead of the index entry for a deleted or expired key, bytes.
 const END_BYTES: usize = 32;
 
@@ -44,6 +47,8 @@ pub(super) struct PageWriter {
     pub(super) newest_in_second: u64,
     /// Wall clock time of the newest change that has one.
     pub(super) wall_ms: u64,
+    /// The floor that `floor_file` holds.
+    pub(super) recorded_floor: u64,
 }
 
 impl PageWriter {
@@ -179,6 +184,16 @@ impl HistoryInner {
         done.unwrap_or(TrimBacklog::Nothing)
     }
 
+    /// Repeats the trimming that a crash has undone. Otherwise log replay would bring those changes
+    /// back.
+    pub(super) fn restore_floor(&self, recorded: u64, log_end: u64) {
+        self.writer.lock().recorded_floor = recorded;
+        if (self.floor() + 1..=log_end).contains(&recorded) {
+            self.floor.store(recorded, Ordering::Release);
+            self.take(recorded, &[]);
+        }
+    }
+
     /// Stores the open page even if it is not full, then trims.
     pub(super) fn save(&self) -> TrimBacklog {
         let mut writer = self.writer.lock();
@@ -212,7 +227,7 @@ impl HistoryInner {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
         store.index.insert(page::META_FLOOR, &floor.to_be_bytes())?;
-        if writer.front.is_some() {
+        if writer.front.is_some() && self.floor() < floor {
             tracing::warn!(
                 "history starts over at revision {}: changes after revision {taken} are missing",
                 floor + 1
@@ -235,6 +250,16 @@ impl HistoryInner {
             let (revision, bytes) = (entry.revision(), entry.bytes());
             tracing::warn!("revision {revision} is too large for the history ({bytes} bytes)");
             return self.start_over(store, writer, revision);
+        }
+        let first_ms = self
+            .open
+            .read()
+            .iter()
+            .map(|it| it.set().wall_time_ms)
+            .find(|ms| *ms > 0);
+        let span_ms = first_ms.map(|first| entry.set().wall_time_ms.saturating_sub(first));
+        if span_ms > Some(clock::millis(self.limits.age / PAGES_PER_AGE)) {
+            self.close_page(store, writer)?;
         }
         let start = writer.body.len();
         page::append(entry.set(), &mut writer.body)?;
@@ -303,6 +328,12 @@ impl HistoryInner {
             if let Some(front) = &writer.front {
                 store.segments.remove_before(front.position.segment)?;
             }
+        }
+        if let Some(path) = &self.path
+            && writer.recorded_floor != self.floor()
+            && floor_file::write(path, self.floor()).is_ok()
+        {
+            writer.recorded_floor = self.floor();
         }
         Ok(match trimmed {
             TRIMMED_AT_ONCE => TrimBacklog::Some,

@@ -44,7 +44,7 @@ impl PublishedState {
         if live.meta.last_log_id.is_none() || self.events.applied() != index {
             return None;
         }
-        let (tail, tail_bytes) = trimmed(self.events.tail());
+        let (tail, tail_bytes) = trimmed(self.events.backup_tail());
         let copied = tail_bytes + live.requests.len() * size_of::<SettledRequest>();
         let end = self.backups.add(&live.view, copied as u64, ceiling_bytes);
         Some(PinnedState {

@@ -141,13 +141,13 @@ impl StateMachine {
     }
 
     /// Returns everything that a snapshot of the state machine would hold.
-    pub(super) fn whole(&self) -> (SnapshotMeta, State, Requests, Tail) {
+    pub(super) fn whole(&self, tail: fn(&Events) -> Tail) -> (SnapshotMeta, State, Requests, Tail) {
         let meta = SnapshotMeta {
             last_log_id: self.applied,
             last_membership: self.membership.clone(),
         };
         let (state, requests) = self.published.freeze();
-        (meta, state, requests, self.published.events.tail())
+        (meta, state, requests, tail(&self.published.events))
     }
 
     /// Applies a batch. A large command, which ends its batch, runs on a copy of the state and on
@@ -395,7 +395,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        let (meta, state, requests, tail) = self.whole();
+        let (meta, state, requests, tail) = self.whole(Events::tail);
         SnapshotBuilder {
             incoming: None,
             wal: self.wal.clone(),

@@ -17,6 +17,7 @@ use super::{
 use crate::events::Events;
 use crate::metrics::Metrics;
 use crate::raft::LogId;
+use crate::util::floor_file;
 
 /// The log positions found in a data directory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -53,8 +54,10 @@ impl StoppedNode {
         scratch: &Path,
     ) -> io::Result<Self> {
         let path = directory.path();
+        let events = Events::default();
+        events.set_trimmed(floor_file::read(&path.join("history")).unwrap_or(0));
         let mut reader = StoppedReader {
-            machine: StateMachine::new(Snapshots::in_memory(), Events::default()),
+            machine: StateMachine::new(Snapshots::in_memory(), events),
             end: LogEnd::default(),
             damage: Vec::new(),
         };

@@ -60,9 +60,10 @@ async fn without_its_history_an_id_is_accepted_with_a_warning() {
     let shell = FolderShell::start(&["-history-revisions", "1"]).await;
     shell.file("s/a", "1");
     shell.run("apply s test --id x", 0).await;
-    let later = shell.put("other", "1").await;
+    // Each of these values fills a page, so that the history keeps only the last.
+    let later = shell.put("other", "1".repeat(1 << 20)).await;
+    shell.put("other", "2".repeat(1 << 20)).await;
     wait_for("dropped history", DONE_WITHIN, async || {
-        shell.put("other", "1".repeat(1 << 20)).await;
         let oldest = shell.cluster[0].status_number("oldest_revision").await;
         (oldest > later)
             .then_some(())

@@ -186,8 +186,6 @@ async fn history_survives_the_end_of_every_node() {
 const KEPT: usize = 100;
 /// Large enough that the history soon exceeds what a node keeps in memory.
 const VALUE_BYTES: usize = 32 << 10;
-/// Number of polls with an unchanged oldest revision after which compaction counts as finished.
-const QUIET_LOOKS: usize = 15;
 
 /// Starts a node that retains only 100 revisions and writes many more. Returns
 /// the cluster and the written revisions. The first two write `changed` and `untouched`, and the
@@ -210,14 +208,15 @@ async fn forgetful() -> (Cluster, Vec<u64>) {
         revisions.push(body["revision"].as_u64().expect("a revision"));
     }
     revisions.push(put(&cluster[0], "changed", "new").await);
-    let mut looks = (0, 0);
+    let first_read = format!("/api/keys/changed?revision={}", revisions[0]);
     wait_for(
         "old changes are gone",
         Duration::from_secs(30),
         async || {
             let oldest = cluster[0].status_number("oldest_revision").await;
-            looks = (oldest, if looks.0 == oldest { looks.1 + 1 } else { 0 });
-            if oldest > revisions[KEPT] && looks.1 >= QUIET_LOOKS {
+            // Streams follow the history's limit with a delay.
+            let read = cluster[0].get(&first_read).await;
+            if read.status == 410 && read.json()["oldest"] == oldest {
                 Ok(())
             } else {
                 Err(format!("the oldest is {oldest} of {revisions:?}"))

@@ -191,6 +191,9 @@ impl Node {
     ) -> Result<Arc<Selection>, ServiceError> {
         let published = self.0.consensus.published();
         let (events, current) = (published.events(), published.position().revision);
+        events
+            .check_not_trimmed(after)
+            .map_err(|missing| revision_gone(events, &missing, after + 1, current))?;
         let search = ChangeSearch::new(filter, (after, upto), usize::MAX, PAGE_BYTES);
         runtime::timeout(SEARCH_WAIT, events.select(search, None))
             .await

@@ -17,7 +17,7 @@ impl Node {
         start: &WatchStart,
     ) -> Result<bool, ServiceError> {
         let (requested, oldest, current) = (start.resume_point, start.oldest, start.revision);
-        if requested.saturating_add(1) < oldest {
+        if since.is_some() && requested.saturating_add(1) < oldest {
             return Err(ServiceError::RevisionGone {
                 requested: requested + 1,
                 oldest,
