@@ -93,6 +93,13 @@ impl HealthVerdict {
         if let Some(verdict) = members.two_leaders(direct) {
             return verdict;
         }
+        if let Some(reason) = &status.suspended {
+            let headline = format!("{node} is suspended, and serves no keys or locks.");
+            return Self::new("suspended", Tone::Danger, "Suspended", headline).advising(
+                "Status, backups and joins work.",
+                &format!("The reason: {reason}"),
+            );
+        }
         let mut verdict = members.availability(direct);
         members.report_distrust(&mut verdict);
         members.warn_of_stored_secrets(&mut verdict);
@@ -173,9 +180,9 @@ impl<'a> MemberViews<'a> {
     }
 
     fn leader(self) -> Option<&'a NodeStatus> {
-        let name = self.status.leader.as_ref()?;
+        let name = self.status.known_leader()?;
         let mut statuses = self.statuses();
-        statuses.find(|other| other.node == *name && other.role == Role::Leader)
+        statuses.find(|other| other.node == name && other.role == Role::Leader)
     }
 
     /// The sorted names of the voters, or learners, that neither the node nor its leader reaches.

@@ -19,6 +19,7 @@ fn one_batch_per_turn_keeps_up_with_many_writers() {
                 since: None,
                 reset_when_gone: false,
                 leader: false,
+                requires_leader: false,
                 heartbeat: None,
             };
             let mut watch = node.watch(request).await.unwrap();

@@ -119,6 +119,7 @@ impl SimWatcher {
             since: Some(self.position),
             reset_when_gone: random::once_in(2),
             leader: random::once_in(2),
+            requires_leader: false,
             heartbeat: None,
         };
         match process.node.watch(request).await {
@@ -190,8 +191,9 @@ impl SimWatcher {
                 self.position = entries.last().map_or(self.position, |e| e.revision());
                 Delivery::Changes(entries)
             }
-            // Both events give a resume point. After `Lagged`, the stream ends.
+            // These events give a resume point. After `Lagged`, the stream ends.
             WatchEvent::Progress(revision)
+            | WatchEvent::NoLeader(revision)
             | WatchEvent::Lagged {
                 resume: revision, ..
             } => {

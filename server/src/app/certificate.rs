@@ -47,6 +47,15 @@ impl CertificateWatch {
         let (certificate, key) = self.files.clone();
         let read = runtime::blocking(move || CustomCertificate::read(&certificate, &key)).await;
         let read = read.unwrap_or_else(|error| Err(error.to_string()));
+        let now_s = clock::wall_ms() / 1_000;
+        let shows_valid = self
+            .shown
+            .as_ref()
+            .is_some_and(|it| it.invalidity(now_s).is_none());
+        let read = read.and_then(|new| match new.invalidity(now_s) {
+            Some(reason) if shows_valid => Err(reason.to_owned()),
+            _ => Ok(new),
+        });
         match &read {
             Ok(new) if self.shown.as_ref() != Some(new) => {
                 self.security.show(new);
@@ -64,12 +73,13 @@ impl CertificateWatch {
         }
         self.error = read.err();
         let expires = self.shown.as_ref().map_or(0, |shown| shown.expires);
-        self.metrics.certificate_expires(expires);
-        let now_s = clock::wall_ms() / 1_000;
-        let warning = self
-            .shown
-            .as_ref()
-            .and_then(|shown| shown.expiry_warning(now_s));
+        self.metrics.certificate(expires, self.error.clone());
+        let warning = self.shown.as_ref().and_then(|shown| {
+            shown
+                .invalidity(now_s)
+                .map(str::to_owned)
+                .or_else(|| shown.expiry_warning(now_s))
+        });
         if let Some(text) = warning.as_ref().filter(|_| warning != self.warning) {
             tracing::warn!("{text}");
         }

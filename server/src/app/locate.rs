@@ -36,7 +36,7 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
     loop {
         runtime::sleep(POLL).await;
         let status = node.status();
-        if status.leader.is_some() {
+        if status.raft_leader.is_some() {
             continue;
         }
         let asked = named.iter().map(|address| who_is_at(address, &config));

@@ -97,7 +97,7 @@ pub(super) async fn leaders(
     statuses.extend(listed.into_iter().filter(|it| it.cluster_id == cluster_id));
     let followed = statuses.iter().flat_map(|status| {
         let members = status.members.iter();
-        members.filter(|member| status.leader.as_ref() == Some(&member.node))
+        members.filter(|member| status.known_leader() == Some(&member.node))
     });
     let unasked = followed.filter(|leader| statuses.iter().all(|it| it.id != leader.id));
     let unasked = addresses(&cluster_id, unasked);

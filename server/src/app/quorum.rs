@@ -25,7 +25,7 @@ pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
     loop {
         tokio::time::sleep(PAUSE).await;
         let status = node.status();
-        if status.leader.is_some() {
+        if status.raft_leader.is_some() {
             since = None;
             last.clear();
             gateway.set_waiting(None);

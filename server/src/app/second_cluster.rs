@@ -174,7 +174,7 @@ impl SoleVoterGuard<'_> {
         let has_leader = if other.cluster_id == self.own_cluster_id {
             leads_with_quorum(other) && other.members.iter().any(|it| it.id == other.id && it.voter)
         } else {
-            !is_cut_off(other)
+            !is_cut_off(other) || (other.role != Role::Leader && other.raft_leader.is_some())
         };
         other.role != Role::Removed && (is_rival || has_leader)
     }

@@ -9,8 +9,8 @@ use super::call::{EncodedReply, EtcdCall, header};
 use super::error;
 use super::messages::cluster::{
     AlarmMember, AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest,
-    AuthenticateResponse, EmptyRequest, EmptyResponse, EtcdMember, MemberListResponse,
-    MoveLeaderRequest, ResponseHeader, StatusResponse,
+    AuthenticateResponse, CORRUPT, EmptyRequest, EmptyResponse, EtcdMember, MemberListResponse,
+    MoveLeaderRequest, NOSPACE, ResponseHeader, StatusResponse,
 };
 use crate::gateway::Need;
 use crate::node::ServiceError;
@@ -18,8 +18,9 @@ use crate::node::ServiceError;
 /// The version that clients are told: the one that the tests compare with.
 pub(super) const VERSION: &str = "3.5.30";
 pub(super) const CLUSTER_VERSION: &str = "3.5.0";
-/// The `action` that lists alarms.
+/// The values of `action` that list and clear alarms.
 const GET: i32 = 0;
+const DEACTIVATE: i32 = 2;
 
 fn present(call: &EtcdCall) -> Result<Option<ResponseHeader>, Status> {
     let stamp = call.stamp()?;
@@ -54,7 +55,7 @@ pub(super) async fn members(
 
 pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<EncodedReply, Status> {
     let node = call.edge.status_view()?;
-    let (status, leader) = (node.status(), node.leader_id());
+    let (status, leader) = (node.status(), node.working_leader_id());
     call.reply(&StatusResponse {
         header: present(call)?,
         version: VERSION.to_owned(),
@@ -74,21 +75,29 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
     })
 }
 
-/// Lists `NOSPACE` while the memory or this node's disk is full. The alarm ends by itself.
+/// Lists `NOSPACE` while the memory or this node's disk is full, and `CORRUPT` while this node has
+/// diverged. An alarm ends with its cause, so a call that clears one changes nothing.
 pub(super) fn alarms(call: &EtcdCall, request: &AlarmRequest) -> Result<EncodedReply, Status> {
     let status = call.edge.status_view()?.status();
-    if request.action != GET {
-        return Err(error::unsupported("raising or clearing an alarm"));
+    if !matches!(request.action, GET | DEACTIVATE) {
+        return Err(error::unsupported("raising an alarm"));
     }
     let has_no_space = status.memory.is_some_and(|memory| memory.full)
         || status.disk.is_some_and(|disk| disk.state != DiskState::Ok);
-    let alarm = has_no_space.then_some(AlarmMember {
-        member_id: status.id,
-        has_no_space,
-    });
+    let causes = [
+        (NOSPACE, has_no_space),
+        (CORRUPT, status.diverged.contains(&status.id)),
+    ];
+    let alarms = causes
+        .into_iter()
+        .filter(|(_, is_raised)| *is_raised && request.action == GET)
+        .map(|(alarm, _)| AlarmMember {
+            member_id: status.id,
+            alarm,
+        });
     call.reply(&AlarmResponse {
         header: present(call)?,
-        alarms: Vec::from_iter(alarm),
+        alarms: alarms.collect(),
     })
 }
 

@@ -33,7 +33,7 @@ use super::methods::{MethodHandler, MethodRow};
 use super::{error, grpc, json};
 use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
 use crate::runtime::clock;
-use crate::security::{MaybeTls, starts_with_tls};
+use crate::security::{MaybeTls, is_refused_certificate, starts_with_tls};
 use crate::serving::{AuditEntry, ClientStream, DefaultLabel, Edge, Threads, accept_clients};
 
 /// The first bytes of an HTTP/2 connection.
@@ -157,7 +157,14 @@ async fn handshake(
     // because some gRPC clients offer both.
     let prefers_http1 = !edge.has_started();
     let stream = match options.security.as_ref().filter(|_| is_tls) {
-        Some(security) => Box::pin(security.accept_etcd_client(plain, from, prefers_http1)).await?,
+        Some(security) => {
+            let accepted = Box::pin(security.accept_etcd_client(plain, from, prefers_http1)).await;
+            if accepted.as_ref().is_err_and(is_refused_certificate) {
+                edge.metrics()
+                    .refused(conclave_shared::ErrorCode::Unauthenticated);
+            }
+            accepted?
+        }
         None => MaybeTls::Left(plain),
     };
     let security = options.security.clone();

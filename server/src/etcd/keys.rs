@@ -16,7 +16,7 @@ use super::messages::keys::{
     RangeRequest, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::{error, steps};
-use crate::gateway::ReadNeed;
+use crate::gateway::{GatewayError, ReadNeed};
 use crate::node::{NodeStamp, ReadOptions, ServiceError};
 use crate::serving::PageTurn;
 use crate::state::{
@@ -195,7 +195,12 @@ async fn read(
     let node = call
         .edge
         .reader(ReadNeed::Batch(&batch), &ReadOptions::level(level))
-        .await?;
+        .await;
+    // etcd's health checks take the refusal of a linearizable read as proof of a quorum.
+    if level != ReadLevel::Stale && matches!(node, Err(GatewayError::Forbidden(_))) {
+        Box::pin(call.edge.confirm_quorum()).await?;
+    }
+    let node = node?;
     let limit = call.reply_limit();
     let take_turn = async {
         drop(call.take_request_share());

@@ -99,10 +99,7 @@ fn metrics(edge: &Edge) -> Result<Response<Body>, Status> {
         ),
         other => other.into(),
     })?;
-    let page = edge
-        .metrics()
-        .exposition(edge.status().ok())
-        .map_err(error::internal)?;
+    let page = edge.metrics_text().map_err(error::internal)?;
     Ok(text(
         StatusCode::OK,
         old_text::convert(&page),

@@ -78,17 +78,20 @@ impl Gateway {
     }
 
     /// Checks that a token has not expired, and that this node has applied no revocation of it.
+    /// A valid token counts as in use.
     pub(crate) fn check_still_valid(&self, token: &VerifiedToken) -> Result<(), GatewayError> {
+        let now_s = clock::wall_ms() / 1_000;
         if let Some(expires) = token.claims.expires
-            && let Some(ago) = (clock::wall_ms() / 1_000).checked_sub(expires)
+            && let Some(ago) = now_s.checked_sub(expires)
         {
             let name = token.claims.name.clone();
             return Err(GatewayError::Expired { name, ago });
         }
-        match self.is_revoked_locally(token) {
-            true => Err(revoked(token)),
-            false => Ok(()),
+        if self.is_revoked_locally(token) {
+            return Err(revoked(token));
         }
+        self.shared.tokens_in_use.note(token, now_s);
+        Ok(())
     }
 
     /// Refuses a token that lacks a permission, so that its request's body need not be read. The

@@ -34,8 +34,8 @@ impl StatusView {
         self.0.status()
     }
 
-    pub(crate) fn leader_id(&self) -> Option<u64> {
-        self.0.leader_id()
+    pub(crate) fn working_leader_id(&self) -> Option<u64> {
+        self.0.working_leader_id()
     }
 
     pub(crate) async fn has_format(&self, format: u8) -> Result<bool, ServiceError> {

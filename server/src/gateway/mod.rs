@@ -11,7 +11,9 @@ mod handles;
 mod lease_access;
 mod need;
 mod operations;
+mod readiness;
 mod suspension;
+mod tokens_in_use;
 mod wide_deletes;
 
 use std::fmt;
@@ -33,6 +35,7 @@ pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
 pub(crate) use handles::DataReader;
 pub(crate) use need::{Need, ReadNeed};
+pub(crate) use readiness::HealthCheck;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const REPLACING_VOTER: &str = "the node has not replaced the earlier voter of its name yet";
@@ -81,6 +84,7 @@ struct GatewayInner {
     ownerless_lease_users: OnceLock<Vec<String>>,
     draining: CancellationToken,
     pins: Pins,
+    tokens_in_use: tokens_in_use::TokensInUse,
     /// Held by the one call that polls for the end of the start.
     start_poller: Mutex<()>,
 }
@@ -112,6 +116,7 @@ impl Gateway {
             ownerless_lease_users: OnceLock::new(),
             draining: CancellationToken::new(),
             pins: Pins::default(),
+            tokens_in_use: tokens_in_use::TokensInUse::default(),
             start_poller: Mutex::default(),
         });
         Self {
@@ -172,9 +177,14 @@ impl Gateway {
     pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
         match status {
             None => Some(self.shared.starting.load().to_string()),
-            Some(status) if status.role == Role::Leader => (!status.has_quorum())
-                .then(|| "this leader is waiting for a majority to respond".to_owned()),
             Some(status) if status.leader.is_some() => None,
+            Some(status) if status.suspended.is_some() => Some("the node is suspended".to_owned()),
+            Some(status) if status.role == Role::Leader => {
+                Some("this leader is waiting for a majority to respond".to_owned())
+            }
+            Some(status) if status.raft_leader.is_some() => {
+                Some("the leader is waiting for a majority to respond".to_owned())
+            }
             Some(_) => Some(self.shared.waiting.load().as_deref().map_or_else(
                 || "no leader is known".to_owned(),
                 |reason| format!("no leader is known: {reason}"),
@@ -205,12 +215,16 @@ impl Gateway {
         self.shared.draining.cancel();
     }
 
-    /// Waits until the node stops or is detached, which ends all streams. Cancel safe.
-    pub(crate) async fn draining(&self) {
-        let attachment = self.shared.attachment.load_full();
-        tokio::select! {
-            () = self.shared.draining.cancelled() => {}
-            () = attachment.cancelled() => {}
+    /// Completes when the node stops, or is detached or suspended after this call. That ends all
+    /// streams. Cancel safe.
+    pub(crate) fn draining(&self) -> impl Future<Output = ()> + use<> {
+        let shared = self.shared.clone();
+        let attachment = shared.attachment.load_full();
+        async move {
+            tokio::select! {
+                () = shared.draining.cancelled() => {}
+                () = attachment.cancelled() => {}
+            }
         }
     }
 
@@ -304,7 +318,7 @@ impl Gateway {
     }
 
     /// Returns why the node does not count as caught up.
-    pub(crate) fn catching_up(&self) -> Option<&'static str> {
+    fn catching_up(&self) -> Option<&'static str> {
         match self.unchecked_node() {
             Ok(node) if node.has_caught_up() => {
                 node.is_replacing_voter().then_some(REPLACING_VOTER)

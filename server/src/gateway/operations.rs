@@ -38,17 +38,27 @@ impl Gateway {
             .map(DataReader)
     }
 
+    /// Succeeds if a `consistent` read would. Any valid token may ask.
+    pub(crate) async fn confirm_quorum(&self) -> Result<(), GatewayError> {
+        let node = self.node(Need::Status)?;
+        node.view(&ReadOptions::level(ReadLevel::Consistent))
+            .await?;
+        Ok(())
+    }
+
     /// Returns the handle for a read that works without a leader.
     pub(crate) fn local_reader(&self, need: ReadNeed<'_>) -> Result<DataReader, GatewayError> {
         self.node(need.into()).map(DataReader)
     }
 
-    /// Opens a stream of changes. Waits at most `limit` for a node that is starting.
+    /// Opens a stream of changes. Waits at most `limit` for a node that is starting, unless the stream
+    /// requires a leader.
     pub(crate) async fn watch(
         &self,
         request: WatchRequest,
         limit: Option<Duration>,
     ) -> Result<Watch, GatewayError> {
+        let limit = request.requires_leader.then_some(Duration::ZERO).or(limit);
         let node = self
             .node_for_stream(Need::Watch(&request.filter), limit)
             .await?;

@@ -146,17 +146,17 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
         out: BytesMut::from(RETRY),
     };
     response(stream::unfold(
-        (edge, writer),
-        |(edge, mut writer)| async move {
+        (Box::pin(edge.draining()), edge, writer),
+        |(mut draining, edge, mut writer)| async move {
             let piece = tokio::select! {
                 piece = writer.next(edge.budget()) => piece?,
-                () = edge.draining() => return None,
+                () = &mut draining => return None,
             };
             // Check the token before each chunk. A revocation is applied before later changes reach
             // watchers, so a revoked token never receives those changes.
             let is_allowed =
                 edge.authorize(Need::Status).is_ok() || mutants::is(Mutant::StreamOutlivesToken);
-            is_allowed.then_some((piece, (edge, writer)))
+            is_allowed.then_some((piece, (draining, edge, writer)))
         },
     ))
 }
@@ -180,13 +180,20 @@ struct SseWriter<S> {
     out: BytesMut,
 }
 
-/// The last chunk of a batch. The connection drops it once it is written, which frees the slot.
-struct LastPiece {
-    piece: Bytes,
-    _slot: Option<OwnedSemaphorePermit>,
+/// Attaches `guard` to a chunk. The connection drops both once the chunk is written.
+pub(crate) fn guarded(piece: Bytes, guard: impl Send + 'static) -> Bytes {
+    Bytes::from_owner(GuardedPiece {
+        piece,
+        _guard: guard,
+    })
 }
 
-impl AsRef<[u8]> for LastPiece {
+struct GuardedPiece<G> {
+    piece: Bytes,
+    _guard: G,
+}
+
+impl<G> AsRef<[u8]> for GuardedPiece<G> {
     fn as_ref(&self) -> &[u8] {
         &self.piece
     }
@@ -293,8 +300,7 @@ impl<S: EventFormat> SseWriter<S> {
         self.next += 1;
         if self.next == self.pieces.len() {
             self.pieces = [].into();
-            let _slot = self.batch_slot.take();
-            piece = Bytes::from_owner(LastPiece { piece, _slot });
+            piece = guarded(piece, self.batch_slot.take());
             if let Some(share) = self.share.take() {
                 return Some(share.hold(piece));
             }

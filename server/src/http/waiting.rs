@@ -24,6 +24,12 @@ use crate::serving::Edge;
 const EVENT_STREAM: &str = "text/event-stream";
 /// While a leader is known, how long to wait for a possible error status before responding 200.
 const STATUS_WITHIN: Duration = Duration::from_secs(1);
+/// The refusals of a node that is stopping, and of a stream that requires a leader.
+const TEMPORARY: [ErrorCode; 3] = [
+    ErrorCode::Draining,
+    ErrorCode::NoLeader,
+    ErrorCode::Starting,
+];
 
 /// How to respond to a stream request while the node is starting or has no leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,7 +56,7 @@ impl WaitPolicy {
 
     /// Responds with the result of `open`, or with a placeholder stream that continues with that
     /// result. With [`Long`](Self::Long), `open` itself must wait indefinitely for a node and a
-    /// leader.
+    /// leader, unless the stream requires a leader.
     pub(crate) async fn answer(
         self,
         edge: Edge,
@@ -65,8 +71,8 @@ impl WaitPolicy {
         };
         let mut open: OpenFuture = Box::pin(open);
         match tokio::time::timeout(status_within, &mut open).await {
-            // The node is stopping. A 200 keeps the client reconnecting, to this node or another.
-            Ok(Err(failure)) if failure.code() == ErrorCode::Draining => {
+            // A 200 keeps the client reconnecting, to this node or another.
+            Ok(Err(failure)) if TEMPORARY.contains(&failure.code()) => {
                 Ok(sse::response(stream::iter([comment(failure.detail())])))
             }
             Ok(answer) => answer,

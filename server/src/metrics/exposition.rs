@@ -1,4 +1,4 @@
-//! Declares the metric families of `/metrics`, with unit and help text, and writes their values.
+//! Writes the values of `/metrics`.
 //!
 //! Text format of `OpenMetrics` 1.0, which `prometheus-client` writes. A combination of labels that
 //! has never occurred is omitted, but its family is still declared.
@@ -13,9 +13,9 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeGaugeValue, MetricEncoder, NoLabelSet, text,
 };
-use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
 
+use super::families::*;
 use super::histogram::{HistogramData, Latencies};
 use super::requests::{Method, Route};
 use super::{Metrics, ProposalResult, process};
@@ -23,160 +23,25 @@ use super::{Metrics, ProposalResult, process};
 /// Content type of [`Metrics::exposition`].
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// A metric family. The unit, if any, is appended to the name.
-#[derive(Debug)]
-struct Family {
-    name: &'static str,
-    unit: &'static str,
-    kind: MetricType,
-    help: &'static str,
-}
-
-macro_rules! families {
-    ($($constant:ident = $kind:ident $name:literal, $unit:literal, $help:literal;)*) => {
-        $(const $constant: Family = Family {
-            name: $name,
-            unit: $unit,
-            kind: MetricType::$kind,
-            help: $help,
-        };)*
-
-        #[cfg(test)]
-        const FAMILIES: &[Family] = &[$($constant,)*];
-    };
-}
-
-families! {
-    HTTP_REQUESTS = Counter "conclave_http_requests", "",
-        "HTTP requests served, by route class, method (read or write), read level and status class.";
-    HTTP_DURATION = Histogram "conclave_http_request_duration", "seconds",
-        "Time from an HTTP request to its response headers.";
-    REFUSED = Counter "conclave_refused", "",
-        "Requests that a secured node refused for lack of TLS, a valid token or a permission";
-    SECURING = Gauge "conclave_securing", "",
-        "1 if this node has a secret, but still admits everybody because of -securing.";
-    SECRET_FALLBACK = Gauge "conclave_secret_fallback", "",
-        "1 if this node runs with its stored secret, because the file of -secret was missing or damaged.";
-    OPEN_REQUESTS = Counter "conclave_open_requests", "",
-        "Requests without credentials that a node with -securing has admitted.";
-    OPEN_CLIENTS = Gauge "conclave_open_clients", "",
-        "Current connections on which a node with -securing has admitted a request without credentials.";
-    SLOW_CLIENTS = Counter "conclave_slow_clients_ended", "",
-        "Calls, streams and connections that were ended to free their memory, by reason.";
-    LOG_LOST = Counter "conclave_log_lines_lost", "",
-        "Log lines dropped because the log output was blocked or a disk was full.";
-    WATCHERS = Gauge "conclave_watchers", "",
-        "Clients that watch for changes on this node.";
-    PROPOSALS = Counter "conclave_proposals", "",
-        "Proposals made on this node, for its own clients and for other nodes, by outcome.";
-    BATCH = Histogram "conclave_proposal_batch", "proposals",
-        "Proposals handed to Raft as one batch.";
-    COMMIT = Histogram "conclave_commit_duration", "seconds",
-        "Time from a proposal on this node until it was committed and applied.";
-    APPLIED = Counter "conclave_applied", "entries",
-        "Log entries applied to this node's state.";
-    APPLY = Histogram "conclave_apply_duration", "seconds",
-        "Time to apply one batch of log entries.";
-    SYNC = Histogram "conclave_log_sync_duration", "seconds",
-        "Time to make one group of log records durable.";
-    LEADER_CHANGES = Counter "conclave_raft_leader_changes", "",
-        "New leaders and terms that this node has seen.";
-    ROLE = Gauge "conclave_raft_role", "",
-        "1 for the role that this node has, 0 for the others.";
-    HAS_LEADER = Gauge "conclave_raft_has_leader", "",
-        "1 when this node knows a leader.";
-    TERM = Gauge "conclave_raft_term", "",
-        "Raft term.";
-    LAST_LOG = Gauge "conclave_raft_last_log_index", "",
-        "Last index of this node's log.";
-    COMMITTED = Gauge "conclave_raft_commit_index", "",
-        "Last log index that this node knows to be committed.";
-    APPLIED_INDEX = Gauge "conclave_raft_applied_index", "",
-        "Last log index applied to this node's state.";
-    SNAPSHOT = Gauge "conclave_raft_snapshot_index", "",
-        "Last log index that the newest snapshot covers.";
-    PURGED = Gauge "conclave_raft_purged_index", "",
-        "Last log index removed by compaction.";
-    QUORUM_AGE = Gauge "conclave_raft_quorum_age", "seconds",
-        "On a leader: time since the start of the last heartbeat round that a quorum acknowledged.";
-    CONTACT_AGE = Gauge "conclave_raft_leader_contact_age", "seconds",
-        "On a follower: time since the last contact with the leader.";
-    LAG = Gauge "conclave_raft_replication_lag", "entries",
-        "On a leader: log entries that a follower does not have yet.";
-    ACK_AGE = Gauge "conclave_raft_follower_ack_age", "seconds",
-        "On a leader: time since a follower's last response.";
-    MEMBERS = Gauge "conclave_raft_members", "",
-        "Members of the cluster.";
-    DEAD_VOTERS = Gauge "conclave_dead_voters", "",
-        "On a leader: voters that have been unreachable for 10 s.";
-    REVISION = Gauge "conclave_state_revision", "",
-        "Revision of this node's state.";
-    DIFFERING = Gauge "conclave_state_differing_members", "",
-        "Members whose state differed from this node's at the latest comparison.";
-    DIVERGED = Gauge "conclave_state_diverged", "",
-        "1 if this node's state differs from the state of a majority of the voters.";
-    HEALED = Gauge "conclave_healed", "",
-        "1 if this node has healed from its peers, until its old files are removed.";
-    KEYS = Gauge "conclave_state_keys", "",
-        "Number of keys on this node.";
-    BYTES = Gauge "conclave_state", "bytes",
-        "Total size of the keys and values on this node.";
-    LEASES = Gauge "conclave_leases", "",
-        "Leases in the whole cluster.";
-    LOCKS = Gauge "conclave_locks", "",
-        "Locks that are held, in the whole cluster.";
-    MULTI_KEYS = Gauge "conclave_multi_keys", "",
-        "Multi-master keys of this node.";
-    MULTI_CONFLICTS = Gauge "conclave_multi_conflicts", "",
-        "Multi-master keys with several values.";
-    MULTI_MISSING = Gauge "conclave_multi_missing_changes", "",
-        "Multi-master changes on other members that this node has not received yet.";
-    MULTI_UNSENT = Gauge "conclave_multi_unsent_changes", "",
-        "Multi-master changes not yet replicated to any other member.";
-    MULTI_COPIES = Counter "conclave_multi_copies", "",
-        "Full copies of the multi-master keys received from other members.";
-    DISK_STATE = Gauge "conclave_disk_state", "",
-        "1 for the current state of the data disk, 0 for the others: `ok`, `low` (client writes refused), `full` (log entries refused).";
-    DISK_FREE = Gauge "conclave_disk_free", "bytes",
-        "Free space on the disk of the data directory.";
-    DISK_RESERVE = Gauge "conclave_disk_reserve", "bytes",
-        "Space that the node keeps free on the disk of the data directory.";
-    DISK_SLOW = Gauge "conclave_disk_slow_sync", "seconds",
-        "Longest recent or running sync of this node's log; 0 unless one took at least 250 ms.";
-    DISK_STALLED = Gauge "conclave_disk_stalled", "seconds",
-        "Time without progress in syncing or applying the log; 0 unless it is several seconds.";
-    MEMORY_LIMIT = Gauge "conclave_memory_limit", "bytes",
-        "This node's memory limit.";
-    MEMORY_USED = Gauge "conclave_memory_used", "bytes",
-        "Estimated memory of both key spaces and the locks on this node.";
-    MEMORY_CAPACITY = Gauge "conclave_memory_capacity", "bytes",
-        "Used memory from which writes that add data are refused; the smallest member's limit decides.";
-    BACKUP_AGE = Gauge "conclave_backup_age", "seconds",
-        "Age of this node's last scheduled backup; absent until the node has made or found one.";
-    BACKUP_INTERVAL = Gauge "conclave_backup_interval", "seconds",
-        "The -backup-every setting; absent without -backup-dir.";
-    BACKUP_SIZE = Gauge "conclave_backup_size", "bytes",
-        "Size of this node's last scheduled backup.";
-    BACKUP_FAILING = Gauge "conclave_backup_failing", "",
-        "1 if the latest attempt at a scheduled backup failed or makes no progress.";
-    CERTIFICATE = Gauge "conclave_certificate_expiry", "seconds",
-        "Time until the certificate of -tls-cert expires; 0 if it has expired or could not be loaded.";
-    BUILD = Info "conclave_build", "",
-        "Build information.";
-    RESIDENT = Gauge "process_resident_memory", "bytes",
-        "Resident memory of the process.";
-    OPEN_FDS = Gauge "process_open_fds", "",
-        "Open file descriptors of the process.";
-    STARTED = Gauge "process_start_time", "seconds",
-        "Start time of the process since the Unix epoch.";
+/// The values that only the client ports have.
+#[derive(Debug, Default)]
+pub struct ServingFigures {
+    pub is_ready: bool,
+    /// By the token's name.
+    pub token_seconds_left: Vec<(String, u64)>,
 }
 
 /// Writes all families.
-pub(super) fn write(metrics: &Metrics, status: Option<NodeStatus>) -> Result<String, fmt::Error> {
+pub(super) fn write(
+    metrics: &Metrics,
+    status: Option<NodeStatus>,
+    serving: ServingFigures,
+) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Scrape {
         metrics: metrics.clone(),
         status,
+        serving,
     }));
     let mut text = String::with_capacity(16 << 10);
     text::encode(&mut text, &registry)?;
@@ -188,6 +53,7 @@ pub(super) fn write(metrics: &Metrics, status: Option<NodeStatus>) -> Result<Str
 struct Scrape {
     metrics: Metrics,
     status: Option<NodeStatus>,
+    serving: ServingFigures,
 }
 
 impl Collector for Scrape {
@@ -241,7 +107,8 @@ impl FamilyWriter<'_> {
     ) -> fmt::Result {
         self.family(family, |mut encoder| {
             for (text, value) in values {
-                let labels = [(label, text)];
+                // The library writes a label's value as it is.
+                let labels = [(label, text.replace('\\', r"\\").replace('"', r#"\""#))];
                 encoder.encode_family(&labels)?.encode_gauge(&value)?;
             }
             Ok(())
@@ -317,6 +184,8 @@ impl Scrape {
                 inner.lost_lines.get().map_or(0, |lost| lost()),
             )
         })?;
+        page.gauge(&READY, Some(u64::from(self.serving.is_ready)))?;
+        page.counter(&ABANDONED, inner.abandoned_writes.load(Ordering::Relaxed))?;
         page.gauge(&WATCHERS, Some(self.metrics.watchers()))
     }
 
@@ -474,6 +343,8 @@ impl Scrape {
         let expires = *self.metrics.0.certificate_expires.lock();
         let now = crate::runtime::clock::wall_ms() / 1_000;
         page.gauge(&CERTIFICATE, expires.map(|time| time.saturating_sub(now)))?;
+        let tokens = self.serving.token_seconds_left.iter();
+        page.gauges(&TOKEN, "name", tokens.map(|(name, left)| (&**name, *left)))?;
         page.family(&BUILD, |mut encoder| {
             encoder.encode_info(&[("version", env!("CARGO_PKG_VERSION"))])
         })?;
@@ -493,7 +364,9 @@ mod tests {
 
     #[test]
     fn every_family_is_shown_once_with_help_type_and_unit() {
-        let text = Metrics::default().exposition(None).unwrap();
+        let text = Metrics::default()
+            .exposition(None, ServingFigures::default())
+            .unwrap();
         let count = |line: &str| text.lines().filter(|one| one.starts_with(line)).count();
         for family in FAMILIES {
             let Family {
@@ -531,7 +404,11 @@ mod tests {
         metrics.applied(7, Duration::from_millis(1));
         metrics.leader_changed("a leader".to_owned());
         let _watcher = metrics.watcher();
-        let text = metrics.exposition(None).unwrap();
+        let serving = ServingFigures {
+            is_ready: true,
+            token_seconds_left: vec![(r#"a"b\"#.to_owned(), 9)],
+        };
+        let text = metrics.exposition(None, serving).unwrap();
         for line in [
             r#"conclave_http_requests_total{route="keys",method="read",level="stale",status="2xx"} 3"#,
             r#"conclave_http_request_duration_seconds_bucket{le="0.0001",route="keys",method="read"} 0"#,
@@ -545,6 +422,7 @@ mod tests {
             "conclave_applied_entries_total 7",
             "conclave_raft_leader_changes_total 1",
             "conclave_watchers 1",
+            r#"conclave_token_expiry_seconds{name="a\"b\\"} 9"#,
         ] {
             assert!(text.lines().any(|one| one == line), "no {line} in\n{text}");
         }

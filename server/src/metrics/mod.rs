@@ -1,7 +1,7 @@
 //! What a node counts and measures, for `/metrics` (Prometheus) and `/api/metrics/series` (charts).
 //!
 //! Recording is a few relaxed atomic additions, without locks or allocation: labels are array
-//! indexes. Every family is declared once, with unit and help, in `exposition`. Values that other
+//! indexes. Every family is declared once, with unit and help, in `families`. Values that other
 //! modules keep (log indexes, keys, bytes) are read from the [`NodeStatus`] at scrape time. Metrics
 //! never affect behaviour.
 //!
@@ -9,8 +9,10 @@
 //! each second.
 
 mod exposition;
+mod families;
 mod histogram;
 pub mod old_text;
+mod pending_write;
 mod process;
 mod requested_wait;
 mod requests;
@@ -29,7 +31,8 @@ use histogram::{Latencies, Sizes};
 use requests::RequestCounters;
 use series::{CounterSample, Cumulative, SampleRing, Window};
 
-pub use exposition::CONTENT_TYPE;
+pub use exposition::{CONTENT_TYPE, ServingFigures};
+pub use pending_write::PendingWrite;
 pub use requested_wait::RequestedWait;
 pub use requests::{Level, Method, RequestLabels, Route, Status};
 
@@ -104,6 +107,8 @@ struct MetricsInner {
     dead_voters: AtomicU64,
     /// When the certificate of `-tls-cert` expires, seconds since 1970; 0 while it is unusable.
     certificate_expires: Mutex<Option<u64>>,
+    certificate_error: Mutex<Option<String>>,
+    abandoned_writes: AtomicU64,
     open_requests: AtomicU64,
     open_clients: AtomicI64,
     /// Returns the number of dropped log lines.
@@ -131,6 +136,8 @@ impl Default for Metrics {
             multi: Default::default(),
             dead_voters: AtomicU64::new(0),
             certificate_expires: Mutex::default(),
+            certificate_error: Mutex::default(),
+            abandoned_writes: AtomicU64::new(0),
             open_requests: AtomicU64::new(0),
             open_clients: AtomicI64::new(0),
             lost_lines: OnceLock::new(),
@@ -215,9 +222,11 @@ impl Metrics {
         self.0.dead_voters.store(count, Ordering::Relaxed);
     }
 
-    /// Records when the certificate of `-tls-cert` expires, in seconds since 1970.
-    pub fn certificate_expires(&self, time: u64) {
-        *self.0.certificate_expires.lock() = Some(time);
+    /// Records when the chain of `-tls-cert` expires, in seconds since 1970, and why its present
+    /// files are not in use.
+    pub fn certificate(&self, expires: u64, error: Option<String>) {
+        *self.0.certificate_expires.lock() = Some(expires);
+        *self.0.certificate_error.lock() = error;
     }
 
     /// Counts a request without credentials that `-securing` has admitted.
@@ -267,6 +276,12 @@ impl Metrics {
         self.0.watchers.load(Ordering::Relaxed)
     }
 
+    /// Returns the error of [`Self::certificate`].
+    #[must_use]
+    pub fn certificate_error(&self) -> Option<String> {
+        self.0.certificate_error.lock().clone()
+    }
+
     /// Returns the time until the next sample is due.
     #[must_use]
     pub fn until_next_sample(&self) -> Duration {
@@ -302,8 +317,12 @@ impl Metrics {
     /// # Errors
     ///
     /// None in practice: the text is written into memory.
-    pub fn exposition(&self, status: Option<NodeStatus>) -> Result<String, std::fmt::Error> {
-        exposition::write(self, status)
+    pub fn exposition(
+        &self,
+        status: Option<NodeStatus>,
+        serving: ServingFigures,
+    ) -> Result<String, std::fmt::Error> {
+        exposition::write(self, status, serving)
     }
 
     fn sums(&self) -> Cumulative {

@@ -28,9 +28,10 @@ pub const MAX_ALLOWANCE: Duration = Duration::from_secs(10);
 pub const MEMBERSHIP_TURN: Duration = Duration::from_secs(10);
 
 /// The steps of a stop: clients of the etcd API move away, the node gives up its role, it sends
-/// its multi-master changes, and running requests end. The handover includes leaving the cluster,
-/// and a snapshot for the next start.
+/// its multi-master changes, and running requests end. The handover includes releasing the locks of
+/// connections, leaving the cluster, and a snapshot for the next start.
 pub const STOP_ETCD_CLIENTS: Duration = Duration::from_secs(2);
+pub const STOP_LOCKS: Duration = Duration::from_millis(1_500);
 pub const STOP_LEAVE: Duration = Duration::from_secs(10);
 pub const STOP_HANDOVER: Duration = Duration::from_secs(12);
 pub const STOP_MULTI: Duration = Duration::from_secs(2);
@@ -58,7 +59,7 @@ const _: () = {
     assert!(fit(&[MIN_DISK_STALL], MAX_DISK_STALL));
     assert!(fit(&[HISTORY_WAIT], APPLY_STALL));
     assert!(fit(&[STOP_LAST_HANDOVER], STOP_HANDOVER));
-    assert!(fit(&[STOP_LEAVE], STOP_HANDOVER));
+    assert!(fit(&[STOP_LOCKS, STOP_LEAVE], STOP_HANDOVER));
     assert!(fit(
         &[STOP_ETCD_CLIENTS, STOP_HANDOVER, STOP_MULTI, STOP_REQUESTS],
         STOP

@@ -1,5 +1,6 @@
 //! Reads the fields of an X.509 certificate (RFC 5280, 4.1) that rustls does not give out.
 
+use rustls_pki_types::CertificateDer;
 use yasna::models::TaggedDerValue;
 use yasna::tags::{TAG_BMPSTRING, TAG_UTCTIME};
 use yasna::{ASN1Result, BERReader, Tag};
@@ -40,6 +41,12 @@ pub(super) fn split_signature(certificate: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> 
         })
     });
     parts.ok()
+}
+
+/// Returns the certificate of a chain whose validity ends first.
+pub(super) fn first_to_expire(chain: &[CertificateDer<'_>]) -> Option<CertificateFields> {
+    let all = chain.iter().filter_map(|it| CertificateFields::of(it));
+    all.min_by_key(|it| it.validity.1)
 }
 
 impl CertificateFields {

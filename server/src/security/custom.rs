@@ -2,29 +2,31 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, RootCertStore};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::certificate::INTERNAL_NAME;
+use super::certificate_fields::{CertificateFields, first_to_expire};
 use super::{crypto, files};
 
-/// The time before the end of a certificate from which there is a warning, in seconds.
-const WARNING_S: u64 = 14 * DAY_S;
+/// The time before the end of a certificate or token from which there is a warning, in seconds.
+pub const EXPIRY_WARNING_S: u64 = 14 * DAY_S;
 const DAY_S: u64 = 24 * 60 * 60;
 
 /// A certificate chain with its matching key.
 #[derive(Debug, Clone)]
 pub struct CustomCertificate {
     key: Arc<CertifiedKey>,
-    /// The end of its validity, seconds since 1970.
+    /// The first and the last second of the node's certificate, since 1970.
+    validity: (u64, u64),
+    /// The earliest end in the chain, seconds since 1970.
     pub expires: u64,
+    /// The name of the issuer whose certificate ends then, if that is before the node's own.
+    expiring_issuer: Option<String>,
 }
 
 impl PartialEq for CustomCertificate {
@@ -50,10 +52,15 @@ impl CustomCertificate {
         let chain: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(chain_text.as_bytes()).collect();
         let chain = chain.unwrap_or_default();
-        let expires = chain.first().and_then(end_of);
-        let expires = expires.ok_or_else(|| {
-            format!("`{certificate}` contains no complete X.509 version 3 certificate as PEM")
-        })?;
+        let leaf = chain
+            .first()
+            .filter(|it| ParsedCertificate::try_from(*it).is_ok());
+        let leaf = leaf
+            .and_then(|it| CertificateFields::of(it))
+            .ok_or_else(|| {
+                format!("`{certificate}` contains no complete X.509 version 3 certificate as PEM")
+            })?;
+        let issuer = first_to_expire(&chain).filter(|it| it.validity.1 < leaf.validity.1);
         let private = PrivateKeyDer::from_pem_slice(key_text.as_bytes()).map_err(|_error| {
             format!("`{key}` contains no complete private key as PEM without a password")
         })?;
@@ -64,41 +71,49 @@ impl CustomCertificate {
         })?;
         Ok(Self {
             key: Arc::new(pair),
-            expires,
+            validity: leaf.validity,
+            expires: issuer.as_ref().unwrap_or(&leaf).validity.1,
+            expiring_issuer: issuer.map(|it| it.common_name.unwrap_or_default()),
         })
     }
 
-    /// Returns a warning if the certificate has expired at `now_s`, or expires within 14 days.
+    /// Returns why all clients refuse the certificate at `now_s`. Its issuers do not count, because a
+    /// client may have another chain.
+    #[must_use]
+    pub fn invalidity(&self, now_s: u64) -> Option<&'static str> {
+        match self.validity {
+            (first, _) if now_s < first => Some(
+                "the certificate of -tls-cert is not valid yet: wait, or check this machine's clock",
+            ),
+            (_, last) if now_s > last => Some(
+                "the certificate of -tls-cert has expired: replace both files; no restart is needed",
+            ),
+            _ => None,
+        }
+    }
+
+    /// Returns a warning if a certificate of the chain has expired at `now_s`, or expires within 14 days.
     #[must_use]
     pub fn expiry_warning(&self, now_s: u64) -> Option<String> {
-        let when = match self.expires.checked_sub(now_s) {
+        // An expired issuer that no client needs must not hide the end of the node's certificate.
+        let (expires, issuer) = match self.validity.1 {
+            own if own <= now_s + EXPIRY_WARNING_S && self.expires < now_s => (own, &None),
+            _ => (self.expires, &self.expiring_issuer),
+        };
+        let when = match expires.checked_sub(now_s) {
             None => "has expired".to_owned(),
-            Some(left) if left <= WARNING_S => {
+            Some(left) if left <= EXPIRY_WARNING_S => {
                 format!("expires within {} days", left.div_ceil(DAY_S))
             }
             Some(_) => return None,
         };
-        Some(format!(
-            "the certificate of -tls-cert {when}: replace both files; no restart is needed"
-        ))
-    }
-}
-
-/// Returns the end of a certificate's validity. rustls reports it only in the error for an expired
-/// certificate, so this verifies at a time after the year 9999.
-fn end_of(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let verified = verify_server_cert_signed_by_trust_anchor(
-        &ParsedCertificate::try_from(certificate).ok()?,
-        &RootCertStore::empty(),
-        &[],
-        UnixTime::since_unix_epoch(Duration::from_secs(1 << 40)),
-        &[],
-    );
-    match verified.err()? {
-        rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
-            not_after, ..
-        }) => Some(not_after.as_secs()),
-        _ => None,
+        let problem = match issuer {
+            None => format!("the certificate of -tls-cert {when}: replace both files"),
+            Some(name) => format!(
+                "the certificate {name:?} in the chain of -tls-cert {when}: replace it, or remove it if no client needs it"
+            ),
+        };
+        Some(format!("{problem}; no restart is needed"))
     }
 }
 

@@ -4,13 +4,14 @@
 //! claims are read only from certificates that the secret has signed.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
 use rustls::server::danger::ClientCertVerifier as _;
 use rustls_pki_types::{CertificateDer, UnixTime};
 
 use super::authority::AuthorityVerifier;
-use super::certificate_fields::CertificateFields;
+use super::certificate_fields::{CertificateFields, first_to_expire};
 use super::{VerifiedToken, revocation_key};
 
 /// RFC 5280 allows 64 characters, but Go's tools also sign whole host names.
@@ -62,7 +63,11 @@ pub(super) struct ListedClients {
 
 impl ListedClients {
     /// Judges a certificate that the handshake has accepted; `None` if the secret has signed it.
-    pub(super) fn access(&self, shown: &CertificateDer<'_>) -> Option<CertificateAccess> {
+    pub(super) fn access(
+        &self,
+        shown: &CertificateDer<'_>,
+        issuers: &[CertificateDer<'_>],
+    ) -> Option<CertificateAccess> {
         if self
             .secret
             .verify_client_cert(shown, &[], UnixTime::now())
@@ -82,6 +87,8 @@ impl ListedClients {
         Some(CertificateAccess::Listed(Arc::new(VerifiedToken {
             // Also for `root`, the usual name of etcd's administrator.
             revocation_key: Some(revocation_key(&name)),
+            issuers_expire: first_to_expire(issuers).map(|it| it.validity.1 + 1),
+            noted_minute: AtomicU64::default(),
             claims: TokenClaims {
                 name,
                 allow,

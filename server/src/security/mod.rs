@@ -24,14 +24,14 @@ mod token;
 pub use authority::AuthorityFile;
 pub use certificate::{certificate_names, missing_from_certificate, was_secured};
 pub use credentials::{Credentials, read_certificates};
-pub use custom::CustomCertificate;
+pub use custom::{CustomCertificate, EXPIRY_WARNING_S};
 pub use etcd_tls::EtcdTls;
 pub use files::read_text;
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
 pub use secret::{SECRET_FILE, Secret, SecretFileError};
 pub use tls::{
-    MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
-    name_refused_secret, socket_of, starts_with_tls,
+    MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_refused_certificate,
+    is_secret_mismatch, name_refused_secret, socket_of, starts_with_tls,
 };
 pub use token::{
     TokenCache, TokenKey, TokenText, VerifiedToken, mentions_token, revocation_key, token_name,

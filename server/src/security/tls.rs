@@ -186,10 +186,13 @@ impl NodeSecurity {
         let Either::Right(tls) = stream else {
             return CertificateAccess::Anonymous;
         };
-        let Some([shown, ..]) = tls.get_ref().1.peer_certificates() else {
+        let Some([shown, issuers @ ..]) = tls.get_ref().1.peer_certificates() else {
             return CertificateAccess::Anonymous;
         };
-        let listed = self.listed.as_ref().and_then(|it| it.access(shown));
+        let listed = self
+            .listed
+            .as_ref()
+            .and_then(|it| it.access(shown, issuers));
         listed
             .or_else(|| Some(CertificateAccess::Claims(Arc::new(claims_in(shown)?))))
             .unwrap_or(CertificateAccess::Anonymous)
@@ -432,6 +435,12 @@ pub fn is_other_protocol(error: &io::Error) -> bool {
         == Some(&rustls::Error::AlertReceived(
             AlertDescription::NoApplicationProtocol,
         ))
+}
+
+/// Returns true when a handshake failed because this node refused the other side's certificate.
+#[must_use]
+pub fn is_refused_certificate(error: &io::Error) -> bool {
+    matches!(tls_error(error), Some(rustls::Error::InvalidCertificate(_)))
 }
 
 fn tls_error(error: &io::Error) -> Option<&rustls::Error> {

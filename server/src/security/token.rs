@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
@@ -66,6 +67,10 @@ pub struct VerifiedToken {
     pub claims: TokenClaims,
     /// `None` for `root`, which cannot be revoked.
     pub revocation_key: Option<String>,
+    /// The earliest end among the issuers that came with a client certificate, seconds since 1970.
+    pub issuers_expire: Option<u64>,
+    /// The minute since 1970 in which the use of this token was last recorded.
+    pub noted_minute: AtomicU64,
 }
 
 /// Returns true if a header or password is meant as a token, valid or not. Open nodes ignore other
@@ -166,6 +171,8 @@ impl VerifiedToken {
         }
         Ok(Self {
             revocation_key: (!is_root).then(|| revocation_key(&claims.name)),
+            issuers_expire: None,
+            noted_minute: AtomicU64::default(),
             claims,
         })
     }

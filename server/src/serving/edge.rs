@@ -3,6 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use conclave_shared::ReadLevel;
 use tokio::sync::Semaphore;
 
 use super::audit::RefusalLog;
@@ -10,7 +11,7 @@ use super::budget::RequestBudget;
 use super::open_clients::OpenClientLog;
 use super::options::HttpOptions;
 use crate::gateway::{Caller, Gateway};
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, ServingFigures};
 
 /// Shared by all handlers; cheap to clone.
 #[derive(Debug, Clone)]
@@ -99,6 +100,16 @@ impl Edge {
 
     pub(crate) fn metrics(&self) -> &Metrics {
         &self.shared.metrics
+    }
+
+    /// Returns the body of `/metrics`.
+    pub(crate) fn metrics_text(&self) -> Result<String, std::fmt::Error> {
+        let checks = self.readiness(ReadLevel::Default);
+        let serving = ServingFigures {
+            is_ready: checks.iter().all(|check| check.failure.is_none()),
+            token_seconds_left: self.token_seconds_left(),
+        };
+        self.metrics().exposition(self.status().ok(), serving)
     }
 
     pub(crate) fn budget(&self) -> &RequestBudget {

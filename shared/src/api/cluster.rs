@@ -165,8 +165,16 @@ pub struct NodeStatus {
     pub env: String,
     pub role: Role,
     pub term: u64,
-    /// Name of the leader, if known.
+    /// Name of the working leader. Null if the leader is unknown, unreachable or has no quorum, and
+    /// on a suspended or removed node.
     pub leader: Option<String>,
+    /// Name of the leader that this node is or follows, even if that leader has no quorum. Null for
+    /// versions before 0.6.0.
+    #[serde(default)]
+    pub raft_leader: Option<String>,
+    /// Why this node serves no data. Null otherwise, and for versions before 0.6.0.
+    #[serde(default)]
+    pub suspended: Option<String>,
     pub last_log_index: u64,
     pub commit_index: u64,
     pub applied_index: u64,
@@ -274,6 +282,10 @@ pub struct NodeStatus {
     /// its data directory. Null otherwise, and for versions before 0.5.0.
     #[serde(default)]
     pub secret_error: Option<String>,
+    /// Why the node does not use the present files of `-tls-cert` and `-tls-key`. Null otherwise,
+    /// and for versions before 0.6.0.
+    #[serde(default)]
+    pub certificate_error: Option<String>,
     /// Set after this node has healed from its peers, until its old files are removed. Null
     /// otherwise, and for versions before 0.6.0.
     #[serde(default)]
@@ -283,6 +295,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Returns Raft's leader, working or not, from the status of any version.
+    #[must_use]
+    pub fn known_leader(&self) -> Option<&str> {
+        self.leader.as_deref().or(self.raft_leader.as_deref())
+    }
+
     /// Returns true for a leader that a majority acknowledged within 20 round trips (one lease plus
     /// a late heartbeat).
     #[must_use]

@@ -101,6 +101,9 @@ pub struct Hello {
     pub revision: u64,
     /// Oldest revision from which all changes are kept.
     pub oldest: u64,
+    /// Revisions of different clusters are unrelated: list again if this changes.
+    #[serde(default)]
+    pub cluster_id: String,
 }
 
 /// `hb`: the status of the node and its cluster.
@@ -116,6 +119,9 @@ pub struct Heartbeat<N = NodeStatus, C = ClusterStatus> {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Progress {
     pub revision: u64,
+    /// The node has no working leader, so the stream may lack newer changes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_leader: bool,
 }
 
 /// `lagged`: the stream ends here, because the changes that follow are no longer kept.

@@ -187,3 +187,24 @@ async fn a_revocation_ends_streams_and_later_calls() {
     jobs.refused("kv/range", &below("jobs/"), (16, "invalid auth token"))
         .await;
 }
+
+#[tokio::test]
+async fn the_log_and_a_metric_name_a_token_in_use_before_it_expires() {
+    let served = secured().await;
+    let disarm = json!({"action": "DEACTIVATE", "alarm": "NOSPACE"});
+    for description in ["soon read:a/ -ttl 73h", "lasting status"] {
+        client(&served, description)
+            .ok("maintenance/alarm", &disarm)
+            .await;
+    }
+    let node = &served.cluster[0];
+    node.wait_logs(&["WARN", "expires in 3d", "token=soon", "read:a/"])
+        .await;
+    node.wait_logs(&["never expires", "token=lasting"]).await;
+    let metrics = node.get("/metrics").await.text();
+    assert!(
+        metrics.contains(r#"conclave_token_expiry_seconds{name="soon"} 262"#),
+        "{metrics}"
+    );
+    assert!(!metrics.contains("lasting"), "{metrics}");
+}

@@ -68,7 +68,9 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
     ),
     (
         "gateway",
-        &["node", "events", "state", "runtime", "multi", "security"],
+        &[
+            "node", "events", "state", "runtime", "multi", "security", "util",
+        ],
     ),
     (
         "serving",

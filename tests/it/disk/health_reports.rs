@@ -6,11 +6,12 @@ use std::time::Duration;
 use conclave_tests::api::metrics::scrape;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::cluster::run::run_node;
+use conclave_tests::etcd::JsonClient;
 use conclave_tests::faults::native::has_compiler;
 use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
-use conclave_tests::{Cluster, TestNode, Writers, wait_for};
+use conclave_tests::{Cluster, Ports, TestNode, Writers, wait_for};
 
 use super::restart_snapshots::{fill, restart};
 
@@ -82,9 +83,15 @@ async fn a_diverged_node_is_named_under_load_until_it_is_replaced() {
     cluster[odd].kill();
     damage_log(&cluster[odd]);
     let writers = Writers::start(&cluster.addresses_of(&[leader]), 4);
+    let etcd = format!("127.0.0.1:{}", Ports::reserve().http);
+    cluster[odd].add_args(["-etcd-addr", &etcd]);
     cluster[odd].start().await;
 
     wait_metric(&cluster[odd], "conclave_state_diverged", 1.0).await;
+    let listed = JsonClient::new(&etcd)
+        .ok("maintenance/alarm", &serde_json::json!({}))
+        .await;
+    assert_eq!(listed["alarms"][0]["alarm"], "CORRUPT");
     wait_metric(&cluster[leader], "conclave_state_differing_members", 1.0).await;
     wait_metric(&cluster[leader], "conclave_state_diverged", 0.0).await;
     wait_verdict(&cluster, &format!("The data on {name} differs")).await;

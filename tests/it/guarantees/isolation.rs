@@ -262,7 +262,7 @@ async fn a_follower_of_a_cut_off_leader_tells_the_age_that_its_leader_has() {
     wait_for("its leader's heartbeat", RECOVERED_WITHIN, async || {
         let status = cluster[follower].try_status().await?;
         let contact = status["leader_contact_age_ms"].as_u64();
-        let hears = status["leader"] == name && contact.is_some_and(|ms| ms < 1_000);
+        let hears = status["raft_leader"] == name && contact.is_some_and(|ms| ms < 1_000);
         if hears {
             Ok(())
         } else {

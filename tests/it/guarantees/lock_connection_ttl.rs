@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use conclave_tests::api::locks::{
     CONNECTION_TTL, LATE, SOON, assert_held_until, connect, connection, page, waiting,
 };
+use conclave_tests::secured::secret_at;
 use conclave_tests::sse::SseItem;
-use conclave_tests::{Cluster, wait_for};
+use conclave_tests::{Cluster, Request, wait_for};
 
 #[tokio::test]
 async fn a_connection_is_kept_alive_and_told_when_its_claim_is_gone() {
@@ -102,4 +103,32 @@ async fn a_waiter_keeps_its_position_while_a_frozen_leader_has_its_renewal() {
     let (answer, ()) = tokio::join!(node.post("/api/locks/l", claim), freeze);
     answer.expect_status(423);
     assert_eq!(waiting(node, "l").await, ["next"]);
+}
+
+#[tokio::test]
+async fn a_holder_gets_lost_when_its_token_is_revoked_or_its_node_stops() {
+    let mut cluster = Cluster::builder().secured().start().await;
+    let leader = cluster.leader().await;
+    let follower = cluster.followers().await[0];
+    let secret = secret_at(&cluster[0].http_address()).unwrap();
+    let request = connection("l").token(&secret.token("create job lock:"));
+    let mut revoked = connect(&cluster[leader], &request).await;
+    revoked.expect("granted", SOON).await;
+    let mut stopped = connect(&cluster[follower], &connection("l")).await;
+    stopped.expect("not_granted", SOON).await;
+
+    cluster[leader]
+        .put("/api/keys/conclave/revoked/job", "")
+        .await
+        .expect_status(201);
+    revoked.expect("lost", SOON).await;
+    stopped.expect("granted", SOON).await;
+
+    let mut changes = connect(&cluster[leader], &Request::get("/api/events?types=lock")).await;
+    cluster[follower].stop().await;
+    stopped.expect("lost", SOON).await;
+    assert_eq!(
+        changes.expect("lock", SOON).await.json()["change"],
+        "released"
+    );
 }

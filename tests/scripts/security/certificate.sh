@@ -27,6 +27,16 @@ eventually curl --fail "https://$IP:11001/readyz"
 exits 0 'FAIL  certificate' doctor "${node[@]}" a
 stop b
 
+# An issuer that ends first is named, and a certificate of the future does not replace a valid one.
+issue middle -days 2; cat second.pem middle.pem >chain.pem
+start c -haddr "$IP:11002" -raddr "$IP:12002" -secret secret -tls-cert chain.pem -tls-key second.key
+logs c '"middle" in the chain of -tls-cert expires within 2 days'; ready "$IP:11002"
+exits 0 'conclave_certificate_expiry_seconds 17' curl --silent --cacert company.pem -H "Authorization: Bearer $token" "https://$IP:11002/metrics"
+printf '%s\n' '[ca]' default_ca=own '[own]' database=index serial=serial policy=any '[any]' CN=supplied >ca.conf; touch index
+openssl req -new -key second.key -subj /CN=future -out request; echo basicConstraints=CA:FALSE >extensions
+openssl ca -batch -config ca.conf -cert company.pem -keyfile company.key -in request -out chain.pem -outdir . \
+  -rand_serial -md sha256 -extfile extensions -startdate 21000101000000Z -enddate 21010101000000Z 2>/dev/null
+
 # Keys are also saved in the older form, and with Windows line ends.
 openssl ec -in first.key 2>/dev/null | sed 's/$/\r/' >key.pem
 start a "${node[@]}"; ready "$IP:11000"
@@ -38,6 +48,7 @@ exits 0 'conclave_certificate_expiry_seconds 43' curl --silent --cacert company.
 # Tools reach it with either authority. With the company's, the node stands for a proxy.
 exits 0 saved conclave backup --from "$IP:11000" -secret secret --out 1
 exits 0 saved conclave backup --from "$IP:11000" -token token -cacert company.pem --out 2
+SSL_CERT_FILE=company.pem exits 0 saved conclave backup --from "$IP:11000" -token token --out 4
 exits 0 revoked conclave token revoke old -at "$IP:11000" -secret secret -cacert company.pem
 exits 69 'cannot be verified' conclave backup --from "$IP:11000" -token token -cacert second.pem --out 3
 [ "$(stat -c %a 1 2 a | xargs)" = '600 600 700' ] || fail "$(ls -l)"
@@ -45,6 +56,8 @@ exits 69 'cannot be verified' conclave backup --from "$IP:11000" -token token -c
 cp second.pem cert.pem
 logs a "clients see the previous certificate"
 shows first || fail "a broken pair has replaced the certificate"
+exits 0 'the running node does not use the files' doctor -haddr "$IP:11000" -secret secret -tls-cert second.pem -tls-key second.key a
+logs c "is not valid yet: wait, or check this machine's clock; clients see the previous certificate"
 cp second.key key.pem; SECONDS=0
 eventually shows second
 [ $SECONDS -le 15 ] || fail "the renewal took $SECONDS s"

@@ -79,6 +79,8 @@ for name in pinned-server by-plain by-plain-plain forged forged-plain foreign fo
   if curl --silent --cert $name.pem --key client.key "$etcd/version"; then fail "$name was accepted"; fi
 done
 logs a 'its authority is not in -etcd-client-ca'; logs a 'it has expired'; logs a 'lacks clientAuth'
+answers 200 'conclave_token_expiry_seconds{name="web"} 17' --http1.1 --cert root.pem --key client.key "$etcd/metrics"
+grep -q 'conclave_refused_total{code="unauthenticated"} 9' out || fail "$(grep refused out)"
 
 # etcd accepts these. A reason is logged once for each address, so each client has its own.
 issue sha512 middle web $client -md sha512; cat middle.pem >>sha512.pem

@@ -189,12 +189,12 @@ impl Topology {
 
 /// Returns the status of the serving node's leader.
 fn leading<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Option<&'a NodeStatus> {
-    let name = status.leader.as_ref()?;
+    let name = status.known_leader()?;
     let mut statuses = cluster
         .members
         .iter()
         .filter_map(|member| member.status.as_ref());
-    statuses.find(|other| other.node == *name && other.role == Role::Leader)
+    statuses.find(|other| other.node == name && other.role == Role::Leader)
 }
 
 /// Returns when the serving node polled the members, on its own clock.

@@ -22,7 +22,7 @@ pub(super) fn StatusLine() -> impl IntoView {
         Some("lost") => "unreachable".to_owned(),
         _ => own_role.get(),
     };
-    let own_leader = of(|it| it.leader.clone().unwrap_or("none".into()));
+    let own_leader = of(|it| it.known_leader().unwrap_or("none").into());
     let leader = move || {
         health
             .other_leader
@@ -31,7 +31,7 @@ pub(super) fn StatusLine() -> impl IntoView {
     };
     let leading = Memo::new(move |_| match live.status.get() {
         _ if health.other_leader.read().is_some() => NodeRole::Leader,
-        Some(status) if status.role == Role::Removed || status.leader.is_none() => {
+        Some(status) if status.role == Role::Removed || status.known_leader().is_none() => {
             NodeRole::Unknown
         }
         Some(status) if is_cut_off(&status) || health.is_stale.get() => NodeRole::Unconfirmed,

@@ -40,8 +40,7 @@ pub(in crate::app) async fn refuse(config: &Config, started: &RunningNode) -> an
     let until = clock::now() + ANSWERED_WITHIN;
     let mut status = node.status();
     // The key and lock counts are only reliable on a leader that has applied its whole log.
-    while status.leader.as_deref() != Some(node.name())
-        || status.applied_index < status.last_log_index
+    while status.known_leader() != Some(node.name()) || status.applied_index < status.last_log_index
     {
         if clock::now() >= until {
             return Ok(());

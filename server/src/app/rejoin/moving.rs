@@ -128,7 +128,7 @@ fn joined(node: &Node) -> JoinOutcome {
     JoinOutcome {
         id: status.id,
         cluster_id: status.cluster_id,
-        leader: status.leader.unwrap_or_default(),
+        leader: status.raft_leader.unwrap_or_default(),
     }
 }
 

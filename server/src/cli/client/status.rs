@@ -100,7 +100,7 @@ fn client_of(connection: &ClusterFlags, address: &str) -> Result<Conclave, ToolE
         .build()?)
 }
 
-/// A suspended node serves nothing, although its status is that of a leader.
+/// A suspended node of version 0.5.0 serves nothing, although its status is that of a leader.
 async fn suspension(connection: &ClusterFlags, address: &str) -> Option<HealthVerdict> {
     let node = client_of(connection, address).ok()?;
     let error = node

@@ -168,9 +168,9 @@ pub(super) async fn examine(config: &Config) -> Findings {
     checks.extend(network::names(config).await);
     let (client, findings) = security::examine(config, &dir_info);
     checks.extend(findings);
-    checks.extend(security::custom_certificate(config));
-    checks.extend(security::client_authority(config));
     let running = members::running_here(&client, config).await;
+    checks.extend(security::custom_certificate(config, running.as_ref()));
+    checks.extend(security::client_authority(config));
     checks.extend(running.as_ref().and_then(security::fallback));
     checks.extend(running.as_ref().and_then(disk::of_node));
     checks.extend(running.as_ref().and_then(memory::of_node));

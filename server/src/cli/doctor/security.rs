@@ -85,17 +85,22 @@ pub(super) fn client_authority(config: &Config) -> Option<Finding> {
     Some(Finding::fail(WHAT, config.clients.authority().err()?))
 }
 
-/// Checks the files of `-tls-cert` and `-tls-key`.
-pub(super) fn custom_certificate(config: &Config) -> Option<Finding> {
+/// Checks the files of `-tls-cert` and `-tls-key`, and that the running node can use them.
+pub(super) fn custom_certificate(config: &Config, running: Option<&NodeStatus>) -> Option<Finding> {
     const WHAT: &str = "certificate";
+    if let Some(error) = running.and_then(|it| it.certificate_error.as_ref()) {
+        let text =
+            format!("the running node does not use the files, and tries again every 10 s: {error}");
+        return Some(Finding::fail(WHAT, text));
+    }
     let (certificate, key) = config.tls_files.as_ref()?;
     let now_s = clock::wall_ms() / 1_000;
     Some(match CustomCertificate::read(certificate, key) {
         Err(error) => Finding::fail(WHAT, error),
-        Ok(custom) => match custom.expiry_warning(now_s) {
-            Some(text) if custom.expires < now_s => Finding::fail(WHAT, text),
-            Some(text) => Finding::warn(WHAT, text),
-            None => Finding::ok(
+        Ok(custom) => match (custom.invalidity(now_s), custom.expiry_warning(now_s)) {
+            (Some(text), _) => Finding::fail(WHAT, text),
+            (None, Some(text)) => Finding::warn(WHAT, text),
+            (None, None) => Finding::ok(
                 WHAT,
                 format!("`{}` and its key can be used", certificate.display()),
             ),

@@ -2,6 +2,10 @@
 
 use serde::Serializer;
 
+/// The values of the enum `AlarmType`.
+pub(in crate::etcd) const NOSPACE: i32 = 1;
+pub(in crate::etcd) const CORRUPT: i32 = 2;
+
 requests! {
     EmptyRequest {}
     AlarmRequest {
@@ -69,9 +73,8 @@ responses! {
     AlarmMember {
         #[serde(rename = "memberID")]
         member_id: u64 = (uint64, tag = 1),
-        // The protocol has an enum, whose value 1 is `NOSPACE`.
-        #[serde(rename = "alarm", serialize_with = "no_space")]
-        has_no_space: bool = (bool, tag = 2),
+        #[serde(serialize_with = "alarm_name")]
+        alarm: i32 = (int32, tag = 2),
     }
     HealthCheckResponse {
         status: i32 = (int32, tag = 1),
@@ -88,6 +91,10 @@ responses! {
     }
 }
 
-fn no_space<S: Serializer>(_has_no_space: &bool, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str("NOSPACE")
+fn alarm_name<S: Serializer>(alarm: &i32, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(if *alarm == CORRUPT {
+        "CORRUPT"
+    } else {
+        "NOSPACE"
+    })
 }

@@ -133,7 +133,7 @@ pub(crate) async fn transfer(
     }
     let admin = edge.admin().await?;
     if let Some(from) = from
-        && edge.status_view()?.status().leader.as_deref() != Some(&*from)
+        && edge.status_view()?.status().known_leader() != Some(&*from)
     {
         return Err(Failure::new(
             ErrorCode::MembershipConflict,

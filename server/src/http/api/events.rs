@@ -29,7 +29,7 @@ const PREFIXES: usize = 32;
 /// The heartbeat intervals that a client may request.
 const HEARTBEATS: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(60);
 
-/// `GET /api/events?prefix=&types=&since=&values=&heartbeat=&on_compacted=snapshot`.
+/// `GET /api/events?prefix=&types=&since=&values=&heartbeat=&on_compacted=snapshot&require_leader=`.
 pub(crate) async fn events(
     State(edge): State<Edge>,
     request: Request,
@@ -62,12 +62,14 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Fail
             )));
         }
     };
+    let requires_leader = params.is_on("require_leader")?;
     params.finish()?;
     let request = WatchRequest {
         filter: Filter::prefixes(kinds, prefixes),
         since: sse::resume_point(request.headers(), since)?,
         reset_when_gone,
         leader,
+        requires_leader,
         heartbeat,
     };
     let show = if with_values {
@@ -189,15 +191,18 @@ impl sse::EventFormat for NativeFormat {
                     term: hello.term,
                     revision: hello.revision,
                     oldest: hello.oldest,
+                    cluster_id: hello.cluster.to_string(),
                 };
                 sse::event(out, "hello", Some(hello.resume_point), &data);
             }
-            &WatchEvent::Progress(revision) => sse::event(
-                out,
-                "progress",
-                Some(revision),
-                &events::Progress { revision },
-            ),
+            &(WatchEvent::Progress(revision) | WatchEvent::NoLeader(revision)) => {
+                let no_leader = matches!(event, WatchEvent::NoLeader(_));
+                let data = events::Progress {
+                    revision,
+                    no_leader,
+                };
+                sse::event(out, "progress", Some(revision), &data);
+            }
             &WatchEvent::Reset { revision, oldest } => sse::event(
                 out,
                 "reset",
@@ -209,7 +214,10 @@ impl sse::EventFormat for NativeFormat {
                 out,
                 "synced",
                 Some(revision),
-                &events::Progress { revision },
+                &events::Progress {
+                    revision,
+                    no_leader: false,
+                },
             ),
             WatchEvent::Leader { leader, term } => {
                 let data = events::LeaderChange {

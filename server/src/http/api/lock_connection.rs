@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use conclave_shared::api::lock::{HoldGranted, HoldLost, HoldPing, HoldQueued};
 use futures::stream;
 use http::request::Parts;
+use tokio::sync::{mpsc, oneshot};
 
 use super::locks::checked_owner;
 use crate::gateway::Need;
@@ -26,6 +27,12 @@ use crate::state::{HolderInfo, LockName, Outcome};
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of pings on a connection that holds a lock.
 const PING: Duration = Duration::from_secs(5);
+/// Longest wait for `lost` to be written, before the lock is released.
+const LOST_WAIT: Duration = Duration::from_secs(1);
+/// The connection is closed a second or more after its token ends, and `lost` must come first.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Room for `not_granted`, `granted`, `lost` and one ping, so that no event waits for the client.
+const QUEUED_EVENTS: usize = 4;
 
 /// Acquires or queues for a lock, and keeps the session alive while the connection is open.
 pub(super) async fn hold(
@@ -60,112 +67,124 @@ async fn open(
     name: LockName,
     owner: Arc<str>,
 ) -> Result<Response, Failure> {
-    let hold = match patience {
+    // Each arm calls `draining` before the claim, so that a suspension during that write counts.
+    let (draining, hold) = match patience {
         WaitPolicy::Short => {
             let lock = edge.lock(&name, patience.limit(&edge)).await?;
-            lock.hold(owner).await?
+            (edge.draining(), lock.hold(owner).await?)
         }
         WaitPolicy::Long => {
             let lock = edge.lock_once_led(&name).await?;
-            lock.hold_once_led(owner).await?
+            (edge.draining(), lock.hold_once_led(owner).await?)
         }
     };
-    let connection = HoldConnection {
-        edge,
-        name,
-        last_sent: SentState::Nothing,
-        hold,
+    let (events, mut queue) = mpsc::channel(QUEUED_EVENTS);
+    let connection = HoldConnection { name, hold, events };
+    let state = connection.send_first_event();
+    // A body is not polled while its client does not read, so a task keeps the session.
+    crate::runtime::detach(connection.run(interruption(edge, draining), state));
+    Ok(sse::response(stream::poll_fn(move |cx| {
+        queue.poll_recv(cx)
+    })))
+}
+
+/// Completes when the node stops, is detached or suspended, or the caller's token ends.
+async fn interruption(edge: Edge, draining: impl Future<Output = ()>) {
+    let token_ended = async {
+        while edge.authorize(Need::Status).is_ok() {
+            tokio::time::sleep(TOKEN_CHECK_INTERVAL).await;
+        }
     };
-    Ok(sse::response(stream::unfold(
-        connection,
-        |mut connection| async move {
-            let piece = connection.next().await?;
-            Some((piece, connection))
-        },
-    )))
+    tokio::select! {
+        () = draining => {}
+        () = token_ended, if edge.token().is_some() => {}
+    }
 }
 
-/// An open connection and its lock session. The session ends when the connection closes.
+fn frame(name: &str, data: &impl serde::Serialize) -> Bytes {
+    let mut out = BytesMut::new();
+    sse::event(&mut out, name, None, data);
+    out.freeze()
+}
+
+/// An open connection and its lock session. The session ends when this is dropped.
 struct HoldConnection {
-    edge: Edge,
     name: LockName,
-    last_sent: SentState,
     hold: Hold,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum SentState {
-    Nothing,
-    Claim(ClaimState),
+    events: mpsc::Sender<Bytes>,
 }
 
 impl HoldConnection {
-    async fn next(&mut self) -> Option<Bytes> {
-        let mut out = BytesMut::new();
-        let state = match self.last_sent {
-            SentState::Nothing => {
-                let state = self.write_first_event(&mut out);
-                self.last_sent = SentState::Claim(state);
-                return Some(out.freeze());
-            }
-            // The session has ended, so close the stream.
-            SentState::Claim(ClaimState::Lost) => return None,
-            SentState::Claim(state) => state,
-        };
-        let news = tokio::select! {
-            news = self.hold.changed(state) => Some(news),
-            () = tokio::time::sleep(PING) => None,
-            () = self.edge.draining() => return None,
-        };
-        let session = self.hold.session().to_string();
-        let name = &*self.name;
-        match news {
-            None | Some(ClaimState::Waiting) => {
-                let now_ms = crate::runtime::clock::wall_ms();
-                sse::event(&mut out, "ping", None, &HoldPing { now_ms });
-            }
-            Some(ClaimState::Holds { token }) => {
-                let granted = HoldGranted {
-                    name,
-                    session,
-                    token,
-                };
-                sse::event(&mut out, "granted", None, &granted);
-            }
-            Some(ClaimState::Lost) => {
-                sse::event(&mut out, "lost", None, &HoldLost { name, session });
+    async fn run(mut self, interruption: impl Future<Output = ()>, mut state: ClaimState) {
+        let mut interruption = std::pin::pin!(interruption);
+        while state != ClaimState::Lost {
+            tokio::select! {
+                biased;
+                () = self.events.closed() => return,
+                () = &mut interruption => match state {
+                    ClaimState::Waiting => return,
+                    _ => break,
+                },
+                changed = self.hold.changed(state) => {
+                    state = changed;
+                    if let ClaimState::Holds { token } = state {
+                        self.send_granted(token);
+                    }
+                }
+                () = tokio::time::sleep(PING) => self.send_ping(),
             }
         }
-        if let Some(news) = news {
-            self.last_sent = SentState::Claim(news);
-        }
-        Some(out.freeze())
+        self.send_lost().await;
     }
 
-    fn write_first_event(&self, out: &mut BytesMut) -> ClaimState {
-        let session = self.hold.session().to_string();
-        let name = &*self.name;
+    fn send(&self, event: Bytes) {
+        // This fails only on a closed connection, which `run` notices.
+        drop(self.events.try_send(event));
+    }
+
+    fn send_ping(&self) {
+        if self.events.capacity() == QUEUED_EVENTS {
+            let now_ms = crate::runtime::clock::wall_ms();
+            self.send(frame("ping", &HoldPing { now_ms }));
+        }
+    }
+
+    fn send_granted(&self, token: u64) {
+        let granted = HoldGranted {
+            name: &*self.name,
+            session: self.hold.session().to_string(),
+            token,
+        };
+        self.send(frame("granted", &granted));
+    }
+
+    /// Returns once the event is written, or after [`LOST_WAIT`].
+    async fn send_lost(&self) {
+        let lost = HoldLost {
+            name: &*self.name,
+            session: self.hold.session().to_string(),
+        };
+        let (guard, written) = oneshot::channel::<()>();
+        self.send(sse::guarded(frame("lost", &lost), guard));
+        drop(tokio::time::timeout(LOST_WAIT, written).await);
+    }
+
+    fn send_first_event(&self) -> ClaimState {
         match self.hold.first() {
-            Outcome::LockGranted { token, .. } => {
-                let token = *token;
-                let granted = HoldGranted {
-                    name,
-                    session,
-                    token,
-                };
-                sse::event(out, "granted", None, &granted);
+            &Outcome::LockGranted { token, .. } => {
+                self.send_granted(token);
                 ClaimState::Holds { token }
             }
             Outcome::LockQueued {
                 position, holder, ..
             } => {
                 let not_granted = HoldQueued {
-                    name,
+                    name: &*self.name,
                     locked_by: holder.as_ref().map(|HolderInfo { owner, .. }| &**owner),
-                    session,
+                    session: self.hold.session().to_string(),
                     position: *position,
                 };
-                sse::event(out, "not_granted", None, &not_granted);
+                self.send(frame("not_granted", &not_granted));
                 ClaimState::Waiting
             }
             // `hold` returns only the two outcomes above.

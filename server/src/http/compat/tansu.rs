@@ -80,6 +80,7 @@ pub(crate) async fn stream(
 ) -> Result<Response, Failure> {
     let children = params.is_on("children")?;
     let since = params.take_number("since")?;
+    let requires_leader = params.is_on("require_leader")?;
     params.finish()?;
     let request = WatchRequest {
         filter: if children {
@@ -90,6 +91,7 @@ pub(crate) async fn stream(
         since: sse::resume_point(headers, since)?,
         reset_when_gone: false,
         leader: false,
+        requires_leader,
         heartbeat: None,
     };
     let patience = WaitPolicy::of(headers);
@@ -137,6 +139,10 @@ impl sse::EventFormat for Tansu {
             WatchEvent::Hello(WatchStart { resume_point, .. })
             | WatchEvent::Progress(resume_point) => {
                 sse::write_resume_point(out, *resume_point);
+            }
+            WatchEvent::NoLeader(resume_point) => {
+                sse::write_resume_point(out, *resume_point);
+                sse::comment(out, "no leader");
             }
             WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
             WatchEvent::Changes(_)

@@ -141,6 +141,12 @@ pub(crate) const FORMAT: &[Parameter] = &[query(
     "The raw value, or JSON with the metadata.",
 )];
 
+const REQUIRE_LEADER: Parameter = query(
+    "require_leader",
+    Switch,
+    "End the stream when the node has no working leader.",
+);
+
 pub(crate) const KEY_READ: &[Parameter] = &[
     query(
         "children",
@@ -168,6 +174,7 @@ pub(crate) const KEY_READ: &[Parameter] = &[
         Switch,
         "Stream the key's changes in Tansu's format.",
     ),
+    REQUIRE_LEADER,
 ];
 
 pub(crate) const KEY_PUT: &[Parameter] = &[
@@ -318,6 +325,7 @@ pub(crate) const EVENTS: &[Parameter] = &[
         OneOf(&["snapshot"]),
         "Send the current state when the resume point is no longer kept.",
     ),
+    REQUIRE_LEADER,
 ];
 
 pub(crate) const LOCK_NAME: &[Parameter] = &[query(

@@ -6,6 +6,7 @@ pub(super) mod quorum;
 mod replicas;
 mod stalled_followers;
 pub(super) mod status;
+mod working_leader;
 
 use std::sync::OnceLock;
 use std::time::Instant;

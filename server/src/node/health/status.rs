@@ -25,7 +25,7 @@ struct StateStats {
     applied_index: u64,
     revision: u64,
     oldest_outcome: Option<u64>,
-    hash: u64,
+    hash: StateHash,
     keys: u64,
     locks: u64,
     leases: u64,
@@ -39,7 +39,10 @@ impl StateStats {
             applied_index: view.applied_index,
             revision: view.state.revision(),
             oldest_outcome: view.oldest_outcome,
-            hash: view.hash(),
+            hash: StateHash {
+                revision: view.state.revision(),
+                hash: format!("{:016x}", view.hash()),
+            },
             keys: view.state.len() as u64,
             locks: view.state.locks().len() as u64,
             leases: view.state.leases().len() as u64,
@@ -81,7 +84,9 @@ impl Node {
             env: inner.options.env.clone(),
             role: facts.role,
             term: facts.term,
-            leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
+            leader: self.working_leader(&facts).map(String::from),
+            raft_leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
+            suspended: self.suspension(),
             last_log_index: progress.last_log,
             commit_index: progress.committed,
             applied_index: view.applied_index,
@@ -90,10 +95,7 @@ impl Node {
             revision: view.revision,
             oldest_revision: Some(inner.consensus.published().events().oldest()),
             oldest_outcome: view.oldest_outcome,
-            state_hash: StateHash {
-                revision: view.revision,
-                hash: format!("{:016x}", view.hash),
-            },
+            state_hash: view.hash,
             state_comparisons,
             diverged,
             quorum_ack_age_ms: age(inner.consensus.quorum_age()),
@@ -125,6 +127,7 @@ impl Node {
             secret_id: inner.options.secret_ids.first().cloned(),
             secret_ids: inner.options.secret_ids.clone(),
             secret_error: inner.options.secret_error.clone(),
+            certificate_error: inner.options.metrics.certificate_error(),
             healed: inner.healed.load().as_deref().cloned(),
             exposed: inner.options.is_exposed,
             joint: facts.joint,
@@ -160,12 +163,6 @@ impl Node {
             term: self.0.consensus.facts().term,
             revision: self.revision(),
         }
-    }
-
-    /// Returns the leader's Raft id, if a leader is known.
-    #[must_use]
-    pub fn leader_id(&self) -> Option<NodeId> {
-        self.facts().leader.as_ref().map(|leader| leader.id)
     }
 
     fn follower_progress(&self, facts: &Facts) -> Vec<FollowerProgress> {
@@ -207,7 +204,7 @@ impl Node {
             .filter(|member| member.state == MemberState::Ok && member.address.voter)
             .count() as u64;
         ClusterStatus {
-            leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
+            leader: self.working_leader(&facts).map(String::from),
             term: facts.term,
             quorum: quorum(voters, healthy),
             members,

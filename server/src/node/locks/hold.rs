@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{Instrument as _, Span};
 
 use super::{AGAIN, ClaimState, RenewalGuard};
@@ -47,6 +48,12 @@ impl Node {
         self.claim(lock, owner, NoLeaderPolicy::TryAgain).await
     }
 
+    /// Waits until every [`Hold`] is dropped, and its release has ended. Cancel safe.
+    pub async fn holds_released(&self) {
+        self.0.claims.holds.close();
+        self.0.claims.holds.wait().await;
+    }
+
     async fn claim(
         &self,
         lock: LockName,
@@ -55,8 +62,10 @@ impl Node {
     ) -> Result<Hold, ServiceError> {
         let (claimed, hold) = oneshot::channel();
         let (node, mut span) = (self.clone(), Span::current());
+        let tracked = self.0.claims.holds.token();
         // Detached, so that a claim that succeeds after the caller has gone is still released.
         runtime::detach(async move {
+            let _tracked = tracked;
             let mut id = node.new_request_id();
             let held = loop {
                 // Only the first attempt is in the request's span, which would grow with each one.
@@ -138,6 +147,7 @@ impl Node {
             lock: lock.clone(),
             session,
             outcome,
+            _tracked: self.0.claims.holds.token(),
         }))
     }
 }
@@ -160,6 +170,7 @@ pub struct Hold {
     session: SessionId,
     outcome: Outcome,
     keeping: RenewalGuard,
+    _tracked: TaskTrackerToken,
 }
 
 impl Hold {
@@ -183,7 +194,8 @@ impl Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        runtime::detach(release(self.node.clone(), self.lock.clone(), self.session));
+        let release = release(self.node.clone(), self.lock.clone(), self.session);
+        runtime::detach(self.node.0.claims.holds.track_future(release));
     }
 }
 

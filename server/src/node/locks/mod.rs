@@ -51,6 +51,8 @@ pub(super) struct ClaimRenewer {
     claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
     numbers: AtomicU64,
     rescheduled: Notify,
+    /// The claims of connections, until their releases have ended.
+    holds: tokio_util::task::TaskTracker,
 }
 
 #[derive(Debug)]

@@ -73,6 +73,13 @@ impl Node {
         level: ReadLevel,
         dated: &DatedRead<T>,
     ) -> AnswerMeta {
+        // A fresh state proves a working leader, and saves the check on most reads.
+        let leader = match dated.age {
+            Some(age) if age < self.leader_wait() => {
+                facts.leader.as_ref().map(|it| it.name.clone())
+            }
+            _ => self.working_leader(facts),
+        };
         AnswerMeta {
             revision: dated.position.revision,
             level,
@@ -80,7 +87,7 @@ impl Node {
             applied_index: dated.position.applied_index,
             log_time_ms: dated.position.log_time_ms,
             served_by: SmolStr::new(&self.0.name),
-            leader: facts.leader.as_ref().map(|leader| leader.name.clone()),
+            leader,
             last_contact: dated.age,
             forwarded: false,
             request_id: None,

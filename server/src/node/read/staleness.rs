@@ -78,6 +78,7 @@ pub struct BeatReceiver {
 impl BeatReceiver {
     /// Records the leader's freshness guarantee, if the heartbeat's earliest send time is known.
     pub fn received(&self, beat: Beat, contact: &Contact) {
+        contact.note_quorum(beat.freshness);
         // The leader received our previous reply before it sent this heartbeat.
         let sent = self.replied.zip(beat.since_reply);
         if let Some(((replied, after), freshness)) = sent.zip(beat.freshness) {
@@ -101,6 +102,10 @@ struct ReceivedBeat {
 #[derive(Debug, Default)]
 struct ContactInner {
     last_contact: Option<Instant>,
+    /// When the leader last had a quorum, by its last heartbeat. It is no bound for reads.
+    leaders_quorum: Option<Instant>,
+    /// The last heartbeat came from a leader that has committed nothing in its term.
+    is_leader_new: bool,
     /// Commit index in the last heartbeat.
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
@@ -119,6 +124,22 @@ impl Contact {
         let mut inner = self.0.lock();
         inner.last_contact = Some(arrived);
         inner.commit_index = commit_index;
+    }
+
+    /// The first heartbeat of a new leader counts as a quorum round, because a quorum has just voted.
+    fn note_quorum(&self, freshness: Option<Freshness>) {
+        let mut inner = self.0.lock();
+        let was_new = std::mem::replace(&mut inner.is_leader_new, freshness.is_none());
+        match freshness {
+            Some(it) => inner.leaders_quorum = clock::now().checked_sub(it.quorum_age),
+            None if was_new => {}
+            None => inner.leaders_quorum = Some(clock::now()),
+        }
+    }
+
+    /// Returns the time since the leader's last known quorum round, applied here or not.
+    pub(in crate::node) fn since_leaders_quorum(&self) -> Option<Duration> {
+        self.0.lock().leaders_quorum.map(clock::since)
     }
 
     /// Records the freshness guarantee of a heartbeat, or of this node as the leader. The guarantee
@@ -219,6 +240,18 @@ mod tests {
         leader.replied();
         follower.received(leader.next(|| Some(freshness(0, 10))), &contact);
         assert!(contact.age(10).unwrap() < Duration::from_secs(1));
+    }
+
+    #[test]
+    fn only_the_first_heartbeat_without_a_commit_counts_as_a_quorum() {
+        let contact = Contact::default();
+        contact.note_quorum(Some(freshness(9, 10)));
+        assert!(contact.since_leaders_quorum().unwrap() >= Duration::from_secs(9));
+        contact.note_quorum(None);
+        assert!(contact.since_leaders_quorum().unwrap() < Duration::from_secs(9));
+        contact.0.lock().leaders_quorum = None;
+        contact.note_quorum(None);
+        assert_eq!(contact.since_leaders_quorum(), None);
     }
 
     #[test]

@@ -6,8 +6,11 @@ use std::time::Duration;
 use crate::node::Node;
 use crate::runtime::{self, clock};
 
-/// A stream that needs a leader ends after this long without one, or later while disks are slow.
+/// A stream that needs a leader ends after this long without one, or later with slow disks or a long round trip.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
+/// A follower that is behind and applies nothing for this long is cut off, although heartbeats arrive.
+/// Its disk may be full, or the network may drop large packets.
+const STUCK_LIMIT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between the checks of a call that waits for an election to end.
 const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -17,11 +20,24 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
 /// Wakes the streams when a silent leader counts as lost, or is heard again. Never returns.
 pub(in crate::node) async fn follow_leader_contact(node: Node) {
     let mut had_leader = false;
+    let mut progress = (0, clock::now());
     loop {
         runtime::sleep(CHECK_INTERVAL).await;
-        let has_leader = node.leaderless_for().is_none();
+        let applied = node.0.consensus.published().events().applied();
+        if applied != progress.0 || node.contact().leaders_commit() <= Some(applied) {
+            progress = (applied, clock::now());
+        }
+        let is_stuck = clock::since(progress.1) >= STUCK_LIMIT + node.timeouts().allowance;
+        let was_stuck = node.0.watches.is_stuck.swap(is_stuck, Ordering::Relaxed);
+        let leaderless_for = node.leaderless_for();
+        let has_leader = leaderless_for.is_none();
+        let is_lost = leaderless_for >= Some(node.leaderless_limit());
+        node.0
+            .watches
+            .is_leader_lost
+            .store(is_lost, Ordering::Relaxed);
         // A stream may have seen a leader that came and went between two checks.
-        if !(had_leader && has_leader) {
+        if !(had_leader && has_leader) || is_stuck != was_stuck {
             node.0.watches.wake();
         }
         had_leader = has_leader;
@@ -29,15 +45,16 @@ pub(in crate::node) async fn follow_leader_contact(node: Node) {
 }
 
 impl Node {
-    /// Returns true if this node is in contact with a leader that can commit.
-    #[must_use]
-    pub fn has_leader(&self) -> bool {
-        let facts = self.facts();
-        let is_recent = |age| age < self.leader_wait();
-        match self.is_leader(&facts) {
-            true => self.0.consensus.quorum_age().is_some_and(is_recent),
-            false => facts.leader.is_some(),
-        }
+    /// Returns true if this node has had no working leader for longer than an election takes, or
+    /// gets no changes from its leader.
+    pub(super) fn is_leader_lost(&self) -> bool {
+        let watches = &self.0.watches;
+        watches.is_stuck.load(Ordering::Relaxed)
+            || (watches.is_leader_lost.load(Ordering::Relaxed) && !self.has_leader())
+    }
+
+    fn leaderless_limit(&self) -> Duration {
+        LEADERLESS_LIMIT.max(self.leader_wait()) + self.timeouts().allowance
     }
 
     /// Returns the time since this node was first seen without a leader; `None` if it has one.
@@ -86,7 +103,7 @@ impl Node {
                 lost_at = None;
                 changed.await;
             } else if clock::since(*lost_at.get_or_insert_with(clock::now))
-                < LEADERLESS_LIMIT + self.timeouts().allowance
+                < self.leaderless_limit()
             {
                 runtime::sleep(CHECK_INTERVAL).await;
             } else {

@@ -29,6 +29,7 @@ use super::{Node, ServiceError};
 use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
 use crate::mutants::{self, Mutant};
+use crate::raft::ClusterId;
 use crate::runtime::{self, BackgroundTurn, clock};
 use crate::state::StateView;
 use batch_size::{BatchSize, WatchesBehind};
@@ -55,6 +56,8 @@ pub struct WatchRequest {
     pub reset_when_gone: bool,
     /// Sends an event on every leader change.
     pub leader: bool,
+    /// Ends the stream after [`WatchEvent::NoLeader`], and refuses it while there is no leader.
+    pub requires_leader: bool,
     /// Sends the node and cluster status at this interval.
     pub heartbeat: Option<Duration>,
 }
@@ -68,6 +71,8 @@ pub enum WatchEvent {
     Changes(Arc<Selection>),
     /// Everything up to this revision has been sent.
     Progress(u64),
+    /// As `Progress`, but the node has lost its leader, and may lack newer changes.
+    NoLeader(u64),
     /// The changes after `since` are no longer kept: the matching state follows, as of `revision`.
     Reset { revision: u64, oldest: u64 },
     /// One part of the state that follows a `Reset`.
@@ -87,6 +92,7 @@ pub enum WatchEvent {
 #[derive(Debug, Clone)]
 pub struct WatchStart {
     pub node: Arc<str>,
+    pub cluster: ClusterId,
     pub leader: Option<SmolStr>,
     pub term: u64,
     /// The revision of the node's state.
@@ -121,6 +127,8 @@ pub struct Watch {
     /// Whether the resume point is outside this cluster's history. `None` until a quorum can decide.
     is_foreign: Option<bool>,
     leader: (Option<SmolStr>, u64),
+    /// The last progress event was `NoLeader`.
+    is_loss_reported: bool,
     _counted: WatcherGauge,
 }
 
@@ -141,6 +149,8 @@ pub(super) struct WatchState {
     heartbeat: tokio::sync::Mutex<Option<Arc<ClusterSample>>>,
     facts_changed: tokio::sync::Notify,
     leaderless_since: parking_lot::Mutex<Option<Instant>>,
+    is_leader_lost: AtomicBool,
+    is_stuck: AtomicBool,
     has_started: AtomicBool,
     /// Number of watches in all streams of `spans`.
     span_watches: AtomicUsize,
@@ -178,21 +188,25 @@ impl Node {
     ///
     /// An error with the code `revision_gone` if `since` is unavailable, unless the client requested
     /// a reset instead. `TooManyStreams` at the stream limit. `Removed` on a removed node, unless
-    /// the client requested heartbeats. Cancel safe.
+    /// the client requested heartbeats. `NoLeader` if the stream requires one. Cancel safe.
     pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
         }
         let counted = self.count_watcher()?;
+        if request.requires_leader && (self.is_leader_lost() || !self.finds_leader().await) {
+            return Err(self.no_leader("the stream requires a working leader"));
+        }
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();
-        let leader = facts.leader.as_ref().map(|leader| leader.name.clone());
+        let leader = self.working_leader(&facts);
         let mut sent_upto = request.since.unwrap_or_else(|| events.applied());
         if mutants::is(Mutant::ResumeOffByOne) && request.since.is_some() {
             sent_upto += 1;
         }
         let hello = WatchStart {
             node: self.0.name.clone(),
+            cluster: self.0.options.cluster,
             leader: leader.clone(),
             term: facts.term,
             revision: self.0.consensus.published().position().revision,
@@ -222,6 +236,7 @@ impl Node {
             sample: None,
             leader: (leader, facts.term),
             request,
+            is_loss_reported: false,
             _counted: counted,
         })
     }
@@ -365,10 +380,7 @@ impl Watch {
     /// Returns the leader and the term, if the client wants them and they have changed.
     fn new_leader(&self) -> Option<(Option<SmolStr>, u64)> {
         let facts = self.request.leader.then(|| self.node.facts())?;
-        let now = (
-            facts.leader.as_ref().map(|leader| leader.name.clone()),
-            facts.term,
-        );
+        let now = (self.node.working_leader(&facts), facts.term);
         (now != self.leader).then_some(now)
     }
 
@@ -396,11 +408,19 @@ impl Watch {
             let status = Box::new(self.node.status());
             return Some(WatchEvent::Heartbeat(status, sample));
         }
-        if now.duration_since(self.id_given) >= PROGRESS {
-            self.id_given = now;
+        let is_lost = self.node.is_leader_lost();
+        if is_lost == self.is_loss_reported && now.duration_since(self.id_given) < PROGRESS {
+            return None;
+        }
+        self.id_given = now;
+        self.is_loss_reported = is_lost;
+        if !is_lost {
             return Some(WatchEvent::Progress(self.sent_upto));
         }
-        None
+        if self.request.requires_leader {
+            self.stage = WatchStage::Ended;
+        }
+        Some(WatchEvent::NoLeader(self.sent_upto))
     }
 
     /// Waits until an event may be ready.
@@ -418,7 +438,7 @@ impl Watch {
         }
         let gathers_until = self.gathers_until;
         let facts_changed = self.node.0.watches.facts_changed.notified();
-        if self.new_leader().is_some() {
+        if self.new_leader().is_some() || self.node.is_leader_lost() != self.is_loss_reported {
             return;
         }
         let sampling = &mut self.sampling;
@@ -438,7 +458,7 @@ impl Watch {
             tokio::select! {
                 sample = sample => self.sample = Some(sample),
                 () = changes => {}
-                () = facts_changed, if self.request.leader => {}
+                () = facts_changed => {}
             }
         };
         // A timeout is not an error: it means that a periodic check or event is due.

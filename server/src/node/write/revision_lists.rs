@@ -5,6 +5,7 @@
 
 use conclave_shared::ReadLevel;
 
+use crate::metrics::PendingWrite;
 use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
 use crate::state::{Op, Outcome};
 
@@ -55,7 +56,10 @@ impl Node {
             // Boxed, so that the rare case does not enlarge the future of every write.
             request.op = Box::pin(self.with_one_revision(&request, &revisions)).await?;
         }
-        self.write(request).await
+        let pending = PendingWrite::begin(&self.0.options.metrics);
+        let written = self.write(request).await;
+        pending.finish();
+        written
     }
 
     async fn with_one_revision(

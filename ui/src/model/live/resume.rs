@@ -317,7 +317,7 @@ impl Resume {
 
     /// Handles a connection's first event. The stream continues after revision `resume_point`.
     fn hello(&mut self, now_ms: f64, data: &str, resume_point: Option<u64>, brought: &mut Inbox) {
-        let Some(Progress { revision }) = parse(data) else {
+        let Some(Progress { revision, .. }) = parse(data) else {
             return;
         };
         self.stage = Stage::Open { since: now_ms };

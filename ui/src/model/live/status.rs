@@ -30,10 +30,11 @@ pub fn writes_off(status: Option<&NodeStatus>, connection: StreamStatus) -> Opti
         return Some(format!("The connection to {node} is lost."));
     }
     match &status.leader {
-        None => Some(format!("{node} has no leader.")),
-        Some(_) if own_seat(status) == NodeRole::Unconfirmed => Some(format!(
+        _ if status.suspended.is_some() => Some(format!("{node} is suspended.")),
+        _ if own_seat(status) == NodeRole::Unconfirmed => Some(format!(
             "Leader {node} has reached no majority for over 2 s."
         )),
+        None => Some(format!("{node} has no leader.")),
         Some(leader) if is_cut_off(status) => Some(format!(
             "{node} has had no contact with leader {leader} for over 2 s."
         )),
@@ -50,11 +51,17 @@ pub fn with_leader_change(status: &NodeStatus, change: &LeaderChange) -> Option<
     let mut updated = status.clone();
     updated.term = change.term;
     updated.leader.clone_from(&change.leader);
+    if status.role == Role::Leader && change.term == status.term && change.leader.is_none() {
+        // The node is still Raft's leader, but has lost its quorum.
+        updated.quorum_ack_age_ms = None;
+        return Some(updated);
+    }
+    updated.raft_leader.clone_from(&change.leader);
     let leads = change.leader.as_deref() == Some(status.node.as_str());
     if leads {
         updated.role = Role::Leader;
-        // A majority has just voted for this node.
-        updated.quorum_ack_age_ms.get_or_insert(0);
+        // A majority has just voted for this node, or responds again.
+        updated.quorum_ack_age_ms = Some(0);
     } else if updated.role == Role::Leader {
         updated.role = Role::Follower;
         updated.quorum_ack_age_ms = None;
@@ -114,6 +121,8 @@ mod tests {
         };
         let updated = with_leader_change(&follower(), &change(Some("node0"), 9)).unwrap();
         assert_eq!(own_seat(&updated), NodeRole::Leader);
+        let alone = with_leader_change(&updated, &change(None, 9)).unwrap();
+        assert_eq!(own_seat(&alone), NodeRole::Unconfirmed);
         let updated = with_leader_change(&updated, &change(Some("node2"), 10)).unwrap();
         assert_eq!(own_seat(&updated), NodeRole::Follower);
         assert!(!is_cut_off(&updated));
