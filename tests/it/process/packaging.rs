@@ -51,3 +51,19 @@ fn the_manifests_have_this_version() {
         assert!(packaging(file).contains(&image), "{file} has no `{image}`");
     }
 }
+
+#[test]
+fn each_alert_has_a_sentence_and_names_a_section_of_the_manual() {
+    for rule in packaging("alerts.yml").split("- alert: ").skip(1) {
+        let field = |name| {
+            rule.lines()
+                .find_map(|it| it.trim().strip_prefix(name))
+                .expect(rule)
+        };
+        assert!(field("summary: ").ends_with('.'), "{rule}");
+        let (page, anchor) = field("page: ").split_once('#').unwrap();
+        let text = packaging(&format!("../{page}")).to_lowercase();
+        let text = text.replace('\'', "").replace(' ', "-");
+        assert!(text.contains(&format!("#-{anchor}\n")), "{rule}");
+    }
+}

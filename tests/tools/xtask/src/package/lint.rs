@@ -39,6 +39,7 @@ pub(crate) fn packaging(workspace: &Workspace) -> Result<Tally> {
 fn alerts(workspace: &Workspace) -> Result<()> {
     let mut promtool = workspace.command("promtool");
     promtool.args(["test", "rules", "tests/scripts/alerts.test.yml"]);
+    promtool.arg("tests/scripts/alerts-daily.test.yml");
     run(promtool)
 }
 
