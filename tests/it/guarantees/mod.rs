@@ -18,6 +18,7 @@ mod lock_connection_ttl;
 mod lock_faults;
 mod lock_process_trees;
 mod multi_master;
+mod recipes;
 mod requests_faults;
 mod rollback_race;
 mod tokens;

@@ -51,7 +51,7 @@ const NEEDS: [(&str, &str, &[&str]); 24] = [
     (
         "node",
         "nodejs",
-        &["rebuild", "browser", "scripts", "openapi"],
+        &["faults", "rebuild", "browser", "scripts", "openapi"],
     ),
     ("npm", "npm", &["rebuild", "browser", "scripts", "openapi"]),
     (CHROMIUM, CHROMIUM, &["browser"]),
