@@ -107,8 +107,7 @@ impl FamilyWriter<'_> {
     ) -> fmt::Result {
         self.family(family, |mut encoder| {
             for (text, value) in values {
-                // The library writes a label's value as it is.
-                let labels = [(label, text.replace('\\', r"\\").replace('"', r#"\""#))];
+                let labels = [(label, text)];
                 encoder.encode_family(&labels)?.encode_gauge(&value)?;
             }
             Ok(())
