@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use conclave_tests::api::locks::{connect, connection};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::tools::{run, text};
@@ -83,12 +84,16 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
     let waiter =
         tokio::spawn(async move { client.send(&Request::post("/api/locks/job", claim)).await });
 
+    let mut holder = connect(&cluster[0], &connection("held")).await;
+    holder.expect("granted", RECOVERED_WITHIN).await;
+
     cluster[1].spawn();
     cluster[2].spawn();
     for node in cluster.nodes() {
         wait_suspended(node).await;
     }
     stream.closed_within(RECOVERED_WITHIN).await.unwrap();
+    holder.expect("lost", RECOVERED_WITHIN).await;
     observe_for(OBSERVED, async || {
         for node in cluster.nodes() {
             assert_serves_nothing(node).await;
