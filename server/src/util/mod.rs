@@ -2,6 +2,7 @@
 
 pub(crate) mod bulk_sync;
 pub(crate) mod encoding;
+#[cfg(not(feature = "simulation"))]
 pub(crate) mod floor_file;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;

@@ -87,16 +87,19 @@ pub(crate) mod tests {
         }
     }
 
-    /// Builds the status of `node0` in a cluster of that many voters.
-    pub(crate) fn status(role: Role, voters: u64) -> NodeStatus {
-        let follower = |n| FollowerProgress {
+    fn follower(n: u64) -> FollowerProgress {
+        FollowerProgress {
             node: format!("node{n}"),
             id: n + 1,
             match_index: 40,
             last_ack_ms: Some(90),
             silent_ms: 90,
             behind: false,
-        };
+        }
+    }
+
+    /// Builds the status of `node0` in a cluster of that many voters.
+    pub(crate) fn status(role: Role, voters: u64) -> NodeStatus {
         let leads = role == Role::Leader;
         NodeStatus {
             node: "node0".to_owned(),
