@@ -23,11 +23,20 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `script` on a healthy cluster. Node 1 is the leader of term 1.
 pub(crate) fn with_cluster<T>(size: u64, script: impl AsyncFnOnce(&SimCluster) -> T) -> T {
+    with_round_trip(size, RaftOptions::ROUND_TRIP, script)
+}
+
+/// As [`with_cluster`], but only node 1 has this `-round-trip`.
+pub(crate) fn with_round_trip<T>(
+    size: u64,
+    round_trip: Duration,
+    script: impl AsyncFnOnce(&SimCluster) -> T,
+) -> T {
     let run = async {
         let plan = SimPlan {
             size,
             kept: None,
-            round_trip: RaftOptions::ROUND_TRIP,
+            round_trip,
             sabotage: Sabotage::Nothing,
             is_secured: true,
         };

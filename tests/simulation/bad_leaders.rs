@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use conclave_server::mutants::Mutant;
+use conclave_server::node::ReadOptions;
 use conclave_server::runtime;
+use conclave_server::state::Key;
+use conclave_shared::ReadLevel;
 
-use crate::assumptions::{ELECTION_TIMEOUT, with_cluster, with_defect};
+use crate::assumptions::{ELECTION_TIMEOUT, with_cluster, with_defect, with_round_trip};
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::{faults, liveness};
@@ -39,6 +42,27 @@ fn a_leader_with_slow_links_goes_on_or_is_replaced() {
     }
     let script = async |cluster: &SimCluster| serves_with_slow_leader(cluster, 1_000).await;
     assert!(!with_defect(Some(Mutant::LateQuorumIgnored), script));
+}
+
+#[test]
+fn a_follower_waits_for_a_slow_leader_with_a_longer_round_trip_setting() {
+    for round_trip_ms in [706, 500, 620, 800, 950] {
+        with_round_trip(3, crate::LONGER_ROUND_TRIP, async |cluster| {
+            assert!(
+                serves_with_slow_leader(cluster, round_trip_ms).await,
+                "{round_trip_ms} ms"
+            );
+            let node = cluster.node(2);
+            let key = Key::try_from("a").unwrap();
+            for level in [ReadLevel::Default, ReadLevel::Consistent].repeat(5) {
+                let read = node.get(&ReadOptions::level(level), &key).await;
+                assert!(
+                    read.is_ok() && node.has_leader(),
+                    "{round_trip_ms} ms: {read:?}"
+                );
+            }
+        });
+    }
 }
 
 #[test]

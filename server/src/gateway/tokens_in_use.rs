@@ -11,10 +11,10 @@ use crate::runtime::clock;
 use crate::security::{EXPIRY_WARNING_S, VerifiedToken, revocation_key};
 use crate::util::units::rough_duration;
 
-/// Maximum number of names. The name that was unused for longest makes room.
+/// Maximum number of names. The least recently used name is dropped first.
 const NAMES: usize = 4_096;
 const LOG_INTERVAL_S: u64 = 24 * 3_600;
-/// A name counts as in use for this long, so that the token of a daily job always does.
+/// A name counts as in use for this long, which covers a job that runs once a day.
 const IN_USE_S: u64 = 25 * 3_600;
 /// A token that was unused for this long counts as replaced when a later one of its name is used.
 const REPLACED_AFTER_S: u64 = 300;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::Metrics;
 use crate::runtime::clock;
 
-/// A client that leaves sooner has not left because of the node.
+/// A write that is cancelled sooner is not counted, because the node was not slow.
 const LEAST_WAIT: Duration = Duration::from_millis(500);
 
 /// Counts as abandoned if it is dropped before [`Self::finish`].

@@ -44,6 +44,6 @@ impl Node {
             return age.is_none_or(|age| age < self.leader_wait());
         }
         let age = self.contact().since_leaders_quorum();
-        age.is_some_and(|age| age <= 2 * self.0.options.raft.election_max)
+        age.is_some_and(|age| age <= 2 * self.0.consensus.longest_lease())
     }
 }

@@ -102,7 +102,7 @@ struct ReceivedBeat {
 #[derive(Debug, Default)]
 struct ContactInner {
     last_contact: Option<Instant>,
-    /// When the leader last had a quorum, by its last heartbeat. It is no bound for reads.
+    /// When the leader last had a quorum, by its last heartbeat. Reads must not rely on this time.
     leaders_quorum: Option<Instant>,
     /// The last heartbeat came from a leader that has committed nothing in its term.
     is_leader_new: bool,
