@@ -1,12 +1,13 @@
 //! Runs a request on the leader, whichever node that is.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use conclave_shared::MemberAddress;
 
 use crate::node::consensus::{Facts, Leader};
-use crate::node::{LEADER_PAUSE, Node, Routing, ServiceError};
+use crate::node::{CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Routing, ServiceError};
+use crate::raft::NodeId;
 use crate::runtime::{self, clock};
 
 impl Node {
@@ -14,6 +15,24 @@ impl Node {
     pub(in crate::node) fn retry_deadline(&self) -> impl Fn(&Facts) -> Instant + Copy {
         let began = clock::now();
         move |_| began + self.timeouts().retry()
+    }
+
+    /// Sends a read to the leader. If another voter's `-round-trip` extends the wait, a new term ends it.
+    pub(in crate::node) async fn forward_read(
+        &self,
+        leader: NodeId,
+        request: PeerRequest,
+        limit: Duration,
+    ) -> Result<Result<PeerReply, ServiceError>, CallError> {
+        let consensus = &self.0.consensus;
+        let extra = consensus.extra_read_wait();
+        tokio::select! {
+            biased;
+            reply = self.0.peers.call(leader, request, limit + extra) => reply,
+            () = consensus.term_ended(consensus.facts().term), if !extra.is_zero() => {
+                Err(CallError::Lost("the leader has changed".to_owned()))
+            }
+        }
     }
 
     /// Runs `at_leader` if another node leads, and otherwise `here`. Repeats that while there is no
