@@ -293,7 +293,7 @@ async fn consens_one_node_disconnected_still_writes_and_majority_gone_does_not()
         Duration::from_secs(15),
         async || {
             let status = last.try_status().await?;
-            if status["leader"].is_null() {
+            if status["raft_leader"].is_null() {
                 Ok(())
             } else {
                 Err(status.to_string())

@@ -29,7 +29,7 @@ const valueOf = async (id, key) => {
 
 test('a follower that is cut off knows no leader, and catches up when it is healed', async () => {
   cluster.cut(follower);
-  await eventually(`${follower} has lost its leader`, async () => (await cluster.status(follower)).leader === null);
+  await eventually(`${follower} has lost its leader`, async () => (await cluster.status(follower)).raft_leader === null);
   assert.equal(await cluster.leader(), leader, 'the others go on under the same leader');
   await cluster.api('PUT', '/api/keys/cut', 'written meanwhile', leader);
   assert.equal(await valueOf(leader, 'cut'), 'written meanwhile');

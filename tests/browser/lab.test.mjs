@@ -116,7 +116,7 @@ test('the minority of a partition gives its old value at stale and refuses the r
   allow(...FAULTS);
   cluster.cut(cutOff);
   try {
-    await eventually(`${cutOff} has lost its leader`, async () => (await cluster.status(cutOff)).leader === null);
+    await eventually(`${cutOff} has lost its leader`, async () => (await cluster.status(cutOff)).raft_leader === null);
     await page.getByTestId('lab-write').click();
     await says(page.getByTestId('lab-said'), /Wrote 2 as revision/);
     await answered(page);

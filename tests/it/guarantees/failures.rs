@@ -173,7 +173,7 @@ async fn without_a_majority_stale_reads_go_on_and_nothing_else() {
         RECOVERED_WITHIN,
         async || {
             let status = node.try_status().await?;
-            if status["leader"].is_null() {
+            if status["raft_leader"].is_null() {
                 Ok(())
             } else {
                 Err(status.to_string())

@@ -129,7 +129,7 @@ async fn without_a_majority_locks_are_waited_for_and_who_leaves_claims_nothing()
     }
     wait_for("no leader is known", LED_WITHIN, async || {
         let status = alone.try_status().await?;
-        status["leader"]
+        status["raft_leader"]
             .is_null()
             .then_some(())
             .ok_or_else(|| status.to_string())
