@@ -61,7 +61,10 @@ test('value and Save are in sight, and the changes can be seen before the save',
   const rest = 'line\n'.repeat(200);
   await put('long', `pool=10\n${rest}`);
   await visit('long');
-  await by('value-editor').fill(`pool=99\n${rest}`);
+  // `fill` sends two input events for each line, and can block the page until its stream counts as lost.
+  await by('value-editor').click();
+  await by('value-editor').evaluate((editor) => editor.setSelectionRange(5, 7));
+  await page.keyboard.insertText('99');
   assert.ok((await bottomOf('value-editor')) < 800 && (await bottomOf('key-save')) < 900);
   await page.setViewportSize({ width: 360, height: 740 });
   const [value, facts] = [await by('value-editor').boundingBox(), await by('value-facts').boundingBox()];
