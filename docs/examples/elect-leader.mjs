@@ -53,7 +53,7 @@ async function campaign() {
   while (!stopping.signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
     const claim = { owner: OWNER, ttl_ms: TTL_MS, wait_ms: 1000, session };
-    // Without the id, a repeated first request would queue behind its own lost session.
+    // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
     const { status, answer } = await call('POST', `/api/locks/${LOCK}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     if (status) {
       // 423 has a waiter's session. After 409 the session is gone.

@@ -63,7 +63,7 @@ def campaign() -> None:
     while not stopping.is_set():
         sent = time.monotonic()  # The TTL can start long before the answer arrives.
         claim = {"owner": OWNER, "ttl_ms": TTL * 1000, "wait_ms": 1000, "session": session}
-        # Without the id, a repeated first request would queue behind its own lost session.
+        # If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
         status, answer = call("POST", f"/api/locks/{LOCK}", claim, {} if session else {"Idempotency-Key": request_id})
         if status == 200:
             session, grant = answer["session"], (answer["token"], sent + TTL - MARGIN)
