@@ -120,7 +120,10 @@ fn create(path: &Path) -> Result<Report, ToolError> {
     let cannot = |error| {
         ToolError::new(
             Status::CannotCreate,
-            format!("cannot create `{file}`: {error}"),
+            format!(
+                "cannot create `{file}`: {}",
+                platform::files::explain(path, &error)
+            ),
         )
     };
     let secret = Secret::generate().map_err(cannot)?;

@@ -83,6 +83,7 @@ impl ToolError {
     }
 
     pub(super) fn writing(path: &Path, error: &io::Error) -> Self {
+        let error = crate::platform::files::explain(path, error);
         let path = path.display();
         Self::new(Status::Disk, format!("cannot write `{path}`: {error}"))
     }

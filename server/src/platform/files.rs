@@ -50,6 +50,30 @@ pub fn is_added_by_system(name: &OsStr) -> bool {
         || name.as_encoded_bytes().ends_with(b":Zone.Identifier")
 }
 
+/// Describes an error about `path`. If the system has denied access to another user's file or folder, adds
+/// both users and the remedy: a container's user rarely owns a mounted folder.
+#[must_use]
+pub fn explain(path: &Path, error: &io::Error) -> String {
+    let user = super::user_id();
+    let is_denied = error.kind() == ErrorKind::PermissionDenied && user != 0;
+    let path = std::path::absolute(path).unwrap_or_default();
+    let nearest = path
+        .ancestors()
+        .find_map(|it| Some((it, owner_of(&fs::metadata(it).ok()?))));
+    let Some((existing, owner)) = nearest.filter(|(_, owner)| is_denied && *owner != user) else {
+        return error.to_string();
+    };
+    let remedy = if existing == path {
+        format!("Give it to user {user} with chown, or run as its owner")
+    } else {
+        format!("Use a folder of user {user}, or run as another user")
+    };
+    format!(
+        "{error}. This process runs as user {user}, and `{}` belongs to user {owner}. {remedy}",
+        existing.display()
+    )
+}
+
 /// Returns true if the same call may succeed later.
 #[must_use]
 pub fn is_refused(error: &io::Error) -> bool {

@@ -178,7 +178,8 @@ impl Secret {
                     return Ok(Some(secret));
                 }
                 Err(error) => {
-                    let problem = format!("cannot read the secret `{shown}`: {error}");
+                    let cause = crate::platform::files::explain(path, &error);
+                    let problem = format!("cannot read the secret `{shown}`: {cause}");
                     let missing_or_damaged = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
                     if file == Some(path) && !missing_or_damaged.contains(&error.kind()) {
                         return Err(SecretFileError::Inaccessible(problem));

@@ -3,9 +3,11 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use conclave_tests::cluster::conclave;
 use conclave_tests::cluster::run::{Exit, run_in};
 use conclave_tests::report::skipped;
 use conclave_tests::{Cluster, Ports, TestNode, run_node, wait_for};
@@ -414,4 +416,35 @@ async fn a_node_may_open_as_many_files_as_it_is_allowed() {
         panic!("{files:?}");
     };
     assert!(soft >= hard.min(65_536), "{files:?}");
+}
+
+#[tokio::test]
+async fn another_users_folder_is_refused_with_both_users() {
+    if !rustix::process::geteuid().is_root() {
+        return skipped("running as another user needs root");
+    }
+    let folder = TempDir::new().unwrap();
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o755)).unwrap();
+    // The other user may not be able to reach the build folder. It can still run an open file.
+    let script = r#"mkdir -pm 755 data; exec setpriv --reuid 65532 /proc/self/fd/3 "$@" 3<"$0""#;
+    for arguments in [
+        "./data",
+        "secret create data/secret",
+        "restore --in /dev/null --out data",
+    ] {
+        let mut command = tokio::process::Command::new("sh");
+        command
+            .args(["-c", script])
+            .arg(conclave())
+            .args(arguments.split(' '));
+        let ended = command.current_dir(&folder).kill_on_drop(true).output();
+        let output = tokio::time::timeout(REFUSED_WITHIN, ended)
+            .await
+            .unwrap()
+            .unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        for part in ["denied", "runs as user 65532", "data` belongs to user 0"] {
+            assert_eq!(error.matches(part).count(), 1, "{arguments}: {error}");
+        }
+    }
 }
