@@ -97,24 +97,27 @@ pub async fn offer_callbacks(
                 None => future::pending().await,
             }
         };
-        tokio::select! {
-                    member = returned.recv() => match member {
-                        Some(member) if asked_by.insert(member) => {
-                            let handler = handler.clone();
-                            sessions.push(async move {
-        // The first reply may arrive before `leads` shows the election.
-        loop {
-        answer(peers, member, handler.clone()).await;
-        tokio::time::sleep(PAUSE).await;
-        if !leads() { break member; }
-        }
-                            });
-                        }
-                        Some(_) => {}
-                        None => return,
-                    },
-                    member = ended => drop(asked_by.remove(&member)),
+        let returned = tokio::select! {
+            member = returned.recv() => member,
+            member = ended => {
+                asked_by.remove(&member);
+                continue;
+            }
+        };
+        let Some(member) = returned else { return };
+        if asked_by.insert(member) {
+            let handler = handler.clone();
+            sessions.push(async move {
+                // The first reply may arrive before `leads` shows the election.
+                loop {
+                    answer(peers, member, handler.clone()).await;
+                    tokio::time::sleep(PAUSE).await;
+                    if !leads() {
+                        break member;
+                    }
                 }
+            });
+        }
     }
 }
 
