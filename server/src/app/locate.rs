@@ -1,21 +1,24 @@
-//! Locates members whose addresses have changed. If a majority has new addresses, no leader can be
-//! elected to record them, so the node tries the addresses in `-join` and `-cluster`.
+//! Reconnects members whose addresses have changed. The membership cannot do that alone: without a
+//! majority nobody records the new addresses, and a member that was away has an old copy of it.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use serde::Deserialize;
 
-use super::parts::{member, members_named};
+use super::parts::{NodeParts, member};
+use super::peer_status::{self, answer_limit};
+use super::running::RunningNode;
 use crate::app::http_client;
 use crate::config::{Config, HostPort};
 use crate::formation::{FormRequest, FormationState};
-use crate::network::{Addresses, ask_forming};
-use crate::node::Node;
-use crate::runtime;
+use crate::network::ask_forming;
+use crate::runtime::{self, clock};
 
-/// Polling interval and request timeout.
 const POLL: Duration = Duration::from_secs(1);
+/// A search by mDNS starts over after this time. Its queries would otherwise become an hour apart.
+const SEARCH_TIME: Duration = Duration::from_secs(30);
 
 /// A running node's response to `GET /api/cluster/here`.
 #[derive(Debug, Deserialize)]
@@ -26,25 +29,73 @@ pub(super) struct NodeLocation {
     pub(super) cluster_id: Option<String>,
 }
 
-/// While there is no leader, identifies the nodes listed in `-join` and `-cluster`. Members of this
-/// cluster are then dialled at their current address, which also gives them this node's address.
-pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addresses) {
-    let named = members_named(&config);
-    if named.is_empty() {
-        return;
-    }
+/// Looks for the other members whenever this node has no working leader.
+pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNode) -> Infallible {
+    let node = &started.node;
+    let mut search_began = clock::now();
     loop {
         runtime::sleep(POLL).await;
-        let status = node.status();
-        if status.raft_leader.is_some() {
+        // A sole voter needs no other member, and `second_cluster` may be using the search.
+        if node.is_sole_voter() {
             continue;
         }
-        let asked = named.iter().map(|address| who_is_at(address, &config));
-        for here in join_all(asked).await.into_iter().flatten() {
-            let is_member = here.cluster_id.as_ref() == Some(&status.cluster_id);
-            if let Some(id) = addresses.id_of(&here.node).filter(|_| is_member) {
-                addresses.note(id, &here.raft, None);
+        let is_searching = node.status().leader.is_none() && !node.is_removed();
+        if is_searching {
+            join(note_addresses(parts, started), greet_leader(parts, started)).await;
+        }
+        if !is_searching || clock::since(search_began) >= SEARCH_TIME {
+            parts.discovery.inspect(|discovery| discovery.rest());
+            search_began = clock::now();
+        }
+    }
+}
+
+/// Identifies the listed and discovered nodes. Members of this cluster are then dialled at their current
+/// address, which also gives them this node's address.
+async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode) {
+    let cluster = Some(started.identity.cluster.to_string());
+    let note = async |address: &HostPort| {
+        if let Some(here) = who_is_at(address, parts.config).await
+            && here.cluster_id == cluster
+            && let Ok(mut raft) = here.raft.parse::<HostPort>()
+        {
+            // A first node without flags advertises `localhost`, although it answers at the listed host.
+            if raft.is_loopback() && !address.is_loopback() && !parts.config.raft.is_loopback() {
+                raft.host.clone_from(&address.host);
             }
+            started
+                .peers
+                .addresses()
+                .note_found(&here.node, &raft.to_string());
+        }
+    };
+    join_all(parts.listed_or_found().iter().map(note)).await;
+}
+
+/// Gives this node's address to a leader that has an old one. That leader may have joined or moved while
+/// this node was away.
+async fn greet_leader(parts: &NodeParts<'_>, started: &RunningNode) {
+    let own = &started.identity;
+    let raft = parts.config.raft.to_string();
+    let mut others = started.node.members();
+    others.retain(|it| it.id != own.id);
+    for leader in peer_status::leaders(parts, own.cluster, &others).await {
+        if !leader
+            .members
+            .iter()
+            .any(|it| it.id == own.id && it.raft != raft)
+        {
+            continue;
+        }
+        let entry = leader
+            .members
+            .iter()
+            .filter(|it| it.id == leader.id && it.id != own.id);
+        for address in peer_status::addresses(&leader.cluster_id, entry) {
+            let greeted =
+                tokio::time::timeout(answer_limit(parts.config), started.peers.greet(&address))
+                    .await;
+            tracing::debug!(?greeted, "sent this node's address to `{}`", leader.node);
         }
     }
 }
@@ -53,7 +104,7 @@ pub(super) async fn look_for_members(config: Config, node: Node, addresses: Addr
 pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<NodeLocation> {
     let security = config.security.as_ref();
     let answer = runtime::timeout(
-        POLL,
+        answer_limit(config),
         http_client::send(address, "/api/cluster/here", None, security),
     )
     .await;
@@ -61,9 +112,14 @@ pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<Nod
         return serde_json::from_slice(&body).ok();
     }
     let question = FormRequest::who(member(config));
-    let reply = ask_forming(&address.to_string(), &question, POLL, security)
-        .await
-        .ok()?;
+    let reply = ask_forming(
+        &address.to_string(),
+        &question,
+        answer_limit(config),
+        security,
+    )
+    .await
+    .ok()?;
     match reply.state {
         FormationState::Member { cluster, .. } => Some(NodeLocation {
             node: reply.member.name,

@@ -25,6 +25,17 @@ pub(super) struct NodeParts<'a> {
     pub(super) discovery: Option<&'a Discovery>,
 }
 
+impl NodeParts<'_> {
+    /// Returns the addresses that `-join` or `-cluster` lists, or that `-discover` has found. This starts
+    /// the search by mDNS.
+    pub(super) fn listed_or_found(&self) -> Vec<HostPort> {
+        let mut all = members_named(self.config);
+        let adverts = self.discovery.into_iter().flat_map(Discovery::found);
+        all.extend(adverts.filter_map(|advert| advert.haddr.parse::<HostPort>().ok()));
+        all
+    }
+}
+
 /// Returns this node's membership entry.
 pub(super) fn member(config: &Config) -> Member {
     Member {

@@ -8,14 +8,13 @@ use futures::future::{join, join_all};
 
 use super::http_client::{self, HttpFailure};
 use super::locate::who_is_at;
-use super::parts::{NodeParts, members_named};
+use super::parts::NodeParts;
 use crate::config::{Config, HostPort};
-use crate::discovery::Discovery;
 use crate::network::{LocalNode, PeerAddress, ask_status};
 use crate::raft::ClusterId;
 
 /// Time limit of one request, with its connection and handshakes: 1 s at the default `-round-trip`.
-fn answer_limit(config: &Config) -> Duration {
+pub(super) fn answer_limit(config: &Config) -> Duration {
     Duration::from_secs(1).max(20 * config.raft_options.round_trip)
 }
 
@@ -52,9 +51,7 @@ pub(super) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<Node
 
 /// Returns the statuses of the nodes that `-join` or `-cluster` lists, or that `-discover` finds.
 pub(super) async fn of_listed(parts: &NodeParts<'_>) -> Vec<NodeStatus> {
-    let mut listed = members_named(parts.config);
-    let adverts = parts.discovery.into_iter().flat_map(Discovery::found);
-    listed.extend(adverts.filter_map(|advert| advert.haddr.parse::<HostPort>().ok()));
+    let listed = parts.listed_or_found();
     let asked = listed.iter().map(|it| at_any_port(parts.config, it));
     join_all(asked).await.into_iter().flatten().collect()
 }

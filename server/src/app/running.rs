@@ -13,8 +13,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::bootstrap::healing;
 use super::bound_recorder::{BoundRecorder, OlderCopy};
+use super::disk;
 use super::parts::{NodeParts, member};
-use super::{disk, locate};
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
 use crate::history::{History, Limits};
@@ -44,6 +44,7 @@ pub(super) struct RunningNode {
     pub(super) node: Node,
     /// The identity as it was at the start.
     pub(super) identity: Identity,
+    pub(super) peers: Peers,
     /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
     _background_tasks: BackgroundTasks,
@@ -287,18 +288,18 @@ async fn start_node(
         disk: disk.clone(),
         contact: node.contact().clone(),
         handler: Arc::new(node.clone()),
-        addresses: addresses.clone(),
+        addresses,
         callbacks: asking.callbacks(),
         multi: multi.clone(),
     });
-    let mut tasks = reach_members(config, &node, (asking, returning), (consensus, addresses));
-    tasks.extend([
-        runtime::spawn(sharing),
-        runtime::spawn(sample(node.clone(), metrics.clone())),
-        runtime::spawn(disk::watch(config.clone(), disk, syncs)),
-    ]);
     Ok(RunningNode {
-        tasks,
+        tasks: vec![
+            start_callbacks(asking.clone(), &node, consensus, returning),
+            runtime::spawn(sharing),
+            runtime::spawn(sample(node.clone(), metrics.clone())),
+            runtime::spawn(disk::watch(config.clone(), disk, syncs)),
+        ],
+        peers: asking,
         node,
         _background_tasks: background_tasks,
         recorder,
@@ -369,18 +370,20 @@ fn node_options(
     }
 }
 
-/// Starts the tasks that keep contact with members that cannot dial this node or have changed
-/// address.
-fn reach_members(
-    config: &Config,
+/// Keeps contact with members that cannot dial this node.
+fn start_callbacks(
+    asking: Peers,
     node: &Node,
-    (asking, returning): (Peers, mpsc::Receiver<NodeId>),
-    (consensus, addresses): (Consensus, Addresses),
-) -> Vec<Task> {
+    consensus: Consensus,
+    returning: mpsc::Receiver<NodeId>,
+) -> Task {
     let leads = move || consensus.facts().role == Role::Leader;
-    let callbacks = offer_callbacks(asking, Arc::new(node.clone()), leads, returning);
-    let moved = locate::look_for_members(config.clone(), node.clone(), addresses);
-    vec![runtime::spawn(callbacks), runtime::spawn(moved)]
+    runtime::spawn(offer_callbacks(
+        asking,
+        Arc::new(node.clone()),
+        leads,
+        returning,
+    ))
 }
 
 fn local(

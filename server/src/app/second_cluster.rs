@@ -74,7 +74,6 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Older
     }
     loop {
         if !node.is_sole_voter() {
-            parts.discovery.inspect(|discovery| discovery.rest());
             guard.resume().await;
         } else if let Some(older_copy) = guard.check().await {
             return older_copy;

@@ -5,6 +5,7 @@ use std::path::Path;
 use clap::Args;
 
 use crate::config::cli::{listen, node_name};
+use crate::config::image::is_in_image;
 use crate::config::{ConfigError, HostPort};
 use crate::raft::Member;
 
@@ -75,6 +76,12 @@ pub(super) fn new_member(requested: &NewNode, before: Option<&Member>) -> Member
 /// Returns the instructions for starting the new cluster.
 pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
     let Member { name, http, raft } = member;
+    if is_in_image() {
+        return format!(
+            "start it:   the container of `{name}`, with its usual settings and this volume\n\
+             then add nodes:   the other containers, with empty volumes"
+        );
+    }
     format!(
         "start it:   conclave -id {name} -haddr {http} -raddr {raft} {}\n\
          then add nodes with empty directories:   conclave -id NAME … -join {http} DIR",

@@ -19,7 +19,7 @@ use super::usage::{ConfigFlags, OVERVIEW, node_command};
 use crate::config::cli::{Flags, default_directory, resolve};
 use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
-use crate::config::{CompatEnvironment, Config, ConfigError, HostPort};
+use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
 
 /// First arguments that select a subcommand instead of a data directory.
 const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
@@ -139,6 +139,7 @@ fn node(
         ))));
     }
     let config = configure(flags, &layers, compat_env)?;
+    let note = image::port_warning(&config, compat_env).or(note);
     Ok(Invocation::Run(Box::new(config), note))
 }
 
@@ -177,13 +178,18 @@ fn show(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invoca
     let data_dir = data_dir.unwrap_or_else(|| default_directory(&config.name));
     let address = |address: &HostPort| address.to_string();
     // Settings whose defaults depend on other settings.
-    let derived = [
-        ("haddr", address(&config.http)),
-        ("raddr", address(&config.raft)),
+    let mut derived = vec![
         ("hlisten", address(&config.http_listen)),
         ("rlisten", address(&config.raft_listen)),
         ("data-dir", data_dir.to_string_lossy().into_owned()),
     ];
+    // In a saved file, these would keep the node from deriving its addresses.
+    if !config.may_derive_addresses() {
+        derived.extend([
+            ("haddr", address(&config.http)),
+            ("raddr", address(&config.raft)),
+        ]);
+    }
     Ok(Invocation::Show(layers.effective(&config.name, &derived)))
 }
 
@@ -201,6 +207,13 @@ fn configure(
         let source = error.flag().map(|flag| layers.source(flag));
         EarlyExit::Wrong(match source {
             Some(Source::File(location)) => ConfigError::File(format!("{location}: {error}")),
+            _ if matches!(error, ConfigError::Both("-insecure", "-secure"))
+                && image::is_in_image() =>
+            {
+                ConfigError::Usage(format!(
+                    "{error}. The image sets CONCLAVE_SECURE=true: set it to false"
+                ))
+            }
             _ => error,
         })
     })?;

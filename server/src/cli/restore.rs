@@ -13,6 +13,7 @@ use super::output::Tee;
 use super::revisions;
 use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
 use crate::backup::BOTH_PARTS;
+use crate::config::image::is_in_image;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, state_file};
 use crate::storage::{FullState, StateSummary};
@@ -108,6 +109,15 @@ fn read_parts<'a>(
     read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
 ) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
     let mut start = read_start(&mut input, path)?;
+    if start.is_empty() {
+        let advice = if path == Path::new("-") && is_in_image() {
+            "; `docker run` passes its input on only with -i"
+        } else {
+            ""
+        };
+        let cause = io::Error::new(io::ErrorKind::UnexpectedEof, format!("it is empty{advice}"));
+        return Err(unreadable(path, &cause));
+    }
     let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();

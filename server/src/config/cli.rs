@@ -16,7 +16,8 @@ use super::values::{
     refuse_secret_text, round_trip, size,
 };
 use super::{
-    ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort, LogFormat,
+    AddressOrigin, ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort,
+    LogFormat,
 };
 use crate::platform;
 use crate::raft::RaftOptions;
@@ -47,7 +48,8 @@ pub(crate) struct Flags {
     id: Option<String>,
 
     /// Address to advertise and listen on for the client API and dashboard [default:
-    /// localhost:11000, or the port in the PORT variable].
+    /// localhost:11000, or the port in the PORT variable]. A node that seeks others and listens on all
+    /// interfaces uses the machine's address.
     #[arg(long, env = "CONCLAVE_HADDR", value_name = "HOST:PORT")]
     haddr: Option<String>,
 
@@ -262,6 +264,21 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
+    fn etcd_addresses(&self, http_listen: &HostPort) -> Result<Option<EtcdAddresses>, ConfigError> {
+        EtcdAddresses::of(
+            self.etcd_addr.as_deref(),
+            self.etcd_listen.as_deref(),
+            http_listen,
+        )
+    }
+
+    const fn address_origin(&self) -> AddressOrigin {
+        match (&self.haddr, &self.raddr) {
+            (None, None) => AddressOrigin::Default,
+            _ => AddressOrigin::Given,
+        }
+    }
+
     fn bootstrap(&self) -> FormationFlags<'_> {
         FormationFlags {
             join: &self.join,
@@ -295,7 +312,7 @@ pub(crate) fn default_directory(name: &str) -> PathBuf {
 
 /// Validates the flags and builds the configuration.
 pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Config, ConfigError> {
-    let (http, raft) = advertised(&flags, compat_env)?;
+    let (http, raft) = compat_env.advertised(flags.haddr.as_deref(), flags.raddr.as_deref())?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
     let raft_options = raft_options(&flags);
@@ -325,7 +342,8 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     let memory = flags.memory_limit.or_else(platform::memory_bytes);
     let memory = memory.filter(|bytes| *bytes > 0);
     Ok(Config {
-        etcd: EtcdAddresses::of(flags.etcd_addr.as_deref(), flags.etcd_listen.as_deref())?,
+        etcd: flags.etcd_addresses(&http_listen)?,
+        address_origin: flags.address_origin(),
         memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
         tls_files: flags.tls_cert.zip(flags.tls_key),
         clients: flags.clients,
@@ -409,41 +427,6 @@ fn check_security(
     }
 }
 
-/// Returns the advertised HTTP and Raft addresses.
-fn advertised(
-    flags: &Flags,
-    compat_env: &CompatEnvironment,
-) -> Result<(HostPort, HostPort), ConfigError> {
-    let http = match (&flags.haddr, compat_env.port()) {
-        (Some(text), _) => address("-haddr", text)?,
-        (None, Some(port)) => {
-            let number = port
-                .parse()
-                .map_err(|_not_a_port| ConfigError::Port(port.to_owned()))?;
-            HostPort {
-                host: "localhost".to_owned(),
-                port: number,
-            }
-        }
-        (None, None) => HostPort {
-            host: "localhost".to_owned(),
-            port: 11_000,
-        },
-    };
-    let raft = match &flags.raddr {
-        Some(text) => address("-raddr", text)?,
-        None if flags.haddr.is_none() && http.port != 11_000 => HostPort {
-            host: http.host.clone(),
-            port: consens_raft_port(http.port),
-        },
-        None => HostPort {
-            host: "localhost".to_owned(),
-            port: 12_000,
-        },
-    };
-    Ok((http, raft))
-}
-
 /// Checks a node's name.
 pub(crate) fn node_name(name: String) -> Result<String, ConfigError> {
     match is_name(&name) {
@@ -463,14 +446,6 @@ fn raft_options(flags: &Flags) -> RaftOptions {
 
 fn is_name(text: &str) -> bool {
     (1..=limits::NODE_NAME_BYTES).contains(&text.len()) && !text.contains(char::is_control)
-}
-
-/// consens configures only one port per node, so the Raft port is derived from it.
-const fn consens_raft_port(http: u16) -> u16 {
-    match http.checked_add(10_000) {
-        Some(port) => port,
-        None => http - 10_000,
-    }
 }
 
 pub(crate) fn listen(

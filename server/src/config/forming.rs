@@ -37,6 +37,42 @@ impl CompatEnvironment {
         given.or(usual)
     }
 
+    /// Returns `-haddr` and `-raddr`, or their defaults under these variables.
+    pub(super) fn advertised(
+        &self,
+        haddr: Option<&str>,
+        raddr: Option<&str>,
+    ) -> Result<(HostPort, HostPort), ConfigError> {
+        let http = match (haddr, self.port()) {
+            (Some(text), _) => address("-haddr", text)?,
+            (None, Some(port)) => {
+                let number = port
+                    .parse()
+                    .map_err(|_not_a_port| ConfigError::Port(port.to_owned()))?;
+                HostPort {
+                    host: "localhost".to_owned(),
+                    port: number,
+                }
+            }
+            (None, None) => HostPort {
+                host: "localhost".to_owned(),
+                port: 11_000,
+            },
+        };
+        let raft = match raddr {
+            Some(text) => address("-raddr", text)?,
+            None if haddr.is_none() && http.port != 11_000 => HostPort {
+                host: http.host.clone(),
+                port: consens_raft_port(http.port),
+            },
+            None => HostPort {
+                host: "localhost".to_owned(),
+                port: 12_000,
+            },
+        };
+        Ok((http, raft))
+    }
+
     fn others(&self) -> impl Iterator<Item = &str> {
         let list = self.cluster.as_deref().unwrap_or_default().split(',');
         list.map(str::trim).filter(|url| !url.is_empty())
@@ -48,6 +84,14 @@ impl CompatEnvironment {
             None | Some("" | "false") => Ok(false),
             Some(other) => Err(ConfigError::Join(other.to_owned())),
         }
+    }
+}
+
+/// consens configures only one port per node, so the Raft port is derived from it.
+const fn consens_raft_port(http: u16) -> u16 {
+    match http.checked_add(10_000) {
+        Some(port) => port,
+        None => http - 10_000,
     }
 }
 

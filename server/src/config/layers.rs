@@ -87,9 +87,22 @@ impl Layers {
         arguments: &[OsString],
         compat_env: &CompatEnvironment,
     ) -> Result<Self, EarlyExit> {
-        let command = command.mut_args(without_empty_variable);
+        let mut command = command.mut_args(without_empty_variable);
         let matches = command.clone().try_get_matches_from(arguments);
-        let matches = matches.map_err(|error| naming_the_variable(&command, error))?;
+        let mut matches = matches.map_err(|error| naming_the_variable(&command, error))?;
+        // A typed `-insecure` overrides `CONCLAVE_SECURE`, which the container image sets.
+        if matches.value_source("insecure") == Some(ValueSource::CommandLine)
+            && matches.get_one("insecure") == Some(&true)
+        {
+            command = command.mut_args(|flag| {
+                if is_named(&flag, "secure") {
+                    flag.env(Resettable::Reset)
+                } else {
+                    flag
+                }
+            });
+            matches = command.clone().try_get_matches_from(arguments)?;
+        }
         let path = matches.get_one::<PathBuf>("config").cloned();
         let mut layers = Self {
             command,

@@ -7,8 +7,11 @@ use std::time::Duration;
 use conclave_shared::limits;
 
 use super::cli::listen;
+use super::image::is_in_image;
 use super::values::address;
-use super::{BackupOptions, ClientAccessFlags, FormationMode, HostPort, InvalidAddress};
+use super::{
+    AddressOrigin, BackupOptions, ClientAccessFlags, FormationMode, HostPort, InvalidAddress,
+};
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
 use crate::util::memory_limit::MemoryLimit;
@@ -45,6 +48,8 @@ impl Default for HistoryOptions {
 pub struct EtcdAddresses {
     pub advertised: HostPort,
     pub listen: HostPort,
+    /// False if `-etcd-addr` has only a port.
+    pub(super) has_host: bool,
 }
 
 impl EtcdAddresses {
@@ -52,7 +57,10 @@ impl EtcdAddresses {
     pub(super) fn of(
         advertised: Option<&str>,
         bound: Option<&str>,
+        http_listen: &HostPort,
     ) -> Result<Option<Self>, ConfigError> {
+        let has_host =
+            advertised.is_some_and(|text| !text.starts_with(':') && !text.contains("//:"));
         let advertised = match (advertised, bound) {
             (Some(text), _) => address("-etcd-addr", text)?,
             (None, None) => return Ok(None),
@@ -62,8 +70,16 @@ impl EtcdAddresses {
                 ));
             }
         };
-        let listen = listen("-etcd-addr", "-etcd-listen", &advertised, bound)?;
-        Ok(Some(Self { advertised, listen }))
+        let mut listen = listen("-etcd-addr", "-etcd-listen", &advertised, bound)?;
+        let is_private = has_host && advertised.is_loopback();
+        if is_in_image() && bound.is_none() && !is_private {
+            listen.host.clone_from(&http_listen.host);
+        }
+        Ok(Some(Self {
+            advertised,
+            listen,
+            has_host,
+        }))
     }
 }
 
@@ -75,6 +91,7 @@ pub struct Config {
     pub name_given: bool,
     pub http: HostPort,
     pub raft: HostPort,
+    pub address_origin: AddressOrigin,
     pub http_listen: HostPort,
     pub raft_listen: HostPort,
     /// `None` without `-etcd-addr`.

@@ -5,7 +5,7 @@
 //! `haddr` and `raddr`. It uses every interface, including loopback, so that nodes on one machine
 //! find each other too. The instance name is random at each start, which avoids conflicts.
 //!
-//! Only a bootstrapping node sends queries, at growing intervals (RFC 6762 §5.2). The backoff does
+//! Only a node without a cluster or a leader sends queries, at growing intervals (RFC 6762 §5.2). The backoff does
 //! not slow discovery down, because a new node announces itself and sends its own queries.
 
 use std::collections::BTreeMap;

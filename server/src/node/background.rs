@@ -167,7 +167,7 @@ struct LogRetention {
 
 async fn duties(node: Node) {
     let mut logged = LoggedStatus::default();
-    let mut addresses_agree = false;
+    let mut announced_in = None;
     let snapshot = node.0.consensus.progress().snapshot;
     let mut reach = LogRetention {
         near: LogReach::since(snapshot),
@@ -187,8 +187,9 @@ async fn duties(node: Node) {
             node.report_following(&facts, &mut logged);
             node.check_for_removal(&facts, &mut logged).await;
         }
-        if !addresses_agree {
-            addresses_agree = node.announce_addresses().await;
+        // Check after each membership change: catching up can replay this node's old addresses.
+        if announced_in != Some(facts.version) && node.announce_addresses().await {
+            announced_in = Some(facts.version);
         }
         node.report_memory(&facts, &mut logged.memory_full);
         node.keep_snapshot().await;

@@ -1,5 +1,5 @@
 //! Multicast DNS query rate (RFC 6762 §5.2): a node backs off while searching
-//! for its cluster, and stops querying once it is a member.
+//! for its cluster, and stops querying once it has a leader.
 //!
 //! The nodes run on separate hosts in a network private to this test. Needs root and `ip`.
 
@@ -102,11 +102,9 @@ async fn nodes_ask_ever_more_rarely_and_members_not_at_all() {
     measured(&format!(
         "a node that came late was a member after {took:.1} s"
     ));
-    // Drain the packets that were sent earlier.
-    while listener
-        .next(Instant::now() + Duration::from_millis(100))
-        .is_some()
-    {}
+    // Drain the earlier packets. A member notices its leader within a second, and then ends its search.
+    let settled = Instant::now() + Duration::from_secs(2);
+    while listener.next(settled).is_some() {}
     let heard = listener.next(Instant::now() + SILENCE);
     assert_eq!(heard, None, "a member still sends discovery queries");
 }

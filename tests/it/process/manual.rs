@@ -86,3 +86,29 @@ async fn three_machines_change_their_secret_and_survive_the_loss_of_all_disks() 
     let probe = "type dpkg prometheus rsync systemd-sysusers";
     follow("three_machines.py", "-np", probe).await;
 }
+
+async fn check_addresses(scenarios: &[&str]) {
+    for scenario in scenarios {
+        follow(
+            &format!("addresses.py {scenario}"),
+            "-rnp",
+            "ip link add type veth && ip link add type bridge",
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn equal_containers_form_one_cluster_and_find_it_at_new_addresses() {
+    check_addresses(&["discovery", "listed"]).await;
+}
+
+#[tokio::test]
+async fn a_returning_member_gives_its_address_to_an_unknown_leader() {
+    check_addresses(&["returning", "plain_first"]).await;
+}
+
+#[tokio::test]
+async fn ports_and_addresses_leave_loopback_only_where_the_manual_says() {
+    check_addresses(&["loopback", "ports"]).await;
+}

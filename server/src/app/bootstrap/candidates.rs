@@ -38,6 +38,15 @@ pub(super) struct PollRound {
     pub(super) problems: Vec<String>,
 }
 
+impl PollRound {
+    /// Returns true if a member of any cluster has replied.
+    pub(super) fn has_member(&self) -> bool {
+        self.replies
+            .iter()
+            .any(|it| matches!(it.state, FormationState::Member { .. }))
+    }
+}
+
 /// The response of `GET /api/cluster/here`.
 #[derive(Debug, Deserialize)]
 struct CandidateAddress {

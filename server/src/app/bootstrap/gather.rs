@@ -11,15 +11,20 @@ use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
 use crate::app::parts::NodeParts;
 use crate::app::running::{RunningNode, start};
-use crate::config::{FormationMode, HostPort};
+use crate::config::{AddressOrigin, FormationMode, HostPort};
+use crate::discovery::Advert;
 use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::raft::Member;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
 use crate::storage::{Formation, Identity, Storage};
 
 /// Pause between polling rounds.
 const PAUSE: Duration = Duration::from_millis(250);
+/// How long a node with `-discover` listens for an existing cluster before it may form one.
+const LISTEN: Duration = Duration::from_secs(2);
+/// The same with `-expect 1`, while a discovered node is starting or does not answer.
+const LISTEN_LONG: Duration = Duration::from_secs(10);
 /// Timeout of one join attempt, after which polling resumes.
 const TRY: Duration = Duration::from_secs(5);
 /// The reason given to peers that connect, or try to add this node, during bootstrap.
@@ -75,13 +80,22 @@ pub(super) async fn gather(
     parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);
     let mut last = String::new();
+    let mut listening_since = clock::now();
     loop {
         let Some((question, kept)) = parts.presence.question() else {
             anyhow::bail!("this node unexpectedly became a member during bootstrap");
         };
-        let PollRound { replies, problems } = candidates
+        let round = candidates
             .ask(&question, &kept, parts.config.security.as_ref())
             .await;
+        if round.has_member() {
+            listening_since = clock::now();
+        } else if let Some(text) = reason_to_listen(parts, &round, clock::since(listening_since)) {
+            report_waiting(parts, &mut last, &text, &round.problems);
+            tokio::time::sleep(PAUSE).await;
+            continue;
+        }
+        let PollRound { replies, problems } = round;
         let step = parts.presence.decide(replies).await;
         match step.context("cannot write to the data directory")? {
             SeekerStep::Again => continue,
@@ -94,14 +108,9 @@ pub(super) async fn gather(
             }
             SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
-                match invitation::join(
-                    parts,
-                    &storage,
-                    JoinOptions::new(&targets(&members), TRY),
-                    own,
-                )
-                .await
-                {
+                let targets = targets(&members);
+                let through = JoinOptions::new(&targets, TRY);
+                match invitation::join(parts, &storage, through, own).await {
                     Ok(started) => return Ok(Some(started)),
                     Err(failed) => {
                         let text = format!("cannot join yet: {failed}");
@@ -117,6 +126,31 @@ pub(super) async fn gather(
         }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Returns why a node with `-discover` must not form a cluster yet, after `silence` without a member's answer.
+fn reason_to_listen(parts: &NodeParts<'_>, round: &PollRound, silence: Duration) -> Option<String> {
+    let adverts = parts.discovery?.found();
+    let founds_alone = parts.config.forming == FormationMode::Discover { expect: 1 };
+    // Clusters on the loopback of two machines do not concern each other.
+    let is_unrelated = |it: &Advert| {
+        parts.config.raft.is_loopback()
+            && it.raddr.parse().is_ok_and(|it: HostPort| it.is_loopback())
+    };
+    let member = adverts
+        .iter()
+        .find(|it| it.cluster.is_some() && !is_unrelated(it));
+    if let Some(Advert { id, raddr, .. }) = member.filter(|_| founds_alone) {
+        return Some(format!(
+            "`{id}` advertises a cluster at {raddr}, but does not answer as a member. To form a separate cluster, use another -env"
+        ));
+    }
+    let limit = if founds_alone && !round.problems.is_empty() {
+        LISTEN_LONG
+    } else {
+        LISTEN
+    };
+    (silence < limit).then(|| "listening for an existing cluster".to_owned())
 }
 
 /// Starts this node as a founding member of a cluster that is to have `format`.
@@ -140,10 +174,13 @@ async fn found(
 
 /// Reports what this node is waiting for in the log and over HTTP, if it has changed.
 fn report_waiting(parts: &NodeParts<'_>, last: &mut String, text: &str, problems: &[String]) {
-    let text = match problems {
+    let mut text = match problems {
         [] => text.to_owned(),
         problems => format!("{text}; waiting for: {}", problems.join("; ")),
     };
+    if let AddressOrigin::Undecided(undecided) = &parts.config.address_origin {
+        text = format!("{text}; {undecided}");
+    }
     if text != *last {
         tracing::info!("no cluster yet: {text}");
         parts.gateway.set_starting(text.clone());

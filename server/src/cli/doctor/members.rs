@@ -8,7 +8,7 @@ use conclave_shared::NodeStatus;
 use tokio::net::TcpStream;
 
 use super::directory::DirectoryInfo;
-use super::network::{targets, targets_flag};
+use super::network::targets_flag;
 use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
 use crate::config::{Config, FormationMode, HostPort};
@@ -93,7 +93,7 @@ pub(super) async fn examine(
     dir_info: &DirectoryInfo,
 ) -> Vec<Finding> {
     let mut known = BTreeSet::new();
-    known.extend(targets(config).iter().map(ToString::to_string));
+    known.extend(config.listed_nodes().iter().map(ToString::to_string));
     known.extend(
         running
             .iter()
@@ -102,7 +102,7 @@ pub(super) async fn examine(
     known.extend(dir_info.members.iter().map(|member| member.http.clone()));
     known.remove(&config.http.to_string());
 
-    let needs_one = dir_info.identity.is_none() && !targets(config).is_empty();
+    let needs_one = dir_info.identity.is_none() && !config.listed_nodes().is_empty();
     let own = match (&dir_info.identity, running) {
         (Some(identity), _) => Some(identity.cluster.to_string()),
         (None, Some(node)) if node.node == config.name => Some(node.cluster_id.clone()),

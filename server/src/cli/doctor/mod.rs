@@ -162,6 +162,9 @@ impl Findings {
 
 /// Runs all checks without changing anything.
 pub(super) async fn examine(config: &Config) -> Findings {
+    let mut config = config.clone();
+    config.derive_addresses(None).await;
+    let config = &config;
     let (dir_info, mut checks) = directory::examine(config);
     checks.extend(disk::examine(&dir_info));
     checks.push(memory::examine(config));

@@ -7,11 +7,19 @@ use conclave_shared::NodeStatus;
 
 use super::Finding;
 use super::directory::DirectoryInfo;
-use crate::config::{Config, FormationMode, HostPort};
+use crate::config::{AddressOrigin, Config, FormationMode};
 
 /// Resolves every name of the configuration.
 pub(super) async fn names(config: &Config) -> Vec<Finding> {
     let mut findings = Vec::new();
+    if let AddressOrigin::Undecided(undecided) = &config.address_origin {
+        let finding = if undecided.is_required {
+            Finding::fail
+        } else {
+            Finding::warn
+        };
+        findings.push(finding("own address", undecided.to_string()));
+    }
     let always = [
         ("-haddr", &config.http),
         ("-raddr", &config.raft),
@@ -38,7 +46,7 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
         }
     }
     let remedy = loopback_remedy(config).await;
-    for target in targets(config) {
+    for target in config.listed_nodes() {
         let what = format!("name {} {target}", targets_flag(config));
         findings.push(match (target.resolve().await, remedy) {
             (Err(error), _) => Finding::warn(what, format!("cannot be resolved: {error}")),
@@ -71,19 +79,11 @@ async fn loopback_remedy(config: &Config) -> Option<&'static str> {
         .then_some("that name is a loopback address here, so set -rlisten and -hlisten")
 }
 
-/// Returns the flag that [`targets`] come from.
+/// Returns the flag that the listed nodes come from.
 pub(super) const fn targets_flag(config: &Config) -> &'static str {
     match config.forming {
         FormationMode::List(_) => "-cluster",
         FormationMode::Alone | FormationMode::Discover { .. } => "-join",
-    }
-}
-
-/// Returns the configured addresses of other nodes.
-pub(super) fn targets(config: &Config) -> Vec<HostPort> {
-    match &config.forming {
-        FormationMode::List(list) => list.clone(),
-        FormationMode::Alone | FormationMode::Discover { .. } => config.join.clone(),
     }
 }
 

@@ -97,12 +97,18 @@ impl Addresses {
             .collect()
     }
 
-    /// Returns the id of the member with this name.
-    #[must_use]
-    pub fn id_of(&self, name: &str) -> Option<NodeId> {
-        let inner = self.inner.read();
-        let mut members = inner.members.iter();
-        members.find_map(|(id, member)| (member.name == name).then_some(*id))
+    /// Records where a node of this name was found. A member and its replacement have the same name.
+    pub fn note_found(&self, name: &str, raft: &str) {
+        for (id, _) in self.names().into_iter().filter(|(_, it)| it == name) {
+            // Keep an equal entry: it may also hold a handshake's source IP.
+            if self
+                .candidates(id, None)
+                .first()
+                .is_none_or(|best| best != raft)
+            {
+                self.note(id, raft, None);
+            }
+        }
     }
 
     /// Records the Raft address that a member reported; `from` is the connection's source address.
@@ -184,6 +190,7 @@ mod tests {
         );
         // The host name may resolve differently on this machine.
         addresses.note(2, "old:5", from);
+        addresses.note_found("n", "old:5");
         assert_eq!(addresses.candidates(2, None), ["old:5", "10.0.0.9:5"]);
         addresses.set([(2, member("new:5"))].into());
         assert_eq!(addresses.candidates(2, None), ["new:5"]);
@@ -191,7 +198,8 @@ mod tests {
             addresses.candidates(3, Some(&member("added:5"))),
             ["added:5"]
         );
-        assert_eq!(addresses.id_of("n"), Some(2));
+        addresses.note_found("n", "found:5");
+        assert_eq!(addresses.candidates(2, None), ["found:5", "new:5"]);
     }
 
     #[test]

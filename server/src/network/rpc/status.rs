@@ -1,4 +1,4 @@
-//! Reads a node's status over the peer protocol, without being a member of its cluster.
+//! Requests to a node that need not be in this node's membership: its status, and a bare handshake.
 
 use std::io;
 
@@ -8,6 +8,7 @@ use crate::network::dial::connect::dial;
 use crate::network::wire::{
     CallFrame, Handshake, HelloAck, LocalNode, Purpose, ReplyFrame, receive, send,
 };
+use crate::network::{Addresses, Peers};
 use crate::node::{PeerReply, PeerRequest};
 use crate::raft::{ClusterId, NodeId};
 
@@ -46,5 +47,24 @@ pub async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<Node
     match receive::<ReplyFrame>(&mut connection).await?.result {
         Ok(PeerReply::Status(json)) => Ok(serde_json::from_slice(&json)?),
         _ => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+impl Peers {
+    /// Returns where the members are dialled.
+    #[must_use]
+    pub fn addresses(&self) -> &Addresses {
+        self.dialler.addresses()
+    }
+
+    /// Makes a handshake, from which `peer` learns this member's address. The caller sets the time limit.
+    ///
+    /// # Errors
+    ///
+    /// The node is unreachable, or has another secret.
+    pub async fn greet(&self, peer: &PeerAddress) -> io::Result<()> {
+        let local = self.dialler.local();
+        let hello = Handshake::new(Purpose::Forward, local, peer.id);
+        dial(&peer.raft, &hello, local).await.map(drop)
     }
 }

@@ -1,4 +1,5 @@
-//! `conclave demo`: three real nodes on loopback, in a temporary folder.
+//! `conclave demo`: three real nodes in a temporary folder. Outside the container image, they listen
+//! only on loopback.
 
 mod clients;
 mod node;
@@ -18,6 +19,7 @@ use super::CommandResult;
 use super::child::{IsolatedProcess, Signal, Signals};
 use super::terminal::print_line;
 use crate::cli::tool::ToolError;
+use crate::config::image::is_in_image;
 use crate::platform::IS_WINDOWS;
 use crate::platform::terminal::Keyboard;
 use crate::runtime::clock;
@@ -60,6 +62,10 @@ pub(super) async fn run() -> CommandResult {
         (io::stdin().is_terminal() && io::stdout().is_terminal()).then(Keyboard::default);
     if keyboard.is_some() {
         print_line(KEYS)?;
+    } else if is_in_image() {
+        print_line(
+            "\nWith `docker run -it`, keys in this terminal kill the leader and cut a follower off.",
+        )?;
     }
     let mut demo = DemoCluster {
         clients,
@@ -90,6 +96,11 @@ async fn set_up(nodes: &mut [DemoNode; 3], folder: &Path) -> Result<DemoClients,
     let all = addresses.join(",");
     let clients = DemoClients::start(&all).await?;
     let variable = match IS_WINDOWS {
+        // Docker gives a container its id as the host name.
+        _ if is_in_image() => format!(
+            "alias conclave='docker exec -e CONCLAVE_ADDR={all} {} conclave'",
+            gethostname::gethostname().display()
+        ),
         true => format!("$env:CONCLAVE_ADDR = \"{all}\""),
         false => format!("export CONCLAVE_ADDR={all}"),
     };
@@ -121,12 +132,12 @@ impl DemoCluster {
             true => ("taskkill /f /pid", "press Enter here".to_owned()),
             false => ("kill -9", format!("kill -USR1 {}", std::process::id())),
         };
+        // The process ids of a container name other processes on its host.
+        let advice = |text: String| if is_in_image() { String::new() } else { text };
         for node in &mut self.nodes {
             if node.has_just_ended() {
-                print_line(&format!(
-                    "\n{} has stopped. Start it again:\n  {restart}",
-                    node.name
-                ))?;
+                let advice = advice(format!(" Start it again:\n  {restart}"));
+                print_line(&format!("\n{} has stopped.{advice}", node.name))?;
             }
             let id = node.process.as_ref().map(IsolatedProcess::id);
             let leads = |it: NodeStatus| it.role == Role::Leader && !is_cut_off(&it);
@@ -134,10 +145,10 @@ impl DemoCluster {
                 && node.status().await.is_some_and(leads)
             {
                 self.leader = Some(id);
-                print_line(&format!(
-                    "\n{} is the leader. Stop it, and start it again:\n  {kill} {id}\n  {restart}",
-                    node.name
-                ))?;
+                let advice = advice(format!(
+                    " Stop it, and start it again:\n  {kill} {id}\n  {restart}"
+                ));
+                print_line(&format!("\n{} is the leader.{advice}", node.name))?;
             }
         }
         Ok(())

@@ -12,6 +12,7 @@ use conclave_shared::NodeStatus;
 use super::CHECK_INTERVAL;
 use crate::cli::client::child::{self, IsolatedProcess};
 use crate::cli::tool::{Status, ToolError};
+use crate::config::image::is_in_image;
 use crate::platform;
 use crate::runtime::clock;
 
@@ -55,6 +56,9 @@ impl DemoNode {
                 .iter()
                 .flat_map(|port| ["-join".to_owned(), format!(":{port}")]),
         );
+        if is_in_image() {
+            command.args(["-insecure", "-hlisten", &format!("[::]:{}", self.port)]);
+        }
         let log = File::options().create(true).append(true).open(self.log());
         command
             .arg(&self.folder)
