@@ -71,6 +71,9 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
         name.addresses.insert(0, worked);
         name.addresses.truncate(ADDRESSES);
     });
+    // Another node may have taken over the cached address. The next connection uses the new lookup.
+    let address = address.to_owned();
+    tokio::spawn(async move { drop(look_up(&address).await) });
     Ok(stream)
 }
 
@@ -219,6 +222,25 @@ mod tests {
         let first = with_name(&name, |name| name.addresses.first().copied());
         assert_eq!(first, Some(worked));
         assert!(connect(&name).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn an_outdated_address_is_replaced_although_it_accepts_connections() {
+        let old = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let new = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let wanted = new.local_addr().unwrap();
+        let name = format!("localhost:{}", wanted.port());
+        with_name(&name, |name| {
+            name.addresses = vec![old.local_addr().unwrap()]
+        });
+        let replaced = async {
+            while connect(&name).await.unwrap().peer_addr().unwrap() != wanted {
+                old.accept().await.unwrap();
+                tokio::time::sleep(HEAD_START).await;
+            }
+        };
+        let replaced = tokio::time::timeout(Duration::from_secs(10), replaced).await;
+        replaced.expect("the name was not looked up again");
     }
 
     #[tokio::test]
