@@ -5,6 +5,7 @@
 
 use conclave_shared::api::access::SecurityMode;
 
+use super::image::is_in_image;
 use super::{Config, FormationMode};
 use crate::security::{SECRET_FILE, Secret, SecretFileError, was_secured};
 
@@ -22,7 +23,8 @@ pub enum SecretPlan {
 pub enum SecretError {
     #[error(
         "-secure needs a secret, and this node has none. Copy the file secret from a member's data directory, or \
-         make one with conclave secret create FILE. Then start every node with -secret FILE."
+         make one with conclave secret create FILE. Then start every node with -secret FILE.{}",
+        if is_in_image() { " The image is secured by default; -insecure starts an open node." } else { "" }
     )]
     Missing,
     /// `-insecure` or `-securing`, which both admit everybody, does not fit this node.
