@@ -1,5 +1,5 @@
 # Restores a backup from standard input into a new volume for the first pod of conclave.yaml.
-# Run verify-backup.yaml before you delete the old volumes. docs/backup.md has the commands.
+# Run verify-backup.yaml before you delete the old volumes. docs/containers.md has the commands.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -1,4 +1,4 @@
-# Verifies a backup from standard input, and writes nothing. docs/backup.md has the commands.
+# Verifies a backup from standard input, and writes nothing. docs/containers.md has the commands.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,14 +1,13 @@
 """Runs the services of packaging/compose.yaml without Docker, as `docker-compose config` resolves them.
 
 A container is a host with a read-only root, its volumes and its secret. The user, the variables and
-the folders are those of packaging/Containerfile. The operator's commands are those of docs/install.md.
+the folders are those of packaging/Containerfile. The operator's commands are those of docs/containers.md.
 
 As root, in an empty directory: CONCLAVE=/path/to/conclave unshare -npf --mount-proc python3 SCRIPT
 """
 
 import os
 import re
-import shlex
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -42,9 +41,7 @@ class Container(Host):
             name, folder = volume.split(":")[:2] if isinstance(volume, str) else (volume["source"], volume["target"])
             # As in Docker, a new volume gets the owner of the image's folder.
             shell(f"[ -d {name} ] || cp -a {root}{folder} {name}; mount --bind {name} {root}{folder}")
-        command = self.service["command"]
-        words = shlex.split(command) if isinstance(command, str) else command
-        subprocess.Popen([*self.enter(USER), "conclave", *words], env=self.variables)
+        subprocess.Popen([*self.enter(USER), "conclave"], env=self.variables)
 
     def is_healthy(self) -> bool:
         command = [*self.enter(USER), *self.service["healthcheck"]["test"][1:]]
@@ -57,11 +54,14 @@ def main() -> None:
     Path("conclave").symlink_to(os.environ["CONCLAVE"])
     os.environ.update(PATH=f"{os.getcwd()}:{PATH}", no_proxy="*")
     Path("compose.yaml").write_text((REPOSITORY / "packaging/compose.yaml").read_text())
-    [commands] = [block for heading, block in blocks("install.md", "sh") if heading == "Three nodes with Compose"]
-    before, after = commands.split("docker compose up --wait\n")
+    commands = dict(blocks("containers.md", "sh"))
+    # Stands in for `docker run --rm -u USER -v "$PWD:/w" IMAGE`.
+    shell('docker() { shift 7; conclave "${@#/w/}"; }\n' + commands["Create a secret"])
+    before, after = commands["Start with Compose"].split("docker compose up --wait\n")
     shell(before.replace("sudo ", ""))
     project = yaml.safe_load(shell("docker-compose -f compose.yaml config"))
-    nodes = [Container(name, number, project) for number, name in enumerate(project["services"], 1)]
+    names = [name for name, service in project["services"].items() if "profiles" not in service]
+    nodes = [Container(name, number, project) for number, name in enumerate(names, 1)]
     assert len(nodes) == 3
     for node in nodes:
         node.up(hosts_file([*nodes]))

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The drill of docs/backup.md, "Containers": three secured nodes lose all disks, and come back from a backup.
+# The drill of docs/containers.md, "Docker": three secured nodes lose all disks, and come back from a backup.
 # It needs root: CONCLAVE=/path/to/conclave unshare -mn bash SCRIPT
 #
 # A container is a network namespace and a read-only root with the program, its libraries and a volume.
@@ -34,14 +34,19 @@ inside() { exec ip netns exec "node$1" env -i PATH=/usr/bin "${variables[@]}" "$
 # Stands in for the docker commands of the manual. `docker run` makes the program process 1.
 docker() {
   case "$*" in
-    "exec conclave "*) (inside 0 "${@:3}") ;;
-    "run --rm -i -v conclave:/data conclave:"*)
+    "exec conclave-node "*) (inside 0 "${@:3}") ;;
+    "run --rm -i -v conclave-data:/data conclave:"*)
       unshare -pf --kill-child env -i PATH=/usr/bin "${variables[@]}" "$(type -P chroot)" --userspec="$user" root0 conclave "${@:7}" ;;
     "run --rm -i conclave:"*) (inside 0 conclave "${@:5}") ;;
     *) fail "unknown command: docker $*" ;;
   esac
 }
-manual() { eval "$(grep -m 1 "^$*" "$repository/docs/backup.md")"; }
+# Runs the first line of the section that starts with these words.
+manual() {
+  local line
+  line=$(sed -n '/^### Back up and restore one container/,/^### /{s/^ *//; s/ &&$//; p}' "$repository/docs/containers.md" | grep "^$*")
+  eval "${line%%$'\n'*}"
+}
 start_all() {
   for n in 0 1 2; do
     inside $n conclave -id node$n -haddr "${hosts[n]}:11000" -raddr "${hosts[n]}:12000" -secret /etc/secret \
