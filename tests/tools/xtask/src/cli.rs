@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::Parser;
 
 use crate::{
-    browser, clients, cross, dashboard, fuzz, gates, long, package, process, tools,
+    browser, clients, containers, cross, dashboard, fuzz, gates, long, package, process, tools,
     workspace::Workspace,
 };
 
@@ -51,6 +51,13 @@ enum DevelopmentTask {
         /// Also run them against this etcd.
         #[arg(long, value_name = "PATH")]
         etcd: Option<PathBuf>,
+    },
+    /// Run the commands of docs/containers.md in an engine or a cluster that you name.
+    #[command(disable_help_flag = true)]
+    Containers {
+        /// See `cargo xtask containers --help`.
+        #[arg(allow_hyphen_values = true)]
+        arguments: Vec<String>,
     },
     /// Check the dependencies for known vulnerabilities. Needs internet access.
     Advisories,
@@ -102,6 +109,7 @@ impl DevelopmentTask {
                 check,
             } => package::make(workspace, packages, target.as_deref(), check),
             Self::Cross { arguments } => cross::build_all(workspace, &arguments),
+            Self::Containers { arguments } => Err(containers::run(workspace, &arguments)),
             Self::Advisories => tools::cargo_deny(workspace, &["advisories"]),
             Self::Fuzz { targets, seconds } => fuzz::run_targets(workspace, &targets, seconds),
             Self::Browser { names } => browser::test_files_named(workspace, &names),

@@ -13,6 +13,7 @@ mod ahead;
 mod browser;
 mod cli;
 mod clients;
+mod containers;
 mod cross;
 mod dashboard;
 pub mod debian;
