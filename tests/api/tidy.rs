@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use tables::{BY_SYSTEM, EVERYTHING, FORBIDDEN, LINUX_ONLY, MODULES, OWNED_CRATES};
 
+mod dockerfile;
 mod flags;
 mod gateway;
 mod links;

@@ -36,6 +36,7 @@ pub(super) fn all(workspace: &Workspace, made: &[(Package, PathBuf)]) -> Result<
             Package::Tar => tar(workspace, path, &folder)?,
             Package::Deb => deb(workspace, path, &folder)?,
             Package::Image => image(workspace, path, &folder)?,
+            Package::ImageFiles => static_program(workspace, path, &folder)?,
             Package::Zip => zip(workspace, path, &folder)?,
         }
     }
@@ -54,12 +55,16 @@ fn zip(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The binary must run in an otherwise empty file system.
 fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     unpack(workspace, path, folder, &["--strip-components=1"])?;
+    static_program(workspace, &folder.join("conclave"), folder)
+}
+
+/// The binary must run in an otherwise empty file system.
+fn static_program(workspace: &Workspace, program: &Path, folder: &Path) -> Result<()> {
     let root = folder.join("root");
     fs::create_dir(&root).context("an empty root")?;
-    fs::copy(folder.join("conclave"), root.join("conclave")).context("the program")?;
+    fs::copy(program, root.join("conclave")).context("the program")?;
     let ports = PackagePorts::free()?;
     let mut chroot = workspace.command("chroot");
     chroot.arg(&root).arg("/conclave");

@@ -26,6 +26,8 @@ use crate::{tools, windows};
 
 /// The image name used in the Kubernetes manifest.
 const IMAGE: &str = "conclave";
+/// The folder in `target/package` that the Containerfile and the Dockerfile copy from.
+const IMAGE_FILES: &str = "image";
 /// The image's numeric user and group; the image defines no user name.
 const USER: &str = "65532:65532";
 
@@ -35,6 +37,8 @@ pub(crate) enum Package {
     Tar,
     Deb,
     Image,
+    /// Only the files of the image, for the Dockerfile.
+    ImageFiles,
     Zip,
 }
 
@@ -93,6 +97,7 @@ pub(crate) fn make(
             Package::Tar => tar,
             Package::Deb => deb,
             Package::Image => image,
+            Package::ImageFiles => image_files,
             Package::Zip => zip,
         };
         made.push((package, make(workspace, &folder, &target, &content)?));
@@ -196,6 +201,22 @@ fn deb(
     Ok(path)
 }
 
+/// Writes the files of the image, and returns the program's path. This needs no container tool.
+fn image_files(
+    workspace: &Workspace,
+    folder: &Path,
+    _: &PackageTarget,
+    files: &PackageContent,
+) -> Result<PathBuf> {
+    let content = folder.join(IMAGE_FILES);
+    if content.exists() {
+        fs::remove_dir_all(&content).context("clearing the image's content")?;
+    }
+    fs::create_dir_all(content.join("data")).context("the image's content")?;
+    files.write(workspace, &content)?;
+    Ok(content.join("conclave"))
+}
+
 /// Makes the image, as an archive that `docker load` and `podman load` read.
 fn image(
     workspace: &Workspace,
@@ -206,12 +227,7 @@ fn image(
     if which("buildah").is_none() {
         debian::install(workspace, "buildah")?;
     }
-    let content = folder.join("image");
-    if content.exists() {
-        fs::remove_dir_all(&content).context("clearing the image's content")?;
-    }
-    fs::create_dir_all(content.join("data")).context("the image's content")?;
-    files.write(workspace, &content)?;
+    image_files(workspace, folder, target, files)?;
     let name = format!("{IMAGE}:{}", env!("CARGO_PKG_VERSION"));
     let (version, architecture) = (env!("CARGO_PKG_VERSION"), target.architecture);
     let path = folder.join(format!("conclave-{version}-{architecture}-image.tar"));
@@ -233,7 +249,7 @@ fn image(
         .args(["build", "--arch", target.debian_architecture])
         .args(["--isolation", "chroot", "--tag", &name, "--file"])
         .arg(workspace.root().join("packaging/Containerfile"))
-        .arg(&content);
+        .arg(folder.join(IMAGE_FILES));
     run(build)?;
     let mut push = buildah();
     push.args(["push", &name])
