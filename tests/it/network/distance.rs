@@ -45,3 +45,21 @@ async fn nodes_50_ms_apart_form_a_cluster_and_write() {
 async fn nodes_250_ms_apart_form_a_cluster_that_was_told_so_and_write() {
     form_and_write(Duration::from_millis(250), &["-round-trip", "250ms"]).await;
 }
+
+#[tokio::test]
+async fn a_leader_is_removed_although_its_successor_waits_over_a_second_for_answers() {
+    let cluster = Cluster::builder()
+        .args(&["-round-trip", "1s"])
+        .links()
+        .start()
+        .await;
+    let leader = &cluster[cluster.leader().await];
+    let followers = cluster.followers().await;
+    for (from, to) in [(0, 1), (1, 0)] {
+        cluster
+            .links()
+            .delay(followers[from], followers[to], Duration::from_millis(500));
+    }
+    let path = format!("/api/cluster/members/{}", leader.name());
+    leader.delete(&path).await.expect_status(200);
+}

@@ -183,6 +183,17 @@ impl Node {
         self.led_for().is_none_or(|time| time < limit)
     }
 
+    /// Returns whether it is too early to refuse a request because of the followers' health. A new leader
+    /// first has to connect to them, which takes longer over a distance or on a busy machine.
+    pub(in crate::node) fn awaits_first_answers(&self) -> bool {
+        let limit = if self.has_applied_own() {
+            self.0.options.raft.lease()
+        } else {
+            2 * self.timeouts().retry()
+        };
+        self.is_new() || self.led_for().is_some_and(|time| time < limit)
+    }
+
     /// Returns whether a member is reachable and nearly up to date.
     pub(in crate::node) fn is_caught_up(&self, id: NodeId) -> bool {
         let lease = self.0.options.raft.lease();

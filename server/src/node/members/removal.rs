@@ -119,7 +119,7 @@ impl Node {
             refusal,
             Some(ServiceError::WouldLoseQuorum(_) | ServiceError::MembershipConflict(_))
         );
-        if in_doubt && self.is_new() {
+        if in_doubt && self.awaits_first_answers() {
             return Err(self.no_leader("the new leader does not have its followers' status yet"));
         }
         if request.dry_run {
