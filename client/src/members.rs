@@ -1,7 +1,8 @@
 //! The addresses that requests go to: the given ones, and those of the other members.
 //!
 //! A member's own address is used only after it has responded as part of the same cluster. Behind a
-//! port forward or a load balancer, it may lead nowhere or to another cluster.
+//! port forward or a load balancer, it may lead nowhere or to another cluster. A read replica may be far
+//! away, so it is used only if it was given.
 
 use std::time::Duration;
 
@@ -69,6 +70,8 @@ impl Members {
 struct Membership {
     cluster_id: String,
     members: Vec<MemberAddress>,
+    #[serde(default)]
+    read_replicas: Vec<u64>,
 }
 
 impl Conclave {
@@ -106,7 +109,11 @@ impl Conclave {
     async fn members_of(&self, from: &Address) -> Option<Vec<Address>> {
         let own = self.membership(from).await?;
         self.shared.members.lock().cluster_id = Some(own.cluster_id.clone());
-        let addresses = own.members.iter().filter_map(|it| Address::parse(&it.http));
+        let members = own
+            .members
+            .iter()
+            .filter(|it| !own.read_replicas.contains(&it.id));
+        let addresses = members.filter_map(|it| Address::parse(&it.http));
         let verified = addresses.map(async |address| {
             {
                 let members = self.shared.members.lock();

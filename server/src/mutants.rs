@@ -94,7 +94,7 @@ pub enum Mutant {
     RestartForgetsLease = 49,
     /// M50: a leader without a quorum never pauses its heartbeats.
     NeverSilent = 50,
-    /// M51: a reader needs only the leader's term report. The simulation detects M51 to M62.
+    /// M51: a reader needs only the leader's term report. The simulation detects M51 to M64.
     LeaderReportSuffices = 51,
     /// M52: a reader counts a voter that reports a later term than the leader's.
     LaterTermCounts = 52,
@@ -118,6 +118,8 @@ pub enum Mutant {
     RenewalsWait = 61,
     /// M62: a leader whose quorum always answers late stays the leader.
     LateQuorumIgnored = 62,
+    /// M64: the leader keeps its log for a member that is slower than the writes.
+    LogKeptForSlowMember = 64,
 }
 
 /// Returns whether a leader reports a read index without a lease. The lease would hide M51 to M56.

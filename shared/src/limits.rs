@@ -39,6 +39,8 @@ pub const NODE_NAME_BYTES: usize = 128;
 pub const READ_WAIT_MS: u64 = 30_000;
 /// Maximum number of voters in a cluster; further members stay learners.
 pub const VOTERS: usize = 7;
+/// Maximum number of read replicas. It is checked only when one joins.
+pub const READ_REPLICAS: usize = 32;
 /// Longest lock name.
 pub const LOCK_NAME_BYTES: usize = 256;
 /// Longest name of a lock owner.

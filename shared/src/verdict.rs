@@ -4,6 +4,7 @@
 //! caller also reaches the other members directly.
 
 mod divergence;
+mod read_replicas;
 mod secrets;
 mod settings;
 mod stalled_disks;
@@ -163,12 +164,13 @@ impl<'a> MemberViews<'a> {
         self.voters() - self.down(true).len()
     }
 
-    /// The node's own status, then those of the other voters that responded.
+    /// The node's own status, unless it is a read replica, then those of the other voters that responded.
     fn statuses(self) -> impl Iterator<Item = &'a NodeStatus> {
         let voters = self.cluster.members.iter();
         let voters = voters.filter(|member| member.address.voter);
         let others = voters.filter_map(|member| member.status.as_ref());
-        std::iter::once(self.status).chain(others.filter(move |it| it.node != self.status.node))
+        let own = std::iter::once(self.status).filter(|it| !it.is_read_replica());
+        own.chain(others.filter(move |it| it.node != self.status.node))
     }
 
     /// The status of a member, if it responded.
@@ -186,8 +188,9 @@ impl<'a> MemberViews<'a> {
     }
 
     /// The sorted names of the voters, or learners, that neither the node nor its leader reaches.
+    /// Leaves out read replicas.
     fn down(self, voters: bool) -> Vec<&'a str> {
-        self.names(&|member| member.address.voter == voters && !self.is_up(member))
+        self.names(&|it| it.address.voter == voters && !it.read_replica && !self.is_up(it))
     }
 
     /// The sorted names of the members that meet a condition.
@@ -339,6 +342,7 @@ impl<'a> MemberViews<'a> {
             );
         }
         self.warn_of_settings(&mut verdict);
+        self.report_read_replicas(&mut verdict);
         if self.status.joint {
             verdict.headline += " A membership change is in progress.";
         }

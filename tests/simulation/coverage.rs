@@ -62,6 +62,7 @@ impl SimCounts {
             ("late grants", raft.late_grants),
             ("late refusals", raft.late_refusals),
             ("elections in a joint configuration", raft.joint),
+            ("memberships with a read replica", raft.with_replicas),
             ("append dials", raft.append_dials),
             ("pipelined appends", raft.pipelined_appends),
         ]))

@@ -92,7 +92,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
         .clone();
     others.retain(|id| *id != leader);
     // The outages need a majority without the leader, and no learner that a new leader promotes.
-    if others.len() < 2 || others.len() + 1 != cluster.ids().len() {
+    if others.len() < 2 || others.len() + 1 + cluster.non_voters().len() != cluster.ids().len() {
         return None;
     }
     let is_over = AtomicBool::new(false);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_server::node::{ChangeRequest, JoinRequest, MemberRef, Node};
+use conclave_server::node::{ChangeRequest, JoinRequest, MemberRef, Node, VotingMode};
 use conclave_server::raft::{Member, NodeId};
 use conclave_server::runtime;
 use conclave_shared::api::cluster::MemberAction;
@@ -18,6 +18,41 @@ const CHANGE_TIMEOUT: Duration = Duration::from_millis(700);
 /// Interval between a joining node's checks for its invitation.
 const INVITATION_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The start of the host name of each node that joins with `-non-voter`.
+const NON_VOTER_HOST: &str = "replica";
+
+/// Returns the voting mode with which a node joins.
+pub(crate) fn voting_mode_of(member: &Member) -> VotingMode {
+    if member.raft.starts_with(NON_VOTER_HOST) {
+        VotingMode::NonVoter
+    } else {
+        VotingMode::MayVote
+    }
+}
+
+/// Returns a node with a new address. It has the name of `replaced`, or else a new one.
+pub(crate) fn new_member(voting: VotingMode, replaced: Option<Member>) -> Member {
+    let kind = if voting == VotingMode::NonVoter {
+        NON_VOTER_HOST
+    } else {
+        "new"
+    };
+    let host = format!("{kind}{}", random::below(u64::MAX));
+    Member {
+        http: format!("{host}:1"),
+        raft: format!("{host}:2"),
+        name: replaced.map_or(host, |old| old.name),
+    }
+}
+
+/// Starts to add one or two read replicas through node 1.
+pub(crate) fn add_read_replicas(cluster: &SimCluster) {
+    for _ in 0..=random::below(2) {
+        let member = new_member(VotingMode::NonVoter, None);
+        runtime::detach(join(cluster.clone(), cluster.node(1), member));
+    }
+}
+
 /// Starts to add, remove or replace a member. The leader often fails in the middle of the change.
 /// Only the replacement of a voter needs a joint configuration.
 pub(crate) async fn change(cluster: &SimCluster, leader: NodeId) {
@@ -25,11 +60,22 @@ pub(crate) async fn change(cluster: &SimCluster, leader: NodeId) {
         return;
     };
     let voters = process.consensus.facts().voters.clone();
+    let replicas = cluster.non_voters().len();
     if voters.len() > MIN_VOTERS && random::once_in(2) {
         runtime::detach(remove(process.node, random::pick(&voters)));
-    } else if cluster.ids().len() < MAX_MACHINES {
+    } else if cluster.ids().len() < MAX_MACHINES + replicas.min(1) {
         let replaced = (!random::once_in(3)).then(|| cluster.member(random::pick(&cluster.ids())));
-        runtime::detach(join(cluster.clone(), process.node, replaced));
+        // A read replica may ask for a voter's name, which must be refused.
+        let voting = if replicas > 0 && random::once_in(3) {
+            VotingMode::NonVoter
+        } else {
+            VotingMode::MayVote
+        };
+        runtime::detach(join(
+            cluster.clone(),
+            process.node,
+            new_member(voting, replaced),
+        ));
     }
     let waiting = process.raft.wait(Some(CHANGE_TIMEOUT));
     let appended = waiting.metrics(
@@ -63,19 +109,8 @@ async fn remove(node: Node, id: NodeId) {
 }
 
 /// Asks `node` to add an empty node, which starts once a leader has invited it.
-async fn join(cluster: SimCluster, node: Node, replaced: Option<Member>) {
-    let host = format!("new{}", random::below(u64::MAX));
-    let member = Member {
-        http: format!("{host}:1"),
-        raft: format!("{host}:2"),
-        name: replaced.map_or(host, |old| old.name),
-    };
-    let request = JoinRequest {
-        name: member.name.clone(),
-        http: member.http.clone(),
-        raft: member.raft.clone(),
-        replace: true,
-    };
+async fn join(cluster: SimCluster, node: Node, member: Member) {
+    let request = join_request(&member);
     let mut invited = cluster.network.invited_as(&member);
     runtime::detach(async move { drop(node.add_member(request).await) });
     loop {
@@ -84,6 +119,15 @@ async fn join(cluster: SimCluster, node: Node, replaced: Option<Member>) {
         }
         runtime::sleep(INVITATION_INTERVAL).await;
         invited = cluster.network.invited_as(&member);
+    }
+}
+
+pub(crate) fn join_request(member: &Member) -> JoinRequest {
+    JoinRequest {
+        name: member.name.clone(),
+        http: member.http.clone(),
+        raft: member.raft.clone(),
+        replace: true,
     }
 }
 

@@ -8,8 +8,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use conclave_server::node::{
-    BeatReceiver, CallError, Consensus, MakeInvitation, Node, PeerClient, PeerHandler, PeerReply,
-    PeerRequest, RoundTrips, ServiceError,
+    BeatReceiver, CallError, Consensus, InvitedNode, MakeInvitation, Node, PeerClient, PeerHandler,
+    PeerReply, PeerRequest, RoundTrips, ServiceError, VotingMode, VotingModes,
 };
 use conclave_server::raft::{Member, NodeId};
 use conclave_server::runtime;
@@ -21,6 +21,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::append_links::STALL_TIMEOUT;
 use crate::delays::DelayPoint;
 use crate::disk::RunContext;
+use crate::members::voting_mode_of;
 use crate::random;
 
 /// One running process.
@@ -32,16 +33,26 @@ pub(crate) struct SimNode {
     pub(crate) raft: Raft,
     pub(crate) consensus: Consensus,
     pub(crate) snapshots: Snapshots,
-    pub(crate) reported: Rtts,
+    pub(crate) reported: Handshakes,
     /// The receiving ends of heartbeat connections.
     pub(crate) beats: Arc<Mutex<BTreeMap<u64, BeatReceiver>>>,
 }
 
-/// A node's own round-trip setting, and those reported by its peers.
+/// What a node states in its handshakes, and what its peers have stated.
 #[derive(Clone)]
-pub(crate) struct Rtts {
-    pub(crate) own: Duration,
-    pub(crate) others: RoundTrips,
+pub(crate) struct Handshakes {
+    pub(crate) round_trip: Duration,
+    pub(crate) voting: VotingMode,
+    pub(crate) round_trips: RoundTrips,
+    pub(crate) voting_modes: VotingModes,
+}
+
+impl Handshakes {
+    /// Records the handshake of the node `id`.
+    pub(crate) fn note(&self, id: NodeId, theirs: &Self) {
+        self.round_trips.note(id, Some(theirs.round_trip));
+        self.voting_modes.note(id, theirs.voting);
+    }
 }
 
 impl SimNode {
@@ -50,7 +61,7 @@ impl SimNode {
         node: Node,
         (raft, consensus): (Raft, Consensus),
         snapshots: Snapshots,
-        reported: Rtts,
+        reported: Handshakes,
     ) -> Self {
         Self {
             number,
@@ -397,7 +408,12 @@ impl PeerClient for Endpoint {
         Box::pin(async move {
             let joining = &self.network.0.joining;
             let (member, has) = joining.lock()[&raft_address].clone();
-            let offered = make(member.clone(), has).await?.id;
+            let invited = InvitedNode {
+                member: member.clone(),
+                id: has,
+                voting: voting_mode_of(&member),
+            };
+            let offered = make(invited).await?.id;
             let mut joining = joining.lock();
             let (_, id) = joining.get_mut(&raft_address).expect("no node is removed");
             Ok((member, *id.get_or_insert(offered)))

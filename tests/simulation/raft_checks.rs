@@ -4,12 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use conclave_server::node::Consensus;
 use conclave_server::node::links::AppendRequest;
+use conclave_server::node::{Consensus, VotingMode};
 use conclave_server::raft::{Entry, LogId, NodeId, Payload, Vote};
 use parking_lot::Mutex;
 
 use crate::disk::Image;
+use crate::members::voting_mode_of;
 
 /// The violations that these checks report.
 pub(crate) const TWO_LEADERS: &str = "a term has two leaders";
@@ -17,6 +18,7 @@ pub(crate) const NO_MAJORITY: &str = "a leader was elected without a majority";
 pub(crate) const INCOMPLETE: &str = "a leader lacks a committed entry";
 pub(crate) const UNSYNCED_VOTE: &str = "a vote was granted before its sync";
 pub(crate) const UNSYNCED_COMMIT: &str = "an entry was committed before a majority had synced it";
+const PROMOTED_NON_VOTER: &str = "a non-voter was promoted";
 const UNANNOUNCED_COMMIT: &str = "a leader sent a commit index that its reads do not wait for";
 
 /// The voters of a membership; a joint configuration has two sides.
@@ -36,6 +38,8 @@ pub(crate) struct RaftCounts {
     pub(crate) late_grants: usize,
     pub(crate) late_refusals: usize,
     pub(crate) joint: usize,
+    /// Committed memberships that have a read replica.
+    pub(crate) with_replicas: usize,
     pub(crate) append_dials: usize,
     /// Requests that were sent while an earlier one was unanswered.
     pub(crate) pipelined_appends: usize,
@@ -108,11 +112,25 @@ impl RaftChecks {
         self.counts.joint += usize::from(sides.is_some_and(|sides| sides.len() > 1));
     }
 
+    fn check_non_voters(&mut self, entry: &Entry) {
+        let Payload::Membership(membership) = &entry.payload else {
+            return;
+        };
+        let nodes = membership.nodes();
+        for (id, _) in nodes.filter(|(_, it)| voting_mode_of(it) == VotingMode::NonVoter) {
+            self.counts.with_replicas += 1;
+            if membership.voter_ids().any(|voter| voter == *id) {
+                self.wrong.push(format!("{PROMOTED_NON_VOTER}: node {id}"));
+            }
+        }
+    }
+
     /// Checks the first commit of `entry`, by a node that has `log`.
     pub(crate) fn committed(&mut self, entry: &Entry, log: &Image) {
         let (id, index) = (entry.log_id, entry.log_id.index());
         self.commits
             .insert(log.vote.map_or(0, |vote| vote.leader_id.term), id);
+        self.check_non_voters(entry);
         self.memberships
             .extend(sides_of(entry).map(|sides| (index, sides)));
         // A membership takes effect when it is appended, so a later one may have committed the entry.
@@ -140,7 +158,12 @@ mod tests {
 
     #[test]
     fn every_check_can_fail() {
-        let members = BTreeMap::from([1, 2, 3].map(|id| (id, Member::default())));
+        let mut members = BTreeMap::from([1, 2].map(|id| (id, Member::default())));
+        let replica = Member {
+            raft: "replica:2".to_owned(),
+            ..Member::default()
+        };
+        members.insert(3, replica);
         let first = Entry {
             log_id: LogId::new_term_index(0, 0),
             payload: Payload::Membership(members.into()),
@@ -158,6 +181,7 @@ mod tests {
             .iter()
             .filter_map(|wrong| wrong.split(':').next());
         let all = [
+            PROMOTED_NON_VOTER,
             UNSYNCED_COMMIT,
             UNSYNCED_VOTE,
             TWO_LEADERS,

@@ -49,6 +49,7 @@ impl BoundRecorder {
             cluster_id: identity.cluster.to_string(),
             node_id: identity.id,
             members: Vec::new(),
+            read_replicas: Vec::new(),
         });
         let writer = BoundWriter {
             directory,
@@ -113,6 +114,7 @@ impl BoundWriter {
             let members = self.node.members();
             if !members.is_empty() {
                 bound.members = members;
+                bound.read_replicas = self.node.read_replicas();
             }
         }
         bound

@@ -127,6 +127,8 @@ pub(super) async fn who_is_at(address: &HostPort, config: &Config) -> Option<Nod
             http: reply.member.http,
             cluster_id: Some(cluster.to_string()),
         }),
-        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+        FormationState::Seeking { .. }
+        | FormationState::Elsewhere(_)
+        | FormationState::NonVoter => None,
     }
 }

@@ -9,6 +9,7 @@ use crate::gateway::Gateway;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
+use crate::node::VotingMode;
 use crate::raft::Member;
 use crate::storage::DataDirectory;
 
@@ -42,6 +43,15 @@ pub(super) fn member(config: &Config) -> Member {
         name: config.name.clone(),
         http: config.http.to_string(),
         raft: config.raft.to_string(),
+    }
+}
+
+/// Returns the voting mode that the flags ask for.
+pub(super) const fn voting_mode(config: &Config) -> VotingMode {
+    if config.non_voter {
+        VotingMode::NonVoter
+    } else {
+        VotingMode::MayVote
     }
 }
 

@@ -9,9 +9,13 @@ use futures::future::{join, join_all};
 use super::http_client::{self, HttpFailure};
 use super::locate::who_is_at;
 use super::parts::NodeParts;
+use super::running::RunningNode;
 use crate::config::{Config, HostPort};
 use crate::network::{LocalNode, PeerAddress, ask_status};
 use crate::raft::ClusterId;
+
+/// A leader that is not in the membership is sought for this long after its last heartbeat.
+const RECENT_CONTACT: Duration = Duration::from_secs(2);
 
 /// Time limit of one request, with its connection and handshakes: 1 s at the default `-round-trip`.
 pub(super) fn answer_limit(config: &Config) -> Duration {
@@ -101,4 +105,20 @@ pub(super) async fn leaders(
     statuses.extend(of_peers(parts.config, &unasked).await);
     statuses.retain(leads_with_quorum);
     statuses
+}
+
+/// Asks whichever leader sends heartbeats. An old membership may not contain it.
+pub(super) async fn of_leader(parts: &NodeParts<'_>, started: &RunningNode) -> Option<NodeStatus> {
+    let node = &started.node;
+    if let Some(leader) = node.leader_id() {
+        let remote = (leader != started.identity.id).then_some(leader)?;
+        return node.ask_peer(remote).await.ok();
+    }
+    if node.contact().since_last_contact()? > RECENT_CONTACT {
+        return None;
+    }
+    let callers = callers_of(parts, started.identity.cluster);
+    let statuses = of_peers(parts.config, &callers).await;
+    let leaders = statuses.into_iter().filter(|it| it.role == Role::Leader);
+    leaders.max_by_key(|leader| leader.term)
 }

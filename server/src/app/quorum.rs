@@ -77,7 +77,7 @@ async fn ask(config: &Config, name: &str, raft: &str, cluster: &str) -> Option<S
             FormationState::Member { cluster: other, .. } => {
                 Some(format!("`{name}` at {raft} (it is in cluster {other} now)"))
             }
-            FormationState::Seeking { .. } => Some(format!(
+            FormationState::Seeking { .. } | FormationState::NonVoter => Some(format!(
                 "`{name}` at {raft} (its directory is empty: it can only join again once there is \
                  a leader)"
             )),

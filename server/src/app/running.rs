@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::bootstrap::healing;
 use super::bound_recorder::{BoundRecorder, OlderCopy};
 use super::disk;
-use super::parts::{NodeParts, member};
+use super::parts::{NodeParts, member, voting_mode};
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
 use crate::history::{History, Limits};
@@ -24,13 +24,15 @@ use crate::network::{
     Addresses, LocalNode, PeerServer, PeerServices, PeerTransport, Peers, offer_callbacks, share,
 };
 use crate::node::{
-    BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node, NodeOptions,
+    BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
+    NodeOptions, VotingMode, VotingModes,
 };
 use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
-    DiskSpace, Formation, Identity, LogStore, PublishedState, Raft, StateMachine, Storage,
+    DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState, Raft,
+    StateMachine, Storage,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -245,7 +247,8 @@ async fn start_node(
         .measured(metrics.clone())
         .following(&storage.log)
         .on_disk(disk.clone());
-    let local = local(config, &identity, multi, &machine.published());
+    let voting = recall_voting_modes(config, &identity, addresses.voting_modes());
+    let local = local(config, &identity, voting, multi, &machine.published());
     let full_disks = FullDisks::default();
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = PeerTransport::new(&local, &addresses, full_disks.clone(), returned);
@@ -257,6 +260,7 @@ async fn start_node(
         began,
         syncs: syncs.clone(),
         round_trips: addresses.round_trips().clone(),
+        voting_modes: addresses.voting_modes().clone(),
         disk: disk.clone(),
         full_disks,
     };
@@ -266,19 +270,16 @@ async fn start_node(
     let (consensus, raft) = AbortOnDropHandle::new(tokio::spawn(starting)).await??;
 
     let asking = Peers::new(local.clone(), addresses.clone());
-    let node = Node::new(
-        node_options(config, &identity, metrics, local.memory.clone()),
-        consensus.clone(),
-        Arc::new(asking.clone()),
-        Contact::default(),
-    );
+    let options = node_options(config, &identity, metrics, local.memory.clone());
+    let calls = Arc::new(asking.clone());
+    let node = Node::new(options, consensus.clone(), calls, Contact::default());
     node.attach_history(recorder.history.clone());
     node.attach_multi_summary(multi.summariser());
     let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.
     found(config, &identity, (&raft, &consensus), has_founding_log).await?;
-    let sharing = share(multi.clone(), local.clone(), addresses.clone());
+    let sharing = start_sharing(multi, &local, &addresses, &consensus);
     peers.run(PeerServices {
         local,
         invited: identity.unconfirmed.then(|| member_of(config, &identity)),
@@ -295,7 +296,7 @@ async fn start_node(
     Ok(RunningNode {
         tasks: vec![
             start_callbacks(asking.clone(), &node, consensus, returning),
-            runtime::spawn(sharing),
+            sharing,
             runtime::spawn(sample(node.clone(), metrics.clone())),
             runtime::spawn(disk::watch(config.clone(), disk, syncs)),
         ],
@@ -355,6 +356,7 @@ fn node_options(
         raft: config.raft_options,
         ui_build: crate::http::UI_BUILD,
         read_only: config.read_only,
+        non_voter: config.non_voter,
         secret_ids: config
             .security
             .iter()
@@ -386,9 +388,36 @@ fn start_callbacks(
     ))
 }
 
+/// Starts sending multi-master changes to the other members.
+fn start_sharing(
+    multi: &Multi,
+    local: &LocalNode,
+    addresses: &Addresses,
+    consensus: &Consensus,
+) -> Task {
+    let (local, addresses) = (local.clone(), addresses.clone());
+    runtime::spawn(share(multi.clone(), local, addresses, consensus.clone()))
+}
+
+/// Fills `modes` from the flags and the data directory, and returns this node's mode.
+fn recall_voting_modes(config: &Config, identity: &Identity, modes: &VotingModes) -> VotingMode {
+    let directory = config.data_dir.as_deref();
+    let bound = directory.and_then(|path| LowerBound::of(path, identity));
+    for id in bound.into_iter().flat_map(|it| it.read_replicas) {
+        modes.note(id, VotingMode::NonVoter);
+    }
+    let own = match directory.and_then(|path| HealingRecord::of(path, identity)) {
+        Some(healing) if healing.was_voter => VotingMode::MayVote,
+        _ => voting_mode(config),
+    };
+    modes.note(identity.id, own);
+    own
+}
+
 fn local(
     config: &Config,
     identity: &Identity,
+    voting: VotingMode,
     multi: &Multi,
     state: &Arc<PublishedState>,
 ) -> LocalNode {
@@ -398,6 +427,7 @@ fn local(
         name: identity.name.clone(),
         raft: config.raft.to_string(),
         round_trip: config.raft_options.round_trip,
+        voting,
         security: config.security.clone(),
         memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
         state: Some(state.clone()),
@@ -464,6 +494,7 @@ mod tests {
             began: clock::now(),
             syncs: log.monitor(),
             round_trips: addresses.round_trips().clone(),
+            voting_modes: addresses.voting_modes().clone(),
             disk: DiskSpace::default(),
             full_disks: FullDisks::default(),
         };
@@ -481,6 +512,7 @@ mod tests {
             is_securing: false,
             is_exposed: false,
             read_only: false,
+            non_voter: false,
             metrics: Metrics::default(),
             memory: MemoryLimits::default(),
             etcd: None,

@@ -158,6 +158,14 @@ pub(crate) struct Flags {
           value_parser = clap::value_parser!(u64).range(1..=limits::VOTERS as u64))]
     expect: u64,
 
+    /// Join as a read replica: a member that has all data, but never votes or leads. It needs -join,
+    /// -cluster or -discover.
+    #[arg(long, env = "CONCLAVE_NON_VOTER", action = ArgAction::Set, value_name = "BOOL",
+          num_args = 0..=1, require_equals = true, default_value = "false",
+          default_missing_value = "true", hide_possible_values = true,
+          value_parser = BoolishValueParser::new())]
+    non_voter: bool,
+
     /// Data format of a new cluster; 3 lets nodes of version 0.2.0 join. The cluster gets the lowest
     /// format of its founders. An existing cluster keeps its format.
     #[arg(long, env = "CONCLAVE_INITIAL_FORMAT", value_name = "N", default_value_t = HIGHEST_FORMAT,
@@ -363,6 +371,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         join,
         join_timeout: flags.join_timeout,
         forming,
+        non_voter: flags.non_voter,
         initial_format: flags.initial_format,
         data_dir,
         env: flags.env,

@@ -115,6 +115,8 @@ pub struct Config {
     pub join_timeout: Duration,
     /// How an empty node bootstraps without `join`.
     pub forming: FormationMode,
+    /// `-non-voter`: the node joins as a read replica.
+    pub non_voter: bool,
     /// The newest data format of a cluster that this node founds.
     pub initial_format: u8,
     /// `None` keeps everything in memory.

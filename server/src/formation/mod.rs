@@ -241,4 +241,6 @@ pub enum FormationState {
     },
     /// The node is not taking part in bootstrap, for the given reason.
     Elsewhere(String),
+    /// The node is empty, and will only join as a read replica. Versions before 0.6.0 cannot decode this.
+    NonVoter,
 }

@@ -74,6 +74,11 @@ pub struct Seeker<L> {
     ledger: L,
     held: BTreeMap<DirectoryId, ReceivedPledge>,
     doing: SeekerActivity,
+    /// The node only joins, as a read replica.
+    is_non_voter: bool,
+    /// The HTTP addresses that answered as non-voters in the latest round. Only that round counts: a
+    /// node may restart without the flag.
+    non_voters: BTreeSet<String>,
 }
 
 impl<L: PledgeStore> Seeker<L> {
@@ -105,7 +110,24 @@ impl<L: PledgeStore> Seeker<L> {
             ledger,
             held: BTreeMap::new(),
             doing: SeekerActivity::Seeking,
+            is_non_voter: false,
+            non_voters: BTreeSet::new(),
         })
+    }
+
+    /// Makes the node wait for a cluster, without giving or taking pledges. A pledge from an earlier
+    /// start still binds it, because it may be a founder already.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn into_non_voter(mut self) -> io::Result<Self> {
+        self.is_non_voter = true;
+        if self.kept.leads() {
+            // Its replies release the nodes that are pledged to it, so that attempt must never resume.
+            self.lead()?;
+        }
+        Ok(self)
     }
 
     /// Returns the stored state.
@@ -122,12 +144,20 @@ impl<L: PledgeStore> Seeker<L> {
             member: self.me.clone(),
             group: Some(self.group.clone()),
             format: self.format,
-            pledge: Some((self.kept.pledge.leader, self.kept.pledge.attempt)),
+            pledge: (!self.is_non_voter)
+                .then_some((self.kept.pledge.leader, self.kept.pledge.attempt)),
         }
     }
 
     /// Replies to another node, and counts its pledge if it is for the current attempt.
     pub fn answer(&mut self, question: &FormRequest, now: Instant) -> Reply {
+        if self.is_non_voter {
+            return Reply {
+                from: Some(self.kept.directory),
+                member: self.me.clone(),
+                state: FormationState::NonVoter,
+            };
+        }
         let own = (self.kept.directory, self.kept.pledge.attempt);
         let counts = self.kept.leads()
             && self.doing == SeekerActivity::Seeking
@@ -202,6 +232,11 @@ impl<L: PledgeStore> Seeker<L> {
         if !self.kept.leads() {
             return Ok(SeekerStep::Wait(self.waits_for_leader("pledged")));
         }
+        if self.is_non_voter {
+            let text = "this node runs with -non-voter, and joins once the other nodes have formed a cluster";
+            return Ok(SeekerStep::Wait(text.to_owned()));
+        }
+        self.note_non_voters(replies);
         if let Some(better) = self.better_leader(replies) {
             tracing::info!(
                 leader = %better.name,
@@ -215,6 +250,29 @@ impl<L: PledgeStore> Seeker<L> {
             return Ok(SeekerStep::Found(self.found(now)));
         }
         Ok(SeekerStep::Wait(self.waits_for_pledges(replies, now)))
+    }
+
+    fn note_non_voters(&mut self, replies: &[Reply]) {
+        let non_voters = replies
+            .iter()
+            .filter(|it| it.state == FormationState::NonVoter);
+        self.non_voters = non_voters.map(|it| normalised(&it.member.http)).collect();
+        self.non_voters.remove(&normalised(&self.me.http));
+        let non_voters = &self.non_voters;
+        self.held
+            .retain(|_, held| !non_voters.contains(&normalised(&held.member.http)));
+    }
+
+    /// Returns the addresses of a list that a new cluster needs as founders, in order.
+    fn founders_of<'a>(&self, list: &'a [String]) -> Vec<&'a String> {
+        list.iter()
+            .filter(|http| !self.non_voters.contains(*http))
+            .collect()
+    }
+
+    /// Returns whether a listed node is the one that forms the cluster.
+    fn is_first_founder(&self, list: &[String], member: &Member) -> bool {
+        self.founders_of(list).first() == Some(&&normalised(&member.http))
     }
 
     fn keep(&mut self, pledge: Pledge) -> io::Result<()> {
@@ -264,6 +322,7 @@ impl<L: PledgeStore> Seeker<L> {
                 // If this directory were a founder, the reply would include the founding record.
                 FormationState::Member { founding, .. } => founding.is_none(),
                 FormationState::Elsewhere(_) => false,
+                FormationState::NonVoter => true,
             })
     }
 
@@ -292,7 +351,7 @@ impl<L: PledgeStore> Seeker<L> {
             matches!(&reply.state, FormationState::Seeking { group, .. } if *group == self.group)
         });
         let needed = match &self.group {
-            Group::List(list) => list.len(),
+            Group::List(list) => self.founders_of(list).len(),
             Group::Environment { expect, .. } => usize::try_from(*expect).unwrap_or(usize::MAX),
         };
         here.count() + 1 >= needed
@@ -316,9 +375,9 @@ impl<L: PledgeStore> Seeker<L> {
             };
             let directory = reply.from.filter(|_| *group == self.group)?;
             let key = self.key(directory, &reply.member);
-            // With a fixed address list, only the first node in the list may receive pledges.
+            // With a fixed address list, only the first founder in the list may receive pledges.
             let may_lead = match &self.group {
-                Group::List(list) => list.first() == Some(&normalised(&reply.member.http)),
+                Group::List(list) => self.is_first_founder(list, &reply.member),
                 Group::Environment { .. } => true,
             };
             let to = Pledge {
@@ -355,7 +414,9 @@ impl<L: PledgeStore> Seeker<L> {
             Group::List(list) => {
                 let others = self.fresh(now).map(|(_, member)| normalised(&member.http));
                 let here: BTreeSet<_> = others.chain([normalised(&self.me.http)]).collect();
-                list.iter().all(|http| here.contains(http))
+                self.founders_of(list)
+                    .iter()
+                    .all(|http| here.contains(*http))
             }
             Group::Environment { expect, .. } => self.fresh(now).count() as u64 + 1 >= *expect,
         }
@@ -402,8 +463,8 @@ impl<L: PledgeStore> Seeker<L> {
             names => format!("ready: {}", names.join(", ")),
         };
         match &self.group {
-            Group::List(list) if list.first() != Some(&normalised(&self.me.http)) => {
-                let first = list.first().map_or("", String::as_str);
+            Group::List(list) if !self.is_first_founder(list, &self.me) => {
+                let first = self.founders_of(list).first().map_or("", |it| it.as_str());
                 format!(
                     "{first}, first in the sorted list, forms the cluster once all nodes are up"
                 )

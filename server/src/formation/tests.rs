@@ -50,6 +50,8 @@ struct SeekerNode {
     seeker: Option<Seeker<SharedDisk>>,
     up: bool,
     round: Vec<Reply>,
+    /// The next start has `-non-voter`.
+    is_non_voter: bool,
 }
 
 struct FormationSim {
@@ -89,6 +91,7 @@ impl FormationSim {
             seeker: None,
             up: false,
             round: Vec::new(),
+            is_non_voter: false,
         });
         let mut random = Xorshift::new(seed);
         let pace = [2, 20, 200][random.below(3)];
@@ -128,6 +131,11 @@ impl FormationSim {
                 kept,
                 node.disk.clone(),
             );
+            let started = if node.is_non_voter {
+                started.and_then(Seeker::into_non_voter)
+            } else {
+                started
+            };
             node.seeker = started.ok();
             node.up = node.seeker.is_some();
         }
@@ -359,6 +367,48 @@ fn a_list_forms_one_cluster_and_never_another_while_one_has_data() {
         }
         world.settle(seed);
         assert_eq!(world.clusters, formed, "seed {seed}");
+    }
+}
+
+#[test]
+fn non_voters_join_a_cluster_and_are_never_founders() {
+    for seed in 0..300 {
+        let list = Group::List((0..5).map(|index| format!("n{index}:1")).collect());
+        let group = if seed % 2 == 0 { list } else { environment(3) };
+        let mut world = FormationSim::new(seed, 5, group);
+        // The node that sorts first is one of them.
+        let other = 1 + world.below(4);
+        for index in [0, other] {
+            world.nodes[index].is_non_voter = true;
+        }
+        for _ in 0..world.below(1_000) {
+            world.act(60);
+        }
+        world.settle(seed);
+        assert_eq!(world.clusters.len(), 1, "seed {seed}");
+        for node in &world.nodes {
+            let is_founder = node.disk.0.lock().unwrap().founding.is_some();
+            assert_eq!(is_founder, !node.is_non_voter, "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn a_list_forms_one_cluster_while_nodes_restart_with_and_without_the_flag() {
+    for seed in 0..1_000 {
+        let list = (0..3).map(|index| format!("n{index}:1")).collect();
+        let mut world = FormationSim::new(seed, 3, Group::List(list));
+        for _ in 0..world.below(2_000) {
+            world.act(60);
+            let index = world.below(3);
+            world.nodes[index].is_non_voter = world.chance(50);
+        }
+        for index in 0..3 {
+            world.crash(index);
+            world.nodes[index].is_non_voter = false;
+        }
+        world.settle(seed);
+        assert_eq!(world.clusters.len(), 1, "seed {seed}");
     }
 }
 

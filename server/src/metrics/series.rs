@@ -15,7 +15,7 @@ use super::requests::{Level, Method, RequestLabels, Route, Status};
 
 /// Maximum number of chart marks retained.
 const MARKS: usize = 256;
-/// Maximum followers in a sample: enough for six other voters and two learners.
+/// Maximum followers in a sample: enough for six other voters and two learners. Read replicas come last.
 const FOLLOWERS: usize = 8;
 const SERIES: usize = SeriesName::ALL.len();
 
@@ -248,7 +248,9 @@ impl SampleRing {
 
 fn followers(status: &NodeStatus) -> [(u64, u64); FOLLOWERS] {
     let mut all = [(0, 0); FOLLOWERS];
-    for (slot, follower) in all.iter_mut().zip(&status.followers) {
+    let mut followers: Vec<_> = status.followers.iter().collect();
+    followers.sort_by_key(|it| status.read_replicas.contains(&it.id));
+    for (slot, follower) in all.iter_mut().zip(followers) {
         let mut members = status.members.iter();
         let id = members.find(|member| member.node == follower.node);
         let lag = lag(follower, status.last_log_index).unwrap_or(0);
@@ -260,7 +262,10 @@ fn followers(status: &NodeStatus) -> [(u64, u64); FOLLOWERS] {
 fn gauges(values: &mut [f64; SERIES], status: &NodeStatus, resident: Option<u64>) {
     use SeriesName as S;
     let last = status.last_log_index;
-    let behind = status.followers.iter();
+    let behind = status
+        .followers
+        .iter()
+        .filter(|it| !status.read_replicas.contains(&it.id));
     let behind = behind.filter_map(|follower| lag(follower, last));
     let lag = status.commit_index.saturating_sub(status.applied_index);
     let figures = [
@@ -370,6 +375,8 @@ mod tests {
                 behind: false,
             }],
             members: [(1, "node0"), (2, "node1")].map(member).into(),
+            read_replicas: Vec::new(),
+            non_voter: false,
             foreign_peers: Vec::new(),
             watchers: 0,
             locks: 0,

@@ -421,10 +421,15 @@ impl Multi {
     }
 
     /// Sets the other members, by id and name.
-    pub fn set_members(&self, members: BTreeMap<u64, String>) {
+    pub fn set_members(
+        &self,
+        members: BTreeMap<u64, String>,
+        is_read_replica: impl Fn(u64) -> bool,
+    ) {
         if let Ok(view) = self.view() {
-            let now = clock::now();
-            self.0.reports.lock().set(members, &view.state, now);
+            let mut reports = self.0.reports.lock();
+            reports.set(members, &view.state, clock::now());
+            reports.mark_read_replicas(is_read_replica);
         }
     }
 

@@ -18,6 +18,8 @@ pub(super) const RECENT: Duration = Duration::from_secs(3);
 #[derive(Debug, Default)]
 struct PeerProgress {
     name: String,
+    /// Neither a start nor a backup waits for a read replica.
+    is_read_replica: bool,
     /// The member's last change in each run.
     seen: BTreeMap<u64, u64>,
     last_contact: Option<Instant>,
@@ -69,6 +71,12 @@ impl Reports {
         self.members.retain(|id, _| members.contains_key(id));
         for (id, name) in members {
             self.members.entry(id).or_default().name = name;
+        }
+    }
+
+    pub(super) fn mark_read_replicas(&mut self, is_read_replica: impl Fn(u64) -> bool) {
+        for (id, member) in &mut self.members {
+            member.is_read_replica = is_read_replica(*id);
         }
     }
 
@@ -140,7 +148,7 @@ impl Reports {
             return false;
         };
         let is_enough = |member: &PeerProgress| match &member.first {
-            _ if member.has_ended => true,
+            _ if member.has_ended || member.is_read_replica => true,
             Some(first) => state.covers(first),
             None => time >= FIRST_REPORT,
         };
@@ -156,10 +164,10 @@ impl Reports {
         last_contact.any(|at| now.saturating_duration_since(at) <= RECENT)
     }
 
-    /// Returns the progress of each member that has reported lately.
+    /// Returns the progress of each member that has reported lately, except read replicas.
     pub(super) fn recent(&self, now: Instant) -> Vec<BTreeMap<u64, u64>> {
         let is_recent = |at| now.saturating_duration_since(at) <= RECENT;
-        let members = self.members.values();
+        let members = self.members.values().filter(|it| !it.is_read_replica);
         let recent = members.filter(|it| it.last_contact.is_some_and(is_recent));
         recent.map(|member| member.seen.clone()).collect()
     }

@@ -25,7 +25,8 @@ mod rpc;
 mod wire;
 
 pub use accept::callers::RaftCallers;
-pub use accept::server::{InviteHandler, PeerServer, PeerServices};
+pub use accept::server::{PeerServer, PeerServices};
+pub use accept::waiting::{InviteHandler, WaitingNode};
 pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
 pub use multi::share;

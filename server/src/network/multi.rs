@@ -20,6 +20,7 @@ use super::wire::{Connection, LocalNode, Purpose, decode, encode};
 use crate::multi::Multi;
 use crate::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage};
 use crate::multi::state::{MultiState, StateCopy};
+use crate::node::Consensus;
 use crate::raft::NodeId;
 use crate::runtime::{self, Task, clock};
 
@@ -39,7 +40,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_s
 type Sink = SplitSink<Connection, bytes::Bytes>;
 
 /// Replicates changes to all other members. Runs until dropped.
-pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses) {
+pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses, consensus: Consensus) {
     let dialler = Dialler::new(local.clone(), addresses.clone());
     let mut senders: BTreeMap<NodeId, Task> = BTreeMap::new();
     let mut is_known = false;
@@ -55,7 +56,7 @@ pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses) {
             senders.entry(*id).or_insert_with(sender);
         }
         if is_known {
-            multi.set_members(members);
+            multi.set_members(members, |id| consensus.is_read_replica(id));
         }
         multi.look();
         sleep(LOOK).await;
@@ -158,12 +159,16 @@ async fn send(
 }
 
 /// Receives from a member until the connection ends.
-pub(super) async fn receive(connection: Connection, multi: &Multi) -> io::Result<()> {
+pub(super) async fn receive(
+    connection: Connection,
+    multi: &Multi,
+    is_read_replica: bool,
+) -> io::Result<()> {
     let (sink, frames) = connection.split();
     let wants_copy = Notify::new();
     tokio::select! {
         ended = report(multi, sink, &wants_copy) => ended,
-        ended = take(multi, frames, &wants_copy) => ended,
+        ended = take(multi, frames, &wants_copy, is_read_replica) => ended,
     }
 }
 
@@ -190,6 +195,7 @@ async fn take(
     multi: &Multi,
     mut frames: SplitStream<Connection>,
     wants_copy: &Notify,
+    is_read_replica: bool,
 ) -> io::Result<()> {
     let failed = CancellationToken::new();
     let mut copying = None;
@@ -202,6 +208,8 @@ async fn take(
         };
         match decode(&frame.ok_or(io::ErrorKind::UnexpectedEof)??)? {
             SyncMessage::Changes(changes) => multi.take(changes, &failed).await,
+            // One copy runs at a time, and a start must not wait for a distant replica's. It offers again.
+            SyncMessage::Behind(_) if is_read_replica && multi.state_now().is_err() => {}
             SyncMessage::Behind(name) => {
                 let state = multi.view().map_err(io::Error::other)?.state;
                 if copying.is_none() && state.last(name.run) < name.n {

@@ -29,7 +29,7 @@ pub struct BackgroundTasks {
     _beats: Task,
     _claims: [Task; 2],
     _renewals: Task,
-    _comparisons: Task,
+    _comparisons: [Task; 2],
     _quiet_snapshots: Task,
     _leader_contact: Task,
 }
@@ -49,7 +49,10 @@ impl BackgroundTasks {
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
             _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
-            _comparisons: runtime::spawn(node.clone().keep_comparing()),
+            _comparisons: [
+                runtime::spawn(node.clone().keep_comparing()),
+                runtime::spawn(node.clone().keep_comparing_read_replicas()),
+            ],
             _quiet_snapshots: runtime::spawn(node.clone().snapshot_when_quiet()),
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
@@ -125,8 +128,13 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
             tracing::info!(node.id = id, "`{}` is a voter, id {id}", member.name);
             metrics.mark(MarkKind::Member, format!("{} is a voter", member.name));
         } else if !is && !before.members.contains_key(id) {
-            tracing::info!(node.id = id, "`{}` is a learner, id {id}", member.name);
-            metrics.mark(MarkKind::Member, format!("{} is a learner", member.name));
+            let kind = if node.0.consensus.is_read_replica(*id) {
+                "read replica"
+            } else {
+                "learner"
+            };
+            tracing::info!(node.id = id, "`{}` is a {kind}, id {id}", member.name);
+            metrics.mark(MarkKind::Member, format!("{} is a {kind}", member.name));
         }
     }
     for (id, member) in before
@@ -308,6 +316,7 @@ impl Node {
         if is_wanted {
             upto = far.min(progress.snapshot);
         }
+        consensus.set_retention_limit(far.min(upto));
         if upto > progress.purged
             && let Err(error) = self.0.consensus.purge_log(upto).await
         {

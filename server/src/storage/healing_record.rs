@@ -26,6 +26,9 @@ pub struct HealingRecord {
     pub time_ms: u64,
     /// The other members, through which an interrupted join can be finished.
     pub peers: Vec<MemberAddress>,
+    /// The old id was a voter, so the new one may vote even with `-non-voter`.
+    #[serde(default)]
+    pub was_voter: bool,
 }
 
 impl HealingRecord {

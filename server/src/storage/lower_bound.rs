@@ -86,6 +86,9 @@ pub struct LowerBound {
     pub node_id: NodeId,
     /// The members, for a node that can no longer read them from its log. Empty if unknown.
     pub members: Vec<MemberAddress>,
+    /// The members that last ran as read replicas, for a start at which they are unreachable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_replicas: Vec<NodeId>,
 }
 
 impl LowerBound {
@@ -178,6 +181,7 @@ mod tests {
             cluster_id: "c".to_owned(),
             node_id: 8,
             members: Vec::new(),
+            read_replicas: Vec::new(),
         };
         bound.write(folder.path()).unwrap();
         assert_eq!(LowerBound::read(folder.path()).as_ref(), Some(&bound));

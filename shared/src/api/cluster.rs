@@ -206,6 +206,13 @@ pub struct NodeStatus {
     /// Replication progress of each follower. Empty unless this node is the leader.
     pub followers: Vec<FollowerProgress>,
     pub members: Vec<MemberAddress>,
+    /// Raft ids of the learners that are read replicas, and so are never promoted. May include
+    /// this node. Empty for versions before 0.6.0.
+    #[serde(default)]
+    pub read_replicas: Vec<u64>,
+    /// True if the node was started with `-non-voter`. A node that was a voter before stays one.
+    #[serde(default)]
+    pub non_voter: bool,
     /// True during joint consensus: a membership change is in progress and needs majorities of both
     /// the old and the new voters (Raft, section 6).
     #[serde(default)]
@@ -295,6 +302,12 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Returns true if this node is a learner that is never promoted.
+    #[must_use]
+    pub fn is_read_replica(&self) -> bool {
+        self.read_replicas.contains(&self.id)
+    }
+
     /// Returns Raft's leader, working or not, from the status of any version.
     #[must_use]
     pub fn known_leader(&self) -> Option<&str> {
@@ -371,6 +384,10 @@ pub struct MemberStatus {
     pub address: MemberAddress,
     /// Null if the member is unreachable.
     pub role: Option<Role>,
+    /// True for a learner that runs with `-non-voter`, and so is never promoted. An unreachable
+    /// member has its last known value.
+    #[serde(default)]
+    pub read_replica: bool,
     pub reachable: bool,
     pub state: MemberState,
     pub status: Option<NodeStatus>,
@@ -461,7 +478,8 @@ pub struct SnapshotResult {
     pub snapshot_index: u64,
 }
 
-/// Response to a join. The node is a learner, and becomes a voter when it has caught up.
+/// Response to a join. The node is a learner. Unless it is a read replica, it becomes a voter when it
+/// has caught up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct JoinResult {

@@ -6,10 +6,10 @@ use crate::api::cluster::NodeStatus;
 impl MemberViews<'_> {
     /// Adds differing settings to the verdict on a cluster that takes writes.
     pub(super) fn warn_of_settings(self, verdict: &mut HealthVerdict) {
-        self.compare(verdict, "-env", |it| it.env.clone());
-        // Older versions report 0, and use 50 ms.
+        self.compare(verdict, "-env", |it| Some(it.env.clone()));
+        // Older versions report 0, and use 50 ms. A distant read replica has its own value.
         self.compare(verdict, "-round-trip", |it| {
-            format!("{}ms", it.round_trip_ms.max(50))
+            (!it.is_read_replica()).then(|| format!("{}ms", it.round_trip_ms.max(50)))
         });
         // Serving etcd's API on only some nodes can be intended, so this is no warning.
         let without = self.reporting(&|it| it.etcd.is_none());
@@ -24,16 +24,18 @@ impl MemberViews<'_> {
         listed(&names, "and")
     }
 
-    fn compare(self, verdict: &mut HealthVerdict, flag: &str, setting: fn(&NodeStatus) -> String) {
+    /// `setting` returns `None` for a member that may differ.
+    fn compare(
+        self,
+        verdict: &mut HealthVerdict,
+        flag: &str,
+        setting: fn(&NodeStatus) -> Option<String>,
+    ) {
         let mut groups = Vec::new();
-        for status in self
-            .cluster
-            .members
-            .iter()
-            .filter_map(|it| self.status_of(it))
-        {
-            let value = setting(status);
-            let group = format!("{value} on {}", self.reporting(&|it| setting(it) == value));
+        let members = self.cluster.members.iter();
+        for value in members.filter_map(|it| setting(self.status_of(it)?)) {
+            let names = self.reporting(&|it| setting(it).as_ref() == Some(&value));
+            let group = format!("{value} on {names}");
             if !groups.contains(&group) {
                 groups.push(group);
             }

@@ -41,6 +41,8 @@ impl<'a> MemberViews<'a> {
 
     /// The verdict if a disk is stalled, and either no majority or no leader can sync.
     pub(super) fn blocked_by_disks(self) -> Option<HealthVerdict> {
+        let mut members = self.cluster.members.iter();
+        members.find(|it| !it.read_replica && self.is_stalled(it))?;
         let (problem, advice) = self.stalled_disks()?;
         let effect = if self.voters_syncing() < self.majority() {
             "No majority can store writes."
@@ -59,7 +61,8 @@ impl<'a> MemberViews<'a> {
         let Some((mut problem, advice)) = self.stalled_disks() else {
             return;
         };
-        if verdict.kind == "healthy" {
+        let mut members = self.cluster.members.iter();
+        if verdict.kind == "healthy" && members.any(|it| !it.read_replica && self.is_stalled(it)) {
             verdict.headline.clear();
             if self.voters_syncing() == self.majority() {
                 problem += " One more failure stops all writes.";

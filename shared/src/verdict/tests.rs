@@ -29,6 +29,7 @@ fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> HealthVerdict {
         let mut member = json!(address);
         member["reachable"] = json!(status.is_some());
         member["state"] = json!("ok");
+        member["read_replica"] = json!(reached[0].read_replicas.contains(&address.id));
         member["status"] = json!(status);
         member
     };
@@ -313,4 +314,63 @@ fn two_leaders_are_a_failure_only_within_one_term() {
     }
     all[1].term = 1;
     assert_eq!(verdict(&all, &[]).kind, "healthy");
+}
+
+/// The first `count` members of a cluster of three voters and the read replicas `node3` and `node4`.
+fn with_replicas(count: u64) -> Vec<NodeStatus> {
+    let mut all = first(count, 5);
+    for status in &mut all {
+        status.read_replicas = vec![3, 4];
+        status.members[3..]
+            .iter_mut()
+            .for_each(|it| it.voter = false);
+    }
+    all
+}
+
+#[test]
+fn a_dead_read_replica_is_reported_and_is_no_danger() {
+    let healthy = "Healthy: 3 of 3 voters up, 1 may fail.";
+    let mut all = with_replicas(5);
+    all[4].round_trip_ms = 300;
+    assert_eq!(verdict(&all, &[]).headline, healthy);
+    for (up, problem) in [
+        (4, "Read replica node4 is unreachable."),
+        (3, "Read replicas node3 and node4 are unreachable."),
+    ] {
+        let verdict = verdict(&all[..up], &[]);
+        assert_eq!(verdict.headline, format!("{healthy} {problem}"));
+        assert_eq!(verdict.tone, Tone::Warn);
+    }
+}
+
+#[test]
+fn the_disk_of_a_read_replica_never_stops_writes() {
+    let mut all = with_replicas(5);
+    all.reverse();
+    for at in [0, 2] {
+        all[at].disk = Some(DiskStatus {
+            state: DiskState::Full,
+            free_bytes: 0,
+            reserve_bytes: 1,
+        });
+    }
+    all[1].disk_stalled_ms = Some(9_000);
+    let verdict = verdict(&all, &[]);
+    assert_eq!(verdict.tone, Tone::Warn);
+    assert_eq!(
+        verdict.headline,
+        "Healthy: 3 of 3 voters up, 1 may fail. The disk of node3 is stalled. No disk space on \
+         node2. No disk space on node4."
+    );
+}
+
+#[test]
+fn a_voter_with_the_flag_is_told_how_to_become_a_read_replica() {
+    let mut all = first(3, 3);
+    all[1].non_voter = true;
+    assert_eq!(
+        verdict(&all, &[]).advice,
+        "To make node1 a read replica, remove it, and start it with an empty directory."
+    );
 }

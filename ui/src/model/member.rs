@@ -41,6 +41,7 @@ pub struct MemberView {
     pub at: usize,
     pub seat: NodeRole,
     pub voter: bool,
+    pub read_replica: bool,
     /// True for the node that serves this page.
     pub serving: bool,
     /// The member's last status, and its time.
@@ -62,6 +63,16 @@ pub struct MemberView {
 }
 
 impl MemberView {
+    /// Returns the kind of member, which is also known while the member is unreachable.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match (self.voter, self.read_replica) {
+            (true, _) => "voter",
+            (false, true) => "read replica",
+            (false, false) => "learner",
+        }
+    }
+
     /// Describes how far the member is behind: `3 behind, 0.4 s`.
     #[must_use]
     pub fn lag_text(&self) -> String {
@@ -162,6 +173,7 @@ pub(super) fn view_of(
         data_differs: false,
         seat,
         voter: member.address.voter,
+        read_replica: member.read_replica,
         serving,
         log: log(
             old.and_then(|old| old.log),

@@ -11,6 +11,8 @@ pub enum NodeRole {
     Follower,
     Candidate,
     Learner,
+    /// A learner that is never promoted.
+    ReadReplica,
     Unreachable,
     Unknown,
     Removed,
@@ -25,7 +27,7 @@ impl NodeRole {
             Self::Unconfirmed => "unconfirmed",
             Self::Follower => "follower",
             Self::Candidate => "candidate",
-            Self::Learner => "learner",
+            Self::Learner | Self::ReadReplica => "learner",
             Self::Unreachable => "unreachable",
             Self::Unknown => "unknown",
             Self::Removed => "removed",
@@ -41,6 +43,7 @@ impl NodeRole {
             Self::Follower => "Follower",
             Self::Candidate => "Candidate",
             Self::Learner => "Learner",
+            Self::ReadReplica => "Read replica",
             Self::Unreachable => "Unreachable",
             Self::Unknown => "Unknown",
             Self::Removed => "Removed",
@@ -66,6 +69,7 @@ pub fn own_seat(status: &NodeStatus) -> NodeRole {
         Role::Leader => NodeRole::Leader,
         Role::Follower => NodeRole::Follower,
         Role::Candidate => NodeRole::Candidate,
+        Role::Learner if status.is_read_replica() => NodeRole::ReadReplica,
         Role::Learner => NodeRole::Learner,
         Role::Removed => NodeRole::Removed,
     }
@@ -138,6 +142,8 @@ pub(crate) mod tests {
                 Vec::new()
             },
             members: (0..voters).rev().map(member).collect(),
+            read_replicas: Vec::new(),
+            non_voter: false,
             foreign_peers: Vec::new(),
             watchers: 0,
             locks: 0,

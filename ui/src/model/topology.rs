@@ -240,6 +240,7 @@ pub(crate) mod tests {
             }
             MemberStatus {
                 role: Some(own.role),
+                read_replica: false,
                 address: address.clone(),
                 reachable: true,
                 state: MemberState::Ok,

@@ -9,14 +9,21 @@ use crate::{
     parts::{Mark, Span},
 };
 
+fn role_text(status: &NodeStatus) -> String {
+    let role = match status.role {
+        Role::Learner if status.is_read_replica() => "read replica",
+        role => role.as_str(),
+    };
+    role.to_owned() + if status.read_only { ", read-only" } else { "" }
+}
+
 #[component]
 pub(super) fn StatusLine() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let of = move |text: fn(&NodeStatus) -> String| {
         Signal::derive(move || live.status.get().map(|it| text(&it)).unwrap_or_default())
     };
-    let own_role =
-        of(|it| it.role.as_str().to_owned() + if it.read_only { ", read-only" } else { "" });
+    let own_role = of(role_text);
     let role = move || match health.verdict.get().map(|it| it.kind) {
         Some("cut-off") => "cut off".to_owned(),
         Some("lost") => "unreachable".to_owned(),

@@ -2,23 +2,25 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use serde::Deserialize;
 
 use crate::app::http_client::{self, HttpFailure};
-use crate::config::HostPort;
+use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
 use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
 use crate::network::ask_forming;
-use crate::security::NodeSecurity;
 
-/// Longest wait for one node's answer.
-const ANSWER: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent requests.
 const AT_ONCE: usize = 16;
+
+/// Longest wait for one node's answer, which takes up to four round trips with the handshakes. The
+/// minimum lets founders with the default `-round-trip` hear a listed read replica 300 ms away.
+fn answer_limit(config: &Config) -> Duration {
+    Duration::from_millis(1_500).max(5 * config.raft_options.round_trip)
+}
 
 /// The source of the nodes to poll: the `-cluster` list, or mDNS.
 pub(super) enum Candidates<'a> {
@@ -60,8 +62,9 @@ impl Candidates<'_> {
         &mut self,
         question: &FormRequest,
         kept: &SeekerState,
-        security: Option<&Arc<NodeSecurity>>,
+        config: &Config,
     ) -> PollRound {
+        let (limit, security) = (answer_limit(config), config.security.as_ref());
         let mut round = PollRound::default();
         // Display names by Raft address.
         let mut targets: BTreeMap<String, String> = BTreeMap::new();
@@ -73,8 +76,7 @@ impl Candidates<'_> {
             Self::List { others, learnt } => {
                 let is_unknown = |other: &&HostPort| !learnt.contains_key(&other.to_string());
                 let unknown = others.iter().filter(is_unknown);
-                let learn =
-                    unknown.map(|other| async move { (other, learn(other, security).await) });
+                let learn = unknown.map(|other| async move { (other, learn(other, config).await) });
                 let learn = stream::iter(learn).buffer_unordered(AT_ONCE);
                 let results: Vec<_> = learn.collect().await;
                 for (other, result) in results {
@@ -95,7 +97,7 @@ impl Candidates<'_> {
             targets.entry(raft).or_insert(name);
         }
         let asks = targets.into_iter().map(|(raft, name)| async move {
-            let reply = ask_forming(&raft, question, ANSWER, security).await;
+            let reply = ask_forming(&raft, question, limit, security).await;
             (raft, name, reply)
         });
         let asks = stream::iter(asks).buffer_unordered(AT_ONCE);
@@ -132,7 +134,7 @@ impl Candidates<'_> {
         let problem = match &reply.state {
             FormationState::Elsewhere(what) => Some(format!("`{}` at {name}: {what}", member.name)),
             FormationState::Seeking { group, .. } => differs(question, &reply, group),
-            FormationState::Member { .. } => None,
+            FormationState::Member { .. } | FormationState::NonVoter => None,
         };
         let is_listed = !matches!(self, Self::List { .. })
             || [normalised(name), name.to_owned()].contains(&normalised(&member.http))
@@ -166,7 +168,9 @@ impl PledgedNode {
 fn put_largest_cluster_first(replies: &mut [Reply]) {
     let cluster_of = |reply: &Reply| match &reply.state {
         FormationState::Member { cluster, .. } => Some(cluster.0),
-        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+        FormationState::Seeking { .. }
+        | FormationState::Elsewhere(_)
+        | FormationState::NonVoter => None,
     };
     let clusters: Vec<_> = replies.iter().map(cluster_of).collect();
     replies.sort_by_cached_key(|reply| {
@@ -182,7 +186,9 @@ fn several_clusters(replies: &[Reply]) -> Option<String> {
         FormationState::Member { cluster, .. } => {
             Some((cluster.to_string(), reply.member.name.clone()))
         }
-        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+        FormationState::Seeking { .. }
+        | FormationState::Elsewhere(_)
+        | FormationState::NonVoter => None,
     };
     let clusters: BTreeMap<String, String> = replies.iter().filter_map(member).collect();
     let names: Vec<_> = clusters
@@ -220,10 +226,10 @@ fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<Stri
 }
 
 /// Asks a node for its Raft address.
-async fn learn(other: &HostPort, security: Option<&Arc<NodeSecurity>>) -> Result<String, String> {
+async fn learn(other: &HostPort, config: &Config) -> Result<String, String> {
     let answer = tokio::time::timeout(
-        ANSWER,
-        http_client::send(other, "/api/cluster/here", None, security),
+        answer_limit(config),
+        http_client::send(other, "/api/cluster/here", None, config.security.as_ref()),
     )
     .await;
     let (status, body) = match answer {

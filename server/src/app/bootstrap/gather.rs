@@ -72,10 +72,7 @@ pub(super) async fn gather(
     } else {
         parts.config.initial_format
     };
-    let sought = parts
-        .presence
-        .seek(group, parts.config.initial_format, kept, path)
-        .await;
+    let sought = parts.presence.seek(group, parts.config, kept, path).await;
     sought.context("cannot write to the data directory")?;
     parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);
@@ -85,9 +82,7 @@ pub(super) async fn gather(
         let Some((question, kept)) = parts.presence.question() else {
             anyhow::bail!("this node unexpectedly became a member during bootstrap");
         };
-        let round = candidates
-            .ask(&question, &kept, parts.config.security.as_ref())
-            .await;
+        let round = candidates.ask(&question, &kept, parts.config).await;
         if round.has_member() {
             listening_since = clock::now();
         } else if let Some(text) = reason_to_listen(parts, &round, clock::since(listening_since)) {

@@ -14,12 +14,12 @@ use conclave_shared::{MemberAddress, NodeStatus};
 use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
 use super::{advice, copied, survey};
-use crate::app::parts::NodeParts;
+use crate::app::parts::{NodeParts, voting_mode};
 use crate::app::peer_status;
 use crate::app::running::RunningNode;
 use crate::config::HostPort;
 use crate::formation::normalised;
-use crate::node::{Invitation, Node, SILENT};
+use crate::node::{Invitation, Node, SILENT, VotingMode};
 use crate::raft::NodeId;
 use crate::runtime::{self, clock};
 use crate::storage::{HealingRecord, Identity, Storage};
@@ -82,6 +82,13 @@ pub(super) fn join_targets(members: &[MemberAddress]) -> Vec<HostPort> {
     targets.collect()
 }
 
+/// The leader's view of the cluster, once the old id may be replaced.
+struct HealingPermit {
+    /// The other members, the leader first.
+    peers: Vec<MemberAddress>,
+    was_voter: bool,
+}
+
 struct Healer<'a> {
     parts: &'a NodeParts<'a>,
     old: &'a Identity,
@@ -115,9 +122,9 @@ pub(in crate::app) async fn heal(
     let mut reported = None;
     loop {
         parts.peers.wait(HEALING);
-        let obstacle = match healer.peers_if_allowed().await {
+        let obstacle = match healer.permit().await {
             Err(obstacle) => obstacle,
-            Ok(peers) => match healer.join(&peers).await {
+            Ok(permit) => match healer.join(&permit).await {
                 Ok(started) => return Ok(Some(started)),
                 Err(NotJoined::Uninvited(error)) => {
                     HealingObstacle::JoinFailed(format!("{error:#}"))
@@ -157,8 +164,8 @@ pub(in crate::app) async fn heal(
 }
 
 impl Healer<'_> {
-    /// Returns the other members, the leader first, if the old id may be replaced now.
-    async fn peers_if_allowed(&self) -> Result<Vec<MemberAddress>, HealingObstacle> {
+    /// Checks that the old id may be replaced now.
+    async fn permit(&self) -> Result<HealingPermit, HealingObstacle> {
         let id = self.old.id;
         let mut leaders =
             peer_status::leaders(self.parts, self.old.cluster, &self.lost.members).await;
@@ -168,14 +175,18 @@ impl Healer<'_> {
         let leader = leaders.into_iter().max_by_key(|it| (has_id(it), it.term));
         let leader = leader.ok_or(HealingObstacle::NoLeader)?;
         check(&leader, id, &self.parts.config.raft.to_string())?;
+        let was_voter = leader
+            .members
+            .iter()
+            .any(|it| it.node == self.old.name && it.voter);
         let mut peers = leader.members;
         peers.retain(|member| member.node != self.old.name);
         peers.sort_by_key(|member| member.id != leader.id);
-        Ok(peers)
+        Ok(HealingPermit { peers, was_voter })
     }
 
-    async fn join(&self, peers: &[MemberAddress]) -> Result<RunningNode, NotJoined> {
-        let targets = join_targets(peers);
+    async fn join(&self, permit: &HealingPermit) -> Result<RunningNode, NotJoined> {
+        let targets = join_targets(&permit.peers);
         let through = JoinOptions::new(&targets, self.parts.config.join_timeout.max(JOIN_TIME));
         let accept = async |invitation: &Invitation| {
             if invitation.cluster != self.old.cluster {
@@ -186,12 +197,17 @@ impl Healer<'_> {
                 return Err(NotJoined::Uninvited(error));
             }
             // The leader changes no other member while it waits for the reply, so this check holds.
-            let allowed = self.peers_if_allowed().await;
-            let peers = allowed.map_err(|obstacle| NotJoined::Uninvited(obstacle.into()))?;
-            let replaced = self.replace_files(invitation.id, peers).await;
+            let allowed = self.permit().await;
+            let permit = allowed.map_err(|obstacle| NotJoined::Uninvited(obstacle.into()))?;
+            let replaced = self.replace_files(invitation.id, permit).await;
             replaced.map_err(NotJoined::NotStarted)
         };
-        invitation::join_with(self.parts, accept, through, self.old.directory).await
+        let voting = if permit.was_voter {
+            VotingMode::MayVote
+        } else {
+            voting_mode(self.parts.config)
+        };
+        invitation::join_with(self.parts, accept, through, self.old.directory, voting).await
     }
 
     /// Moves the old files to a `left-N` folder, and opens empty ones. A restart undoes this until the
@@ -199,7 +215,7 @@ impl Healer<'_> {
     async fn replace_files(
         &self,
         new_id: NodeId,
-        peers: Vec<MemberAddress>,
+        HealingPermit { peers, was_voter }: HealingPermit,
     ) -> anyhow::Result<Storage> {
         let Some(directory) = self.parts.directory else {
             // The snapshot of a virtual machine can roll back an `-inmem` node too.
@@ -216,6 +232,7 @@ impl Healer<'_> {
             older_copy: self.lost.is_older_copy,
             time_ms: clock::wall_ms(),
             peers,
+            was_voter,
         };
         record.write().context("cannot record the healing")?;
         tracing::warn!(

@@ -48,6 +48,18 @@ fn peer_flags(config: &Config) -> PeerFlags {
     }
 }
 
+fn refuse_founding_non_voter(config: &Config, decision: StartDecision) -> anyhow::Result<()> {
+    let lists_only_itself = matches!(group(config), Some(Group::List(list)) if list.len() == 1);
+    let would_found =
+        decision == StartDecision::Found || decision == StartDecision::Gather && lists_only_itself;
+    anyhow::ensure!(
+        !(config.non_voter && would_found),
+        "-non-voter: a read replica cannot found a cluster. Name the other nodes with -join or \
+         -cluster, or find them with -discover"
+    );
+    Ok(())
+}
+
 /// Reads the data directory, and plans the start.
 ///
 /// # Errors
@@ -66,6 +78,7 @@ pub(in crate::app) async fn load(
         },
     };
     let decision = decide(survey.state, peer_flags(config));
+    refuse_founding_non_voter(config, decision)?;
     if let Some(directory) = directory
         && survey.state == DirectoryState::NeverAdded
         && decision != StartDecision::Stop

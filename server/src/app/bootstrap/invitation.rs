@@ -8,11 +8,11 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::identity::save_identity;
 use super::join::{self, JoinOptions};
-use crate::app::parts::{NodeParts, member};
+use crate::app::parts::{NodeParts, member, voting_mode};
 use crate::app::running::{RunningNode, start};
 use crate::formation::DirectoryId;
-use crate::network::InviteHandler;
-use crate::node::Invitation;
+use crate::network::{InviteHandler, WaitingNode};
+use crate::node::{Invitation, VotingMode};
 use crate::runtime::clock;
 use crate::storage::{Formation, Identity, Storage};
 
@@ -37,7 +37,7 @@ pub(in crate::app) async fn join(
     directory: Option<DirectoryId>,
 ) -> Result<RunningNode, NotJoined> {
     let accept = async |_: &Invitation| Ok(storage.clone());
-    join_with(parts, accept, through, directory).await
+    join_with(parts, accept, through, directory, voting_mode(parts.config)).await
 }
 
 /// As [`join`]. `accept` refuses the invitation, or returns the empty storage for it.
@@ -46,11 +46,14 @@ pub(super) async fn join_with(
     accept: impl AsyncFnOnce(&Invitation) -> Result<Storage, NotJoined>,
     through: JoinOptions<'_>,
     directory: Option<DirectoryId>,
+    voting: VotingMode,
 ) -> Result<RunningNode, NotJoined> {
     let (invite, mut invitations) = mpsc::channel::<PendingInvite>(1);
-    parts
-        .peers
-        .wait_for_invitation(member(parts.config), take_invitations(invite));
+    parts.peers.wait_for_invitation(WaitingNode {
+        member: member(parts.config),
+        voting,
+        adopt: take_invitations(invite),
+    });
     let until = clock::now() + through.limit;
     let asking = join::ask(parts.config, through);
     tokio::pin!(asking);

@@ -56,9 +56,7 @@ async fn join_named(
     let config = parts.config;
     let waiting = format!("waiting to join through {}", join::list(&config.join));
     parts.gateway.set_starting(waiting);
-    parts
-        .presence
-        .elsewhere("it was started with -join and is waiting to be added");
+    parts.presence.joining(config);
     let through = JoinOptions::new(&config.join, config.join_timeout);
     Ok(invitation::join(parts, &storage, through, own).await?)
 }

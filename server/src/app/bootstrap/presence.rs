@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use crate::config::Config;
 use crate::formation::{
     DirectoryId, FormRequest, FormationState, Founding, Group, PledgeStore, Reply, Seeker,
     SeekerState, SeekerStep,
@@ -32,6 +33,8 @@ impl PledgeStore for FormationFile {
 /// This node's bootstrap state.
 enum PresenceState {
     Elsewhere(String),
+    /// The node is empty, and asks to join as a read replica.
+    JoiningNonVoter,
     Seeking(Box<Seeker<FormationFile>>),
     /// Includes the node once it runs, to check which founders are still members.
     Member(Box<Identity>, Option<Node>),
@@ -72,6 +75,11 @@ impl Presence {
                 member: self.member.clone(),
                 state: FormationState::Elsewhere(what.clone()),
             },
+            PresenceState::JoiningNonVoter => Reply {
+                from: None,
+                member: self.member.clone(),
+                state: FormationState::NonVoter,
+            },
             PresenceState::Member(identity, node) => Reply {
                 from: identity.directory,
                 member: Member {
@@ -94,6 +102,15 @@ impl Presence {
         *self.state.lock() = PresenceState::Elsewhere(what.to_owned());
     }
 
+    /// Marks this node as empty and started with `-join`.
+    pub(super) fn joining(&self, config: &Config) {
+        if config.non_voter {
+            *self.state.lock() = PresenceState::JoiningNonVoter;
+        } else {
+            self.elsewhere("it was started with -join and is waiting to be added");
+        }
+    }
+
     /// Marks this node as a cluster member.
     pub(in crate::app) fn member(&self, identity: &Identity) {
         *self.state.lock() = PresenceState::Member(Box::new(identity.clone()), None);
@@ -114,13 +131,17 @@ impl Presence {
     pub(super) async fn seek(
         &self,
         group: Group,
-        format: u8,
+        config: &Config,
         kept: Option<SeekerState>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
         let (state, member) = (self.state.clone(), self.member.clone());
+        let (format, is_non_voter) = (config.initial_format, config.non_voter);
         runtime::blocking(move || {
-            let seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
+            let mut seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
+            if is_non_voter {
+                seeker = seeker.into_non_voter()?;
+            }
             *state.lock() = PresenceState::Seeking(Box::new(seeker));
             Ok(())
         })

@@ -232,6 +232,8 @@ async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>,
     let reply = ask_forming(&raft, &question, ANSWER, security).await;
     match reply.map_err(|error| error.to_string())?.state {
         FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
-        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => Ok(None),
+        FormationState::Seeking { .. }
+        | FormationState::Elsewhere(_)
+        | FormationState::NonVoter => Ok(None),
     }
 }

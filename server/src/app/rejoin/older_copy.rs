@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use conclave_shared::{NodeStatus, Role};
-
 use crate::app::bootstrap::healing::{self, HEALING, LostData};
 use crate::app::bound_recorder::OlderCopy;
 use crate::app::parts::NodeParts;
@@ -24,7 +22,7 @@ pub(in crate::app) async fn found(parts: &NodeParts<'_>, started: &RunningNode) 
     loop {
         runtime::sleep(pause).await;
         pause = CHECK_INTERVAL.min(2 * pause);
-        let Some(leader) = leader_status(parts, started).await else {
+        let Some(leader) = peer_status::of_leader(parts, started).await else {
             continue;
         };
         let own = leader
@@ -44,22 +42,6 @@ pub(in crate::app) async fn found(parts: &NodeParts<'_>, started: &RunningNode) 
             };
         }
     }
-}
-
-/// Asks whichever leader sends heartbeats. An old membership may not contain it.
-async fn leader_status(parts: &NodeParts<'_>, started: &RunningNode) -> Option<NodeStatus> {
-    let node = &started.node;
-    if let Some(leader) = node.leader_id() {
-        let remote = (leader != started.identity.id).then_some(leader)?;
-        return node.ask_peer(remote).await.ok();
-    }
-    if node.contact().since_last_contact()? > CHECK_INTERVAL {
-        return None;
-    }
-    let callers = peer_status::callers_of(parts, started.identity.cluster);
-    let statuses = peer_status::of_peers(parts.config, &callers).await;
-    let leaders = statuses.into_iter().filter(|it| it.role == Role::Leader);
-    leaders.max_by_key(|leader| leader.term)
 }
 
 /// Stops the node for good under its old id. Returns the work that heals it, which may be cancelled.

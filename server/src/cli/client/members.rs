@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::cluster::{MemberPlan, MemberState, TransferResult};
-use conclave_shared::{ClusterStatus, MemberStatus};
+use conclave_shared::{ClusterStatus, MemberStatus, Role};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -33,9 +33,13 @@ pub(super) fn print_members(view: &ClusterStatus) -> Result<(), ToolError> {
             MemberState::Unreachable => "unreachable",
             MemberState::Dead => "dead",
         };
+        let role = match member.role {
+            None | Some(Role::Learner) if member.read_replica => "read-replica",
+            role => role.map_or("-", Role::as_str),
+        };
         [
             member.address.node.clone(),
-            member.role.map_or("-", |role| role.as_str()).to_owned(),
+            role.to_owned(),
             state.to_owned(),
             applied(member).map_or("-".to_owned(), |index| (newest - index).to_string()),
             member.address.http.clone(),

@@ -119,12 +119,7 @@ pub(super) async fn examine(
         match ask(client, &node).await {
             Ok(asked) => {
                 answered = true;
-                findings.push(judge(
-                    what,
-                    &asked,
-                    own.as_deref(),
-                    config.raft_options.round_trip,
-                ));
+                findings.push(judge(what, &asked, own.as_deref(), config));
                 findings.extend(of_status(client, &asked.status));
                 findings.extend(paths::examine(client, &node, &asked.status).await);
             }
@@ -171,7 +166,7 @@ fn of_status(client: &MemberProbe, status: &NodeStatus) -> impl Iterator<Item = 
     findings.into_iter().flatten()
 }
 
-fn judge(what: String, asked: &MemberSample, own: Option<&str>, round_trip: Duration) -> Finding {
+fn judge(what: String, asked: &MemberSample, own: Option<&str>, config: &Config) -> Finding {
     let MemberSample {
         status,
         ahead_ms,
@@ -197,14 +192,22 @@ fn judge(what: String, asked: &MemberSample, own: Option<&str>, round_trip: Dura
         return Finding::warn(what, format!("{text}: this binary is version {own}"));
     }
     let theirs = Duration::from_millis(status.round_trip_ms).max(RaftOptions::ROUND_TRIP);
-    if let Some(distance) = distance.filter(|distance| *distance > round_trip) {
+    let round_trip = config.raft_options.round_trip;
+    // A read replica's distance concerns only its own setting.
+    let distance = distance.filter(|it| *it > round_trip && !status.is_read_replica());
+    if let Some(distance) = distance {
         let fits = fitting(distance);
+        let nodes = if config.non_voter {
+            "this node"
+        } else {
+            "all nodes"
+        };
         let text = format!(
-            "{text}: latency exceeds -round-trip {round_trip:?}, start all nodes with {fits:?}"
+            "{text}: latency exceeds -round-trip {round_trip:?}, start {nodes} with {fits:?}"
         );
         return Finding::warn(what, text);
     }
-    if theirs != round_trip {
+    if theirs != round_trip && !status.is_read_replica() && !config.non_voter {
         let text = format!(
             "{text}: it runs with -round-trip {theirs:?}, and this node has {round_trip:?}"
         );

@@ -5,3 +5,4 @@ pub(super) mod callers;
 pub(super) mod server;
 mod sessions;
 mod stray_http;
+pub(super) mod waiting;

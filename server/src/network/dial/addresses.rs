@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::RwLock;
 
-use crate::node::RoundTrips;
+use crate::network::wire::{FirstFrame, Introduction, LocalNode};
+use crate::node::{RoundTrips, VotingMode, VotingModes};
 use crate::raft::{Member, NodeId};
 
 /// Maximum number of reported addresses that a node records before it knows the membership.
@@ -23,6 +23,7 @@ const REPORTS_BEFORE_MEMBERSHIP: usize = 64;
 pub struct Addresses {
     inner: Arc<RwLock<AddressTable>>,
     round_trips: RoundTrips,
+    voting_modes: VotingModes,
 }
 
 #[derive(Debug, Default)]
@@ -47,16 +48,26 @@ impl Addresses {
         &self.round_trips
     }
 
-    /// Records a member's `-round-trip`, and warns if it differs from `own`.
-    pub(in crate::network) fn note_round_trip(
+    /// Returns which members may be promoted.
+    #[must_use]
+    pub const fn voting_modes(&self) -> &VotingModes {
+        &self.voting_modes
+    }
+
+    /// Records a member's voting mode and `-round-trip`. Warns if the latter differs from this node's,
+    /// unless one of the two is a non-voter.
+    pub(in crate::network) fn note_settings<T>(
         &self,
         id: NodeId,
-        reported: Option<Duration>,
-        own: Duration,
+        first: &FirstFrame<T>,
+        local: &LocalNode,
     ) {
+        self.voting_modes.note(id, first.voting);
+        let reported = first.introduction.as_ref().map(Introduction::round_trip);
         let is_new = self.round_trips.note(id, reported);
-        let theirs = self.round_trips.of(id);
-        if is_new && theirs != own {
+        let (theirs, own) = (self.round_trips.of(id), local.round_trip);
+        if is_new && theirs != own && ![first.voting, local.voting].contains(&VotingMode::NonVoter)
+        {
             let name = self
                 .get(id)
                 .map_or_else(|| format!("node {id}"), |member| member.name);

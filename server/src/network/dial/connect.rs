@@ -255,10 +255,8 @@ impl DialContext {
         let (reason, is_refusal) = match answer.message {
             HelloAck::Welcome if too_old.is_some() => (too_old.unwrap_or_default(), true),
             HelloAck::Welcome => {
+                self.addresses.note_settings(hello.to, &answer, &self.local);
                 answer.note_memory(hello.to, &self.local);
-                let round_trip = answer.introduction.map(|theirs| theirs.round_trip());
-                let own = self.local.round_trip;
-                self.addresses.note_round_trip(hello.to, round_trip, own);
                 self.refusals.lock().remove(&hello.to);
                 return Ok(connection);
             }

@@ -9,9 +9,10 @@ use futures::future::BoxFuture;
 use crate::formation::{FormRequest, FormationState, Founding, Reply};
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
-    Connection, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode, Purpose,
-    receive_with_format, send, within,
+    Connection, FirstFrame, FormFrame, FormReply, HANDSHAKE, Handshake, HelloAck, LocalNode,
+    Purpose, receive_with_format, send, within,
 };
+use crate::node::VotingMode;
 use crate::security::NodeSecurity;
 use crate::state::FIRST_FORMAT;
 
@@ -60,18 +61,22 @@ pub async fn ask_forming(
     within(limit * (3 + added) / 3, ask).await
 }
 
-/// Answers one request. A sender that names no data format accepts the `highest_format` of its
+/// Answers one request. A sender that names no data format accepts the highest format of its
 /// handshake.
 pub(in crate::network) async fn answer(
     mut connection: Connection,
-    highest_format: u8,
+    first: &FirstFrame<Handshake>,
     answer: &FormHandler,
 ) -> io::Result<()> {
     send(&mut connection, &HelloAck::Welcome).await?;
     let received = receive_with_format::<FormFrame>(&mut connection);
     let (mut question, format) = within(HANDSHAKE, received).await?;
-    question.format = format.unwrap_or(highest_format).max(FIRST_FORMAT);
+    question.format = format.unwrap_or(first.highest_format).max(FIRST_FORMAT);
     let mut reply: FormReply = answer(question).await;
+    if reply.state == FormationState::NonVoter && first.voting == VotingMode::EarlierVersion {
+        let reason = "it runs with -non-voter, which needs version 0.6.0 on all nodes";
+        reply.state = FormationState::Elsewhere(reason.to_owned());
+    }
     match founding_in(&mut reply).and_then(|founding| founding.format) {
         Some(format) => send(&mut connection, &(reply, format)).await,
         None => send(&mut connection, &reply).await,
@@ -81,6 +86,8 @@ pub(in crate::network) async fn answer(
 fn founding_in(reply: &mut Reply) -> Option<&mut Founding> {
     match &mut reply.state {
         FormationState::Member { founding, .. } => founding.as_mut(),
-        FormationState::Seeking { .. } | FormationState::Elsewhere(_) => None,
+        FormationState::Seeking { .. }
+        | FormationState::Elsewhere(_)
+        | FormationState::NonVoter => None,
     }
 }

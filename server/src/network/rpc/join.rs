@@ -14,7 +14,7 @@ use crate::network::wire::{
     HANDSHAKE, Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, LocalNode, Purpose,
     receive, send, within,
 };
-use crate::node::{JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
+use crate::node::{InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, ServiceError};
 use crate::raft::{Member, NodeId};
 use crate::security::{NodeSecurity, is_secret_mismatch};
 
@@ -41,7 +41,12 @@ pub(super) async fn invite(
         HelloAck::Refused(reason) | HelloAck::NotYet(reason) => return Err(not_waiting(reason)),
         HelloAck::Welcome => return Err(not_waiting("unexpected handshake reply".to_owned())),
     };
-    let invitation = make(member.clone(), has).await?;
+    let joining = InvitedNode {
+        member: member.clone(),
+        id: has,
+        voting: answer.voting,
+    };
+    let invitation = make(joining).await?;
     // Checked only now: by allocating the id, a new leader has applied every earlier entry.
     if let Some(reason) = answer.too_old(&member.name, &local) {
         return Err(ServiceError::InvalidArgument(reason));

@@ -3,6 +3,10 @@
 //! one entry can be megabytes long.
 
 use std::collections::VecDeque;
+use std::sync::atomic::Ordering;
+
+use super::Consensus;
+use crate::mutants::{self, Mutant};
 
 /// Lowest threshold for starting a snapshot by entry count.
 const LEAST_ENTRIES: u64 = 250_000;
@@ -61,6 +65,19 @@ impl LogReach {
             self.marks.pop_front();
         }
         self.upto
+    }
+}
+
+impl Consensus {
+    /// Stops keeping the log up to `index` for members that are behind.
+    pub(in crate::node) fn set_retention_limit(&self, index: u64) {
+        self.retention_limit.store(index, Ordering::Relaxed);
+    }
+
+    /// Returns true if a member that has the log up to `matched` must continue with a snapshot.
+    pub(super) fn is_beyond_retention(&self, matched: u64) -> bool {
+        matched < self.retention_limit.load(Ordering::Relaxed)
+            && !mutants::is(Mutant::LogKeptForSlowMember)
     }
 }
 

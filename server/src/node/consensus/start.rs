@@ -10,7 +10,7 @@ use openraft::RaftLogReader;
 use openraft::storage::RaftLogStorage;
 
 use super::links::{RaftNetwork, Transport};
-use super::{Consensus, Facts, FullDisks, RoundTrips};
+use super::{Consensus, Facts, FullDisks, RoundTrips, VotingModes};
 use crate::mutants::{self, Mutant};
 use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
@@ -30,6 +30,8 @@ pub struct ConsensusSetup {
     pub syncs: SyncMonitor,
     /// The members' `-round-trip` values, from which each voter's lease is computed.
     pub round_trips: RoundTrips,
+    /// Which members may be promoted, this node included.
+    pub voting_modes: VotingModes,
     /// This node's free disk space, which limits proposals.
     pub disk: DiskSpace,
     /// The other members that report a full disk.
@@ -85,6 +87,8 @@ impl Consensus {
             abandoned: Arc::default(),
             syncs: setup.syncs,
             round_trips: setup.round_trips,
+            voting_modes: setup.voting_modes,
+            retention_limit: Arc::default(),
             first_quorum: Arc::default(),
             facts: Arc::new(ArcSwap::from_pointee(Facts::unknown())),
             refreshing: Arc::default(),

@@ -37,9 +37,11 @@ impl Node {
         })
     }
 
-    /// Returns the members with their addresses. An unreachable member has its last known one.
+    /// Returns the members with their addresses. An unreachable member and a read replica have their
+    /// last known one.
     pub async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {
-        self.learn_etcd_addresses().await;
+        self.ask_etcd_addresses(self.awaited_members(&self.facts()))
+            .await;
         let mut known = self.etcd_addresses();
         let with_etcd = |member: MemberAddress| {
             let etcd = known.remove(&member.id).flatten();
@@ -53,11 +55,13 @@ impl Node {
 
     /// Asks every member.
     pub async fn learn_etcd_addresses(&self) {
-        let (facts, me, known) = (
-            self.facts(),
-            self.0.consensus.id(),
-            &self.0.health.etcd_addresses,
-        );
+        let (facts, me) = (self.facts(), self.0.consensus.id());
+        let others = facts.members.keys().copied().filter(|id| *id != me);
+        self.ask_etcd_addresses(others.collect()).await;
+    }
+
+    async fn ask_etcd_addresses(&self, members: Vec<NodeId>) {
+        let (me, known) = (self.0.consensus.id(), &self.0.health.etcd_addresses);
         known.lock().insert(me, self.0.options.etcd.clone());
         let ask = |id: NodeId| async move {
             if let Ok(reported) = self.ask_peer_for::<ReportedAddresses>(id).await {
@@ -65,15 +69,7 @@ impl Node {
                 self.add_etcd_addresses(reported.etcd_addresses);
             }
         };
-        futures::future::join_all(
-            facts
-                .members
-                .keys()
-                .copied()
-                .filter(|id| *id != me)
-                .map(ask),
-        )
-        .await;
+        futures::future::join_all(members.into_iter().map(ask)).await;
         // A node that is catching up may have an old membership.
         if self.has_caught_up() {
             let facts = self.facts();

@@ -1,4 +1,5 @@
-//! Compares this node's state with every other member's. A difference is only reported.
+//! Compares this node's state with the other members'. A difference is only reported. Read replicas
+//! do not compare with each other.
 //!
 //! A member's status has its applied index and its state hash, and this node looks up its own hash
 //! at that index. Every version answers a status request. The hash is part of the snapshot format,
@@ -116,27 +117,42 @@ impl Node {
         }
     }
 
-    /// Compares this node's state with that of every reachable member. The status shows the results.
+    /// Compares with the read replicas in a task of its own, so that they delay no other comparison.
+    pub(in crate::node) async fn keep_comparing_read_replicas(self) {
+        loop {
+            runtime::sleep(COMPARISON_INTERVAL).await;
+            let facts = self.facts();
+            if !self.is_read_replica() && !self.is_removed() {
+                let ids = self.read_replicas().into_iter();
+                futures::future::join_all(ids.map(|id| self.compare_with(&facts, id))).await;
+            }
+        }
+    }
+
+    /// Compares this node's state with that of every reachable member except read replicas. The status
+    /// shows the results.
     pub async fn compare_replicas(&self) {
-        let (own, replicas) = (self.0.consensus.id(), &self.0.health.replicas);
-        let facts = self.facts();
+        let (facts, replicas) = (self.facts(), &self.0.health.replicas);
         replicas
             .lock()
             .samples
             .retain(|id, _| facts.members.contains_key(id));
         if !self.is_removed() {
-            let others = facts.members.keys().filter(|id| **id != own);
-            futures::future::join_all(others.map(|id| self.compare_with(&facts, *id))).await;
+            let others = self.awaited_members(&facts).into_iter();
+            futures::future::join_all(others.map(|id| self.compare_with(&facts, id))).await;
         }
     }
 
-    /// Fails if this node's state differs from another member's, unless that member has diverged.
+    /// Fails if this node's state differs from another member's, unless that member has diverged or is
+    /// a read replica.
     pub(in crate::node) async fn check_replicas(&self) -> Result<(), ServiceError> {
         // A node that has just started has no comparison yet.
         self.compare_replicas().await;
         let (comparisons, diverged) = self.state_comparisons(&self.facts());
         let mut differences = comparisons.into_iter().filter(|it| !it.equal);
-        match differences.find(|it| !diverged.contains(&it.id)) {
+        match differences
+            .find(|it| !diverged.contains(&it.id) && !self.0.consensus.is_read_replica(it.id))
+        {
             None => Ok(()),
             Some(other) => Err(ServiceError::Diverged(other.node)),
         }

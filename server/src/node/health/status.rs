@@ -105,6 +105,8 @@ impl Node {
                 .flatten()),
             followers: self.follower_progress(&facts),
             members: addresses(&facts),
+            read_replicas: self.read_replicas(),
+            non_voter: inner.options.non_voter,
             foreign_peers: inner.foreign_peers.shown(),
             watchers: inner.options.metrics.watchers(),
             locks: view.locks,
@@ -222,6 +224,7 @@ impl Node {
             Ok(status) => MemberStatus {
                 address,
                 role: Some(status.role),
+                read_replica: status.is_read_replica(),
                 reachable: true,
                 state: MemberState::Ok,
                 status: Some(status),
@@ -232,6 +235,7 @@ impl Node {
                 last_heard_ms: self.last_contact_with(facts, id).map(clock::millis),
                 address,
                 role: None,
+                read_replica: self.0.consensus.is_read_replica(id),
                 reachable: false,
                 state: MemberState::Unreachable,
                 status: None,
@@ -244,14 +248,25 @@ impl Node {
         self.ask_peer_for(id).await
     }
 
+    pub(in crate::node) async fn ask_peer_within(
+        &self,
+        id: NodeId,
+        limit: Duration,
+    ) -> Result<NodeStatus, String> {
+        self.call_for_status(id, limit).await
+    }
+
     /// Returns the fields of a peer's status that `T` has.
     pub(super) async fn ask_peer_for<T: DeserializeOwned>(&self, id: NodeId) -> Result<T, String> {
-        match self
-            .0
-            .peers
-            .call(id, PeerRequest::Status, MEMBER_WAIT)
-            .await
-        {
+        self.call_for_status(id, MEMBER_WAIT).await
+    }
+
+    async fn call_for_status<T: DeserializeOwned>(
+        &self,
+        id: NodeId,
+        limit: Duration,
+    ) -> Result<T, String> {
+        match self.0.peers.call(id, PeerRequest::Status, limit).await {
             Ok(Ok(PeerReply::Status(json))) => {
                 serde_json::from_slice(&json).map_err(|error| error.to_string())
             }

@@ -9,8 +9,8 @@ use crate::mutants::{self, Mutant};
 use crate::node::consensus::{Facts, Leader, ProposeError};
 use crate::node::health::quorum::SILENT;
 use crate::node::{
-    CallError, Invitation, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply, PeerRequest,
-    Routing, ServiceError,
+    CallError, Invitation, InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply,
+    PeerRequest, Routing, ServiceError,
 };
 use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
@@ -192,23 +192,26 @@ impl Node {
         Ok(taken)
     }
 
-    /// Returns a callback that checks the dialled node's name and allocates an id, unless the node
+    /// Returns a callback that checks the dialled node and allocates an id, unless the node
     /// already has one.
     fn invitation_for(&self, name: String) -> MakeInvitation {
         let this = self.clone();
-        Box::new(move |member: Member, has: Option<NodeId>| {
+        Box::new(move |joining: InvitedNode| {
             Box::pin(async move {
+                let member = &joining.member;
                 if member.name != name {
                     return Err(ServiceError::NotWaiting {
-                        raft: member.raft,
+                        raft: member.raft.clone(),
                         reason: format!("the node there is `{}`, not `{name}`", member.name),
                     });
                 }
+                this.check_joining(&joining)?;
                 let had = this.facts().member_named(&name).map(|(id, _)| id);
-                let id = match has.or(had.filter(|_| mutants::is(Mutant::IdReused))) {
+                let id = match joining.id.or(had.filter(|_| mutants::is(Mutant::IdReused))) {
                     Some(id) => id,
                     None => this.allocate_id(&name).await?,
                 };
+                this.0.consensus.note_voting_mode(id, joining.voting);
                 Ok(Invitation {
                     cluster: this.0.options.cluster,
                     id,
@@ -281,12 +284,12 @@ impl Node {
         if self.is_leader(&facts) {
             return self.update_here(id, own.clone()).await.is_ok();
         }
-        for other in facts.members.keys().filter(|other| **other != id) {
+        for other in self.awaited_members(&facts) {
             let update = PeerRequest::UpdateMember {
                 id,
                 member: own.clone(),
             };
-            match self.0.peers.call(*other, update, MEMBERSHIP_TURN).await {
+            match self.0.peers.call(other, update, MEMBERSHIP_TURN).await {
                 Ok(Ok(_)) => return true,
                 Ok(Err(error)) => tracing::debug!(%error, "cannot announce the new addresses"),
                 Err(error) => tracing::debug!(%error, "cannot announce the new addresses"),

@@ -2,6 +2,7 @@
 
 pub(super) mod add;
 mod own_entry;
+pub(super) mod read_replicas;
 mod removal;
 mod removed;
 pub(super) mod tasks;

@@ -23,7 +23,7 @@ impl Node {
     /// cluster may not tolerate another stop.
     #[must_use]
     pub fn is_replacing_voter(&self) -> bool {
-        self.0.consensus.has_older_voter_named(self.name())
+        self.0.consensus.has_older_voter_named(self.name()) && !self.is_read_replica()
     }
 
     /// Returns true for an id that was allocated after this node's membership. An id is a log index.

@@ -7,6 +7,7 @@ use conclave_shared::api::cluster::{MemberAction, MemberPlan, QuorumStatus};
 use conclave_shared::{ReadLevel, limits};
 
 use super::add::unexpected;
+use super::read_replicas::never_votes;
 use crate::node::consensus::{Facts, Swap};
 use crate::node::health::quorum::has_majority;
 use crate::node::{
@@ -132,6 +133,9 @@ impl Node {
             Some(refusal) => return Err(self.refused(&facts, refusal).await),
             None => {}
         }
+        if let Some(id) = swap.promoted {
+            self.confirm_may_vote(&facts, id).await?;
+        }
         if swap.voters_gone.contains(&self.0.consensus.id()) {
             let successor = self.hand_over_to_anybody(&facts).await?;
             let reason = format!(
@@ -174,6 +178,12 @@ impl Node {
             }
             refusal => refusal,
         };
+        let text = match &refusal {
+            Some(refusal) if swap.promoted.is_some() && self.0.consensus.is_read_replica(id) => {
+                refusal.to_string()
+            }
+            _ => in_words(request.action, &facts.name_of(id), &before, &after),
+        };
         let plan = MemberPlan {
             action: request.action,
             node: facts.name_of(id),
@@ -181,7 +191,7 @@ impl Node {
             done: false,
             allowed: refusal.is_none(),
             refusal: refusal.as_ref().map(ServiceError::code),
-            text: in_words(request.action, &facts.name_of(id), &before, &after),
+            text,
             before,
             after,
         };
@@ -225,9 +235,11 @@ impl Node {
     }
 
     fn promotion_refused(&self, facts: &Facts, id: NodeId) -> Option<ServiceError> {
-        let refusal = cannot_be_voter(facts, id);
-        refusal.or_else(|| {
-            let name = facts.name_of(id);
+        let name = facts.name_of(id);
+        if self.0.consensus.is_read_replica(id) {
+            return Some(never_votes(&name));
+        }
+        cannot_be_voter(facts, id).or_else(|| {
             let text = format!("`{name}` has not caught up; it becomes a voter when it has");
             (!self.is_caught_up(id)).then_some(ServiceError::MembershipConflict(text))
         })

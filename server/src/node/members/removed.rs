@@ -28,8 +28,7 @@ impl Node {
     /// `Removed` results.
     pub(in crate::node) async fn query_own_membership(&self, confirmations: &mut u8) {
         let (me, facts) = (self.0.consensus.id(), self.0.consensus.facts());
-        let others = facts.members.keys().copied().filter(|id| *id != me);
-        let asked = others.map(|id| {
+        let asked = self.awaited_members(&facts).into_iter().map(|id| {
             self.0
                 .peers
                 .call(id, PeerRequest::IdStatus { id: me }, ANSWER_WAIT)

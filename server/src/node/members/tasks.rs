@@ -35,6 +35,8 @@ impl Node {
             if silence > SILENT && logged.dead.insert(*id) {
                 let kind = if facts.voters.contains(id) {
                     "voter"
+                } else if self.0.consensus.is_read_replica(*id) {
+                    "read replica"
                 } else {
                     "learner"
                 };
@@ -91,8 +93,7 @@ impl Node {
             }
             finished
         } else {
-            let due = self.next_promotion(&facts);
-            let Some(swap) = due.or_else(|| self.next_dead_removal(&facts)) else {
+            let Some(swap) = self.next_swap(&facts).await else {
                 return;
             };
             self.0.consensus.swap(&facts, swap).await
@@ -102,20 +103,46 @@ impl Node {
         }
     }
 
-    /// Plans the promotion of a learner that has caught up. It replaces older members with the same
-    /// name.
-    fn next_promotion(&self, facts: &Facts) -> Option<Swap> {
-        let caught_up = |id: &NodeId| self.is_caught_up(*id);
-        let mut learners = facts.learners().filter(|(id, _)| caught_up(id));
-        learners.find_map(|(id, _)| {
-            let swap = facts.promotion(id);
-            let voters = swap.voters_after(facts);
-            let me = self.0.consensus.id();
-            let fits = voters.len() <= limits::VOTERS && voters.contains(&me);
-            let sides = [&facts.voters, &voters];
-            let agreed = sides.iter().all(|voters| self.can_commit(voters));
-            (fits && agreed && !self.spends_the_margin(facts, &voters)).then_some(swap)
-        })
+    /// Plans a promotion, or else the removal of a dead member.
+    async fn next_swap(&self, facts: &Facts) -> Option<Swap> {
+        let promotable = |id| self.promotion_of(facts, id).is_some();
+        if let Some(id) = self.willing_learner(facts, promotable).await {
+            return self.promotion_of(facts, id);
+        }
+        let after = self.0.options.raft.remove_dead_after?;
+        let has_dead_voter = facts.voters.iter().any(|id| self.dead_for(*id) > after);
+        let successor = self.willing_learner(facts, |_| has_dead_voter).await;
+        self.next_dead_removal(facts, after, successor)
+    }
+
+    /// Returns the first learner that has caught up, meets a condition, and confirms that it may vote.
+    async fn willing_learner(
+        &self,
+        facts: &Facts,
+        condition: impl Fn(NodeId) -> bool,
+    ) -> Option<NodeId> {
+        for (id, _) in facts.learners() {
+            if self.has_offered_to_vote(id)
+                && self.is_caught_up(id)
+                && condition(id)
+                && self.confirm_may_vote(facts, id).await.is_ok()
+            {
+                return Some(id);
+            }
+        }
+        None
+    }
+
+    /// Plans the promotion of a learner, if the voters allow it now. It replaces older members with
+    /// the same name.
+    fn promotion_of(&self, facts: &Facts, id: NodeId) -> Option<Swap> {
+        let swap = facts.promotion(id);
+        let voters = swap.voters_after(facts);
+        let me = self.0.consensus.id();
+        let fits = voters.len() <= limits::VOTERS && voters.contains(&me);
+        let sides = [&facts.voters, &voters];
+        let agreed = sides.iter().all(|voters| self.can_commit(voters));
+        (fits && agreed && !self.spends_the_margin(facts, &voters)).then_some(swap)
     }
 
     /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
@@ -125,17 +152,18 @@ impl Node {
         needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
     }
 
-    /// Plans the removal of a member that has been dead for `-remove-dead-after`. An up-to-date
-    /// learner replaces a dead voter.
-    fn next_dead_removal(&self, facts: &Facts) -> Option<Swap> {
-        let after = self.0.options.raft.remove_dead_after?;
+    /// Plans the removal of a member that has been dead for longer than `after`. The learner
+    /// `successor` replaces a dead voter.
+    fn next_dead_removal(
+        &self,
+        facts: &Facts,
+        after: Duration,
+        successor: Option<NodeId>,
+    ) -> Option<Swap> {
         let is_dead = |id: &NodeId| self.dead_for(*id) > after;
         let dead_voter = facts.voters.iter().copied().find(is_dead);
         let without_it = dead_voter.map(|dead| Swap {
-            promoted: facts
-                .learners()
-                .map(|(id, _)| id)
-                .find(|id| self.is_caught_up(*id)),
+            promoted: successor,
             voters_gone: [dead].into(),
             learners_gone: BTreeSet::new(),
         });

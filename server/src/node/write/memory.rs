@@ -1,5 +1,6 @@
 //! Refuses writes that add data once the state fills the smallest member's memory limit. All
-//! members hold the same state, so they would otherwise run out of memory together.
+//! members hold the same state, so they would otherwise run out of memory together. A read replica
+//! limits no other member.
 //!
 //! The leader decides before it proposes. Applying never refuses, so replication and restarts work
 //! with a state of any size.
@@ -75,9 +76,9 @@ impl Node {
     fn smallest_limit(&self, facts: &Facts) -> Option<(NodeId, MemoryLimit)> {
         let limits = &self.0.options.memory;
         let announced = limits.announced.read();
-        let members = announced
-            .iter()
-            .filter(|(id, _)| facts.members.contains_key(id));
+        let members = announced.iter().filter(|(id, _)| {
+            facts.members.contains_key(id) && !self.0.consensus.is_read_replica(**id)
+        });
         let all = members.map(|(id, limit)| (*id, *limit));
         let all = [(self.0.consensus.id(), limits.own)].into_iter().chain(all);
         all.filter_map(|(id, limit)| Some((id, limit?)))

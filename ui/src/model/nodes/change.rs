@@ -24,6 +24,7 @@ impl MemberCommand {
     pub fn offered(member: &MemberView) -> Vec<Self> {
         let leads = matches!(member.seat, NodeRole::Leader | NodeRole::Unconfirmed);
         let first = match (member.voter, leads) {
+            (false, _) if member.read_replica => return vec![Self::Remove],
             (false, _) => Self::Promote,
             (true, false) => Self::Hand,
             (true, true) => Self::StepDown,

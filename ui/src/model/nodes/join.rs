@@ -49,7 +49,8 @@ pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
     if status.env != DEFAULT_ENV {
         command += &format!(" -env {}", quoted(&status.env));
     }
-    if status.round_trip_ms > DEFAULT_ROUND_TRIP_MS {
+    // A distant read replica has a longer round trip than the voters.
+    if status.round_trip_ms > DEFAULT_ROUND_TRIP_MS && !status.is_read_replica() {
         command += &format!(" -round-trip {}ms", status.round_trip_ms);
     }
     command += match status.security {

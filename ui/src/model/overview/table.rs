@@ -2,12 +2,14 @@
 //! is a member's position.
 //!
 //! Seats stand on a circle in the order of the names, the first one at the top, and go clockwise.
-//! No seat and no label overlaps another for up to eleven seats in at least [`MIN_WIDTH`].
+//! No seat and no label overlaps another for up to [`MAX_SEATS`] seats in at least [`MIN_WIDTH`].
 
 use std::f64::consts::TAU;
 
 use crate::model::order::sort;
 
+/// Maximum number of seats. A larger cluster is shown as the member list.
+pub const MAX_SEATS: usize = 11;
 /// Minimum diagram width. Narrower screens show the member list instead.
 pub const MIN_WIDTH: f64 = 500.0;
 /// Radius of a seat, including the member's icon, lag arc and leader ring.

@@ -37,8 +37,16 @@ pub(super) fn AddDialog() -> impl IntoView {
         let joined = members()
             .into_iter()
             .filter(|member| Some(member.id) > newest_id);
+        let is_replica = |id| {
+            live.status
+                .get()
+                .is_some_and(|it| it.read_replicas.contains(&id))
+        };
         let sentences = joined.map(|member| match member.voter {
             true => format!("{} has joined, and is a voter. ", member.node),
+            false if is_replica(member.id) => {
+                format!("{} has joined as a read replica. ", member.node)
+            }
             false => format!("{} has joined, and is catching up. ", member.node),
         });
         Some(String::from_iter(sentences))
@@ -60,7 +68,7 @@ pub(super) fn AddDialog() -> impl IntoView {
     view! {
         <Dialog label="Add a node" on_close=close>
             <h2>"Add a node"</h2>
-            <p>"Run this command. The node joins as a learner, and becomes a voter once it has caught up."</p>
+            <p>"Run this command. The node joins as a learner, and becomes a voter once it has caught up. For a read replica, which never votes, add " <code>"-non-voter"</code> "."</p>
             <Command testid="join-command" text />
             <Line class="hint" text=about />
             <Line class="hint" testid="join-advice" text=advice />

@@ -79,7 +79,7 @@ pub(super) fn NodeDetail(nodes: Nodes, name: String) -> impl IntoView {
                 </div>
                 <Line class="warn" text=move || outdated().unwrap_or_default() />
                 <dl class="properties" data-testid="node-facts">
-                    <Fact label="Member" testid="node-member" value=of(|it| format!("{}, id {}", if it.voter { "voter" } else { "learner" }, it.id)) />
+                    <Fact label="Member" testid="node-member" value=of(|it| format!("{}, id {}", it.kind(), it.id)) />
                     <Fact label="Raft address" class="mono" value=of(|it| it.raft) />
                     {facts(own, MAIN_FACTS)}
                 </dl>

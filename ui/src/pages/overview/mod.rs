@@ -17,7 +17,7 @@ use crate::{
     model::{
         access::ListedNames,
         events::filter::RowFilter,
-        overview::{activity::EVENTS, words},
+        overview::{activity::EVENTS, table::MAX_SEATS, words},
         text::grouped,
         topology::Topology,
     },
@@ -35,14 +35,22 @@ struct OverviewState {
     now: RwSignal<u64>,
 }
 
+/// Returns true if the members do not fit into the picture.
+fn is_crowded(topology: RwSignal<Topology>) -> bool {
+    topology.read().nodes.len() > MAX_SEATS
+}
+
 #[component]
 pub(super) fn OverviewPage() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let route = ViewState::from_context();
+    let topology = follow_topology();
     let shared = OverviewState {
-        topology: follow_topology(),
+        topology,
         changes: ChangeFeed::start(RowFilter::default().into(), EVENTS),
-        is_table: Memo::new(move |_| route.address.read().get("view") == Some("table")),
+        is_table: Memo::new(move |_| {
+            is_crowded(topology) || route.address.read().get("view") == Some("table")
+        }),
         now: live.now,
     };
     let last_contact = move || Some(shared.topology.read().last_contact).filter(|at| *at > 0);
@@ -119,10 +127,11 @@ fn ClusterCard(shared: OverviewState) -> impl IntoView {
             String::new()
         }
     };
+    let hidden = Signal::derive(move || is_crowded(shared.topology));
     let aside = view! {
         <Span class="ov-note" testid="term" text=term />
         <Span class="ov-note" testid="reign" text=tenure />
-        <Button class="link-button ov-toggle" testid="view-as-table" label="View as table" pressed=shared.is_table on_click=toggle />
+        <Button class="link-button ov-toggle" testid="view-as-table" label="View as table" pressed=shared.is_table hidden on_click=toggle />
     };
     view! {
         <Card name="ov-cluster" title="Cluster" aside=aside.into_any()>

@@ -30,6 +30,11 @@ impl PendingAppends {
     pub fn oldest(&self) -> Option<Instant> {
         self.0.lock().front().copied()
     }
+
+    /// Returns the number of unanswered requests.
+    pub(super) fn count(&self) -> usize {
+        self.0.lock().len()
+    }
 }
 
 /// Sends openraft's append requests until the input stream ends or the connection breaks.

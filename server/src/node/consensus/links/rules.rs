@@ -19,12 +19,19 @@ use super::append_session::{AppendSession, PendingAppends};
 use super::confirmed::ConfirmedEntries;
 use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
 use crate::node::Consensus;
-use crate::raft::{Member, NodeId, TypeConfig, Vote};
+use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
+use crate::runtime;
 use crate::storage::{Snapshot, SnapshotFile};
 
 /// Longest wait for the reply to a heartbeat, in leases. openraft accepts a late reply, and sends no
 /// further heartbeat meanwhile. If no reply comes, that gap lets the member start an election.
 const HEARTBEAT_WAIT_LEASES: u32 = 3;
+
+/// With this many unanswered requests to a read replica, the next waits for [`REPLICA_PAUSE`].
+const REPLICA_BURST: usize = 16;
+/// Spreads a connection's requests over a round trip of 500 ms. A distant replica would otherwise use
+/// all of them at once, and get nothing for the rest of its round trip.
+const REPLICA_PAUSE: Duration = Duration::from_millis(10);
 
 type CheckedReply = Result<AppendResult<TypeConfig>, RpcError>;
 
@@ -91,19 +98,54 @@ impl<L: MemberLink> RaftClient<L> {
         let Some(first) = input.next().await else {
             return Ok(stream::empty().boxed());
         };
-        let vote = first.vote;
+        let (vote, start) = (first.vote, first.prev_log_id);
         if !self.consensus.may_replicate_to(self.to, vote).await {
             let reason = "learners wait for this term's first commit";
             return Err(unreachable(io::Error::other(reason)));
         }
         let consensus = self.consensus.clone();
-        let input = stream::iter([first]).chain(input);
-        let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
         let pending = PendingAppends::default();
+        let input = self.paced(stream::iter([first]).chain(input), pending.clone());
+        let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
         let connection = self.link.connect_appends(pending.clone(), limit).await;
         let (sink, replies) = connection.map_err(unreachable)?;
         let replies = AppendSession::new(input, sink, replies, pending).into_replies();
-        Ok(replies.map(move |reply| self.check(vote, reply?)).boxed())
+        Ok(replies
+            .map(move |reply| self.check_progress(vote, start, reply?))
+            .boxed())
+    }
+
+    /// Makes the requests to a distant or slow read replica fewer and larger.
+    fn paced(
+        &self,
+        input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+        pending: PendingAppends,
+    ) -> BoxStream<'static, AppendRequest> {
+        let (state, to) = ((input, pending, self.consensus.clone()), self.to);
+        let next = stream::unfold(state, move |(mut input, pending, consensus)| async move {
+            if pending.count() >= REPLICA_BURST && consensus.is_read_replica(to) {
+                runtime::sleep(REPLICA_PAUSE).await;
+            }
+            let request = input.next().await?;
+            Some((request, (input, pending, consensus)))
+        });
+        next.boxed()
+    }
+
+    /// As [`Self::check`], and ends the session of a member that has fallen too far behind. openraft
+    /// purges nothing that a running session may need, so a slow member would make the log grow forever.
+    /// A session that has sent no entry since `start` only reports the commit index, and needs no log.
+    fn check_progress(&self, vote: Vote, start: Option<LogId>, reply: AppendReply) -> CheckedReply {
+        let checked = self.check(vote, reply)?;
+        match checked {
+            Ok(Some(matched))
+                if Some(matched) > start && self.consensus.is_beyond_retention(matched.index()) =>
+            {
+                let reason = "the member is too far behind for the log, and needs a snapshot";
+                Err(unreachable(io::Error::other(reason)))
+            }
+            _ => Ok(checked),
+        }
     }
 
     /// Turns the reply of a member that has lost acknowledged entries into an error.

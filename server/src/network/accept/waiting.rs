@@ -1,0 +1,74 @@
+//! An empty node's side of an invitation; `rpc/join.rs` has the leader's side.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::network::wire::{
+    Connection, HelloAck, Invite, InviteReply, LocalNode, receive, send, send_introduced, within,
+};
+use crate::node::{Invitation, VotingMode};
+use crate::raft::Member;
+
+/// Longest wait for the invitation. The leader first commits an id for this node.
+const INVITATION_WAIT: Duration = Duration::from_secs(30);
+
+/// Accepts an invitation: persists the identity, starts Raft, and completes once Raft is running.
+pub type InviteHandler =
+    Arc<dyn Fn(Invitation) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
+
+/// An empty node that waits for a leader's invitation.
+#[derive(Clone)]
+pub struct WaitingNode {
+    pub member: Member,
+    pub voting: VotingMode,
+    pub adopt: InviteHandler,
+}
+
+impl std::fmt::Debug for WaitingNode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("WaitingNode")
+            .field("member", &self.member)
+            .finish_non_exhaustive()
+    }
+}
+
+impl WaitingNode {
+    /// Serves an invite connection whose handshake had the voting mode `leader`.
+    pub(super) async fn answer_invitation(
+        &self,
+        mut connection: Connection,
+        leader: VotingMode,
+    ) -> io::Result<()> {
+        if (self.voting, leader) == (VotingMode::NonVoter, VotingMode::EarlierVersion) {
+            let refusal = HelloAck::Refused(outdated_leader(&self.member.name));
+            return send(&mut connection, &refusal).await;
+        }
+        let local = LocalNode {
+            voting: self.voting,
+            ..LocalNode::default()
+        };
+        send_introduced(
+            &mut connection,
+            &HelloAck::Waiting(self.member.clone()),
+            &local,
+        )
+        .await?;
+        let Invite(invitation) = within(INVITATION_WAIT, receive(&mut connection)).await?;
+        let reply = match (self.adopt)(invitation).await {
+            Ok(()) => InviteReply::Adopted,
+            Err(reason) => InviteReply::Refused(reason),
+        };
+        send(&mut connection, &reply).await
+    }
+}
+
+/// Returns why the read replica `name` refuses a leader of an earlier version.
+pub(super) fn outdated_leader(name: &str) -> String {
+    format!(
+        "`{name}` runs with -non-voter, and the leader runs a version before 0.6.0, which would \
+         promote it: upgrade all members first"
+    )
+}
