@@ -209,6 +209,29 @@ test('a dead node keeps its row and its last figures, and blanks nobody', async 
   await close();
 });
 
+test('a read replica is named as one, cannot be promoted, and is no danger when it is dead', async (t) => {
+  const { page, allow, close } = await screen(leader, { query: '?add=true' });
+  allow(...FAULTS, ...STARTING);
+  const ports = { http: await freePort(), raft: await freePort() };
+  const replica = makeNode('office', ports, ['-non-voter', '-join', `localhost:${cluster.node(leader).port}`]);
+  t.after(() => Promise.all([close(), replica.stop()]));
+  await replica.start();
+  await says(page.getByTestId('join-progress'), /^office has joined as a read replica/);
+  await page.getByTestId('cancel').click();
+  await says(row(page, 'office').getByTestId('node-part'), /^Read replica$/);
+  await row(page, 'office').getByTestId('node-open').click();
+  await page.getByTestId('member-remove').waitFor();
+  assert.equal(await page.getByTestId('member-promote').count(), 0);
+
+  await replica.kill();
+  await has(row(page, 'office'), 'data-reachable', 'false');
+  await says(page.getByTestId('node-member'), /^read replica, id/);
+  await page.getByTestId('member-remove').click();
+  await says(page.getByTestId('plan-after'), /3 of 3 voters up, 1 may fail/);
+  await page.getByTestId('confirm').click();
+  await row(page, 'office').waitFor({ state: 'detached' });
+});
+
 test('a voter is removed by its name, and another directory takes its place', async () => {
   const [served, gone] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${gone}` });

@@ -289,6 +289,20 @@ function large(status, voters, learners) {
   return { status: members[0].status, cluster };
 }
 
+test('more members than the picture has room for are shown as a table', async (t) => {
+  const [leader] = await roles();
+  const heartbeat = large(await cluster.status(leader), 7, 5);
+  const context = await browser.newContext({ viewport: DESK });
+  t.after(() => context.close());
+  await context.addInitScript(fakeStream, heartbeat);
+  await context.route('**/api/status', (route) => route.fulfill({ json: heartbeat.status }));
+  const page = await context.newPage();
+  await page.goto(`${cluster.node(leader).url}/ui/`);
+  await page.getByTestId('node-row').nth(11).waitFor();
+  assert.equal(await page.getByTestId('seat').first().isVisible(), false);
+  assert.equal(await page.getByTestId('view-as-table').isVisible(), false);
+});
+
 test('seven voters and four learners sit without overlap, and a candidate has its mark', async () => {
   const [leader] = await roles();
   const heartbeat = large(await cluster.status(leader), 7, 4);

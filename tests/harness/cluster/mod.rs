@@ -11,6 +11,7 @@ mod here;
 pub mod node;
 pub mod ports;
 pub(crate) mod process;
+mod read_replicas;
 pub mod run;
 pub(crate) mod slots;
 pub mod usage;

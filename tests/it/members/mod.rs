@@ -15,5 +15,7 @@ mod moved_addresses;
 mod moving;
 mod old_leaders;
 mod older_copies;
+mod read_replica_churn;
+mod read_replicas;
 mod restored_twice;
 mod second_clusters;
