@@ -19,6 +19,7 @@ mod median;
 mod mix;
 mod options;
 mod profile;
+mod read_replicas;
 mod restart;
 mod rows;
 mod stalled;
@@ -66,6 +67,9 @@ pub fn main() -> Result<()> {
     }
     if let Some(binary) = &options.binary {
         use_binary(binary)?;
+    }
+    if options.read_replicas {
+        return read_replicas::run(&runtime, &options);
     }
     if let Some(etcd) = options.etcd.as_ref().filter(|_| options.growth) {
         return runtime.block_on(growth::run(&options, etcd));

@@ -70,6 +70,10 @@ pub(crate) struct Options {
     #[arg(conflicts_with_all = ["urls", "keys", "value_bytes", "restart", "consul", "etcd_api"])]
     #[arg(conflicts_with_all = ["growth", "profile", "secure", "plain", "streams", "rate"])]
     pub(crate) rtt: Option<u64>,
+    /// Measure what read replicas cost the leader: 0, 4 and 16 of them, and a distant and a frozen one.
+    #[arg(long, conflicts_with_all = ["urls", "etcd", "consul", "beside", "rtt", "restart"])]
+    #[arg(conflicts_with_all = ["keys", "only", "inmem", "profile", "secure", "plain", "streams"])]
+    pub(crate) read_replicas: bool,
     /// Measurements of each row per system, of which the median counts; 60 with --beside,
     /// unless --rtt is given.
     #[arg(long, default_value = "1", value_parser = at_least::<u64>(1))]
