@@ -118,6 +118,8 @@ pub enum Mutant {
     RenewalsWait = 61,
     /// M62: a leader whose quorum always answers late stays the leader.
     LateQuorumIgnored = 62,
+    /// M63: a leader that has paused its heartbeats still sends entries to a lagging voter.
+    AppendsDuringPause = 63,
     /// M64: the leader keeps its log for a member that is slower than the writes.
     LogKeptForSlowMember = 64,
 }

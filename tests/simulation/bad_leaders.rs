@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use conclave_server::mutants::Mutant;
-use conclave_server::node::ReadOptions;
+use conclave_server::node::{ReadOptions, WriteRequest};
 use conclave_server::runtime;
-use conclave_server::state::Key;
+use conclave_server::state::{Key, Op};
 use conclave_shared::ReadLevel;
 
-use crate::assumptions::{ELECTION_TIMEOUT, with_cluster, with_defect, with_round_trip};
+use crate::assumptions::{
+    ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_defect, with_round_trip,
+};
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::{faults, liveness};
@@ -42,6 +44,64 @@ fn a_leader_with_slow_links_goes_on_or_is_replaced() {
     }
     let script = async |cluster: &SimCluster| serves_with_slow_leader(cluster, 1_000).await;
     assert!(!with_defect(Some(Mutant::LateQuorumIgnored), script));
+}
+
+async fn write_entries(cluster: &SimCluster, count: usize) {
+    for _ in 0..count {
+        let written = cluster.node(1).write(WriteRequest::own(Op::Tick)).await;
+        written.unwrap();
+    }
+}
+
+/// Of four voters, all three others must elect. One lags, and the leader is searching its log.
+#[test]
+fn a_slow_leader_is_replaced_while_it_brings_a_voter_up_to_date() {
+    for one_way in [230, 380, 550].map(Duration::from_millis) {
+        with_cluster(4, async |cluster| {
+            write_entries(cluster, 400).await;
+            faults::isolate(cluster, 4);
+            write_entries(cluster, 30).await;
+            let successor = Some(cluster.member(2).name);
+            cluster.node(1).transfer_leader(successor).await.unwrap();
+            runtime::sleep(ELECTION_TIMEOUT).await;
+            cluster.network.delay_links(2, one_way);
+            runtime::sleep(Duration::from_millis(1_700)).await;
+            cluster.network.heal();
+            cluster.network.delay_links(2, one_way);
+            runtime::sleep(RESUMED_WITHIN).await;
+            assert!(liveness::serves_steadily(cluster, 1).await, "{one_way:?}");
+        });
+    }
+}
+
+#[test]
+fn a_leader_sends_no_entries_while_its_heartbeats_are_paused() {
+    let catches_up_during_pause = async |cluster: &SimCluster| {
+        let [leader, lagging] = [1, 3].map(|id| cluster.network.process(id).unwrap());
+        let has_caught_up = || lagging.last_entry() == leader.last_entry();
+        faults::isolate(cluster, 3);
+        write_entries(cluster, 10).await;
+        let one_way = Duration::from_millis(300);
+        cluster.network.delay_links(1, one_way);
+        let paused = async {
+            while !leader.consensus.has_paused_heartbeats() {
+                runtime::sleep(STEP_TIMEOUT).await;
+            }
+        };
+        runtime::timeout(RESUMED_WITHIN, paused).await.unwrap();
+        cluster.network.heal();
+        cluster.network.delay_links(1, one_way);
+        // Nobody can be elected, so the pause takes its full time.
+        faults::isolate(cluster, 2);
+        runtime::sleep(2 * ELECTION_TIMEOUT).await;
+        let is_early = has_caught_up();
+        runtime::sleep(2 * ELECTION_TIMEOUT).await;
+        assert!(has_caught_up());
+        is_early
+    };
+    assert!(!with_defect(None, catches_up_during_pause));
+    let defect = Some(Mutant::AppendsDuringPause);
+    assert!(with_defect(defect, catches_up_during_pause));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! configuration followed by the final one. It fails if the membership changed concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::errors::{InitializeError, RaftError};
@@ -206,6 +207,13 @@ impl Consensus {
     /// expires and another voter is elected.
     pub(in crate::node) fn send_heartbeats(&self, enabled: bool) {
         self.raft.runtime_config().heartbeat(enabled);
+        self.is_paused.store(!enabled, Ordering::SeqCst);
+    }
+
+    /// Returns whether this leader has paused its heartbeats so that another voter can take over.
+    #[must_use]
+    pub fn has_paused_heartbeats(&self) -> bool {
+        self.is_paused.load(Ordering::SeqCst)
     }
 
     /// Returns the time since the last quorum acknowledgement, even if this leader has committed
@@ -252,5 +260,7 @@ impl Consensus {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "raft did not stop cleanly");
         }
+        // Ends the sessions that hold back a request. openraft does not wait for them.
+        self.is_paused.store(false, Ordering::SeqCst);
     }
 }

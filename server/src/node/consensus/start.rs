@@ -82,6 +82,7 @@ impl Consensus {
             election_timeout: setup.options.election_min,
             election: Arc::default(),
             is_unfit: Arc::default(),
+            is_paused: Arc::default(),
             announced: Arc::default(),
             pauses: Arc::default(),
             abandoned: Arc::default(),

@@ -1,12 +1,12 @@
 //! Replaces a leader that cannot commit, sync, apply or keep its lease, although a majority
 //! responds to heartbeats. Its links may be slow or drop large packets, or its disk may hang.
 //!
-//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats,
-//! and refuses writes and reads that need a leader. When its lease expires, the other voters elect
+//! The leader logs a warning and goes silent for a few election timeouts: it sends no heartbeats or
+//! entries, and refuses writes and reads that need a leader. When its lease expires, the others elect
 //! a new leader. A leadership transfer would not work, because openraft requires the successor to
-//! have the whole log. The leader resumes if no voter takes over or the stall ends.
+//! have the whole log. The leader resumes if no voter takes over, if its disk recovers, or if the
+//! entries that it had already sent are committed.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use conclave_shared::MarkKind;
@@ -49,6 +49,8 @@ struct SilentPeriod {
     term: Option<u64>,
     began: Instant,
     ended: Option<Instant>,
+    /// The pause began because the leader could not sync or apply.
+    is_for_disk: bool,
 }
 
 /// Whether the other voters could form a majority without this leader.
@@ -64,9 +66,6 @@ enum Succession {
 #[derive(Debug, Default)]
 pub(in crate::node) struct Commits {
     watch: Mutex<CommitWatch>,
-    /// Whether heartbeats are paused. Mirrors `watch`, so that requests can check it without
-    /// locking.
-    is_silent: AtomicBool,
 }
 
 /// Tracks the leader's commit progress.
@@ -151,13 +150,16 @@ impl CommitWatch {
             term: self.term(),
             began: now,
             ended: None,
+            is_for_disk: self.is_disk_stalled,
         });
     }
 
     /// Returns whether heartbeats must resume: the pause has lasted `most`, or the stall is over.
     fn must_speak(&self, most: Duration, now: Instant) -> bool {
         let lasted = |silence: SilentPeriod| now.saturating_duration_since(silence.began) >= most;
-        let is_over = self.waits_since.is_none() && !self.is_unfit();
+        // Entries that a stalled disk has delayed are not sent, and so not committed, during the pause.
+        let is_for_disk = self.silence.is_some_and(|silence| silence.is_for_disk);
+        let is_over = (is_for_disk || self.waits_since.is_none()) && !self.is_unfit();
         self.is_silent() && (is_over || self.silence.is_some_and(lasted))
     }
 
@@ -179,7 +181,7 @@ impl Node {
         if !self.is_leader(facts) {
             if watch.is_silent() {
                 watch.speak(now);
-                self.set_silent(false);
+                self.0.consensus.send_heartbeats(true);
             }
             (watch.waits_since, watch.is_reported) = (None, false);
             watch.quorum = QuorumWatch::default();
@@ -202,7 +204,7 @@ impl Node {
         let most = SILENT_FOR * self.0.consensus.longest_lease();
         if watch.must_speak(most, now) {
             watch.speak(now);
-            self.set_silent(false);
+            self.0.consensus.send_heartbeats(true);
             tracing::warn!(target: LOG_TARGET, "no other voter has taken over: this node remains the leader");
         }
         let stalled = watch.stalled_for(now);
@@ -230,7 +232,7 @@ impl Node {
             };
             tracing::warn!(target: LOG_TARGET, "pausing heartbeats so that a voter with {advantage} can take over");
             watch.fall_silent(now);
-            self.set_silent(true);
+            self.0.consensus.send_heartbeats(false);
         }
         !watch.is_silent()
     }
@@ -290,15 +292,10 @@ impl Node {
         })
     }
 
-    fn set_silent(&self, is_silent: bool) {
-        self.0.commits.is_silent.store(is_silent, Ordering::SeqCst);
-        self.0.consensus.send_heartbeats(!is_silent);
-    }
-
     /// Fails with `NoLeader` while this leader has paused its heartbeats to let another voter take
     /// over.
     pub(in crate::node) fn check_not_silent(&self) -> Result<(), ServiceError> {
-        match self.0.commits.is_silent.load(Ordering::SeqCst) {
+        match self.0.consensus.has_paused_heartbeats() {
             true => Err(self.no_leader(
                 "the leader cannot commit and is waiting for another voter to take over",
             )),
@@ -470,6 +467,10 @@ mod tests {
         assert!(commits.may_fall_silent(Succession::Uncertain, SILENCE, now));
         assert!(!commits.may_fall_silent(Succession::Impossible, SILENCE, now));
         commits.fall_silent(now);
+        assert!(!commits.must_speak(SILENCE, now + LOOK));
+        commits.is_disk_stalled = false;
+        assert!(commits.must_speak(SILENCE, now + LOOK), "it has recovered");
+        commits.is_disk_stalled = true;
         commits.speak(now + SILENCE);
         let later = now + SILENT_AGAIN_AFTER;
         assert!(commits.may_fall_silent(Succession::Possible, SILENCE, later - LOOK));

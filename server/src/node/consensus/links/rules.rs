@@ -18,6 +18,7 @@ use openraft::raft::{
 use super::append_session::{AppendSession, PendingAppends};
 use super::confirmed::ConfirmedEntries;
 use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
+use crate::mutants::{self, Mutant};
 use crate::node::Consensus;
 use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
 use crate::runtime;
@@ -32,6 +33,8 @@ const REPLICA_BURST: usize = 16;
 /// Spreads a connection's requests over a round trip of 500 ms. A distant replica would otherwise use
 /// all of them at once, and get nothing for the rest of its round trip.
 const REPLICA_PAUSE: Duration = Duration::from_millis(10);
+/// How often a held request checks whether heartbeats have resumed.
+const PAUSE_CHECK: Duration = Duration::from_millis(20);
 
 type CheckedReply = Result<AppendResult<TypeConfig>, RpcError>;
 
@@ -115,7 +118,8 @@ impl<L: MemberLink> RaftClient<L> {
             .boxed())
     }
 
-    /// Makes the requests to a distant or slow read replica fewer and larger.
+    /// Makes the requests to a distant or slow read replica fewer and larger. Holds back all requests
+    /// while heartbeats are paused: each would renew the member's lease, and so prevent the election.
     fn paced(
         &self,
         input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
@@ -127,6 +131,9 @@ impl<L: MemberLink> RaftClient<L> {
                 runtime::sleep(REPLICA_PAUSE).await;
             }
             let request = input.next().await?;
+            while consensus.has_paused_heartbeats() && !mutants::is(Mutant::AppendsDuringPause) {
+                runtime::sleep(PAUSE_CHECK).await;
+            }
             Some((request, (input, pending, consensus)))
         });
         next.boxed()
