@@ -473,7 +473,8 @@ impl<L: PledgeStore> Seeker<L> {
                 format!("a cluster is formed when all listed nodes are empty and ready; {here}")
             }
             Group::Environment { name, expect } => {
-                let seen = replies.len();
+                let may_vote = |it: &&Reply| !matches!(it.state, FormationState::NonVoter);
+                let seen = replies.iter().filter(may_vote).count();
                 format!(
                     "environment `{name}` needs {expect} empty nodes to form a cluster; {here}; \
                      {seen} other nodes are reachable"
