@@ -157,6 +157,7 @@ async fn versions_before_0_6_0_never_promote_a_read_replica() {
     for leader in [0, 1] {
         transfer(&cluster, leader).await;
         let replica = cluster.add_read_replica();
+        cluster[replica].set_binary(None);
         assert_join_refused(&mut cluster[replica], "upgrade all members first").await;
     }
     for voter in [1, 2] {
