@@ -72,6 +72,8 @@ struct BackupSource {
     /// HTTP address of a running node. Of several, the first that responds is used.
     #[arg(
         long,
+        visible_alias = "addr",
+        short = 'a',
         env = "CONCLAVE_ADDR",
         value_name = "HOST:PORT",
         required_unless_present_any = ["config", "data_dir", "from_etcd"]

@@ -20,6 +20,7 @@ use crate::config::cli::{Flags, default_directory, resolve};
 use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
+use crate::raft::RaftOptions;
 
 /// First arguments that select a subcommand instead of a data directory.
 const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
@@ -217,8 +218,9 @@ fn configure(
             _ => error,
         })
     })?;
-    if layers.source("-snapshot-log-bytes") != Source::Default {
-        let options = &mut config.raft_options;
+    // The value decides, because a file from `conclave config` sets the default too.
+    let options = &mut config.raft_options;
+    if options.snapshot_log_bytes != RaftOptions::default().snapshot_log_bytes {
         options.restart_snapshot_log_bytes = options.snapshot_log_bytes;
     }
     Ok(config)
@@ -265,7 +267,10 @@ fn parsed_with<T: FromArgMatches>(
             && matches.value_source(name) == Some(ValueSource::CommandLine)
     };
     if is_given("from") && is_given("data_dir") {
-        return Err(ConfigError::Usage("--from cannot be used with --data-dir".to_owned()).into());
+        return Err(ConfigError::Usage(
+            "--addr or --from cannot be used with --data-dir".to_owned(),
+        )
+        .into());
     }
     Ok(T::from_arg_matches(&matches)?)
 }
@@ -353,6 +358,14 @@ mod tests {
         let config = with_port(&["-config", &path], Some("3000")).unwrap();
         assert_eq!(config.http.port, 3000, "PORT overrides the file");
         assert_eq!(config.raft.to_string(), "r:2");
+    }
+
+    #[test]
+    fn the_printed_configuration_takes_the_same_snapshots() {
+        let (_folder, path) = file(&shown(&["-id", "n1"], None).unwrap());
+        let least = |flags: &[&str]| run(flags).unwrap().raft_options.restart_snapshot_log_bytes;
+        assert_eq!(least(&["-c", &path]), least(&["-id", "n1"]));
+        assert_eq!(least(&["-snapshot-log-bytes", "1MiB"]), 1 << 20);
     }
 
     #[test]

@@ -74,6 +74,8 @@ pub(super) enum TokenCommand {
         /// HTTP address of any member.
         #[arg(
             long,
+            visible_alias = "addr",
+            short = 'a',
             env = "CONCLAVE_ADDR",
             value_name = "HOST:PORT",
             default_value = "localhost:11000"

@@ -54,7 +54,7 @@ async fn a_stop_takes_a_snapshot_only_if_that_halves_the_start_and_keeps_the_his
 async fn a_stop_takes_no_snapshot_below_an_explicit_minimum_or_without_room() {
     let mut cluster = Cluster::builder()
         .nodes(1)
-        .args(&["-snapshot-log-bytes", "16MiB"])
+        .args(&["-snapshot-log-bytes", "17MiB"])
         .start()
         .await;
     let (usual, node) = (cluster[0].usual_args(), &mut cluster[0]);

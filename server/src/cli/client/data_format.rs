@@ -24,8 +24,9 @@ Examples:
   conclave format
   conclave format 5
 
-Exit codes: 0 done, 64 invalid command line, 69 no node, no leader, or a member is too old or
-unreachable, 75 the outcome is unknown (run it again), 77 refused.";
+Exit codes: 0 done, 64 invalid command line,
+69 no node, no leader, or a member is too old or unreachable,
+75 the outcome is unknown (run it again), 77 refused, 78 invalid -c file.";
 
 /// The format of a node that reports none.
 const UNREPORTED: u8 = 3;

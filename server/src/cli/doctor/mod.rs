@@ -47,7 +47,7 @@ pub(super) struct DoctorFlags {
     pub(super) json: bool,
 
     /// The node to examine if -haddr is not set. Of several addresses, the first is used.
-    #[arg(long, env = "CONCLAVE_ADDR", value_name = "HOST:PORT")]
+    #[arg(long, short = 'a', env = "CONCLAVE_ADDR", value_name = "HOST:PORT")]
     pub(super) addr: Option<String>,
 }
 

@@ -22,9 +22,10 @@ Examples:
   conclave apply ./nginx config/nginx --prune --dry-run
   conclave apply settings.toml config/app
 
-Exit codes: 0 done, 1 a key has just changed or a lock is lost, 64 invalid command line, 65 invalid
-source or --parts is needed, 66 no such file, 69 no node or no leader (nothing was changed),
-74 no space, 75 interrupted or the outcome is unknown, 77 refused.";
+Exit codes: 0 done, 1 a key has just changed or a lock is lost, 64 invalid command line,
+65 invalid source or --parts is needed, 66 no such file,
+69 no node or no leader (nothing was changed), 74 no space,
+75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ApplyFlags {

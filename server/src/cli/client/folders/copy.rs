@@ -23,7 +23,7 @@ Examples:
 
 Exit codes: 0 done, 1 no source, a target exists, a key has just changed or a lock is lost,
 64 invalid command line, 65 too large, 69 no node or no leader (nothing was changed), 74 no space,
-75 interrupted or the outcome is unknown, 77 refused.";
+75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct CopyFlags {

@@ -23,8 +23,9 @@ Examples:
   conclave diff prod --with staging
   conclave diff config/nginx --source ./nginx
 
-Exit codes: 0 no differences, 1 differences, 64 invalid command line, 65 invalid source or missing
-history, 66 no such file, 69 no node or no leader, 77 refused.";
+Exit codes: 0 no differences, 1 differences, 64 invalid command line,
+65 invalid source or missing history, 66 no such file, 69 no node or no leader, 77 refused,
+78 invalid -c file.";
 
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("other").required(true).args(["from", "with", "source"]))]

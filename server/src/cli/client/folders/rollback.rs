@@ -21,9 +21,10 @@ Examples:
   conclave rollback config/app --to 41
   conclave rollback --revision 42
 
-Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock is lost, 64 invalid
-command line, 65 --parts is needed or --non-empty refuses, 69 no node or no leader (nothing was
-changed), 74 no space, 75 interrupted or the outcome is unknown, 77 refused.";
+Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock is lost,
+64 invalid command line, 65 --parts is needed or --non-empty refuses,
+69 no node or no leader (nothing was changed), 74 no space,
+75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
 #[derive(Debug, Args)]
 #[command(

@@ -38,8 +38,9 @@ Examples:
   etcdctl get \"\" --prefix -w json | conclave import -
   consul kv export | conclave import -
 
-Exit codes: 0 done, 64 invalid command line, 65 invalid input (nothing was written), 66 no such file,
-69 no node or no leader, 74 no space, 75 the outcome is unknown, 77 refused.";
+Exit codes: 0 done, 64 invalid command line, 65 invalid input (nothing was written),
+66 no such file, 69 no node or no leader, 74 no space, 75 the outcome is unknown, 77 refused,
+78 invalid -c file.";
 
 /// Size of a transaction's JSON at which it is complete. One more key still fits in a request.
 const TRANSACTION_BYTES: usize = 1 << 20;

@@ -41,8 +41,8 @@ Examples:
   conclave mirror app/ config --once
 
 Exit codes: 0 done, 1 an empty folder was not published (with --once), 64 invalid command line,
-69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error, 75 another mirror uses
-DIR, 77 refused; with --once or --stop that of COMMAND.";
+69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error,
+75 another mirror uses DIR, 77 refused, 78 invalid -c file; with --once or --stop that of COMMAND.";
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
