@@ -3,7 +3,7 @@
 use conclave_tests::Cluster;
 
 use super::files::assert_every_form;
-use super::{assert_keys, assert_refusals};
+use super::{assert_keys, assert_refusals, conclave};
 
 #[tokio::test]
 async fn ini_is_read_however_it_was_saved() {
@@ -53,7 +53,7 @@ async fn the_syntax_of_toml_and_env_keeps_its_meaning_and_a_doubt_gets_a_warning
         ("a.ini", "export A=b", ("A", "b"), true),
         ("a.cfg", "[a.b]\nc = 1_000", ("a/b/c", "1000"), true),
         ("a.cfg", r#"{"a": 1}"#, ("a", "1"), false),
-        ("a.conf", "[a.b]\nc = true", ("a/b/c", "true"), false),
+        ("a.conf", "[a.b]\nc = true", ("a/b/c", "true"), true),
         (
             "a.conf",
             "[a]\nb = \"\"\"\nc=d\ne=f\ng=h\"\"\"",
@@ -76,9 +76,76 @@ async fn the_syntax_of_toml_and_env_keeps_its_meaning_and_a_doubt_gets_a_warning
 }
 
 #[tokio::test]
+async fn a_name_that_depends_on_the_guessed_format_gets_a_warning_that_the_flag_ends() {
+    let cluster = Cluster::single().await;
+    for (name, content, keys, format) in [
+        ("php.ini", "[D]\na.b = \"c\"", &[("D/a/b", "c")][..], "toml"),
+        (
+            "php.ini",
+            "[D]\na.b = \"c\"\n; note",
+            &[("D/a.b", "c")],
+            "ini",
+        ),
+        (
+            "php.ini",
+            "; note\n[D]\na.b = \"c\"",
+            &[("D/a.b", "c")],
+            "ini",
+        ),
+        (
+            "sysctl.conf",
+            "a.b = 1\nc=2",
+            &[("a/b", "1"), ("c", "2")],
+            "toml",
+        ),
+        (
+            "sysctl.conf",
+            "c=2\na.b = 1",
+            &[("a.b", "1"), ("c", "2")],
+            "env",
+        ),
+        ("a.conf", "a = {b = 1}", &[("a/b", "1")], "toml"),
+    ] {
+        let warnings = assert_keys(&cluster, name, content, keys).await;
+        assert!(
+            warnings.contains(&format!("as with --format {format}")),
+            "{content}: {warnings}"
+        );
+        let named = conclave(
+            &cluster,
+            &format!("diff {name} --source {name} --format {format}"),
+            0,
+        )
+        .await;
+        assert!(!named.stderr.contains("warning"), "{named:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_line_that_programs_read_differently_gets_a_warning() {
+    let cluster = Cluster::single().await;
+    for (lines, key, warning) in [
+        (
+            "a = b\n\n# note\n\tc = d",
+            ("s/a", "b\n\nc = d"),
+            Some("line 5"),
+        ),
+        ("a =\n skip-it", ("s/a", "\nskip-it"), Some("line 3")),
+        ("a:b=c", ("s/a", "b=c"), Some("line 2")),
+        ("a =\n    b = c:d", ("s/a", "\nb = c:d"), None),
+        ("a = b\n    c==1", ("s/a", "b\nc==1"), None),
+        ("a: b=c", ("s/a", "b=c"), None),
+    ] {
+        let warnings = assert_keys(&cluster, "my.cnf", format!("[s]\n{lines}"), &[key]).await;
+        let is_right = warning.map_or(!warnings.contains("warning"), |it| warnings.contains(it));
+        assert!(is_right, "{lines}: {warnings}");
+    }
+}
+
+#[tokio::test]
 async fn bad_ini_is_refused_with_its_line() {
     let cases = [
-        ("a = b\na = c", "twice"),
+        ("a = b\na = c", "twice; to store the file whole"),
         ("[a]\n[b", "INI"),
         ("[a]\n[b] c = 1", "INI"),
         ("[a]\n= 1", "INI"),

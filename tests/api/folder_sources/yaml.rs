@@ -3,7 +3,7 @@
 use conclave_tests::Cluster;
 
 use super::files::{NESTED_KEYS, assert_every_form};
-use super::{assert_keys, assert_refusals};
+use super::{assert_folder, assert_keys, assert_refusals, conclave, save};
 
 #[tokio::test]
 async fn yaml_is_read_however_it_was_saved() {
@@ -54,10 +54,54 @@ list: [no, *mode, '1', !!str 2, ! 3, true, ~, {<<: *a, country: -1}]
 }
 
 #[tokio::test]
+async fn booleans_in_lists_are_booleans_and_all_nulls_share_a_warning() {
+    let text = "a: False\nb: [True, {c: FALSE}, 'False', 'no']\nd: [{e: Off}]\nf:\ng: ~";
+    let expected = [
+        ("a", "False"),
+        ("b", r#"[true,{"c":false},"False","no"]"#),
+        ("d", r#"[{"e":"Off"}]"#),
+    ];
+    let warnings = assert_keys(&Cluster::single().await, "a.yml", text, &expected).await;
+    assert_eq!(warnings.matches("warning").count(), 2, "{warnings}");
+    for part in [
+        "line 3: `Off`",
+        "line 4: `f` is null",
+        "further nulls: 1",
+        "--prune",
+    ] {
+        assert!(warnings.contains(part), "{warnings}");
+    }
+}
+
+#[tokio::test]
+async fn empty_documents_are_ignored_and_a_flag_chooses_among_the_others() {
+    let cluster = Cluster::single().await;
+    assert_keys(
+        &cluster,
+        "a.yml",
+        "---\n# note\n---\na: 1\n---\n",
+        &[("a", "1")],
+    )
+    .await;
+    save(
+        &cluster,
+        "b.yml",
+        "a: [!vault x, {b: 1}]\n---\n---\nb: 2\n---\nc: 3",
+    );
+    conclave(&cluster, "apply b.yml app --document 2", 0).await;
+    assert_folder(&cluster, "app/", "value", &[("b", "2")]).await;
+    let refused = conclave(&cluster, "apply b.yml app --document 4", 65).await;
+    refused.assert_refused(&["no document 4", "has 3"]);
+    save(&cluster, "c.toml", "a = 1");
+    let refused = conclave(&cluster, "apply c.toml app --document 1", 65).await;
+    refused.assert_refused(&["for YAML"]);
+}
+
+#[tokio::test]
 async fn bad_yaml_is_refused_with_its_line() {
     let (open, close) = ("[".repeat(40), "]".repeat(40));
     let cases = [
-        ("a: 1\n---\nb: 2", "second YAML document"),
+        ("a: 1\n---\nb: 2", "--document N; to store the file whole"),
         ("a: {b: 1}\n'a': {c: 1}", "twice"),
         ("a:\n- {b: 1, b: 2}", "twice"),
         ("a: 1\nb: !vault |\n  text", "`!vault`"),

@@ -104,6 +104,9 @@ fn read_entries(
         return Ok(reader.totals);
     };
     let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.classify() {
+        Category::Syntax if reader.totals.entries == 0 => {
+            format!("the input is not JSON: {error}; `conclave apply` reads YAML, TOML, INI and .env files")
+        }
         Category::Syntax => format!("the input is not JSON: {error}"),
         Category::Eof => format!("{error}; the export is cut off"),
         Category::Io | Category::Data => error.to_string(),

@@ -14,6 +14,8 @@ pub(super) const SOURCE_BYTES: usize = 512 << 20;
 pub(super) const SOURCE_KEYS: usize = 1_000_000;
 /// The free memory is checked each time that the names and values have grown by this much.
 const MEMORY_STEP_BYTES: usize = 8 << 20;
+/// It is also checked after this many keys, because each has an overhead.
+const MEMORY_STEP_KEYS: usize = 1 << 16;
 /// Further warnings are only counted.
 const SHOWN_WARNINGS: usize = 10;
 
@@ -31,6 +33,8 @@ pub(super) struct KeyCollector<'a> {
     doubled_names: usize,
     warnings: Vec<String>,
     further_warnings: usize,
+    /// The warning about the first null, and the number of nulls.
+    nulls: Option<(String, usize)>,
 }
 
 impl<'a> KeyCollector<'a> {
@@ -104,7 +108,9 @@ impl<'a> KeyCollector<'a> {
         let key = [self.folder.as_bytes(), name].concat();
         let steps = self.bytes / MEMORY_STEP_BYTES;
         self.bytes += key.len() + value.bytes.len();
-        if self.bytes / MEMORY_STEP_BYTES > steps {
+        if self.bytes / MEMORY_STEP_BYTES > steps
+            || (self.keys.len() + 1).is_multiple_of(MEMORY_STEP_KEYS)
+        {
             memory::check_room(8 * MEMORY_STEP_BYTES)?;
         }
         let problem = if key.is_empty() {
@@ -120,7 +126,7 @@ impl<'a> KeyCollector<'a> {
         {
             "has a content type that is not valid"
         } else if self.keys.contains_key(&key) {
-            "is given twice; remove one"
+            "is given twice"
         } else if self.bytes > SOURCE_BYTES || self.keys.len() == SOURCE_KEYS {
             return Err(SourceError::Other(too_large()));
         } else {
@@ -141,6 +147,11 @@ impl<'a> KeyCollector<'a> {
         }
     }
 
+    /// Counts a name whose value is null. All of them share one warning, which `first` begins.
+    pub(super) fn add_null(&mut self, first: impl FnOnce() -> String) {
+        self.nulls.get_or_insert_with(|| (first(), 0)).1 += 1;
+    }
+
     /// Adds a warning about the whole source, which is always shown.
     pub(super) fn warn_first(&mut self, warning: String) {
         self.warnings.insert(0, warning);
@@ -149,6 +160,15 @@ impl<'a> KeyCollector<'a> {
     /// Returns the keys and the warnings.
     pub(super) fn finish(mut self) -> Result<(SourceKeys, Vec<String>), String> {
         let folder = self.folder;
+        if let Some((first, count)) = self.nulls.take() {
+            let others = match count - 1 {
+                0 => String::new(),
+                others => format!(" (further nulls: {others})"),
+            };
+            self.warnings.push(format!(
+                "{first}{others}; a stored value stays unless you add --prune, and \"\" is an empty value"
+            ));
+        }
         if self.further_warnings > 0 {
             self.warnings
                 .push(format!("further warnings: {}", self.further_warnings));

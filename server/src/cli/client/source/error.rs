@@ -7,12 +7,17 @@ pub(super) enum SourceError {
     Syntax(String),
     /// The same source may be accepted with more memory.
     NoMemory(String),
+    /// An export is not a file that anybody would store whole.
+    Export(String),
     Other(String),
 }
 
 impl SourceError {
     pub(super) fn map_message(mut self, change: impl FnOnce(&str) -> String) -> Self {
-        let (Self::Syntax(message) | Self::NoMemory(message) | Self::Other(message)) = &mut self;
+        let (Self::Syntax(message)
+        | Self::NoMemory(message)
+        | Self::Export(message)
+        | Self::Other(message)) = &mut self;
         *message = change(message);
         self
     }
@@ -22,7 +27,10 @@ impl SourceError {
     }
 
     pub(super) fn into_message(self) -> String {
-        let (Self::Syntax(message) | Self::NoMemory(message) | Self::Other(message)) = self;
+        let (Self::Syntax(message)
+        | Self::NoMemory(message)
+        | Self::Export(message)
+        | Self::Other(message)) = self;
         message
     }
 }

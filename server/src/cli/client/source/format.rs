@@ -147,7 +147,7 @@ impl SourceFormat {
             lines.next().map(|_| Self::Yaml).ok_or_else(|| format!("line {number}: this single line may be YAML or an error message; add --format yaml if it is YAML"))
         } else {
             Err(format!(
-                "line {number}: the format is not recognised; add --format, or to store files as they are, name their directory"
+                "line {number}: the format is not recognised; add --format"
             ))
         }
     }

@@ -34,7 +34,15 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
             }
             Some(IniLine::Entry(name, Some(mut value))) => {
                 let continues = |next: &str| next.trim().is_empty() || indent(next) > indent(line);
-                while let Some((_, next)) = lines.next_if(|(_, next)| continues(next)) {
+                if has_colon_in_name(line) {
+                    keys.warn(|| format!("line {number}: the name `{name}` ends at the `:`, although some programs read it up to the `=`"));
+                }
+                let has_value = !value.is_empty();
+                while let Some((further, next)) = lines.next_if(|(_, next)| continues(next)) {
+                    let is_slip = indent(next) == indent(line) + 1 && !next.trim().is_empty();
+                    if is_slip || (has_value && is_setting(next)) {
+                        keys.warn(|| format!("line {further}: this line is indented, so it continues the value of `{name}`; remove the indentation if it is a setting"));
+                    }
                     value.extend(["\n", next.trim()]);
                 }
                 (name, value)
@@ -46,7 +54,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
             _ => {
                 return Err(SourceError::Syntax(at_line(
                     number,
-                    "not valid INI: expected [section] or name = value; to store files as they are, name their directory",
+                    "not valid INI: expected [section] or name = value",
                 )));
             }
         };
@@ -89,6 +97,18 @@ fn indent(line: &str) -> usize {
 fn is_switch(name: &str) -> bool {
     name.chars()
         .all(|it| it.is_alphanumeric() || "-_.".contains(it))
+}
+
+/// Returns true for `name = value`, but not for a requirement such as `flask==3.0`.
+fn is_setting(line: &str) -> bool {
+    let parts = line.split_once('=');
+    parts.is_some_and(|(name, value)| is_switch(name.trim()) && !value.starts_with('='))
+}
+
+/// Returns true for `LogLevel:Default=Information`, but not for `name: a=b` or `url:http://a?b=c`.
+fn has_colon_in_name(line: &str) -> bool {
+    let name = line.split_once('=').unwrap_or_default().0.trim();
+    name.contains(':') && name.split(':').all(is_switch)
 }
 
 fn is_line_end(rest: &str) -> bool {

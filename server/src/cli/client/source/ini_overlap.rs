@@ -16,7 +16,7 @@ pub(super) const INI: NamedReader = ("ini", ini::read);
 pub(super) const TOML: NamedReader = ("toml", nested_toml::read);
 pub(super) const ENV: NamedReader = ("env", dotenv::read);
 
-/// Uses the first reader that accepts the file, and warns if the second gives other keys.
+/// Uses the first reader that accepts the file, and warns if another gives or may give other keys.
 /// If both refuse it, the error is that of the INI reader.
 pub(super) fn read(
     text: &str,
@@ -30,6 +30,8 @@ pub(super) fn read(
                 && let Some(key) = keys.first_difference(&second_keys)
             {
                 keys.warn_first(format!("this is read as with --format {first}, but `{key}` would differ with --format {second}; add the one that is meant"));
+            } else {
+                warn_of_names(text, first, keys);
             }
             Ok(())
         }
@@ -37,8 +39,34 @@ pub(super) fn read(
         Err(error @ SourceError::NoMemory(_)) => Err(error),
         Err(reason) => {
             *keys = second_keys;
-            read_second(text, keys).map_err(|other| if first == INI.0 { reason } else { other })
+            read_second(text, keys).map_err(|other| if first == INI.0 { reason } else { other })?;
+            warn_of_names(text, second, keys);
+            Ok(())
         }
+    }
+}
+
+/// Warns of a name that only TOML splits or unquotes. The file need not be valid in both formats
+/// today: one more line can change the `chosen` reader, and with it the key.
+pub(super) fn warn_of_names(text: &str, chosen: &str, keys: &mut KeyCollector<'_>) {
+    let is_name = |name: &str| {
+        name.chars()
+            .all(|it| it.is_alphanumeric() || "_-.\"' \t".contains(it))
+    };
+    let doubtful = (1..)
+        .zip(text.lines().map(str::trim))
+        .find_map(|(number, line)| {
+            let (name, value) = match line.strip_prefix('[') {
+                Some(section) => (section.split_once(']')?.0, ""),
+                None => line.split_once('=')?,
+            };
+            let is_table = value.trim_start().starts_with('{') && value.contains('=');
+            let differs = name.contains('.') || name.starts_with(['"', '\'']) || is_table;
+            (differs && is_name(name)).then_some((number, name.trim()))
+        });
+    if let Some((number, name)) = doubtful {
+        let other = if chosen == TOML.0 { INI.0 } else { TOML.0 };
+        keys.warn_first(format!("line {number}: this file is read as with --format {chosen}, but `{name}` would give another key with --format {other}; add the one that is meant, or an edit may rename keys"));
     }
 }
 

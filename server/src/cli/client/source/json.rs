@@ -22,7 +22,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String
             .add(name.as_bytes(), SourceValue::plain(value))
             .map_err(SourceError::into_message),
         None => {
-            keys.warn(|| json.at(&format!("`{name}` is null, and makes no key")));
+            keys.add_null(|| json.at(&format!("`{name}` is null, and makes no key")));
             Ok(())
         }
     })

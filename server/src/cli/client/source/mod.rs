@@ -18,9 +18,11 @@ mod yaml_tree;
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _};
+use std::num::NonZeroUsize;
 use std::path::Path;
 
 use clap::Args;
+use conclave_shared::limits;
 use conclave_shared::plan::{KeySet, PlanValue, is_reserved};
 use encoding_rs::Encoding;
 use encoding_rs::mem::decode_latin1;
@@ -35,7 +37,10 @@ use super::say;
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text;
 
-#[derive(Debug, Args)]
+const STORE_WHOLE: &str =
+    "; to store the file whole, use `conclave put KEY --file FILE`, or apply its directory";
+
+#[derive(Debug, Default, Args)]
 pub(super) struct SourceFlags {
     /// The format of a source file [default: recognised from its name and content].
     #[arg(long, value_name = "FORMAT", requires = "source")]
@@ -43,6 +48,9 @@ pub(super) struct SourceFlags {
     /// Use only this folder of the source, such as staging/ of an export that is meant for prod/.
     #[arg(long, value_name = "FOLDER", requires = "source")]
     source_folder: Option<String>,
+    /// Use this document of a YAML file that has several. The first is 1; empty ones do not count.
+    #[arg(long, value_name = "N", requires = "source")]
+    document: Option<NonZeroUsize>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -124,12 +132,23 @@ pub(super) fn read(
             ErrorKind::OutOfMemory => invalid(path, memory::NO_MEMORY),
             _ => ToolError::reading(path, &error),
         })?;
-        read_file(path, bytes, flags.format, &mut keys)
-            .map_err(|error| invalid(path, &error.into_message()))?;
-    } else if flags.format.is_some() {
+        let fits_in_a_key = bytes.len() <= limits::VALUE_BYTES;
+        read_file(path, bytes, flags, &mut keys).map_err(|error| {
+            let is_settings = matches!(error, SourceError::Syntax(_) | SourceError::Other(_));
+            let advice = if is_settings && fits_in_a_key {
+                STORE_WHOLE
+            } else {
+                ""
+            };
+            ToolError::new(Status::Data, about(path, &error.into_message()) + advice)
+        })?;
+    } else if flags.format.is_some() || flags.document.is_some() {
         return Err(ToolError::new(
             Status::Usage,
-            about(path, "this is a directory, and --format is for files"),
+            about(
+                path,
+                "this is a directory, and --format and --document are for files",
+            ),
         ));
     } else {
         directory::read(path, &mut keys)?;
@@ -144,9 +163,10 @@ pub(super) fn read(
 fn read_file(
     path: &Path,
     bytes: Vec<u8>,
-    format: Option<SourceFormat>,
+    flags: &SourceFlags,
     keys: &mut KeyCollector<'_>,
 ) -> Result<(), SourceError> {
+    let format = flags.format;
     if bytes.len() > SOURCE_BYTES {
         return Err(SourceError::Other(collector::too_large()));
     }
@@ -166,10 +186,28 @@ fn read_file(
     if text.trim().is_empty() {
         return Ok(());
     }
-    match format.map_or_else(
+    let reading = format.map_or_else(
         || Reading::recognise(&ending, text),
         |it| Ok(Reading::Named(it)),
-    )? {
+    )?;
+    let chosen_by_content = match reading {
+        Reading::Guessed(SourceFormat::Toml) => Some(ini_overlap::TOML),
+        Reading::Guessed(SourceFormat::Env) => Some(ini_overlap::ENV),
+        Reading::Guessed(SourceFormat::Ini) | Reading::Named(SourceFormat::Ini) => {
+            Some(ini_overlap::INI)
+        }
+        _ => None,
+    };
+    if let Some((name, _)) = chosen_by_content.filter(|_| format.is_none()) {
+        ini_overlap::warn_of_names(text, name, keys);
+    }
+    match reading {
+        Reading::Named(SourceFormat::Yaml) | Reading::Guessed(SourceFormat::Yaml)
+            if flags.document.is_some() =>
+        {
+            yaml::read(text, flags.document, keys)
+        }
+        _ if flags.document.is_some() => Err("--document is for YAML files".to_owned().into()),
         Reading::Named(format) => read_as(format, text, keys),
         Reading::Guessed(format) => read_as(format, text, keys).map_err(|error| match error {
             SourceError::Syntax(reason) => SourceError::Syntax(
@@ -195,15 +233,15 @@ fn read_as(
 ) -> Result<(), SourceError> {
     match format {
         SourceFormat::Json => Ok(json::read(&json::without_comments(text)?, keys)?),
-        SourceFormat::Yaml => yaml::read(text, keys),
+        SourceFormat::Yaml => yaml::read(text, None, keys),
         SourceFormat::Ini => ini::read(text, keys),
         SourceFormat::Properties => properties::read(text, keys),
         SourceFormat::Toml => nested_toml::read(text, keys),
         SourceFormat::Env => dotenv::read(text, keys),
-        SourceFormat::Export => Ok(read_export(text, None, keys)?),
-        SourceFormat::Conclave => Ok(read_export(text, Some(ExportFormat::Conclave), keys)?),
-        SourceFormat::Etcd => Ok(read_export(text, Some(ExportFormat::Etcd), keys)?),
-        SourceFormat::Consul => Ok(read_export(text, Some(ExportFormat::Consul), keys)?),
+        SourceFormat::Export => read_export(text, None, keys),
+        SourceFormat::Conclave => read_export(text, Some(ExportFormat::Conclave), keys),
+        SourceFormat::Etcd => read_export(text, Some(ExportFormat::Etcd), keys),
+        SourceFormat::Consul => read_export(text, Some(ExportFormat::Consul), keys),
     }
 }
 
@@ -225,7 +263,7 @@ fn read_export(
     text: &str,
     format: Option<ExportFormat>,
     keys: &mut KeyCollector<'_>,
-) -> Result<(), String> {
+) -> Result<(), SourceError> {
     let read = import::read_complete(text.as_bytes(), format, &mut |entry| {
         let value = SourceValue {
             content_type: entry.content_type,
@@ -237,7 +275,7 @@ fn read_export(
     });
     // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.
     let with_own_flag = |message: String| message.replace(" --from", " --format");
-    for warning in read.map_err(with_own_flag)? {
+    for warning in read.map_err(|message| SourceError::Export(with_own_flag(message)))? {
         keys.warn(|| with_own_flag(warning));
     }
     Ok(())
@@ -286,7 +324,8 @@ mod tests {
             ("yaml", "a: 1\n'b: not c': 2\n'b: not c': 3\n", false),
         ] {
             let keys = &mut KeyCollector::default();
-            let error = read_file(Path::new(name), text.into(), None, keys).unwrap_err();
+            let error =
+                read_file(Path::new(name), text.into(), &SourceFlags::default(), keys).unwrap_err();
             let message = error.into_message();
             assert_eq!(message.ends_with("add --format"), is_suggested, "{message}");
         }

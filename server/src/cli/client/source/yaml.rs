@@ -1,5 +1,7 @@
 //! A YAML file as a source. It gives the keys of its JSON twin, and scalars stay as they are written.
 
+use std::num::NonZeroUsize;
+
 use conclave_shared::limits;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -9,8 +11,16 @@ use super::error::SourceError;
 use super::yaml_tree::{self, YamlContent, YamlMember, YamlNode};
 use super::{SourceValue, at_line};
 
-pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
-    let Some((line, root)) = yaml_tree::parse(text)? else {
+/// Words that are booleans in YAML 1.1, and text in YAML 1.2.
+const OLD_BOOLEANS: [&str; 4] = ["yes", "no", "on", "off"];
+
+/// Reads the only document, or the one with this number. Empty documents do not count.
+pub(super) fn read(
+    text: &str,
+    document: Option<NonZeroUsize>,
+    keys: &mut KeyCollector<'_>,
+) -> Result<(), SourceError> {
+    let Some((line, root)) = yaml_tree::parse(text, document)? else {
         return Ok(());
     };
     match &root.content {
@@ -18,7 +28,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
         YamlContent::Null(_) => Ok(()),
         _ => Err(SourceError::Other(at_line(
             line,
-            "expected a YAML mapping, such as `name: value`; to store files as they are, name their directory",
+            "expected a YAML mapping, such as `name: value`",
         ))),
     }
 }
@@ -53,10 +63,13 @@ fn add_map(
                 continue;
             }
             YamlContent::Null(_) => {
-                keys.warn(|| format!("line {line}: `{name}` is null, and makes no key"));
+                keys.add_null(|| format!("line {line}: `{name}` is null, and makes no key"));
                 continue;
             }
             YamlContent::List(_) => {
+                if let Some(word) = old_boolean(&member.value) {
+                    keys.warn(|| format!("line {line}: `{word}` in the list `{name}` is stored as text, which programs take for true; write true or false, or put it in quotes"));
+                }
                 let mut json = String::new();
                 write_json(&member.value, &mut json);
                 json.shrink_to_fit();
@@ -72,10 +85,26 @@ fn add_map(
     Ok(())
 }
 
+/// Finds an unquoted word that its author may have meant as a boolean.
+fn old_boolean<'a>(node: &'a YamlNode<'_>) -> Option<&'a str> {
+    match &node.content {
+        YamlContent::Plain(text) => {
+            let is_old = OLD_BOOLEANS.iter().any(|it| text.eq_ignore_ascii_case(it));
+            is_old.then_some(&**text)
+        }
+        YamlContent::List(items) => items.iter().find_map(|item| old_boolean(item)),
+        YamlContent::Map(members) => members.iter().find_map(|it| old_boolean(&it.value)),
+        YamlContent::Null(_) | YamlContent::Text(_) => None,
+    }
+}
+
 fn write_json(node: &YamlNode<'_>, json: &mut String) {
     let quoted = |text: &str| Value::from(text).to_string();
     match &node.content {
         YamlContent::Null(_) => json.push_str("null"),
+        YamlContent::Plain(text) if matches!(&**text, "True" | "TRUE" | "False" | "FALSE") => {
+            json.push_str(&text.to_ascii_lowercase());
+        }
         YamlContent::Plain(text) if is_json_literal(text) => json.push_str(text),
         YamlContent::Plain(text) | YamlContent::Text(text) => json.push_str(&quoted(text)),
         YamlContent::List(items) => {

@@ -4,17 +4,20 @@
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
+use std::num::NonZeroUsize;
 use std::rc::Rc;
 
 use conclave_shared::limits;
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput, Tag};
 
-use super::at_line;
 use super::collector::SOURCE_BYTES;
 use super::error::SourceError;
+use super::{at_line, memory};
 
 /// Most names and values of a file, also within lists.
 const MAX_NODES: usize = 3_000_000;
+/// After this many nodes, the free memory must suffice for as many more, at 512 bytes each.
+const MEMORY_STEP_NODES: usize = 1 << 16;
 const MAX_LEVELS: usize = 64;
 const TOO_DEEP: &str = "the nesting is deeper than 64 levels";
 const SCALAR_TAGS: [&str; 7] = ["str", "merge", "int", "float", "bool", "null", "timestamp"];
@@ -51,7 +54,8 @@ struct ExpandedSize {
 /// A node with its line, or `None` at the end of a list, a mapping or the file.
 type NextNode<'a> = Result<Option<(usize, Rc<YamlNode<'a>>)>, SourceError>;
 
-pub(super) fn parse(text: &str) -> NextNode<'_> {
+/// Builds the only document, or the one with the number `wanted`.
+pub(super) fn parse(text: &str, wanted: Option<NonZeroUsize>) -> NextNode<'_> {
     // As in libyaml, which most other readers use.
     let options = granit_parser::options! { block_scalar_eof_without_line_feed: true };
     let mut builder = TreeBuilder {
@@ -60,11 +64,36 @@ pub(super) fn parse(text: &str) -> NextNode<'_> {
         anchors: HashMap::new(),
         nodes: 0,
         bytes: 0,
+        built_nodes: 0,
+        document_line: 1,
     };
-    let root = builder.node(0)?;
-    // Finds a second document, or an error after the first.
-    builder.event()?;
-    Ok(root)
+    let (mut root, mut documents) = (None, 0);
+    while let Some((line, event)) = builder.event()? {
+        if matches!(
+            event,
+            Event::Scalar {
+                style: ScalarStyle::Plain { implicit: true, .. },
+                ..
+            }
+        ) {
+            continue;
+        }
+        documents += 1;
+        if documents == wanted.map_or(1, NonZeroUsize::get) {
+            root = builder.build(line, event, 0)?;
+        } else if wanted.is_some() {
+            builder.skip(&event)?;
+        } else {
+            let reason = "a second YAML document starts here; choose one with --document N";
+            return Err(at_line(builder.document_line, reason).into());
+        }
+    }
+    match wanted {
+        Some(number) if root.is_none() => {
+            Err(format!("there is no document {number}: the file has {documents}").into())
+        }
+        _ => Ok(root),
+    }
 }
 
 struct TreeBuilder<'a> {
@@ -73,6 +102,9 @@ struct TreeBuilder<'a> {
     anchors: HashMap<usize, Rc<YamlNode<'a>>>,
     nodes: usize,
     bytes: usize,
+    /// Unlike `nodes`, this does not count the copies that aliases stand for.
+    built_nodes: usize,
+    document_line: usize,
 }
 
 impl<'a> TreeBuilder<'a> {
@@ -82,12 +114,7 @@ impl<'a> TreeBuilder<'a> {
             let (event, span) = parsed.map_err(|error| syntax_error(self.text, &error))?;
             let line = span.tag_start().unwrap_or(span.start).line();
             match event {
-                Event::DocumentStart { .. } if self.nodes > 0 => {
-                    return Err(SourceError::Other(at_line(
-                        line,
-                        "a second YAML document starts here; give each document its own file",
-                    )));
-                }
+                Event::DocumentStart { .. } => self.document_line = line,
                 Event::SequenceEnd { .. } | Event::MappingEnd { .. } => break,
                 _ if event.is_node() => return Ok(Some((line, event))),
                 _ => {}
@@ -96,10 +123,33 @@ impl<'a> TreeBuilder<'a> {
         Ok(None)
     }
 
-    fn node(&mut self, level: usize) -> NextNode<'a> {
-        let Some((line, event)) = self.event()? else {
-            return Ok(None);
+    /// Passes over the node that `first` starts.
+    fn skip(&mut self, first: &Event<'_>) -> Result<(), SourceError> {
+        let opened = |event: &Event<'_>| {
+            usize::from(matches!(
+                event,
+                Event::SequenceStart { .. } | Event::MappingStart { .. }
+            ))
         };
+        let mut depth = opened(first);
+        while depth > 0 {
+            depth = self
+                .event()?
+                .map_or(depth - 1, |(_, event)| depth + opened(&event));
+        }
+        Ok(())
+    }
+
+    fn node(&mut self, level: usize) -> NextNode<'a> {
+        self.event()?
+            .map_or(Ok(None), |(line, event)| self.build(line, event, level))
+    }
+
+    fn build(&mut self, line: usize, event: Event<'a>, level: usize) -> NextNode<'a> {
+        self.built_nodes += 1;
+        if self.built_nodes.is_multiple_of(MEMORY_STEP_NODES) {
+            memory::check_room(MEMORY_STEP_NODES * 512)?;
+        }
         if level > MAX_LEVELS {
             return Err(SourceError::Other(at_line(line, TOO_DEEP)));
         }
@@ -193,7 +243,7 @@ impl<'a> TreeBuilder<'a> {
             };
             if !names.insert(Rc::clone(&member.name)) {
                 return Err(SourceError::Other(format!(
-                    "line {line}: the name `{name:.100}` is given twice; remove one"
+                    "line {line}: the name `{name:.100}` is given twice"
                 )));
             }
             if name == "<<" && matches!(key.content, YamlContent::Plain(_)) {
