@@ -119,3 +119,23 @@ async fn a_node_runs_by_its_file() {
     assert_eq!(cluster[0].stop().await.code(), Some(0));
     assert!(cluster[0].data_dir().join("node.json").is_file());
 }
+
+#[tokio::test]
+async fn a_file_by_the_manuals_recipe_follows_an_edited_address() {
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let (http, raft) = (cluster[0].http_address(), cluster[0].raft_address());
+    let flags = ["config", "-haddr", "localhost:1", "-raddr", &raft];
+    let printed = run(cluster.folder(), &flags, 0).await.stdout;
+    let chosen: Vec<&str> = printed
+        .lines()
+        .filter(|line| !line.contains("# default"))
+        .collect();
+    let edited = chosen
+        .join("\n")
+        .replace("\"localhost:1\"", &format!("\"{http}\""));
+    let path = cluster.folder().join("node.toml");
+    fs::write(&path, edited).expect("a written file");
+    cluster[0].set_args(["-c", &text(&path)]);
+    cluster[0].start().await;
+    cluster[0].put("/api/keys/a", "1").await.expect_status(201);
+}
