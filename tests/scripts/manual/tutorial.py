@@ -8,11 +8,14 @@ import pty
 import re
 import select
 import subprocess
+import time
 from pathlib import Path
 
 from pages import blocks, is_shown, start_network, wait_for
 
 END = "== end\n"
+# The demo ignores an Enter that follows a letter sooner than a reader can.
+ENTER_DELAY_S = 0.8
 
 
 class Terminal:
@@ -69,10 +72,11 @@ def main() -> None:
             terminal = demo if "demo" in command else watch
             terminal.enter(f"{command} <&1")
             terminal.wait_until_shown(shown)
+        elif command == "# press Enter":
+            time.sleep(ENTER_DELAY_S)
+            demo.press("\n")
         elif command.startswith("# press "):
             demo.press(command[-1])
-        elif command.startswith("kill "):
-            client.check(re.findall(rf"kill {command.split()[1]} \d+", demo.output())[0], shown)
         else:
             client.check(command, shown)
     written = ["color", "lamps", "lamps", "report", "color", "color", "color", "color"]
