@@ -39,10 +39,12 @@ impl ChaosRig<'_> {
     /// Lets the spare node join, and removes it.
     pub(super) async fn add(&self, event: &Fault) -> bool {
         let node = self.spare;
+        self.spare_may_vote.set(true);
         self.join_empty(node).await;
         wait::pass(event.lasts).await;
         self.set_away(node);
         self.take_out(node, event).await;
+        self.spare_may_vote.set(false);
         self.cluster_mut()[node].kill();
         true
     }

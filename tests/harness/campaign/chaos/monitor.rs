@@ -45,8 +45,7 @@ impl ChaosRig<'_> {
                 && self.paused.get() != Some(node)
                 && self.disk_faults.borrow()[node] == DiskFaults::default()
         });
-        // A node that joins or leaves may be a voter at any moment.
-        let voters = NODES + usize::from(self.node(self.spare).is_started());
+        let voters = NODES + usize::from(self.spare_may_vote.get());
         majorities(&healthy, voters / 2 + 1, |from, to| {
             !self.is_resetting.get() && self.links.is_faultless(from, to)
         })

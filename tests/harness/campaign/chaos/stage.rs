@@ -72,6 +72,8 @@ pub(super) struct ChaosRig<'a> {
     pub(super) is_on_hold: Cell<bool>,
     /// The node that joins only temporarily.
     pub(super) spare: usize,
+    /// Set from the spare's start until its removal, also while another fault has killed it.
+    pub(super) spare_may_vote: Cell<bool>,
 }
 
 impl<'a> ChaosRig<'a> {
@@ -98,6 +100,7 @@ impl<'a> ChaosRig<'a> {
             gave_up: Cell::new(0),
             is_on_hold: Cell::new(false),
             spare,
+            spare_may_vote: Cell::new(false),
         }
     }
 
