@@ -106,9 +106,7 @@ impl<'a> JsonSlice<'a> {
         let mut names = BTreeSet::new();
         self.for_each_child(&mut |name, mut json| {
             if !names.insert(name.clone()) {
-                return Err(json.at(&format!(
-                    "the name `{name:.100}` is given twice; remove one"
-                )));
+                return Err(json.at(&format!("the name `{name:.100}` is given twice")));
             }
             json.open_names += names.len();
             if json.open_names > MAX_OPEN_NAMES {

@@ -214,3 +214,11 @@ async fn a_doubtful_file_is_not_guessed_at() {
     )
     .await;
 }
+
+#[tokio::test]
+async fn a_json_list_that_is_no_export_is_refused_with_the_way_to_store_it() {
+    let cluster = Cluster::single().await;
+    save(&cluster, "users.json", r#"[{"name":"a"}]"#);
+    let exit = conclave(&cluster, "apply users.json app", 65).await;
+    exit.assert_refused(&["users.json", "to store the file whole"]);
+}

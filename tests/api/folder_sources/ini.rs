@@ -105,6 +105,7 @@ async fn a_name_that_depends_on_the_guessed_format_gets_a_warning_that_the_flag_
             "env",
         ),
         ("a.conf", "a = {b = 1}", &[("a/b", "1")], "toml"),
+        ("a.ini", "; note\nexport A=b", &[("export A", "b")], "ini"),
     ] {
         let warnings = assert_keys(&cluster, name, content, keys).await;
         assert!(
@@ -131,6 +132,17 @@ async fn a_line_that_programs_read_differently_gets_a_warning() {
             Some("line 5"),
         ),
         ("a =\n skip-it", ("s/a", "\nskip-it"), Some("line 3")),
+        ("a = b\n  skip-it", ("s/a", "b\nskip-it"), Some("line 3")),
+        ("a = b\n  [c]", ("s/a", "b\n[c]"), Some("line 3")),
+        ("a = b\n  c: 1", ("s/a", "b\nc: 1"), Some("line 3")),
+        (
+            "a = b\n  c d[] = 1",
+            ("s/a", "b\nc d[] = 1"),
+            Some("line 3"),
+        ),
+        ("a =\n# note\n  c = d", ("s/a", "\nc = d"), Some("line 4")),
+        ("a =\n\tb\n\tc.d==1", ("s/a", "\nb\nc.d==1"), None),
+        ("a = -b\n    --c=d", ("s/a", "-b\n--c=d"), None),
         ("a:b=c", ("s/a", "b=c"), Some("line 2")),
         ("a =\n    b = c:d", ("s/a", "\nb = c:d"), None),
         ("a = b\n    c==1", ("s/a", "b\nc==1"), None),

@@ -55,16 +55,19 @@ list: [no, *mode, '1', !!str 2, ! 3, true, ~, {<<: *a, country: -1}]
 
 #[tokio::test]
 async fn booleans_in_lists_are_booleans_and_all_nulls_share_a_warning() {
-    let text = "a: False\nb: [True, {c: FALSE}, 'False', 'no']\nd: [{e: Off}]\nf:\ng: ~";
+    let text =
+        "a: False\nb: [True, {c: FALSE}, 'False', 'no']\nd: [{e: Off}]\nf:\ng: ~\nh: [1, .5]";
     let expected = [
         ("a", "False"),
         ("b", r#"[true,{"c":false},"False","no"]"#),
         ("d", r#"[{"e":"Off"}]"#),
+        ("h", r#"[1,".5"]"#),
     ];
     let warnings = assert_keys(&Cluster::single().await, "a.yml", text, &expected).await;
-    assert_eq!(warnings.matches("warning").count(), 2, "{warnings}");
+    assert_eq!(warnings.matches("warning").count(), 3, "{warnings}");
     for part in [
         "line 3: `Off`",
+        "line 6: `.5`",
         "line 4: `f` is null",
         "further nulls: 1",
         "--prune",

@@ -33,13 +33,13 @@ pub(in crate::cli) struct DiffFlags {
     /// The folder.
     folder: String,
     /// Show the changes since a revision, a time such as 2026-01-31T12:00:00Z, or an age such as 10m.
-    #[arg(long, value_name = "WHEN", conflicts_with_all = ["format", "source_folder"])]
+    #[arg(long, value_name = "WHEN", conflicts_with_all = ["format", "source_folder", "document"])]
     from: Option<String>,
     /// With --from: show the changes up to this point [default: now].
     #[arg(long, value_name = "WHEN", conflicts_with_all = ["with", "source"])]
     to: Option<String>,
     /// Compare with another folder.
-    #[arg(long, value_name = "OTHER", conflicts_with_all = ["format", "source_folder"])]
+    #[arg(long, value_name = "OTHER", conflicts_with_all = ["format", "source_folder", "document"])]
     with: Option<String>,
     /// Compare with a directory or a file: show what conclave apply --prune would change.
     #[arg(long)]

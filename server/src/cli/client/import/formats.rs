@@ -16,6 +16,9 @@ use super::entry::{ExportEntry, ExportFormat, ImportedKey, LOST_LEASE};
 
 /// The fields of etcd's listing.
 pub(in crate::cli::client) const ETCD_FIELDS: [&str; 4] = ["header", "kvs", "count", "more"];
+/// The advice for an input that is not JSON at all.
+pub(in crate::cli::client) const USE_APPLY: &str =
+    "; `conclave apply` reads YAML, TOML, INI and .env files";
 /// Bytes at the start of the input from which its encoding and format are recognised.
 const START_BYTES: u64 = 4_096;
 /// Most input for one entry. JSON needs up to six bytes for one byte of a value.
@@ -105,7 +108,7 @@ fn read_entries(
     };
     let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.classify() {
         Category::Syntax if reader.totals.entries == 0 => {
-            format!("the input is not JSON: {error}; `conclave apply` reads YAML, TOML, INI and .env files")
+            format!("the input is not JSON: {error}{USE_APPLY}")
         }
         Category::Syntax => format!("the input is not JSON: {error}"),
         Category::Eof => format!("{error}; the export is cut off"),

@@ -26,7 +26,7 @@ use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
 pub(super) use self::entry::{ExportFormat, FIELDS};
-pub(super) use self::formats::{ETCD_FIELDS, read_complete, shorten};
+pub(super) use self::formats::{ETCD_FIELDS, USE_APPLY, read_complete, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace

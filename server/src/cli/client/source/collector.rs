@@ -166,7 +166,7 @@ impl<'a> KeyCollector<'a> {
                 others => format!(" (further nulls: {others})"),
             };
             self.warnings.push(format!(
-                "{first}{others}; a stored value stays unless you add --prune, and \"\" is an empty value"
+                "{first}{others}; a stored value stays unless `apply --prune` deletes it, and \"\" is an empty value"
             ));
         }
         if self.further_warnings > 0 {

@@ -7,8 +7,8 @@ pub(super) enum SourceError {
     Syntax(String),
     /// The same source may be accepted with more memory.
     NoMemory(String),
-    /// An export is not a file that anybody would store whole.
-    Export(String),
+    /// An export or a flag is wrong, so the advice to store the file whole would not help.
+    WithoutAdvice(String),
     Other(String),
 }
 
@@ -16,7 +16,7 @@ impl SourceError {
     pub(super) fn map_message(mut self, change: impl FnOnce(&str) -> String) -> Self {
         let (Self::Syntax(message)
         | Self::NoMemory(message)
-        | Self::Export(message)
+        | Self::WithoutAdvice(message)
         | Self::Other(message)) = &mut self;
         *message = change(message);
         self
@@ -29,7 +29,7 @@ impl SourceError {
     pub(super) fn into_message(self) -> String {
         let (Self::Syntax(message)
         | Self::NoMemory(message)
-        | Self::Export(message)
+        | Self::WithoutAdvice(message)
         | Self::Other(message)) = self;
         message
     }

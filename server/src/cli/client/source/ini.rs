@@ -39,8 +39,11 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
                 }
                 let has_value = !value.is_empty();
                 while let Some((further, next)) = lines.next_if(|(_, next)| continues(next)) {
-                    let is_slip = indent(next) == indent(line) + 1 && !next.trim().is_empty();
-                    if is_slip || (has_value && is_setting(next)) {
+                    // Python's own lists start in the line below an empty value.
+                    let is_apart = value.trim().is_empty() && further > number + 1;
+                    if is_one_space_deeper(next, line)
+                        || ((has_value || is_apart) && is_setting(next.trim()))
+                    {
                         keys.warn(|| format!("line {further}: this line is indented, so it continues the value of `{name}`; remove the indentation if it is a setting"));
                     }
                     value.extend(["\n", next.trim()]);
@@ -99,10 +102,25 @@ fn is_switch(name: &str) -> bool {
         .all(|it| it.is_alphanumeric() || "-_.".contains(it))
 }
 
-/// Returns true for `name = value`, but not for a requirement such as `flask==3.0`.
+/// Returns true for the space that stays when somebody removes the `#` of `# name = value`.
+fn is_one_space_deeper(next: &str, line: &str) -> bool {
+    let depth = indent(line);
+    indent(next) == depth + 1 && next.chars().nth(depth) == Some(' ') && !next.trim().is_empty()
+}
+
+/// Returns true for `name = value`, `name: value`, `[section]` and `skip-networking`, but not for
+/// `flask==3.0`, `--cov=src` or a URL.
 fn is_setting(line: &str) -> bool {
-    let parts = line.split_once('=');
-    parts.is_some_and(|(name, value)| is_switch(name.trim()) && !value.starts_with('='))
+    let (name, rest) = line.split_at(line.find(['=', ':']).unwrap_or(line.len()));
+    let is_name =
+        name.starts_with(char::is_alphabetic) && name.split([' ', '\t', '[', ']']).all(is_switch);
+    match rest.as_bytes() {
+        [] if line.starts_with('[') => line.ends_with(']'),
+        [] => is_name && is_switch(name) && name.contains(['-', '_']),
+        [b'=', b'=', ..] => false,
+        [b'=', ..] | [b':', b' ', ..] => is_name,
+        _ => false,
+    }
 }
 
 /// Returns true for `LogLevel:Default=Information`, but not for `name: a=b` or `url:http://a?b=c`.

@@ -46,8 +46,9 @@ pub(super) fn read(
     }
 }
 
-/// Warns of a name that only TOML splits or unquotes. The file need not be valid in both formats
-/// today: one more line can change the `chosen` reader, and with it the key.
+/// Warns of a name that only TOML splits or unquotes, or only `.env` shortens.
+/// The file need not be valid in both formats today: one more line can change the `chosen` reader,
+/// and with it the key.
 pub(super) fn warn_of_names(text: &str, chosen: &str, keys: &mut KeyCollector<'_>) {
     let is_name = |name: &str| {
         name.chars()
@@ -62,11 +63,18 @@ pub(super) fn warn_of_names(text: &str, chosen: &str, keys: &mut KeyCollector<'_
             };
             let is_table = value.trim_start().starts_with('{') && value.contains('=');
             let differs = name.contains('.') || name.starts_with(['"', '\'']) || is_table;
-            (differs && is_name(name)).then_some((number, name.trim()))
+            let other = match chosen {
+                "ini" if name.starts_with("export ") => ENV.0,
+                _ if !differs => return None,
+                "toml" => INI.0,
+                _ => TOML.0,
+            };
+            // `zope.interface==5.0` and `"A=b",` are further lines of a value.
+            let is_in_value = value.starts_with('=') || name.matches(['"', '\'']).count() == 1;
+            (is_name(name) && !is_in_value).then_some((number, name.trim(), other))
         });
-    if let Some((number, name)) = doubtful {
-        let other = if chosen == TOML.0 { INI.0 } else { TOML.0 };
-        keys.warn_first(format!("line {number}: this file is read as with --format {chosen}, but `{name}` would give another key with --format {other}; add the one that is meant, or an edit may rename keys"));
+    if let Some((number, name, other)) = doubtful {
+        keys.warn_first(format!("line {number}: this file is read as with --format {chosen}, but `{name}` may give another key with --format {other}; add the one that is meant, or an edit may rename keys"));
     }
 }
 

@@ -2,12 +2,31 @@
 //! and at a container's limit the kernel would kill it.
 
 use std::hint::black_box;
+use std::io::{self, ErrorKind, Read};
 
 use super::error::SourceError;
 use crate::platform;
 
 pub(super) const NO_MEMORY: &str =
     "the source is too large for the memory that this process may use; split it by folder";
+
+/// The free memory is checked each time that this much of a file has been read.
+const READ_STEP_BYTES: usize = 4 << 20;
+
+/// Reads to the end, or fails with `OutOfMemory`.
+pub(super) fn read_all(mut input: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    loop {
+        let mut step = input.by_ref().take(READ_STEP_BYTES as u64);
+        if step.read_to_end(&mut bytes)? < READ_STEP_BYTES {
+            return Ok(bytes);
+        }
+        // Parsing needs this much later, so a file that is too large fails well below the limit.
+        if check_room(2 * bytes.len()).is_err() {
+            return Err(ErrorKind::OutOfMemory.into());
+        }
+    }
+}
 
 /// Fails unless `bytes` more fit in the memory limit and in the address space.
 pub(super) fn check_room(bytes: usize) -> Result<(), SourceError> {

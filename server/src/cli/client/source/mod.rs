@@ -124,11 +124,8 @@ pub(super) fn read(
 ) -> Result<SourceKeys, ToolError> {
     let mut keys = KeyCollector::new(folder, flags.source_folder.as_deref().map(folder_name));
     if path == Path::new("-") || !path.is_dir() {
-        let mut bytes = Vec::new();
-        let read = open_input(path)?
-            .take(SOURCE_BYTES as u64 + 1)
-            .read_to_end(&mut bytes);
-        read.map_err(|error| match error.kind() {
+        let input = open_input(path)?.take(SOURCE_BYTES as u64 + 1);
+        let bytes = memory::read_all(input).map_err(|error| match error.kind() {
             ErrorKind::OutOfMemory => invalid(path, memory::NO_MEMORY),
             _ => ToolError::reading(path, &error),
         })?;
@@ -207,7 +204,9 @@ fn read_file(
         {
             yaml::read(text, flags.document, keys)
         }
-        _ if flags.document.is_some() => Err("--document is for YAML files".to_owned().into()),
+        _ if flags.document.is_some() => Err(SourceError::WithoutAdvice(
+            "--document is for YAML files".to_owned(),
+        )),
         Reading::Named(format) => read_as(format, text, keys),
         Reading::Guessed(format) => read_as(format, text, keys).map_err(|error| match error {
             SourceError::Syntax(reason) => SourceError::Syntax(
@@ -275,7 +274,16 @@ fn read_export(
     });
     // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.
     let with_own_flag = |message: String| message.replace(" --from", " --format");
-    for warning in read.map_err(|message| SourceError::Export(with_own_flag(message)))? {
+    let refusal = |message: String| {
+        let message = with_own_flag(message.replace(import::USE_APPLY, ""));
+        // Any JSON list is tried as an export, even a program's own data.
+        if text.contains("\"key\"") || text.contains("\"Key\"") {
+            SourceError::WithoutAdvice(message)
+        } else {
+            SourceError::Other(message)
+        }
+    };
+    for warning in read.map_err(refusal)? {
         keys.warn(|| with_own_flag(warning));
     }
     Ok(())

@@ -67,8 +67,8 @@ fn add_map(
                 continue;
             }
             YamlContent::List(_) => {
-                if let Some(word) = old_boolean(&member.value) {
-                    keys.warn(|| format!("line {line}: `{word}` in the list `{name}` is stored as text, which programs take for true; write true or false, or put it in quotes"));
+                if let Some(word) = doubtful_word(&member.value) {
+                    keys.warn(|| format!("line {line}: `{word}` in the list `{name}` is stored as text; write booleans and numbers as in JSON, such as false or 0.5, and put text in quotes"));
                 }
                 let mut json = String::new();
                 write_json(&member.value, &mut json);
@@ -85,15 +85,17 @@ fn add_map(
     Ok(())
 }
 
-/// Finds an unquoted word that its author may have meant as a boolean.
-fn old_boolean<'a>(node: &'a YamlNode<'_>) -> Option<&'a str> {
+/// Finds an unquoted word that its author may have meant as a boolean or a number.
+fn doubtful_word<'a>(node: &'a YamlNode<'_>) -> Option<&'a str> {
     match &node.content {
         YamlContent::Plain(text) => {
             let is_old = OLD_BOOLEANS.iter().any(|it| text.eq_ignore_ascii_case(it));
-            is_old.then_some(&**text)
+            let is_number = text.contains(|it: char| it.is_ascii_digit())
+                && (text.parse::<f64>().is_ok() || text.starts_with("0x"));
+            (is_old || (is_number && !is_json_literal(text))).then_some(&**text)
         }
-        YamlContent::List(items) => items.iter().find_map(|item| old_boolean(item)),
-        YamlContent::Map(members) => members.iter().find_map(|it| old_boolean(&it.value)),
+        YamlContent::List(items) => items.iter().find_map(|item| doubtful_word(item)),
+        YamlContent::Map(members) => members.iter().find_map(|it| doubtful_word(&it.value)),
         YamlContent::Null(_) | YamlContent::Text(_) => None,
     }
 }

@@ -90,7 +90,8 @@ pub(super) fn parse(text: &str, wanted: Option<NonZeroUsize>) -> NextNode<'_> {
     }
     match wanted {
         Some(number) if root.is_none() => {
-            Err(format!("there is no document {number}: the file has {documents}").into())
+            let reason = format!("there is no document {number}: the file has {documents}");
+            Err(SourceError::WithoutAdvice(reason))
         }
         _ => Ok(root),
     }
