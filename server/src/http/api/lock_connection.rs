@@ -15,8 +15,8 @@ use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
+use crate::http::sse;
 use crate::http::waiting::WaitPolicy;
-use crate::http::{headers, sse};
 use crate::node::ServiceError;
 use crate::node::locks::{ClaimState, Hold};
 use crate::serving::browser::cross_site;
@@ -44,7 +44,7 @@ pub(super) async fn hold(
     cross_site::check_claim(edge, &request.headers)?;
     let owner = params.take("owner")?;
     params.finish()?;
-    let label = extract::header(&request.headers, &headers::CLIENT)?;
+    let label = extract::client_label(&request.headers)?;
     let label = edge.given_label(label.map(Arc::from));
     let owner = checked_owner(owner.as_deref().or(label.as_deref()))?;
     if let Some(socket_options) = request.extensions.get::<ConnectionFlags>() {

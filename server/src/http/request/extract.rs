@@ -333,7 +333,7 @@ impl WriteFrame {
         let request_id = header(headers, &headers::IDEMPOTENCY_KEY)?
             .map(|text| request_id(&text))
             .transpose()?;
-        let client = header(headers, &headers::CLIENT)?;
+        let client = client_label(headers)?;
         if client
             .as_ref()
             .is_some_and(|label| label.len() > limits::CLIENT_LABEL_BYTES)
@@ -380,6 +380,26 @@ pub(crate) fn header<'h>(
         Err(error) => Err(Failure::invalid(format!(
             "header `{name}` is not UTF-8: {error}"
         ))),
+    }
+}
+
+/// Returns the header `Conclave-Client`. The form `UTF-8''Zo%C3%AB` of RFC 8187 is decoded, because
+/// browsers cannot be relied on to send UTF-8.
+///
+/// # Errors
+///
+/// As [`header`], also for the decoded label.
+pub(crate) fn client_label(headers: &HeaderMap) -> Result<Option<Cow<'_, str>>, Failure> {
+    let label = header(headers, &headers::CLIENT)?;
+    let Some(encoded) = label.as_deref().and_then(|it| it.strip_prefix("UTF-8''")) else {
+        return Ok(label);
+    };
+    let decoded = percent_encoding::percent_decode_str(encoded).decode_utf8();
+    match decoded {
+        Ok(text) if !text.contains(char::is_control) => Ok(Some(text.into_owned().into())),
+        _ => Err(Failure::invalid(
+            "`Conclave-Client` must encode UTF-8 text without control characters",
+        )),
     }
 }
 
@@ -481,6 +501,10 @@ mod tests {
         let guard = guard.unwrap();
         assert_eq!((&*guard.lock, guard.token), ("a;b c", 7));
         assert!(parse("conclave-client", &"x".repeat(65), "").is_err());
+        let label = |text| parse("conclave-client", text, "").map(|it| it.client.unwrap());
+        assert_eq!(&*label("UTF-8''Zo%C3%AB").unwrap(), "Zoë");
+        assert_eq!(&*label("100%25").unwrap(), "100%25");
+        assert!(label("UTF-8''%FF").is_err() && label("UTF-8''a%0Ab").is_err());
         let frame = parse("x-other", "k-1", "redirect").unwrap();
         assert_eq!(frame.routing, Routing::Redirect);
     }
