@@ -85,22 +85,32 @@ test('the event of a broken lock names who broke it', async (t) => {
 test('behind nginx, the verdict of a cut-off node stays the same', async (t) => {
   const leader = await cluster.waitForLeader();
   const cutOff = cluster.nodes.find(({ id }) => id !== leader);
-  const proxy = await startNginx(cluster.nodes, { isUnderPath: false });
+  // Every new stream reaches the same node, so the page cannot leave it.
+  const proxy = await startNginx(cluster.nodes, { isUnderPath: false, streamsTo: cutOff });
   const { page, close } = await open(browser, 'about:blank');
   t.after(() => close().finally(() => Promise.all([proxy.stop(), cluster.heal()])));
   await page.route(/\/\/localhost:/, (route) => route.abort());
-  let loads = 0;
-  await eventually('that node serves the page', async () => {
-    // The extra requests shift the proxy's rotation.
-    loads += 1;
-    if (loads % 3 === 0) await fetch(`${proxy.url}/livez`);
-    await page.goto(`${proxy.url}/ui/nodes`);
-    return (await page.getByTestId('node-row').filter({ hasText: 'serves this page' }).getAttribute('data-node')) === cutOff.id;
-  }, 120_000);
+  await page.goto(`${proxy.url}/ui/nodes`);
+  await shows(page, 'node-row', new RegExp(`${cutOff.id}.*serves this page`));
   cluster.cut(cutOff.id);
   await shows(page, 'bar', 'the cluster works');
   const flip = page.waitForFunction(() => !document.querySelector('[data-testid=bar]').textContent.includes('the cluster works'), null, { timeout: 8_000 });
   await assert.rejects(flip, /Timeout/);
+});
+
+test('the dry run of a removal follows the cluster', async (t) => {
+  const page = await visit(t, 'nodes?node=node1');
+  await page.getByTestId('member-remove').click();
+  await shows(page, 'plan-after', '2 of 2 voters up');
+  await cluster.kill('node2');
+  try {
+    await shows(page, 'plan-after', '1 of 2 voters up: no majority');
+    await page.getByTestId('member-force').check();
+  } finally {
+    await cluster.start('node2');
+  }
+  await shows(page, 'plan-after', '2 of 2 voters up');
+  assert.equal(await page.getByTestId('member-force').count(), 0);
 });
 
 test('a removal spares a new member of the same name', async (t) => {

@@ -84,6 +84,7 @@ test('a new key starts in the open folder, or beside the open key', async (t) =>
 test('one key is renamed and copied, and chosen keys are exported and deleted', async (t) => {
   const { page, by, having, shows, confirm, read } = await withKeys(t, { 'one/a': '1', 'one/ab': '2' }, '?key=one/a');
   for (const [button, name, counts] of [['key-rename', 'one/b', '1 to add, 1 to delete'], ['key-copy', 'one/c', '1 to add']]) {
+    await by('key-menu').click();
     await by(button).click();
     await by('key-target').fill(name);
     await by('folder-preview').click();
@@ -158,6 +159,7 @@ test('a wait for a lock does not appear as a response time', async (t) => {
 
 test('the preview of a copied password hides its value', async (t) => {
   const { page, by, shows } = await withKeys(t, { 'vault/password': 'hunter2' }, '?key=vault/password');
+  await by('key-menu').click();
   await by('key-copy').click();
   await by('key-target').fill('vault/old');
   await by('folder-preview').click();

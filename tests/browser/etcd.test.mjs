@@ -146,7 +146,7 @@ test('a Secret stays hidden in a chosen file, a conflict and a multi-master key'
   await by('secret-switch').click();
   await go('keys?key=edited');
   await showsOnly('secret-masked', 'shop');
-  await by('value-replace').setInputFiles({ name: 'db.json', mimeType: 'application/json', buffer: Buffer.from(jsonSecret('hunter4')) });
+  await page.getByTestId('value-replace').setInputFiles({ name: 'db.json', mimeType: 'application/json', buffer: Buffer.from(jsonSecret('hunter4')) });
   await by('value-changes').click();
   await showsOnly('diff', 'new value');
   await put('edited', jsonSecret('hunter5'));

@@ -59,6 +59,7 @@ test('behind nginx under a path, values are edited, copies keep the path, and no
   const site = siteAt(t, proxy.url, { plain: true, allow: [...OPTIONS.allow, /CORS policy|ERR_FAILED/] });
   await edit(site);
   const page = await find(site);
+  await press(page.getByTestId('key-menu'));
   await press(page.getByTestId('copy-link'));
   assert.ok((await clipboard(page)).startsWith(`${proxy.url}/ui/keys?key=`), await clipboard(page));
   await press(page.getByTestId('copy-curl'));

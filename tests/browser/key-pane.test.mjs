@@ -1,7 +1,7 @@
 // The key pane on one node: its tabs, the diff before a save, the TTL, exact bytes and kept drafts.
 import assert from 'node:assert/strict';
 import { after, afterEach, before } from 'node:test';
-import { inspect, launch, live, open } from './browser.mjs';
+import { axe, inspect, launch, live, open } from './browser.mjs';
 import { press } from './keyboard.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
@@ -232,4 +232,58 @@ test('"New key" keeps its text until the key is created or the user cancels', as
     await saved();
   }
   await eventually('the key is created', async () => (await record('born')).value === 'typed');
+});
+
+test('Enter keeps the indentation, and undo takes it back', async () => {
+  await put('yaml', 'db:\n  host: a');
+  await visit('yaml');
+  await by('value-editor').press('Control+End');
+  await page.keyboard.press('Enter');
+  assert.equal(await by('value-editor').inputValue(), 'db:\n  host: a\n  ');
+  await page.keyboard.press('Control+z');
+  assert.equal(await by('value-editor').inputValue(), 'db:\n  host: a');
+  await page.keyboard.type('\nport: 1');
+  await by('key-save').click();
+  await saved();
+  assert.equal((await record('yaml')).value, 'db:\n  host: a\n  port: 1');
+});
+
+test('the menu works with the keyboard, and gets the focus back', async () => {
+  await put('rare', 'value');
+  await visit('rare');
+  await press(by('key-menu'));
+  assert.deepEqual(await axe(page), []);
+  await press(by('copy-link'));
+  await shows('copy-link', 'Copied');
+  await page.keyboard.press('Escape');
+  await focused('key-menu');
+  assert.ok(await by('copy-link').isHidden());
+  await press(by('key-menu'));
+  await press(by('key-rename'));
+  await focused('key-target');
+  await page.keyboard.press('Escape');
+  await focused('key-menu');
+  await by('key-menu').click();
+  await by('value-editor').click({ position: { x: 5, y: 5 } });
+  assert.ok(await by('copy-link').isHidden());
+});
+
+test('the view of a value belongs to its key, and leaves a flat list flat', async () => {
+  for (const key of ['mode/a', 'mode/b']) await put(key, 'plain');
+  await visit('mode/a', '&view=flat&prefix=mode/');
+  await by('view-json').click();
+  await shows('value-fault', /./);
+  await page.locator('[data-key="mode/b"]').click();
+  await page.locator('#value-key').filter({ hasText: 'mode/b' }).waitFor();
+  for (const testid of ['view-text', 'view-flat']) assert.equal(await by(testid).getAttribute('aria-pressed'), 'true', testid);
+});
+
+test('an author is recorded as typed, from a header without other characters than ASCII', async () => {
+  await put('signed', 'old');
+  await visit('signed');
+  await page.evaluate(() => localStorage.setItem('conclave-claimant', 'Zoë 山'));
+  await by('value-editor').fill('new');
+  const [request] = await Promise.all([page.waitForRequest((it) => it.method() === 'PUT'), by('key-save').click()]);
+  assert.match(request.headers()['conclave-client'], /^[ -~]+$/);
+  await shows('value-author', 'by Zoë 山/dashboard');
 });

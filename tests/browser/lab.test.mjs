@@ -63,7 +63,7 @@ test('each cell has the value, its revision, how far it is behind, and the way o
       assert.equal(await answer.getByTestId('lab-behind').textContent(), 'newest');
       const text = (await answer.textContent()).replaceAll(',', '');
       assert.ok(text.includes(`revision ${revision}`), text);
-      assert.match(text, /\d ms/);
+      assert.match(text, level === 'stale' ? /no wait$/ : /(no wait|waited [\d.]+ ms)$/);
     }
     const path = (level) => cell(page, id, level).getByTestId('lab-path').getAttribute('data-path');
     assert.equal(await path('stale'), 'its own state');
@@ -74,6 +74,17 @@ test('each cell has the value, its revision, how far it is behind, and the way o
   await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest value at every level/);
   assert.deepEqual(complaints, []);
   await close();
+});
+
+test('the cells follow a key, and a large value is read again only after a change', async (t) => {
+  await cluster.api('PUT', '/api/keys/app/large', 'first'.padEnd(100_000));
+  const { page, close } = await screen(leader, 'app/large');
+  t.after(close);
+  for (const id of cluster.ids) await page.waitForResponse((it) => it.url().startsWith(cluster.node(id).url) && it.status() === 304);
+  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest/);
+  await says(cell(page, followers[0], 'stale'), /^first\s*…at most/);
+  await cluster.api('PUT', '/api/keys/app/large', 'second');
+  for (const id of cluster.ids) for (const level of LEVELS) await says(cell(page, id, level), /^second/);
 });
 
 test('a probe counts the key up and reads every cell at once', async () => {
@@ -122,7 +133,11 @@ test('the minority of a partition gives its old value at stale and refuses the r
     await answered(page);
     await says(cell(page, cutOff, 'stale').getByTestId('lab-value'), /^1$/);
     await says(cell(page, cutOff, 'stale').getByTestId('lab-behind'), /^1 write behind$/);
+    const bound = cell(page, cutOff, 'stale').getByTestId('lab-age');
+    const earlier = await bound.textContent();
+    await eventually('the stale cell ages', async () => (await bound.textContent()) !== earlier);
     for (const level of ['default', 'consistent']) {
+      await says(cell(page, cutOff, level), /^Refused\s*No leader right now/);
       assert.match(await cell(page, cutOff, level).innerText(), /^Refused\s+No leader right now\.[^()]*Details$/);
       assert.equal(await cell(page, cutOff, level).getAttribute('data-cell'), 'refused');
       assert.doesNotMatch(await cell(page, cutOff, level).textContent(), /changed/, 'a read changes nothing anyway');
@@ -134,8 +149,6 @@ test('the minority of a partition gives its old value at stale and refuses the r
   } finally {
     cluster.heal();
   }
-  await cluster.caughtUp(cutOff);
-  await page.getByTestId('lab-read').click();
   await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest/);
   assert.deepEqual(complaints, []);
   await close();
@@ -147,8 +160,7 @@ test('a value is not called the newest when only a cut-off node has returned it'
   t.after(() => Promise.all([close(), cluster.heal()]));
   for (const id of [leader, followers[1]]) await page.route(`${cluster.node(id).url}/**`, (route) => route.abort());
   cluster.cut(cutOff);
-  await page.getByTestId('lab-read').click();
-  await says(page.getByTestId('lab-verdict'), /This browser cannot reach/);
+  await says(page.getByTestId('lab-verdict'), /only stale reads.*This browser cannot reach/);
   assert.doesNotMatch(await page.getByTestId('lab-verdict').textContent(), /No node|newest/);
   assert.equal(await cell(page, cutOff, 'stale').getByTestId('lab-behind').textContent(), 'may be outdated');
 });
@@ -158,7 +170,6 @@ test('nodes that refuse every read are not said to return a value', async (t) =>
   t.after(close);
   const refusal = { status: 401, headers: { 'access-control-allow-origin': '*' } };
   for (const id of followers) await page.route(`${cluster.node(id).url}/**`, (route) => route.fulfill(refusal));
-  await page.getByTestId('lab-read').click();
   await says(page.getByTestId('lab-verdict'), new RegExp(`^${leader} returns the newest value at every level. ${followers.join(' and ')} refused`));
 });
 
@@ -169,8 +180,8 @@ test('a node that the browser cannot reach says so within two seconds', async ()
   cluster.freeze(frozen);
   try {
     const failedAt = await timeAppearance(page, `[data-node="${frozen}"] [data-testid="lab-failed"]`, LEVELS.length);
-    const begun = await page.getByTestId('lab-read').evaluate((button) => {
-      button.click();
+    const begun = await page.getByTestId('lab-key').evaluate((field) => {
+      field.form.requestSubmit();
       return Date.now();
     });
     for (const level of LEVELS) {

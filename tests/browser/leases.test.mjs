@@ -175,6 +175,7 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
   await shows('value-hex', /[0-9a-f]{8} +web-0/);
   await find('large', '/large');
   await shows('value-hex', '00 01 fe ff');
+  await by('key-menu').click();
   const [download] = await Promise.all([page.waitForEvent('download'), by('value-download').click()]);
   assert.ok(readFileSync(await download.path()).equals(large));
   await by('key-delete').click();

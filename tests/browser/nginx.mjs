@@ -10,13 +10,16 @@ import { freePort } from './ports.mjs';
 const MANUAL = readFileSync(new URL('../../docs/proxies.md', import.meta.url), 'utf8');
 const [AT_ROOT, LOCATION] = [...MANUAL.matchAll(/```nginx\n(.*?)```/gs)].map(([, text]) => text);
 
-/** Starts nginx for three nodes, at `/` or under the manual's path. Returns its `url` and `stop`. */
-export async function startNginx(nodes, { isUnderPath }) {
+/** Starts nginx for three nodes, at `/` or under the manual's path. Returns its `url` and `stop`.
+ * With `streamsTo`, that node gets all event streams. */
+export async function startNginx(nodes, { isUnderPath, streamsTo }) {
   const [port, folder] = [await freePort(), mkdtempSync(join(tmpdir(), 'conclave-nginx-'))];
   // As root, nginx runs its workers as another user.
   chmodSync(folder, 0o755);
-  const server = (isUnderPath ? AT_ROOT.replace(/location \/ \{.*?\}/s, () => LOCATION) : AT_ROOT)
+  const streams = streamsTo ? `location /api/events { proxy_pass http://127.0.0.1:${streamsTo.port}; proxy_set_header Host $http_host; }` : '';
+  const server = (isUnderPath ? AT_ROOT.replace(/location \/ \{.*?\}.*?\}/s, () => LOCATION) : AT_ROOT)
     .replace(/:1100(\d)/g, (_, at) => `:${nodes[at].port}`)
+    .replace('location / {', (own) => `${streams} ${own}`)
     .replace(':8080', `:${port}`);
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const whole = `daemon off; pid pid; events {} http { access_log off; ${temporary.join(' ')} ${server} }`;

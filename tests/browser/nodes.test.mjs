@@ -222,6 +222,9 @@ test('a read replica is named as one, cannot be promoted, and is no danger when 
   await row(page, 'office').getByTestId('node-open').click();
   await page.getByTestId('member-remove').waitFor();
   assert.equal(await page.getByTestId('member-promote').count(), 0);
+  const lab = await open(browser, `${cluster.node(leader).url}/ui/lab?key=absent`);
+  await says(lab.page.locator('[data-testid=lab-row][data-node=office]'), /read replica.*its own state, after asking/);
+  await lab.close();
 
   await replica.kill();
   await has(row(page, 'office'), 'data-reachable', 'false');
@@ -240,7 +243,6 @@ test('a voter is removed by its name, and another directory takes its place', as
   await page.getByTestId('member-remove').click();
   await says(page.getByTestId('plan-before'), /3 of 3 voters up, 1 may fail/);
   await says(page.getByTestId('plan-after'), /2 of 2 voters up, any failure stops writes/);
-  await says(page.getByTestId('plan-text'), new RegExp(`removing .${gone}.`));
   const confirm = page.getByTestId('confirm');
   assert.equal(await confirm.isDisabled(), true, 'before the name is typed');
   await page.getByTestId('member-name').fill(gone.slice(0, -1));
@@ -278,7 +280,7 @@ test('the screen breaks no rule of accessibility and fits a telephone, in both t
     assert.deepEqual(await axe(page), [], look);
   });
   await page.getByTestId('member-remove').click();
-  await page.getByTestId('plan-text').waitFor();
+  await page.getByTestId('plan-after').waitFor();
   await looks(async (look) => assert.deepEqual(await axe(page), [], `${look}, dialog`));
   await close();
 });

@@ -182,25 +182,20 @@ test('the last eight events and the node\'s figures stand at the side', async ()
   await close();
 });
 
-test('the same facts stand in a table, and the picture has words', async () => {
+test('the same facts stand in a table for screen readers, and the picture has words', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
   const words = await page.getByTestId('round-table').getAttribute('aria-label');
   for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower), applied \\d`, 'm'));
 
-  await page.getByTestId('view-as-table').click();
-  await page.waitForURL('**/ui/?view=table');
-  assert.ok(!(await page.getByTestId('round-table').isVisible()));
+  assert.equal(await page.getByRole('table', { name: 'Members of the cluster' }).getByRole('row').count(), 4);
   const rows = page.getByTestId('node-row');
   const facts = await rows.evaluateAll((rows) => rows.map(({ dataset: { node, role, reachable } }) => [node, role, reachable]));
   assert.deepEqual(facts, cluster.ids.map((id) => [id, id === leader ? 'leader' : 'follower', 'true']));
   const { applied_index: applied } = await cluster.status(leader);
   await eventually('the applied index', async () =>
     (await rows.first().locator('[data-label="Applied"]').textContent()) === applied.toLocaleString('en'));
-  await page.reload();
-  await page.locator('.ov-members').waitFor();
-  assert.equal(await page.getByTestId('view-as-table').getAttribute('aria-pressed'), 'true', 'it is in the address');
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -300,7 +295,6 @@ test('more members than the picture has room for are shown as a table', async (t
   await page.goto(`${cluster.node(leader).url}/ui/`);
   await page.getByTestId('node-row').nth(11).waitFor();
   assert.equal(await page.getByTestId('seat').first().isVisible(), false);
-  assert.equal(await page.getByTestId('view-as-table').isVisible(), false);
 });
 
 test('seven voters and four learners sit without overlap, and a candidate has its mark', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { inspect, launch, live, open } from './browser.mjs';
 import { at, shows } from './jobs.mjs';
-import { call, startNode } from './node.mjs';
+import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
 const DATABASE = 'config/prod/payments/database';
@@ -104,4 +104,24 @@ test('a text that is typed during a slow search is searched too', async () => {
   await shows(page, 'matches-count', 'Searching');
   release();
   await shows(page, 'matches-count', '3 keys match');
+});
+
+test('results follow the keys, and a failed search is repeated', async () => {
+  const hits = (names) => eventually(`hits: ${names}`, async () => `${await page.getByTestId('key-match').allInnerTexts()}`.replace(/\s.*?(,|$)/g, '$1') === names);
+  for (const key of ['hosts/a', 'hosts/b']) await call(node, 'PUT', at(key), 'old-host');
+  await page.goto(`${node.url}/ui/keys?prefix=old-host&key=hosts/a`);
+  await hits('hosts/a,hosts/b');
+  await page.getByTestId('value-editor').fill('new-host');
+  await page.getByTestId('key-save').click();
+  await call(node, 'PUT', at('hosts/c'), 'old-host');
+  await hits('hosts/b,hosts/c');
+
+  await page.route(/contains=/, (route) => route.fulfill({ status: 502, body: 'bad gateway' }));
+  await call(node, 'DELETE', at('hosts/b'));
+  await shows(page, 'matches-count', '2 keys match by name or value. This may be out of date.');
+  await page.getByTestId('key-search').fill('new-host');
+  await shows(page, 'matches-count', /^The search in names has failed/);
+  assert.equal(await page.getByTestId('keys-empty').count(), 0);
+  await page.unroute(/contains=/);
+  await hits('hosts/a');
 });

@@ -238,6 +238,7 @@ test('job 8: with a narrow token, no enabled control leads to 403', async (t) =>
     const asked = await page.evaluate(async () => {
       const questions = [];
       for (const button of [...document.querySelectorAll('main button:enabled')].toReversed()) {
+        button.closest('.menu')?.setAttribute('open', '');
         if (!button.checkVisibility() || /export|download/.test(button.dataset.testid)) continue;
         button.click();
         await new Promise((resolve) => setTimeout(resolve, 20));

@@ -90,7 +90,7 @@ test('a value shows as JSON, text and bytes, with its stamps and the holder of i
   await says(page, 'value-hex', /^00000000 {2}7b 22 62 69 67/);
   await page.getByTestId('view-text').click();
   assert.equal(await editor.inputValue(), value);
-  assert.match(page.url(), /view=text/);
+  assert.match(page.url(), /as=text/);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -119,6 +119,7 @@ test('bytes are shown, taken and replaced as such, never edited as text', async 
   await says(page, 'value-hex', /^00000000 {2}89 50 4e 47/);
   assert.equal(await editor.count(), 0);
   assert.ok(await page.getByTestId('view-text').isDisabled());
+  await page.getByTestId('key-menu').click();
   const [download] = await Promise.all([page.waitForEvent('download'), page.getByTestId('value-download').click()]);
   assert.equal(download.suggestedFilename(), 'seal.bin');
   assert.deepEqual(readFileSync(await download.path()), bytes);

@@ -7,12 +7,13 @@ use leptos::prelude::*;
 
 use super::{Live, Login, http::FetchRequest};
 use crate::{
-    browser::{TaskScope, after, iso_time},
+    browser::{TaskScope, after, iso_time, pause, until_visible},
     model::{
         address::escape,
         events::{filter::RowFilter, log::ChangeLog, row::EventRow},
         failure::ApiError,
         news::{Interest, LiveEvent},
+        schedule::RETRY_MS,
     },
 };
 
@@ -69,6 +70,7 @@ impl ChangeFeed {
                 feed.requests.set_value(Some(TaskScope::current()));
                 feed.log.set(ChangeLog::new(capacity));
                 feed.is_loading.set(false);
+                feed.failure.set(None);
                 feed.load_older();
             }
         });
@@ -91,11 +93,19 @@ impl ChangeFeed {
             return;
         }
         self.is_loading.set(true);
-        self.failure.set(None);
         let before = log.next.clone().filter(|_| log.covered.is_some());
         requests.spawn(async move {
-            self.failure.set(self.load(before, count).await.err());
+            let failure = self.load(before, count).await.err();
+            let must_retry = failure.as_ref().is_some_and(ApiError::is_temporary);
+            self.failure.set(failure);
             self.is_loading.set(false);
+            if must_retry {
+                pause(RETRY_MS).await;
+                until_visible().await;
+                if self.failure.read_untracked().is_some() {
+                    self.load_older_by(count);
+                }
+            }
         });
     }
 

@@ -17,7 +17,7 @@ use crate::model::{
     failure::ApiError,
     folder::{
         compare::{ChangesSince, LISTED},
-        rows::{FolderKey, FolderPage},
+        rows::{FolderKey, FolderPage, unread_runs},
         timeline::FolderTimeline,
     },
     key_id,
@@ -32,6 +32,8 @@ const EVENTS: usize = 1_000;
 /// Most requests for a time line or a diff, and for the authors of a page of keys.
 const REQUESTS: usize = 40;
 const AUTHOR_REQUESTS: usize = 8;
+/// Events that such a request asks for, for each key without an author.
+const EVENTS_PER_AUTHOR: usize = 4;
 /// A diff ends after the response that exceeds this total.
 const DIFF_BYTES: usize = 4 << 20;
 /// Largest folder that is exported. The file is held in memory.
@@ -44,32 +46,48 @@ pub(crate) async fn usage(folder: &str) -> Result<Usage, ApiError> {
         .json()
 }
 
-/// Reads the keys from `start` on. Only authors that `known` lacks are looked up.
+async fn list(folder: &str, start: &str, options: &str) -> Result<KeyPage, ApiError> {
+    let start = key_id::parameter("start", start);
+    read_current(&format!("/api/keys?stale&{options}&{start}"), folder)
+        .await?
+        .json()
+}
+
+/// Reads the keys from `start` on. Only small values and authors that `known` lacks are read.
 pub(crate) async fn page(
     folder: &str,
     start: &str,
     known: Option<&FolderPage>,
 ) -> Result<FolderPage, ApiError> {
-    let target = format!(
-        "/api/keys?stale&limit={KEYS}&{}",
-        key_id::parameter("start", start)
-    );
-    let page: KeyPage = read_current(&target, folder).await?.json()?;
-    let mut keys: Vec<FolderKey> = page.keys.into_iter().map(FolderKey::of).collect();
-    let mut missing = Vec::new();
-    for key in &mut keys {
-        match known.and_then(|known| known.keys.iter().find(|it| it.revision == key.revision)) {
-            Some(same) => key.written.clone_from(&same.written),
-            None => missing.push(key.revision),
+    let page = list(folder, start, &format!("keys=true&limit={KEYS}")).await?;
+    let known = known.map_or(&[][..], |it| &it.keys);
+    let row = |record| FolderKey::listed(record, known);
+    let mut keys: Vec<FolderKey> = page.keys.into_iter().map(row).collect();
+    for run in unread_runs(&keys) {
+        let options = format!("limit={}", run.len());
+        for record in list(folder, &keys[run.start].id, &options).await?.keys {
+            let read = FolderKey::of(record);
+            let is_unread = |it: &&mut FolderKey| it.id == read.id && it.is_unread();
+            if let Some(key) = keys.iter_mut().find(is_unread) {
+                *key = read;
+            }
         }
     }
+    let is_new = |key: &&FolderKey| known.iter().all(|it| !it.is_same_version(key));
+    let missing = keys.iter().filter(is_new).map(|it| it.revision).collect();
+    add_authors(folder, &mut keys, missing).await;
+    let next = page.next.and_then(|_| key_id::after(&keys.last()?.id));
+    Ok(FolderPage { keys, next })
+}
+
+/// Looks up who wrote the `missing` revisions. Rows that get no author here look it up one by one.
+async fn add_authors(folder: &str, keys: &mut [FolderKey], mut missing: Vec<u64>) {
     for _ in 0..AUTHOR_REQUESTS {
         let Some(&newest) = missing.iter().max() else {
             break;
         };
-        // The remaining rows look their authors up one by one.
-        let Ok(changes) = history(folder, Some(&(newest + 1).to_string()), FIRST_EVENTS).await
-        else {
+        let (before, limit) = ((newest + 1).to_string(), missing.len() * EVENTS_PER_AUTHOR);
+        let Ok(changes) = history(folder, Some(&before), limit).await else {
             break;
         };
         missing.retain(|it| (changes.oldest..newest).contains(it));
@@ -83,8 +101,6 @@ pub(crate) async fn page(
             }
         }
     }
-    let next = page.next.and_then(|_| key_id::after(&keys.last()?.id));
-    Ok(FolderPage { keys, next })
 }
 
 async fn history(folder: &str, before: Option<&str>, limit: usize) -> Result<ChangePage, ApiError> {

@@ -81,10 +81,11 @@ impl Health {
             is_electing,
             age_ms: Memo::new(move |_| Some(live.now.get().saturating_sub(times.get().1?))),
             alternative: Memo::new(move |_| {
-                with_view(live, probes, |view| {
+                let member = with_view(live, probes, |view| {
                     let other = view.alternative()?;
                     other.members.iter().find(|it| it.id == other.id).cloned()
-                })
+                });
+                member.filter(|it| probes.can_link(&it.node))
             }),
             other_leader: Memo::new(move |_| {
                 let leader = with_view(live, probes, |view| {
@@ -103,7 +104,7 @@ impl Health {
                 probes
                     .all
                     .update(|all| all.retain(|_, probe| probe.status().is_none()));
-                probes.follow(PROBE_EVERY_MS);
+                probes.follow(PROBE_EVERY_MS, health.is_stale);
             }
         });
         Effect::new(move |last: Option<Recovery>| {

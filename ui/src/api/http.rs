@@ -10,15 +10,18 @@ use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
 use web_sys::{AbortController, AbortSignal};
 
-use super::Login;
+use super::{
+    Login,
+    transfer::{Deadline, upload_ms},
+};
 use crate::browser::node_url;
 use crate::model::{
     access::{BrowserToken, is_private},
     failure::ApiError,
 };
 
-/// Default request timeout. A node completes or fails a write within one election timeout plus one
-/// lease.
+/// Default limit on the silence before and within a response. A node completes or fails a write
+/// within one election timeout plus one lease.
 const TIMEOUT_MS: u32 = 10_000;
 
 /// HTTP status of a request without a valid token.
@@ -188,30 +191,38 @@ impl FetchRequest {
                 "Not sent: you were logged out.".to_owned(),
             ));
         }
-        let timeout_ms = self.timeout_ms;
-        let clock = AbortSignal::timeout_with_u32(timeout_ms);
+        let (silence_ms, is_own) = (self.timeout_ms, self.member.is_none());
+        let timeout_ms = silence_ms + upload_ms(self.body.as_ref());
+        let broken = || ApiError::Unreachable("the connection broke".to_owned());
+        let mut deadline =
+            Deadline::new(timeout_ms, self.method == Method::GET).ok_or_else(broken)?;
+        let clock = deadline.signal();
         let signal = match &self.abort {
             Some(abort) => AbortSignal::any(&js_sys::Array::of2(abort, &clock)),
             None => clock.clone(),
         };
-        let is_own = self.member.is_none();
         let note_silence = |is_silent| {
             if is_own && unanswered().get_untracked() != is_silent {
                 unanswered().set(is_silent);
             }
         };
-        let failed = |error: gloo_net::Error| {
+        let response = self.start(&signal).await.map_err(|error| {
             if clock.aborted() {
                 note_silence(true);
                 ApiError::TimedOut(timeout_ms)
             } else {
                 ApiError::Unreachable(error.to_string())
             }
-        };
-        let response = self.start(&signal).await.map_err(failed)?;
+        })?;
         note_silence(false);
         let (status, headers) = (response.status(), response.headers());
-        let body = response.binary().await.map_err(failed)?;
+        let body = deadline.body(&response, silence_ms).await.ok_or_else(|| {
+            if clock.aborted() {
+                ApiError::TimedOut(silence_ms)
+            } else {
+                broken()
+            }
+        })?;
         Ok(HttpReply {
             status,
             headers,

@@ -57,7 +57,8 @@ pub(super) fn read_current_as(
     })
 }
 
-async fn stream_revision() -> Result<u64, ApiError> {
+/// Waits for the revision after which the stream delivers every change.
+pub(super) async fn stream_revision() -> Result<u64, ApiError> {
     // A resource that is still loading has no context after its screen was left.
     if let Some(live) = use_context::<Live>() {
         for _ in 0..CONTACT_MS / CHECK_MS {

@@ -160,7 +160,7 @@ impl Live {
     }
 
     /// The revision after which the stream delivers changes; `None` before the first contact.
-    pub(super) fn cursor(self) -> Option<u64> {
+    pub(crate) fn cursor(self) -> Option<u64> {
         self.with_inner(|inner| inner.resume.cursor())
     }
 

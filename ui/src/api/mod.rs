@@ -16,9 +16,11 @@ pub(crate) mod multi;
 pub(crate) mod plans;
 mod probes;
 pub(crate) mod replicas;
+mod resource;
 pub(crate) mod search;
 mod stream;
 mod topology;
+mod transfer;
 pub(crate) mod values;
 pub(crate) mod write;
 
@@ -28,4 +30,5 @@ pub(crate) use health::Health;
 pub(crate) use live::Live;
 pub(crate) use login::Login;
 pub(crate) use probes::Probes;
+pub(crate) use resource::{LiveResource, Loader, POLL_MS};
 pub(crate) use topology::follow_topology;

@@ -2,8 +2,9 @@
 
 use conclave_shared::{ErrorCode, api::multi::MultiKey};
 use gloo_net::http::Method;
+use leptos::prelude::*;
 
-use super::{Login, http::FetchRequest};
+use super::{Live, Login, http::FetchRequest};
 use crate::model::{access::ListedNames, address::escape, failure::ApiError};
 
 /// Keys of one page.
@@ -24,18 +25,22 @@ pub(crate) async fn page(
     Ok((answer.json()?, answer.header("link").is_some()))
 }
 
-/// Returns whether the key is known to exist. Unlike a read, a listing logs no error if it does not.
-pub(crate) async fn exists(key: &str) -> bool {
+/// Returns whether the key exists. Unlike a read, a listing logs no error if it does not.
+pub(crate) async fn exists(key: &str) -> Result<bool, ApiError> {
+    Login::of_tab().check_listing(ListedNames::Keys, key)?;
     let request = FetchRequest::get(format!("/api/multi/keys?prefix={}&limit=1", escape(key)));
-    let is_first = |keys: Vec<MultiKey>| keys.first().is_some_and(|first| first.key == key);
-    Login::of_tab()
-        .check_listing(ListedNames::Keys, key)
-        .is_ok()
-        && request
-            .send()
-            .await
-            .and_then(|answer| answer.json())
-            .is_ok_and(is_first)
+    let keys: Vec<MultiKey> = request.send().await?.json()?;
+    Ok(keys.first().is_some_and(|first| first.key == key))
+}
+
+/// Returns a hash that changes with the node's multi-master keys, which have no events; `None` while
+/// there are none.
+pub(crate) fn hash() -> Memo<Option<String>> {
+    let live = Live::from_context();
+    Memo::new(move |_| {
+        let summary = live.status.get()?.multi.clone()?;
+        (summary.keys > 0).then_some(summary.hash)
+    })
 }
 
 fn target(key: &str) -> String {

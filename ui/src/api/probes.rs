@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_shared::{MemberAddress, NodeStatus};
+use conclave_shared::{MemberAddress, NodeStatus, Role, verdict::is_cut_off};
 use leptos::prelude::*;
 
 use super::{Live, members};
@@ -48,9 +48,22 @@ impl Probes {
         self.allowed.read_value().iter().any(|it| it == http)
     }
 
+    /// Returns whether a link to a member's own address would work in this browser.
+    pub(crate) fn can_link(self, node: &str) -> bool {
+        // The members do not answer the page of a removed node, so their addresses cannot be tried.
+        let is_untried = self
+            .live
+            .status
+            .get()
+            .is_some_and(|it| it.role == Role::Removed);
+        let is_reached = |probe: &Probe| probe.was_reached && probe.status().is_some();
+        self.all.read().get(node).is_some_and(is_reached)
+            || (is_untried && !self.is_balanced.get_value())
+    }
+
     /// Probes each member every `every_ms` while the tab is visible, until the current owner is
     /// cleaned up. A member that does not respond delays no other.
-    pub(crate) fn follow(self, every_ms: u64) {
+    pub(super) fn follow(self, every_ms: u64, is_stale: Memo<bool>) {
         // When each member's probe is due; never while one is in flight.
         let due = StoredValue::new(BTreeMap::<String, f64>::new());
         spawn(async move {
@@ -65,7 +78,10 @@ impl Probes {
                     {
                         due.write_value().insert(member.node.clone(), f64::INFINITY);
                         spawn(async move {
-                            self.ask(&member).await;
+                            if self.ask(&member).await && is_stale.get_untracked() {
+                                // The load balancer may give the new stream to a working node.
+                                self.live.retry();
+                            }
                             due.write_value()
                                 .insert(member.node, begun + every_ms as f64);
                         });
@@ -76,9 +92,10 @@ impl Probes {
         });
     }
 
-    async fn ask(self, member: &MemberAddress) {
+    /// Returns true if the page's own address also leads to a node that works, unlike the serving node.
+    async fn ask(self, member: &MemberAddress) -> bool {
         let Some(serving) = self.live.status.get_untracked() else {
-            return;
+            return false;
         };
         let record = move |mut probe: Probe, serving: &NodeStatus| {
             probe
@@ -109,15 +126,25 @@ impl Probes {
                 Probe::default()
             };
             record(probe, &serving);
-            return;
+            return false;
         }
+        let works = |status: &NodeStatus| !is_cut_off(status) && status.role != Role::Removed;
+        let mut has_better = false;
         // A load balancer passes each request to any member, so several are needed to hear from all.
         for _ in 0..2 * serving.members.len() {
-            let is_other = record(members::probe(None).await, &serving);
+            let probe = Probe {
+                // The page's address need not be the member's own.
+                was_reached: false,
+                ..members::probe(None).await
+            };
+            let is_working = probe.status().is_some_and(|it| works(it));
+            let is_other = record(probe, &serving);
+            has_better |= is_other && is_working;
             *self.is_balanced.write_value() |= is_other;
             if !self.is_balanced.get_value() {
                 break;
             }
         }
+        has_better && !works(&serving)
     }
 }

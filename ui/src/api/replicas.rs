@@ -5,16 +5,16 @@ use gloo_net::http::Method;
 use web_sys::AbortController;
 
 use super::http::{FetchRequest, HttpReply};
-use crate::{
-    browser::monotonic_ms,
-    model::{
-        address::escape,
-        failure::ApiError,
-        lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::short},
-        nodes::probe::micros,
-        value::secret::is_secret,
-    },
+use crate::model::{
+    address::escape,
+    failure::ApiError,
+    lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::short},
+    value::secret::is_secret,
 };
+
+/// A value above this size is read again only if it has changed, bytes.
+const LARGE_BYTES: usize = 4 << 10;
+const NOT_MODIFIED: u16 = 304;
 
 /// The member and key to read.
 #[derive(Debug, Clone)]
@@ -34,16 +34,17 @@ impl Replica {
         }
     }
 
-    /// Reads the member's local state, which needs no leader.
-    pub(crate) async fn stale(&self) -> Cell {
-        let request = self.request(ReadLevel::Stale).timeout(REACH_LIMIT_MS);
-        cell(&self.key, request).await
-    }
-
-    /// Reads at `level`, which may block. `reach` aborts the request.
-    pub(crate) async fn at(&self, level: ReadLevel, reach: &AbortController) -> Cell {
-        let request = self.request(level).timeout(ANSWER_LIMIT_MS).abort(reach);
-        cell(&self.key, request).await
+    /// Reads at `level`, which may block unless it is `stale`. `reach` aborts the request.
+    pub(crate) async fn at(&self, level: ReadLevel, reach: &AbortController, last: &Cell) -> Cell {
+        let mut request = match level {
+            ReadLevel::Stale => self.request(level).timeout(REACH_LIMIT_MS),
+            _ => self.request(level).timeout(ANSWER_LIMIT_MS).abort(reach),
+        };
+        let known = last.read().filter(|it| it.bytes > LARGE_BYTES);
+        if let Some(revision) = known.and_then(|it| it.revision) {
+            request = request.header("if-none-match", format!("\"{revision}\""));
+        }
+        cell(&self.key, request.exchange().await, known)
     }
 
     /// Returns the newest value and the revision of its write, 0 when there is no such key.
@@ -70,13 +71,14 @@ fn value_of(answer: &HttpReply) -> Result<(Option<String>, u64), ApiError> {
     }
 }
 
-async fn cell(key: &str, request: FetchRequest) -> Cell {
-    let begun = monotonic_ms();
-    let answer = request.exchange().await;
-    let took_us = micros(monotonic_ms() - begun);
+fn cell(key: &str, answer: Result<HttpReply, ApiError>, known: Option<&LabRead>) -> Cell {
     match answer {
+        Ok(answer) if answer.status == NOT_MODIFIED => Cell::Read(Box::new(served(
+            &answer,
+            known.cloned().unwrap_or_default(),
+        ))),
         Ok(answer) if matches!(answer.status, 200..=299 | 404) => {
-            Cell::Read(Box::new(read(key, &answer, took_us)))
+            Cell::Read(Box::new(served(&answer, value(key, &answer))))
         }
         Ok(answer) => {
             let failure = answer.refusal();
@@ -94,7 +96,7 @@ async fn cell(key: &str, request: FetchRequest) -> Cell {
     }
 }
 
-fn read(key: &str, answer: &HttpReply, took_us: u64) -> LabRead {
+fn value(key: &str, answer: &HttpReply) -> LabRead {
     let is_there = answer.status != 404;
     LabRead {
         value: is_there.then(|| {
@@ -107,12 +109,20 @@ fn read(key: &str, answer: &HttpReply, took_us: u64) -> LabRead {
         created: answer.number("conclave-create-revision"),
         revision: answer.revision().ok().filter(|_| is_there),
         version: answer.number("conclave-version").filter(|_| is_there),
+        bytes: answer.body.len(),
+        ..LabRead::default()
+    }
+}
+
+/// Adds how the read was served to its value.
+fn served(answer: &HttpReply, value: LabRead) -> LabRead {
+    LabRead {
         state: answer.number("conclave-revision").unwrap_or_default(),
         served_by: answer.header("conclave-served-by").unwrap_or_default(),
         leader: answer.header("conclave-leader"),
         forwarded: answer.header("conclave-forwarded").is_some(),
         timing: answer.header("server-timing").unwrap_or_default(),
         last_contact_ms: answer.number("conclave-last-contact"),
-        took_us,
+        ..value
     }
 }

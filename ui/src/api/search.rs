@@ -21,8 +21,6 @@ const MULTI_PAGES: usize = 25;
 #[derive(Clone, Copy)]
 pub(crate) struct SearchRequest {
     pub(crate) live: Live,
-    /// A search ends early once this text changes.
-    pub(crate) text: Memo<String>,
     pub(crate) most: usize,
     /// Puts up to `most` keys that start with the text before the others.
     pub(crate) lists_prefix: bool,
@@ -30,8 +28,12 @@ pub(crate) struct SearchRequest {
 
 impl SearchRequest {
     /// Searches the names of agreed keys, the exact name first. With `in_values`, finds the other
-    /// matches instead: in values, and among multi-master keys.
-    pub(crate) async fn run(self, text: &str, in_values: bool) -> SearchOutcome {
+    /// matches instead: in values, and among multi-master keys. After an error, keys may be missing.
+    pub(crate) async fn run(
+        self,
+        text: &str,
+        in_values: bool,
+    ) -> (SearchOutcome, Option<ApiError>) {
         let found = SearchOutcome::default();
         let mut search = RunningSearch {
             request: self,
@@ -40,16 +42,17 @@ impl SearchRequest {
             requests: 0,
             bytes: 0,
             found,
+            error: None,
         };
         if !text.trim().is_empty()
-            && search.may_ask()
             && let Err(why) = search.run().await
         {
             let place = if in_values { "values" } else { "names" };
             let start = format!("The search in {place} has failed. ");
             search.found.gap = Some(SearchGap::Failed(why.message().prefixed(&start)));
+            search.error = Some(why);
         }
-        search.found
+        (search.found, search.error)
     }
 }
 
@@ -60,6 +63,7 @@ struct RunningSearch<'a> {
     requests: usize,
     bytes: usize,
     found: SearchOutcome,
+    error: Option<ApiError>,
 }
 
 impl RunningSearch<'_> {
@@ -87,14 +91,13 @@ impl RunningSearch<'_> {
         Ok(())
     }
 
-    /// Counts a request. Returns false once the search has enough keys, is outdated or at a limit.
+    /// Counts a request. Returns false once the search has enough keys, or is at a limit.
     fn may_ask(&mut self) -> bool {
         if self.found.gap == Some(SearchGap::MoreMatches) {
             return false;
         }
         self.requests += 1;
-        let is_wanted = self.request.text.try_get_untracked().as_deref() == Some(self.text);
-        let may_ask = is_wanted && self.requests <= REQUESTS && self.bytes < BYTES;
+        let may_ask = self.requests <= REQUESTS && self.bytes < BYTES;
         if !may_ask {
             self.found.gap = Some(SearchGap::UnsearchedKeys);
         }
@@ -155,8 +158,11 @@ impl RunningSearch<'_> {
                 self.add(id, false, String::new());
             }
         }
-        if has_multi && multi::exists(self.text).await {
-            self.add(self.text.to_owned(), true, String::new());
+        if has_multi {
+            match multi::exists(self.text).await {
+                Ok(true) => self.add(self.text.to_owned(), true, String::new()),
+                other => self.error = other.err(),
+            }
         }
         Ok(())
     }
@@ -203,7 +209,8 @@ impl RunningSearch<'_> {
             if !self.may_ask() {
                 return;
             }
-            let Ok((keys, has_more)) = multi::page(prefix, &after, false).await else {
+            let page = multi::page(prefix, &after, false).await;
+            let Ok((keys, has_more)) = page.map_err(|why| self.error = Some(why)) else {
                 break;
             };
             for key in keys {

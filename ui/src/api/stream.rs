@@ -4,12 +4,12 @@
 use conclave_shared::Problem;
 use conclave_shared::sse::{SseMessage, SseParser};
 use gloo_net::http::Response;
-use wasm_bindgen::JsCast;
-use web_sys::{AbortSignal, ReadableStreamDefaultReader};
+use web_sys::AbortSignal;
 
 use super::{
     Live, Login,
     http::{FetchRequest, UNAUTHORIZED},
+    transfer::read_pieces,
 };
 use crate::model::live::resume::Hangup;
 
@@ -51,23 +51,6 @@ fn is_stream(response: &Response) -> bool {
 
 /// Passes messages to `take` until the stream ends, breaks or is malformed.
 async fn read(response: &Response, take: impl Fn(Vec<SseMessage>)) {
-    let Some(body) = response.body() else { return };
-    let reader: ReadableStreamDefaultReader = body.get_reader().unchecked_into();
     let mut parser = SseParser::default();
-    while let Ok(piece) = reader.read().await {
-        let Some(bytes) = bytes_of(&piece) else {
-            return;
-        };
-        match parser.push(&bytes) {
-            Ok(messages) => take(messages),
-            Err(_) => return,
-        }
-    }
-}
-
-/// Extracts the chunk from a stream reader's result; `None` at the end of the stream.
-fn bytes_of(piece: &wasm_bindgen::JsValue) -> Option<Vec<u8>> {
-    let value = js_sys::Reflect::get(piece, &"value".into()).ok()?;
-    let bytes = value.dyn_ref::<js_sys::Uint8Array>()?;
-    Some(bytes.to_vec())
+    read_pieces(response, &mut |piece| parser.push(piece).map(&take).is_ok()).await;
 }

@@ -31,6 +31,8 @@ pub(crate) struct ReadSource {
     pub(crate) node: String,
     /// Upper bound on the age of the node's state, milliseconds.
     pub(crate) age_ms: Option<u64>,
+    /// The revision of that state.
+    pub(crate) revision: Option<u64>,
 }
 
 /// Reads the current value, falling back to the serving node's local copy if there is no leader.
@@ -92,6 +94,7 @@ fn found(answer: HttpReply) -> Result<(ValueRead, ReadSource), ApiError> {
         level: answer.header("conclave-consistency").unwrap_or_default(),
         node: answer.header("conclave-served-by").unwrap_or_default(),
         age_ms: answer.number("conclave-last-contact"),
+        revision: answer.number("conclave-revision"),
     };
     if answer.status == 200 {
         return Ok((Ok(record(answer)?), source));
@@ -165,20 +168,18 @@ pub(crate) async fn oldest(key: &str) -> Option<u64> {
     }
 }
 
-/// Returns the lock's holder and fencing token; `None` if the lock is free or the request fails.
-pub(crate) async fn lock_holder(name: &str) -> Option<(String, u64)> {
-    if is_leader_gone() {
-        return None;
-    }
+/// Returns the lock's holder and fencing token; `None` if the lock is free or there is no leader.
+pub(crate) async fn lock_holder(name: &str) -> Result<Option<(String, u64)>, ApiError> {
     // The node refuses names that a key can have, but no lock.
-    if name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') || key_id::is_binary(name) {
-        return None;
+    let is_no_lock =
+        name.len() > limits::LOCK_NAME_BYTES || name.starts_with('/') || key_id::is_binary(name);
+    if is_no_lock || is_leader_gone() {
+        return Ok(None);
     }
     // The name goes in the query because browsers normalise `.` and `..` path segments.
     let target = format!("/api/locks?name={}", escape(key_id::text(name)));
-    let info: LockInfo = FetchRequest::get(target).json().await.ok()?;
-    let holder = info.holder?;
-    Some((holder.owner, holder.token))
+    let info: LockInfo = FetchRequest::get(target).json().await?;
+    Ok(info.holder.map(|holder| (holder.owner, holder.token)))
 }
 
 /// Reads the newest versions up to a revision, for one row of a list. Rows take turns, and need no leader.
@@ -201,10 +202,7 @@ pub(crate) async fn versions_for_row(
 }
 
 /// Looks up the change of a key at a revision. The history may no longer have it.
-pub(crate) async fn version(key: String, revision: Option<u64>) -> Option<KeyVersion> {
-    let mut found = history(&key, Some(revision? + 1), 1).await.ok()?;
-    found
-        .versions
-        .pop()
-        .filter(|it| Some(it.revision) == revision)
+pub(crate) async fn version(key: &str, revision: u64) -> Result<Option<KeyVersion>, ApiError> {
+    let mut found = versions_for_row(key, revision, 1).await?;
+    Ok(found.pop().filter(|it| it.revision == revision))
 }

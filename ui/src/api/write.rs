@@ -23,7 +23,7 @@ use crate::{
 
 pub(crate) use crate::model::live::tracker::WritePhase;
 
-/// Timeout per attempt. A node responds within one election timeout plus one lease.
+/// Timeout per attempt, without the time for its upload. A node responds within one election timeout plus one lease.
 const ATTEMPT_MS: u32 = 8_000;
 /// Timeout for looking up a request's outcome.
 const LOOK_UP_MS: u32 = 2_000;
@@ -39,11 +39,13 @@ pub(super) fn client_label() -> String {
     let name = name.unwrap_or_default().replace(char::is_control, "");
     let name = beginning(name.trim(), NAME_BYTES);
     let separator = if name.is_empty() { "" } else { "/" };
-    // A browser sends each character of a header as one byte.
-    format!("{name}{separator}dashboard")
-        .bytes()
-        .map(char::from)
-        .collect()
+    let label = format!("{name}{separator}dashboard");
+    // Browsers differ in the bytes that they send for other characters.
+    if label.is_ascii() {
+        label
+    } else {
+        format!("UTF-8''{}", escape(&label))
+    }
 }
 
 /// A write request builder. A clone has the same request id.

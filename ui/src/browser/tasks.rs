@@ -6,8 +6,10 @@ use gloo_timers::future::TimeoutFuture;
 use leptos::{prelude::*, reactive::owner::WeakOwner};
 use leptos_use_interval_fn::use_interval_fn;
 
+const VISIBILITY_CHECK_MS: u32 = 250;
+
 /// A boxed local future.
-pub(crate) type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
+type LocalTask = Pin<Box<dyn Future<Output = ()>>>;
 
 /// A handle to an owner, for work that starts outside it. Unlike Leptos' scoped futures, the handle
 /// does not keep the owner alive, so a polling task ends when its row or screen is removed.
@@ -63,22 +65,16 @@ pub(crate) fn spawn_apart(task: impl Future<Output = ()> + 'static) {
     leptos::task::spawn_local(task);
 }
 
-/// Runs tasks concurrently until all are done.
-pub(crate) async fn all(mut tasks: Vec<LocalTask>) {
-    poll_fn(move |context| {
-        tasks.retain_mut(|task| task.as_mut().poll(context).is_pending());
-        if tasks.is_empty() {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
-}
-
 /// Sleeps for `ms` milliseconds.
 pub(crate) fn pause(ms: u32) -> TimeoutFuture {
     TimeoutFuture::new(ms)
+}
+
+/// Waits while the tab is hidden.
+pub(crate) async fn until_visible() {
+    while super::is_hidden() {
+        pause(VISIBILITY_CHECK_MS).await;
+    }
 }
 
 /// Calls `run` once after `ms`, unless the current owner is cleaned up first.

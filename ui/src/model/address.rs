@@ -4,6 +4,9 @@
 //! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path
 //! segments even when they are escaped.
 
+/// The parameter that says how the open key's value is shown. It ends when another key is opened.
+pub const VALUE_MODE: &str = "as";
+
 /// The screens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Screen {
@@ -91,6 +94,13 @@ impl Address {
         let pairs = query.strip_prefix('?').unwrap_or(query).split('&');
         let pair = |text: &str| {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
+            // Links of version 0.5.0 have the mode in `view`, which the list of keys uses too.
+            let is_mode = matches!(value, "json" | "text" | "fields" | "strings" | "hex");
+            let name = if name == "view" && is_mode {
+                VALUE_MODE
+            } else {
+                name
+            };
             (unescape(name), unescape(value))
         };
         Self {
@@ -109,6 +119,9 @@ impl Address {
     /// Returns the address with a query parameter set, or removed if `value` is `None`.
     #[must_use]
     pub fn with(mut self, name: &str, value: Option<&str>) -> Self {
+        if name == "key" && self.get(name) != value {
+            self.query.retain(|(n, _)| n != VALUE_MODE);
+        }
         let position = self.query.iter().position(|(n, _)| n == name);
         self.query.retain(|(n, _)| n != name);
         if let Some(value) = value {
@@ -175,6 +188,17 @@ fn unescape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_mode_of_a_value_ends_with_its_key_and_leaves_the_list_alone() {
+        let address = Address::parse("keys", "view=flat&key=a&view=hex");
+        assert_eq!(address.href("/"), "/keys?view=flat&key=a&as=hex");
+        assert_eq!(address.clone().with("key", Some("a")), address);
+        assert_eq!(
+            address.with("key", Some("b")).href("/"),
+            "/keys?view=flat&key=b"
+        );
+    }
 
     #[test]
     fn an_address_comes_back_whatever_the_key_is_called() {

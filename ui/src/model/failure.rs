@@ -123,6 +123,19 @@ impl ApiError {
         }
     }
 
+    /// Returns whether a read may succeed if it is repeated. An error without a problem document
+    /// is a proxy's, and only its demand for a password is final.
+    #[must_use]
+    pub const fn is_temporary(&self) -> bool {
+        match self {
+            Self::Refused {
+                status, problem, ..
+            } => matches!(status, 408 | 429 | 500..) || (problem.is_none() && *status != 401),
+            Self::Unreachable(_) | Self::TimedOut(_) | Self::Malformed(_) => true,
+            Self::Withdrawn | Self::Unknown(_) | Self::NotAllowed(_) => false,
+        }
+    }
+
     /// Returns whether a write may have taken effect although it failed.
     #[must_use]
     pub fn may_be_applied(&self) -> bool {

@@ -8,6 +8,7 @@ use super::{
     failure::UserMessage,
     invisible::visible,
     key_id,
+    news::{KeyEvent, LiveEvent},
     value::secret::is_secret,
 };
 
@@ -56,10 +57,40 @@ pub enum SearchGap {
     MoreWithPrefix,
     UnsearchedKeys,
     UnsearchedMultiKeys,
+    Outdated,
     Failed(UserMessage),
 }
 
 impl SearchOutcome {
+    #[must_use]
+    pub const fn has_failed(&self) -> bool {
+        matches!(self.gap, Some(SearchGap::Failed(_)))
+    }
+
+    /// Adds the outcome of a second search. A failure outweighs any other gap.
+    pub fn append(&mut self, rest: Self) {
+        if self.gap.is_none() || (rest.has_failed() && !self.has_failed()) {
+            self.gap = rest.gap;
+        }
+        for key in rest.keys {
+            if !self.keys.contains(&key) {
+                self.keys.push(key);
+            }
+        }
+    }
+
+    /// After a failure, keeps the keys of an earlier search for the same text.
+    #[must_use]
+    pub fn or_earlier(self, earlier: Self) -> Self {
+        match self.gap {
+            Some(SearchGap::Failed(why)) if !earlier.keys.is_empty() => Self {
+                keys: earlier.keys,
+                gap: Some(SearchGap::Failed(why.prefixed("This may be out of date. "))),
+            },
+            _ => self,
+        }
+    }
+
     /// Explains why keys may be missing; empty if none are.
     #[must_use]
     pub fn note(&self) -> UserMessage {
@@ -69,10 +100,24 @@ impl SearchOutcome {
             Some(SearchGap::MoreWithPrefix) => "More keys start with this text.",
             Some(SearchGap::UnsearchedKeys) => "Not all keys were searched, so more may match.",
             Some(SearchGap::UnsearchedMultiKeys) => "Not all multi-master keys were searched.",
+            Some(SearchGap::Outdated) => {
+                "Keys have changed since this search. It will be repeated."
+            }
             Some(SearchGap::Failed(message)) => return message.clone(),
         };
         text.into()
     }
+}
+
+/// Returns whether an event can change what a search in names, or in values, finds.
+#[must_use]
+pub fn can_change(query: &str, in_values: bool, event: &LiveEvent) -> bool {
+    let LiveEvent::Key(kind, change) = event else {
+        return false;
+    };
+    // Events have no values, so any change can make a value match.
+    let is_rewrite = *kind == KeyEvent::Put && change.previous_revision.is_some();
+    !query.is_empty() && (in_values || (!is_rewrite && excerpt(query, &change.key, "").is_some()))
 }
 
 /// Returns the text in lower case, with the same number of characters.

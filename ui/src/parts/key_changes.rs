@@ -5,8 +5,7 @@ use leptos::prelude::*;
 
 use super::{Button, Line, MessageLine, ValueDiff, aria};
 use crate::{
-    api::values,
-    browser::Loaded,
+    api::{LiveResource, values},
     model::{
         failure::ApiError,
         key_id,
@@ -84,19 +83,21 @@ fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
 #[component]
 pub(crate) fn ChangeDiff(row: ChangedKey) -> impl IntoView {
     let id = row.id.clone();
-    let sides = Loaded::new(move || {
-        let ChangedKey { id, old, new, .. } = row.clone();
-        async move { Ok::<_, ApiError>((value(&id, old).await?, value(&id, new).await?)) }
+    let sides = LiveResource::of(id.clone(), async move |id, _| {
+        Ok((
+            value(id, row.old.clone()).await?,
+            value(id, row.new.clone()).await?,
+        ))
     });
-    move || match sides.get() {
-        Some(Ok((old, new))) => view! { <ValueDiff id=id.clone() old new /> }.into_any(),
-        Some(Err(why)) => {
+    move || match (sides.get().as_deref().cloned(), sides.failure()) {
+        (Some((old, new)), _) => view! { <ValueDiff id=id.clone() old new /> }.into_any(),
+        (None, Some(why)) => {
             let text = why
                 .message()
                 .prefixed("Could not load the old and new value. ");
             view! { <MessageLine class="quiet" text /> }.into_any()
         }
-        None => view! { <Line class="waiting" text="Loading values…" /> }.into_any(),
+        (None, None) => view! { <Line class="waiting" text="Loading values…" /> }.into_any(),
     }
 }
 

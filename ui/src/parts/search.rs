@@ -4,58 +4,85 @@ use leptos::prelude::*;
 
 use super::Span;
 use crate::{
-    api::{Live, search::SearchRequest},
-    browser::{Loaded, pause},
-    model::search::SearchOutcome,
+    api::{Live, LiveResource, Loader, multi, search::SearchRequest},
+    browser::pause,
+    model::search::{SearchGap, SearchOutcome, can_change},
 };
 
 /// Pauses in typing after which names and values are searched, milliseconds.
 const NAMES_MS: u32 = 60;
 const VALUES_MS: u32 = 250;
 
-/// The latest outcome, with the text that was searched.
-type SearchResource = Loaded<(String, SearchOutcome)>;
+/// The search in names, or the one in values.
+#[derive(Clone, Copy)]
+struct SearchPart {
+    /// The latest outcome, with the text that was searched. A failed search has one too.
+    latest: RwSignal<(String, SearchOutcome)>,
+    loader: Loader,
+}
 
-/// A search that follows a text. Names do not wait for the slower values. Cheap to copy.
+impl SearchPart {
+    fn start(request: SearchRequest, text: Memo<String>, in_values: bool) -> Self {
+        let (latest, hash) = (
+            RwSignal::<(String, SearchOutcome)>::default(),
+            multi::hash(),
+        );
+        let search = LiveResource::<()>::new(text.into(), async move |text, _| {
+            let is_repeated = latest.read_untracked().0 == text;
+            if !is_repeated {
+                pause(if in_values { VALUES_MS } else { NAMES_MS }).await;
+            }
+            let (mut found, error) = request.run(text, in_values).await;
+            if is_repeated && error.as_ref().is_some_and(|it| it.is_temporary()) {
+                found = found.or_earlier(latest.get_untracked().1);
+            }
+            latest.set((text.to_owned(), found));
+            error.map_or(Ok(()), Err)
+        })
+        .on_events(move |event| can_change(&text.read_untracked(), in_values, event))
+        .on_signal(move || hash.with(|_| ()));
+        Self {
+            latest,
+            loader: *search,
+        }
+    }
+}
+
+/// A search that follows a text, and the changes of the keys. Names do not wait for the slower
+/// values. Cheap to copy.
 #[derive(Clone, Copy)]
 pub(crate) struct KeySearch {
     text: Memo<String>,
-    names: SearchResource,
-    values: SearchResource,
+    names: SearchPart,
+    values: SearchPart,
 }
 
 impl KeySearch {
     /// Finds the first `most` keys by name, and as many by value. An empty text finds none.
     pub(crate) fn start(text: Memo<String>, most: usize, lists_prefix: bool) -> Self {
-        let live = Live::from_context();
         let request = SearchRequest {
-            live,
-            text,
+            live: Live::from_context(),
             most,
             lists_prefix,
         };
-        let follow = |in_values, pause_ms| {
-            Loaded::new(move || {
-                let typed = text.get();
-                async move {
-                    pause(pause_ms).await;
-                    let found = request.run(&typed, in_values).await;
-                    (typed, found)
-                }
-            })
-        };
         Self {
             text,
-            names: follow(false, NAMES_MS),
-            values: follow(true, VALUES_MS),
+            names: SearchPart::start(request, text, false),
+            values: SearchPart::start(request, text, true),
         }
     }
 
-    fn outcome(self, resource: SearchResource) -> Option<SearchOutcome> {
+    /// Searches again at once.
+    pub(crate) fn refetch(self) {
+        self.names.loader.refetch();
+        self.values.loader.refetch();
+    }
+
+    fn outcome(self, part: SearchPart) -> Option<SearchOutcome> {
         if self.text.read().is_empty() {
             return Some(SearchOutcome::default());
         }
-        let (text, found) = resource.get()?;
+        let (text, found) = part.latest.get();
         (text == *self.text.read()).then_some(found)
     }
 
@@ -69,14 +96,12 @@ impl KeySearch {
 
     /// The keys found so far, and why some may be missing.
     pub(crate) fn found(self) -> SearchOutcome {
-        let mut found = self.outcome(self.names).unwrap_or_default();
-        let rest = self.outcome(self.values).unwrap_or_default();
-        for key in rest.keys {
-            if !found.keys.contains(&key) {
-                found.keys.push(key);
-            }
+        let [names, values] = [self.names, self.values];
+        let mut found = self.outcome(names).unwrap_or_default();
+        found.append(self.outcome(values).unwrap_or_default());
+        if !found.has_failed() && (names.loader.is_late() || values.loader.is_late()) {
+            found.gap = Some(SearchGap::Outdated);
         }
-        found.gap = found.gap.or(rest.gap);
         found
     }
 }

@@ -100,6 +100,8 @@ struct ProbedMember {
     node: String,
     http: String,
     is_reached: bool,
+    /// It has answered at its own address, not only through a load balancer.
+    has_link: bool,
     summary: String,
 }
 
@@ -121,6 +123,7 @@ fn OtherMembers() -> impl IntoView {
                 node: node.clone(),
                 http: member.http.clone(),
                 is_reached: probe.status().is_some(),
+                has_link: probe.status().is_some() && probes.can_link(node),
                 summary: probe.summary(),
             })
         };
@@ -135,7 +138,7 @@ fn OtherMembers() -> impl IntoView {
         let href = move || {
             let member = member.read();
             member
-                .is_reached
+                .has_link
                 .then(|| member_href(&member.http, &route.address.read()))
         };
         view! {

@@ -1,5 +1,7 @@
 //! The rows of a folder's Keys tab.
 
+use std::ops::Range;
+
 use conclave_shared::{Envelope, api::folders::Usage};
 
 use crate::model::{
@@ -12,6 +14,12 @@ use crate::model::{
 
 /// Characters of a value that a row shows.
 const START_CHARS: usize = 80;
+/// Largest value that is read for its row, bytes.
+const READ_BYTES: u64 = 16 << 10;
+/// Bytes of known values that are read again to save a request.
+const REREAD_BYTES: u64 = 4 << 10;
+/// The reason why a row has no value yet.
+const UNREAD: &str = "not loaded";
 /// Bars of keys, unless the chart of subfolders beside them leaves room for more.
 const KEY_BARS: usize = 3;
 
@@ -39,6 +47,50 @@ impl FolderKey {
             written: None,
         }
     }
+
+    /// Makes a row from a listing without values, unless `known` has it.
+    #[must_use]
+    pub fn listed(record: Envelope, known: &[Self]) -> Self {
+        let bytes = record.value_bytes.unwrap_or_default();
+        let mut key = Self {
+            bytes,
+            ..Self::of(record)
+        };
+        if key.start == Err("empty") && bytes > 0 {
+            key.start = Err(if bytes > READ_BYTES { "large" } else { UNREAD });
+        }
+        let same = known.iter().find(|it| it.is_same_version(&key));
+        same.cloned().unwrap_or(key)
+    }
+
+    #[must_use]
+    pub fn is_same_version(&self, other: &Self) -> bool {
+        self.revision == other.revision && self.id == other.id
+    }
+
+    #[must_use]
+    pub fn is_unread(&self) -> bool {
+        self.start == Err(UNREAD)
+    }
+}
+
+/// Groups the rows that need their value into runs, each of which one listing can read.
+#[must_use]
+pub fn unread_runs(keys: &[FolderKey]) -> Vec<Range<usize>> {
+    let mut runs: Vec<Range<usize>> = Vec::new();
+    let mut between = 0;
+    for (at, key) in keys.iter().enumerate() {
+        if !key.is_unread() {
+            between += key.bytes;
+            continue;
+        }
+        match runs.last_mut() {
+            Some(run) if between <= REREAD_BYTES => run.end = at + 1,
+            _ => runs.push(at..at + 1),
+        }
+        between = 0;
+    }
+    runs
 }
 
 pub(in crate::model) fn value_start(id: &str, value: &[u8]) -> Result<String, &'static str> {

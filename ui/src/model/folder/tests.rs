@@ -3,7 +3,13 @@
 use conclave_shared::{api::history::ChangePage, plan::KeySet};
 use serde_json::json;
 
-use super::{compare, import::ImportFile, names, rows::value_start, timeline::FolderTimeline};
+use super::{
+    compare,
+    import::ImportFile,
+    names,
+    rows::{FolderKey, unread_runs, value_start},
+    timeline::FolderTimeline,
+};
 
 fn import(bytes: &[u8], folder: &str) -> Result<KeySet, String> {
     let file = ImportFile::parse("", bytes)?;
@@ -181,4 +187,33 @@ fn one_equal_name_does_not_choose_the_source_folder() {
     let present = [b"app/host".to_vec(), b"app/port".to_vec()];
     assert_eq!(file.source_folder("", "app/", &present[1..]), "");
     assert_eq!(file.source_folder("", "app/", &present), "db/");
+}
+
+#[test]
+fn only_small_values_that_have_changed_are_read() {
+    let listed = |key: &str, bytes: u64, known: &[FolderKey]| {
+        let record = json!({
+            "key": key, "value_bytes": bytes, "content_type": "", "origin": "",
+            "create_revision": 1, "mod_revision": 1, "version": 1,
+        });
+        FolderKey::listed(serde_json::from_value(record).unwrap(), known)
+    };
+    let known = [("b", 10), ("f", 5_000)].map(|(key, bytes)| FolderKey {
+        start: Ok("known".to_owned()),
+        ..listed(key, bytes, &[])
+    });
+    let sizes = [
+        ("a", 1),
+        ("b", 10),
+        ("c", 1),
+        ("d", 100_000),
+        ("e", 1),
+        ("f", 5_000),
+        ("g", 1),
+        ("h", 0),
+    ];
+    let keys = sizes.map(|(key, bytes)| listed(key, bytes, &known));
+    assert_eq!(unread_runs(&keys), [0..3, 4..5, 6..7]);
+    assert_eq!((&keys[3].start, keys[3].bytes), (&Err("large"), 100_000));
+    assert_eq!(keys[7].start, Err("empty"));
 }

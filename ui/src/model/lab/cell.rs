@@ -4,7 +4,7 @@ use conclave_shared::{ErrorCode, ReadLevel};
 
 use crate::model::{
     failure::UserMessage,
-    nodes::probe::millis,
+    nodes::probe::{micros, millis},
     text::{age, grouped},
 };
 
@@ -44,7 +44,8 @@ pub struct LabRead {
     pub timing: String,
     /// Upper bound on the state's age, milliseconds.
     pub last_contact_ms: Option<u64>,
-    pub took_us: u64,
+    /// The size of the whole value.
+    pub bytes: usize,
 }
 
 /// What a member answered at a level.
@@ -137,10 +138,19 @@ impl LabRead {
         Some(format!("at most {} old", age(ms.max(100))))
     }
 
-    /// Formats the response time.
+    /// Says how long the node has waited for others, by its own report. A forwarded read's time
+    /// includes the leader's.
     #[must_use]
-    pub fn took(&self) -> String {
-        millis(self.took_us)
+    pub fn waited(&self) -> String {
+        let times = self
+            .timing
+            .split(',')
+            .filter_map(|it| it.split_once("dur="));
+        let longest = times.filter_map(|(_, ms)| ms.parse().ok()).reduce(f64::max);
+        match longest.map_or(0, micros) {
+            ..100 => "no wait".to_owned(),
+            us => format!("waited {}", millis(us)),
+        }
     }
 }
 
@@ -175,7 +185,6 @@ pub(super) mod tests {
             version: Some(version),
             state: revision,
             leader: Some("n1".to_owned()),
-            took_us: 1_200,
             ..LabRead::default()
         }
     }
@@ -222,6 +231,24 @@ pub(super) mod tests {
         assert_eq!(answer.path("n2", ReadLevel::Default), "forwarded to n1");
         answer.served_by = "n2".to_owned();
         assert_eq!(answer.path("n2", ReadLevel::Default), "forwarded to n1");
+    }
+
+    #[test]
+    fn the_time_is_the_longest_that_the_node_reports() {
+        let waited = |timing: &str| {
+            let timing = timing.to_owned();
+            LabRead {
+                timing,
+                ..LabRead::default()
+            }
+            .waited()
+        };
+        assert_eq!(waited("local"), "no wait");
+        assert_eq!(waited("read_index;dur=1.452"), "waited 1.4 ms");
+        assert_eq!(
+            waited("read_index;dur=1.042, forward;dur=20.999"),
+            "waited 20 ms"
+        );
     }
 
     #[test]

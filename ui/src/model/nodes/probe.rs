@@ -51,7 +51,7 @@ impl Probe {
     }
 }
 
-/// Turns a browser's milliseconds into whole microseconds.
+/// Turns milliseconds into whole microseconds.
 #[must_use]
 #[expect(
     clippy::cast_possible_truncation,

@@ -194,23 +194,18 @@ impl EditState {
         }
     }
 
-    /// Handles an event for the key and returns whether to reload it. With a draft, the user is
-    /// notified instead. A deletion needs no reload.
-    pub fn on_change(&mut self, change: RemoteEdit) -> bool {
+    /// Handles an event for the key. A deletion is shown at once, unless a draft or a write prevents
+    /// that. Any other change leaves the state [behind](Self::is_behind).
+    pub fn on_change(&mut self, change: RemoteEdit) {
         if change.revision <= self.newest() {
-            return false;
+            return;
         }
-        let (event, revision) = (change.event, change.revision);
+        let is_busy =
+            matches!(self.found, KeyState::Loading) || self.draft.is_some() || self.is_writing();
+        if change.event != KeyEvent::Put && !is_busy {
+            self.found = KeyState::Absent(change.revision);
+        }
         self.change = Some(change);
-        // Do not reload during the first read, an edit or a write; `is_behind` reports it later.
-        if matches!(self.found, KeyState::Loading) || self.draft.is_some() || self.is_writing() {
-            return false;
-        }
-        if event == KeyEvent::Put {
-            return true;
-        }
-        self.found = KeyState::Absent(revision);
-        false
     }
 
     /// Returns whether the displayed value is outdated and no draft or write prevents a reload.
@@ -220,17 +215,10 @@ impl EditState {
         self.draft.is_none() && !self.is_writing() && newest > self.found_revision()
     }
 
+    /// Returns whether a read has found the value, or its absence.
     #[must_use]
-    pub const fn is_absent(&self) -> bool {
-        matches!(self.found, KeyState::Absent(_))
-    }
-
-    /// Like `arrived`, but returns true if the key changed during its first read and must be read
-    /// again.
-    pub fn arrived_first(&mut self, read: Result<Arc<KeyRecord>, u64>) -> bool {
-        let is_first = matches!(self.found, KeyState::Loading);
-        self.arrived(read);
-        is_first && self.is_behind()
+    pub const fn has_result(&self) -> bool {
+        matches!(self.found, KeyState::Present(_) | KeyState::Absent(_))
     }
 
     /// Handles a read's result: the record, or the revision at which the key did not exist.
@@ -476,10 +464,15 @@ mod tests {
         editing
     }
 
+    fn needs_read(editing: &mut EditState, change: RemoteEdit) -> bool {
+        editing.on_change(change);
+        editing.is_behind()
+    }
+
     #[test]
     fn an_untouched_value_follows_the_cluster() {
         let mut editing = opened("a", 5);
-        assert!(editing.on_change(change(6)));
+        assert!(needs_read(&mut editing, change(6)));
         editing.arrived(Ok(record("b", 6)));
         assert_eq!(editing.text(), Some("b"));
         assert_eq!(
@@ -487,26 +480,25 @@ mod tests {
             Some(change(6)),
             "the reader is told who it was"
         );
-        assert!(!editing.on_change(change(6)), "once");
+        assert!(!needs_read(&mut editing, change(6)), "once");
     }
 
     #[test]
     fn a_change_that_is_heard_before_the_first_read_ends_is_read() {
         let mut editing = EditState::default();
-        assert!(!editing.on_change(change(6)));
-        assert!(editing.arrived_first(Ok(record("a", 5))));
-        assert!(!editing.arrived_first(Ok(record("b", 6))));
+        editing.on_change(change(6));
+        editing.arrived(Ok(record("a", 5)));
+        assert!(editing.is_behind());
+        editing.arrived(Ok(record("b", 6)));
+        assert!(!editing.is_behind());
         assert_eq!(editing.text(), Some("b"));
-        let mut editing = EditState::default();
-        assert!(!editing.on_change(change(6)));
-        assert!(!editing.arrived_first(Ok(record("b", 6))));
     }
 
     #[test]
     fn what_changed_under_a_draft_is_read_once_the_draft_is_gone() {
         let mut editing = opened("a", 5);
         editing.typed("mine");
-        assert!(!editing.on_change(change(7)) && !editing.is_behind());
+        assert!(!needs_read(&mut editing, change(7)));
         editing.discard();
         assert!(editing.is_behind());
         editing.arrived(Ok(record("theirs", 7)));
@@ -521,10 +513,10 @@ mod tests {
             event: KeyEvent::Delete,
             ..change(6)
         };
-        assert!(!editing.on_change(deleted.clone()));
+        assert!(!needs_read(&mut editing, deleted.clone()));
         assert_eq!(editing.found, KeyState::Absent(6));
         assert_eq!(editing.change, Some(deleted));
-        assert!(editing.on_change(change(7)), "it was created again");
+        assert!(needs_read(&mut editing, change(7)), "it was created again");
     }
 
     #[test]
@@ -536,7 +528,7 @@ mod tests {
         for (newest, is_back) in [(6, false), (7, true)] {
             let mut editing = opened("a", 5);
             editing.saving = SaveState::Sent;
-            assert!(!editing.on_change(change(newest)));
+            assert!(!needs_read(&mut editing, change(newest)));
             assert_eq!(editing.gone(6, deleted(record("a", 5))), is_back);
         }
     }
@@ -545,7 +537,7 @@ mod tests {
     fn a_draft_stays_and_its_writer_is_told() {
         let mut editing = opened("a", 5);
         editing.typed("mine");
-        assert!(!editing.on_change(change(6)));
+        assert!(!needs_read(&mut editing, change(6)));
         editing.arrived(Ok(record("b", 6)));
         assert_eq!(editing.text(), Some("mine"));
         assert_eq!(
@@ -605,7 +597,7 @@ mod tests {
         editing.saving = SaveState::Sent;
         editing.typed("bc");
         assert!(
-            !editing.on_change(change(6)),
+            !needs_read(&mut editing, change(6)),
             "its own write, or another's: the answer will tell"
         );
         editing.saved(record("b", 6), sent.as_ref());

@@ -6,6 +6,7 @@ pub mod diff;
 pub mod editing;
 pub mod hex;
 pub mod highlight;
+pub mod indentation;
 pub mod json;
 pub mod kubernetes;
 pub mod line_ends;

@@ -1,4 +1,4 @@
-//! Recognises Kubernetes Secrets and keys named like a password, and describes them without their data.
+//! Recognises values that have passwords or private keys, and describes them without their data.
 //!
 //! Everything is hidden that is not known to be harmless. That includes all annotations, because
 //! `kubectl apply` and other tools copy the data into them.
@@ -18,6 +18,18 @@ const SHOWN_BYTES: usize = 256 << 10;
 const SECRET_ENDINGS: &str =
     "pass pwd pw passphrase secret token credential apikey secretkey privatekey accesskey";
 const ORDINARY_WORDS: &str = "bypass compass proxypass";
+/// Endings of a field's name that mark its value as a secret.
+const SECRET_FIELDS: [&str; 9] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "secret",
+    "token",
+    "apikey",
+    "secretkey",
+    "privatekey",
+    "accesskey",
+];
 
 /// Matches `db/password`, `API_KEY` and `clientSecret2`, but not `tokenizer`.
 fn is_named_like_secret(key: &str) -> bool {
@@ -46,8 +58,51 @@ fn is_named_like_secret(key: &str) -> bool {
     letters.contains("password") || letters.contains("passwd")
 }
 
-/// Returns true for what may be a secret: by its name, or by its kind in protobuf, JSON or
-/// YAML. The kind may be at any depth, as in a list or a quoted manifest.
+/// Matches `postgres://app:hunter2@db`.
+fn has_password_in_url(text: &str) -> bool {
+    text.split("://").skip(1).any(|rest| {
+        let ends_authority = |it: char| it.is_whitespace() || matches!(it, '/' | '"' | '\'');
+        let authority = rest.split(ends_authority).next().unwrap_or_default();
+        let login = authority
+            .rsplit_once('@')
+            .and_then(|it| it.0.split_once(':'));
+        login.is_some_and(|(_, password)| !password.is_empty() && !password.starts_with("${"))
+    })
+}
+
+/// Matches `"password": "a"`, `api_key: a` and `DB_PASSWORD=a`, but not `secretName: a`,
+/// `token: 7`, `usePassword: true` or `password: ${DB}`.
+fn has_secret_field(text: &str) -> bool {
+    let is_filler = |it: char| matches!(it, ' ' | '\t' | '"' | '\'' | '\\');
+    text.match_indices([':', '=']).any(|(at, _)| {
+        let name = text[..at].trim_end_matches(is_filler);
+        let ends_with = |word: &&str| {
+            let mut letters = name.bytes().rev().filter(|it| !matches!(it, b'_' | b'-'));
+            let mut wanted = word.bytes().rev();
+            wanted.all(|it| {
+                letters
+                    .next()
+                    .is_some_and(|letter| letter.eq_ignore_ascii_case(&it))
+            })
+        };
+        let Some(word) = SECRET_FIELDS.into_iter().find(ends_with) else {
+            return false;
+        };
+        let rest = text[at + 1..].trim_start_matches([' ', '\t', '\\']);
+        let rest = rest.strip_prefix(['"', '\'']).unwrap_or(rest);
+        let ends_value = |it: char| is_filler(it) || matches!(it, ',' | '}' | '\r' | '\n');
+        let value = rest.split(ends_value).next().unwrap_or_default();
+        let is_count = word == "token" && value.bytes().all(|it| it.is_ascii_digit());
+        let is_no_data = ["", "true", "false", "null"]
+            .iter()
+            .any(|it| value.eq_ignore_ascii_case(it));
+        !(is_no_data || is_count || value.starts_with(['{', '[']) || value.starts_with("${"))
+    })
+}
+
+/// Returns true for what may be a secret: by its name, by a password or a private key in its text,
+/// or by its kind in protobuf, JSON or YAML. The kind may be at any depth, as in a list or a quoted
+/// manifest.
 #[must_use]
 pub fn is_secret(key: &str, value: &[u8]) -> bool {
     let text = String::from_utf8_lossy(value);
@@ -61,6 +116,10 @@ pub fn is_secret(key: &str, value: &[u8]) -> bool {
     is_named_like_secret(key)
         || (value.starts_with(kubernetes::MAGIC) && text.contains("\x12\x06Secret"))
         || text.split("kind").skip(1).any(names_secret)
+        || text.contains("PRIVATE KEY-----")
+        || text.contains("PRIVATE KEY BLOCK-----")
+        || has_password_in_url(&text)
+        || has_secret_field(&text)
 }
 
 /// Describes a Secret without its data; `None` for any other value.
@@ -170,6 +229,30 @@ mod tests {
         }
         for name in "tokenizer/model secretary bypass passenger db/pool key".split(' ') {
             assert!(!is_secret(name, b"1"), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_password_or_a_private_key_in_the_text_hides_a_value() {
+        for value in [
+            "postgres://app:hunter2@db/shop",
+            r#"{"cache": "redis://:hunter2@cache"}"#,
+            "-----BEGIN EC PRIVATE KEY-----\nMHc",
+            r#"{"host":"db","password":"hunter2"}"#,
+            r#"{"config":"{\"clientSecret\": \"a\"}"}"#,
+            "db:\n  api_key: a",
+            "HOST=db\r\nDB_PASSWORD=1234",
+        ] {
+            assert!(is_secret("db", value.as_bytes()), "{value}");
+        }
+        for value in [
+            "https://db:8443/users/ada@example.org",
+            "ssh://git@host:22/repository",
+            "-----BEGIN CERTIFICATE-----",
+            r#"{"password":"","token":7,"secret":{"secretName":"db"},"usePassword":true}"#,
+            "secret:\n  name: db\npassword: ${DB}\nmax_tokens: many",
+        ] {
+            assert!(!is_secret("db", value.as_bytes()), "{value}");
         }
     }
 

@@ -9,10 +9,10 @@ use leptos_use_element_size::use_element_size;
 use super::Choice;
 use crate::{
     api::{
-        Login,
+        LiveResource, Login,
         plans::{PlanJob, Plans},
     },
-    browser::{Loaded, time_of},
+    browser::time_of,
     model::{
         events::row::{EventRow, describe},
         failure::UserMessage,
@@ -36,9 +36,11 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
     // A row that is scrolled back into the document must not move the list while it loads.
     let least = format!("{}px", choice.detail_height.get_untracked());
     let filtered = row.clone();
-    let whole = Loaded::new(move || choice.feed.whole_revision(filtered.clone()));
-    let body = move || match whole.get() {
-        Some(Ok(whole)) => {
+    let whole = LiveResource::of(String::new(), async move |_, _| {
+        choice.feed.whole_revision(filtered.clone()).await
+    });
+    let body = move || match (whole.get(), whole.failure()) {
+        (Some(whole), _) => {
             let note = match whole.events.len().saturating_sub(row.events.len()) as u64 {
                 0 => String::new(),
                 more => format!(
@@ -48,14 +50,14 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
             };
             untrack(|| revision(&whole, note.into()))
         }
-        Some(Err(why)) => untrack(|| {
+        (None, Some(why)) => untrack(|| {
             revision(
                 &row,
                 why.message()
                     .prefixed("The filter may hide changes of this revision. "),
             )
         }),
-        None => view! { <Line class="waiting" text="Loading the revision…" /> }.into_any(),
+        (None, None) => view! { <Line class="waiting" text="Loading the revision…" /> }.into_any(),
     };
     view! {
         <div node_ref=frame class="ev-more" style=("--least", least) data-testid="event-detail" tabindex="0" role="group" aria-label="Details">

@@ -10,8 +10,8 @@ use web_sys::{Element, HtmlElement, MouseEvent};
 
 use super::{Choice, detail::Detail};
 use crate::{
-    api::values,
-    browser::{is_hidden, pause, spawn, time_of},
+    api::{LiveResource, values},
+    browser::{pause, time_of},
     model::{
         events::{filter::RowFilter, row::EventRow, short_values, window::List},
         key_id,
@@ -21,10 +21,10 @@ use crate::{
     parts::{Button, Check, Line, Rows, aria, href},
 };
 
-/// Row height in pixels on wide screens and, with two lines, on narrow ones.
+/// Row height in pixels on wide screens and, with three lines, on narrow ones.
 /// They must match the style sheet.
 const ROW: f64 = 32.0;
-const NARROW_ROW: f64 = 56.0;
+const NARROW_ROW: f64 = 72.0;
 /// Distance from the top at which older rows are loaded, pixels.
 const NEAR_TOP: f64 = 300.0;
 /// Time for which a row must be in sight before its values are read, milliseconds.
@@ -158,26 +158,20 @@ fn LogRow(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
 }
 
 /// Describes a row's change: by its short values once they are read, and else by their sizes.
-fn words_of(row: &EventRow) -> RwSignal<String> {
-    let words = RwSignal::new(row.words());
-    if let [LiveEvent::Key(_, change)] = &row.events[..]
-        && short_values::are_short(change)
-    {
-        let change = change.clone();
-        spawn(async move {
-            pause(VALUES_AFTER_MS).await;
-            while is_hidden() {
-                pause(VALUES_AFTER_MS).await;
-            }
-            let limit = 1 + usize::from(change.previous_revision.is_some());
-            let versions =
-                values::versions_for_row(&key_id::of_change(&change), change.revision, limit).await;
-            if let Some(text) = short_values::describe(&change, &versions.unwrap_or_default()) {
-                words.set(text);
-            }
-        });
-    }
-    words
+fn words_of(row: &EventRow) -> Signal<String> {
+    let (words, change) = match &row.events[..] {
+        [LiveEvent::Key(_, change)] if short_values::are_short(change) => {
+            (row.words(), change.clone())
+        }
+        _ => return Signal::stored(row.words()),
+    };
+    let short = LiveResource::of(key_id::of_change(&change), async move |id, _| {
+        pause(VALUES_AFTER_MS).await;
+        let limit = 1 + usize::from(change.previous_revision.is_some());
+        let versions = values::versions_for_row(id, change.revision, limit).await?;
+        Ok(short_values::describe(&change, &versions))
+    });
+    Signal::derive(move || short.look(Clone::clone).unwrap_or_else(|| words.clone()))
 }
 
 /// Sets the height of the list, the offset of its rendered rows, and the scroll offset.

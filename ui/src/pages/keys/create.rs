@@ -6,12 +6,12 @@ use leptos::prelude::*;
 use super::{state::Keys, value::forms::FormDrafts};
 use crate::{
     api::{
-        self, Login,
+        self, LiveResource, Login,
         write::{ApiWrite, WritePhase},
     },
-    browser::{focus, pause, spawn},
+    browser::{focus, keep_indentation, pause},
     model::{
-        failure::UserMessage,
+        failure::{ApiError, UserMessage},
         invisible::visible,
         key_id,
         keys::name::{name_problem, ttl_seconds},
@@ -64,10 +64,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
         is_ttl_invalid: RwSignal::default(),
         is_busy: RwSignal::default(),
     };
-    Effect::new(move || {
-        form.exists.set(0);
-        spawn(form.look_up(form.name.get()));
-    });
+    form.follow_name();
     let is_off =
         move || form.is_busy.get() || form.exists.get() > 0 || form.name_problem().is_some();
     let submit = move |event: web_sys::SubmitEvent| {
@@ -87,6 +84,8 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                         data-testid="key-value"
                         rows="5"
                         spellcheck="false"
+                        autocapitalize="off"
+                        on:keydown=keep_indentation
                         prop:value=move || value.get()
                         on:input=move |event| form.value.set(event_target_value(&event))
                     ></textarea>
@@ -150,12 +149,27 @@ impl CreateForm {
         name_problem(&name).or_else(|| Login::of_tab().lacks(Permission::Write(&name)))
     }
 
+    fn follow_name(self) {
+        Effect::new(move || {
+            self.name.track();
+            self.exists.set(0);
+        });
+        LiveResource::<()>::new(self.name.into(), async move |name, _| {
+            self.look_up(name).await
+        })
+        .with_pause(TYPED_MS)
+        .on_events(move |event| {
+            let name = event.name_text().filter(|_| event.key_id().is_some());
+            name.is_some_and(|it| it.starts_with(&*self.name.read_untracked()))
+        })
+        // After a refusal, somebody else may have created the key.
+        .on_signal(move || self.is_busy.track());
+    }
+
     /// Fetches name suggestions and checks whether the key exists.
-    async fn look_up(self, name: String) {
+    async fn look_up(self, name: &str) -> Result<(), ApiError> {
         pause(TYPED_MS).await;
-        let Ok(mut page) = api::keys::first(&name, "/", OFFERED).await else {
-            return;
-        };
+        let mut page = api::keys::first(name, "/", OFFERED).await?;
         page.keys.retain(|line| line.key_base64.is_none());
         let own = page.keys.iter().find(|line| line.key == name);
         self.exists.set(own.map_or(0, |line| line.mod_revision));
@@ -164,6 +178,7 @@ impl CreateForm {
         let mut names: Vec<String> = keys.chain(folders).filter(|other| *other != name).collect();
         names.sort_unstable();
         self.offered.set(names);
+        Ok(())
     }
 
     /// Closes the dialog and opens a key's value.
@@ -230,11 +245,7 @@ impl CreateForm {
                         self.open(&name);
                     }
                 }
-                Err(why) if is_open => {
-                    // Looks the name up again: somebody may have created the key.
-                    self.name.notify();
-                    self.message.set(why.message());
-                }
+                Err(why) if is_open => self.message.set(why.message()),
                 Err(why) => toast(why.message().prefixed(&format!("Creating {name}: "))),
             }
         });

@@ -94,6 +94,9 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
         match event.key().as_str() {
             "Escape" if !text.read_untracked().is_empty() => look(String::new()),
             "ArrowDown" | "Enter" => {
+                if event.key() == "Enter" && prefix.get_untracked() == Some(text.get_untracked()) {
+                    keys.search_again.notify();
+                }
                 look(text.get_untracked());
                 if !focus("[data-testid=key-match]") {
                     keys.focus();

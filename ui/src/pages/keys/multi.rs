@@ -9,21 +9,17 @@ use leptos::prelude::*;
 
 use super::{Pane, Spaces};
 use crate::{
-    api::{Live, Login, multi},
-    browser::Loaded,
-    model::{access::ListedNames, failure::UserMessage, invisible::visible, text::count},
-    parts::{Button, Check, Field, Line, ProblemBox, Rows, Span, Title, ViewState},
+    api::{LiveResource, Login, multi},
+    model::{access::ListedNames, invisible::visible, text::count},
+    parts::{Button, Check, Field, Line, LoadStatus, Rows, Span, Title, ViewState},
 };
+
+/// Behind a load balancer, a read may reach a node that lacks the change which the hash has announced.
+const CHECK_MS: u32 = 10_000;
 
 #[component]
 pub(super) fn MultiKeys() -> impl IntoView {
-    let (live, route) = (Live::from_context(), ViewState::from_context());
-    let selected = route.param("key");
-    let hash = Memo::new(move |_| {
-        live.status
-            .get()
-            .and_then(|it| Some(it.multi.clone()?.hash))
-    });
+    let (selected, hash) = (ViewState::from_context().param("key"), multi::hash());
     view! {
         <div class="screen keys" data-open=move || selected.read().is_some()>
             <Title text="Keys"><Spaces is_multi=true /></Title>
@@ -41,20 +37,18 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
     let [prefix, after, conflicts, selected] =
         ["prefix", "after", "conflicts", "key"].map(|name| route.param(name));
     let typed = route.field("prefix");
-    let page = Loaded::new(move || {
-        hash.with(|_| ());
-        let prefix =
-            Login::of_tab().listed_prefix(ListedNames::Keys, prefix.read().as_deref(), None);
+    let listed_prefix =
+        move || Login::of_tab().listed_prefix(ListedNames::Keys, prefix.read().as_deref(), None);
+    let subject = move || format!("{:?}", (listed_prefix(), after.get(), conflicts.get()));
+    let page = LiveResource::new(Signal::derive(subject), async move |_, _| {
         let (after, only_conflicts) = (after.get().unwrap_or_default(), conflicts.read().is_some());
-        async move {
-            let (keys, has_more) = multi::page(&prefix, &after, only_conflicts)
-                .await
-                .map_err(|why| why.message())?;
-            let line = |key: MultiKey| (key.key, key.values.len() as u64);
-            Ok::<_, UserMessage>((keys.into_iter().map(line).collect::<Vec<_>>(), has_more))
-        }
-    });
-    let listed = move || page.get().and_then(Result::ok);
+        let (keys, has_more) = multi::page(&listed_prefix(), &after, only_conflicts).await?;
+        let line = |key: MultiKey| (key.key, key.values.len() as u64);
+        Ok((keys.into_iter().map(line).collect::<Vec<_>>(), has_more))
+    })
+    .on_signal(move || hash.with(|_| ()))
+    .every(|_| CHECK_MS);
+    let listed = move || page.get().as_deref().cloned();
     let last = move || {
         listed()
             .filter(|it| it.1)
@@ -104,7 +98,7 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
                     on_change=move |is_on: bool| route.set("conflicts", if is_on { "true" } else { "" })
                 />
             </div>
-            <ProblemBox text=move || page.get().and_then(Result::err).unwrap_or_default() retry=move || page.refetch() />
+            <LoadStatus loaders=vec![*page] />
             <ul class="multi-list" aria-label="Multi-master keys">
                 <Rows each=move || listed().unwrap_or_default().0 key=|line| line.0.clone() children=row />
             </ul>

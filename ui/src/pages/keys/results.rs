@@ -22,7 +22,7 @@ use crate::{
         search::{KeyMatch, SearchGap},
         text::{count, grouped},
     },
-    parts::{Button, Icon, KeySearch, Line, MatchText, MessageLine, Span, href},
+    parts::{Button, Icon, KeySearch, Line, MatchText, MessageLine, Rows, Span, href},
 };
 
 /// Maximum number of matches by the start of the name, by the rest of it, and by the value.
@@ -48,6 +48,12 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     };
     let text = Memo::new(move |_| prefix.get().filter(|it| !is_prefix(it)).unwrap_or_default());
     let search = KeySearch::start(text, MATCHES, true);
+    Effect::new(move |earlier: Option<()>| {
+        keys.search_again.track();
+        if earlier.is_some() {
+            search.refetch();
+        }
+    });
     let matches = Memo::new(move |_| {
         let found = search.found().keys;
         let is_outside = |it: &KeyMatch| it.is_multi || !it.id.starts_with(&*root.read());
@@ -69,11 +75,7 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
             )),
         },
     );
-    let line = move |key: KeyMatch| {
-        let (label, excerpt) = (key.label(), key.excerpt.clone());
-        let link = move || href(&key.address(route.address.get()));
-        view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link><MatchText label excerpt /></a></li> }
-    };
+    let is_nothing = move || search.is_done() && !search.found().has_failed() && !is_list();
     view! {
         <div class="keys-summary">
             <MessageLine class="keys-scope" testid="matches-count" role="status" text=heading />
@@ -87,10 +89,18 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
             />
             <Button class="link-button" testid="folder-top" label="Folder details" hidden=is_list on_click=move || keys.show_folder(names::folder_of(&root.get_untracked()), None) />
         </div>
-        <ul class="keys-matches" hidden=move || !is_list()>{move || matches.get().into_iter().map(line).collect_view()}</ul>
+        <ul class="keys-matches" hidden=move || !is_list()>
+            <Rows each=move || matches.get() key=|it| format!("{} {}", it.is_multi, it.id) children=move |key| line(keys, key) />
+        </ul>
         <KeyList keys hidden=Signal::derive(move || !has_tree.get() || is_list()) />
-        <Nothing keys root=Memo::new(move |_| (search.is_done() && !is_list() && !has_tree.get()).then(|| root.get())) />
+        <Nothing keys root=Memo::new(move |_| (is_nothing() && !has_tree.get()).then(|| root.get())) />
     }
+}
+
+fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
+    let link = move || href(&key.read().address(keys.route.address.get()));
+    let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt /> };
+    view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link>{text}</a></li> }
 }
 
 /// Summarizes the listing and its loading progress.

@@ -11,7 +11,7 @@ use web_sys::HtmlElement;
 
 use crate::{
     api::{self, Live, Login},
-    browser::{TaskScope, every, monotonic_ms, pause},
+    browser::{TaskScope, every, monotonic_ms, pause, until_visible},
     model::{
         access::ListedNames,
         address::Address,
@@ -22,12 +22,11 @@ use crate::{
             window::Viewport,
         },
         news::LiveEvent,
+        schedule::RETRY_MS,
     },
     parts::ViewState,
 };
 
-/// Delay before retrying a failed page request, milliseconds.
-const RETRY_MS: u32 = 2_000;
 /// How long a changed row is highlighted, milliseconds, and the maximum number of such rows.
 const FLASH_MS: f64 = 1_000.0;
 const FLASHES: usize = 200;
@@ -89,6 +88,8 @@ pub(super) struct Keys {
     pub(super) folder: Memo<Option<String>>,
     /// The pane replaces the list.
     pub(super) is_narrow: Signal<bool>,
+    /// Notified when the user asks for the search to be repeated.
+    pub(super) search_again: Trigger,
 }
 
 /// Returns the URL's prefix, completed to one that the token allows, and its delimiter, which is
@@ -145,6 +146,7 @@ impl Keys {
                 Some(Login::of_tab().listed_prefix(ListedNames::Keys, Some(folder), None))
             }),
             is_narrow: use_media_query(super::NARROW),
+            search_again: Trigger::new(),
         };
         keys.change(|_| ());
         live.on_news(move |news| keys.apply_events(news));
@@ -232,6 +234,7 @@ impl Keys {
                     return;
                 }
                 pause(RETRY_MS).await;
+                until_visible().await;
                 self.change(|inner| inner.tree.retry());
             }
         }
@@ -320,6 +323,7 @@ impl Keys {
         self.scope.spawn(async move {
             loop {
                 pause(COUNT_MS).await;
+                until_visible().await;
                 let folder = inner.borrow().tree.doubt();
                 let Some(folder) = folder else { break };
                 if let Ok(page) = api::keys::first(&folder, "", 1).await {

@@ -28,10 +28,22 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
             "" => "serves this page".to_owned(),
             http => http.to_owned(),
         };
+        let kind = move || {
+            let status = lab.live.status.get()?;
+            let member = status
+                .members
+                .iter()
+                .find(|it| it.node == line.read().node)?;
+            status
+                .read_replicas
+                .contains(&member.id)
+                .then_some("read replica")
+        };
         view! {
             <tr data-testid="lab-row" data-node=node.clone()>
                 <th scope="row">
                     <Span class="lab-node" text=node.clone() />
+                    <Span class="hint" text=move || kind().unwrap_or_default() />
                     <Span class="hint mono" text=address />
                 </th>
                 {ReadLevel::ALL.map(|level| view! { <GridCell lab line level /> })}
@@ -51,7 +63,9 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
 
 #[component]
 fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoView {
-    let cell = move || line.read().cells[level_index(level)].clone();
+    // A memo, so that a repeated refusal keeps its details open.
+    let shown = Memo::new(move |_| line.read().cells[level_index(level)].clone());
+    let cell = move || shown.get();
     let failed = |what: String, why: UserMessage| {
         view! {
             <span class="lab-failed"><Icon name="warn" /><strong data-testid="lab-failed">{what}</strong></span>
@@ -92,7 +106,7 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
     };
     let way = read.path(node, level);
     let (took, bound) = (
-        [read.took(), way.clone()],
+        [way.clone(), read.waited()],
         read.bound(level).unwrap_or_default(),
     );
     let tone = if behind == "newest" { "" } else { "warn" };

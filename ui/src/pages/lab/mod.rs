@@ -10,34 +10,25 @@ use leptos::prelude::*;
 
 use crate::{
     api::Login,
-    browser::spawn,
     model::{
         access::ListedNames,
         address::Screen,
         lab::{PROBE_KEY, verdict},
     },
-    parts::{Age, Button, CertificateHint, Field, Icon, Line, Span, Title, ViewState, link_to},
+    parts::{Button, CertificateHint, Field, Icon, Line, Span, Title, ViewState, link_to},
 };
 use reads::Lab;
 
 #[component]
 pub(super) fn LabPage() -> impl IntoView {
     let (lab, route) = (Lab::start(), ViewState::from_context());
-    let members = Memo::new(move |_| lab.members());
     let typed = RwSignal::new(String::new());
     Effect::new(move || typed.set(lab.key.get().unwrap_or_default()));
-    Effect::new(move || {
-        // Changing the key resets the experiment.
-        if let (Some(key), false) = (lab.key.get(), members.read().is_empty()) {
-            lab.lines.set(Vec::new());
-            spawn(lab.read_all(key));
-        }
-    });
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         match typed.get_untracked() {
             key if key.is_empty() => {}
-            key if lab.key.get_untracked().as_ref() == Some(&key) => spawn(lab.read_all(key)),
+            key if lab.key.get_untracked().as_ref() == Some(&key) => lab.read_again(),
             key => route.open("key", Some(&key)),
         }
     };
@@ -62,7 +53,7 @@ pub(super) fn LabPage() -> impl IntoView {
             </p>
             <form class="lab-tools" on:submit=submit>
                 <Field label="Key" testid="lab-key" placeholder=PROBE_KEY value=typed />
-                <Button label="Read all" testid="lab-read" />
+                <Button label="Read this key" testid="lab-read" hidden=move || lab.key.get() == Some(typed.get()) />
                 <write::WriteButton lab />
             </form>
             <Show when=move || lab.key.read().is_some() fallback=begin>
@@ -87,8 +78,8 @@ fn Outcome(lab: Lab) -> impl IntoView {
         <div class="lab-outcome">
             <Line class="lab-verdict" testid="lab-verdict" role="status" text=move || verdict(&lab.lines.read()).unwrap_or_default() />
             <p class="hint">
+                "All cells are read every 2 seconds. "
                 <span role="status"><Span testid="lab-said" text=lab.message /></span>
-                {move || lab.read_ms.get().map(|moment_ms| view! { " Read " <Age moment_ms /> "." })}
             </p>
             <Line class="hint" testid="lab-indirect" text=indirect />
         </div>

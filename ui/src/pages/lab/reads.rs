@@ -5,14 +5,20 @@ use leptos::prelude::*;
 use web_sys::AbortController;
 
 use crate::{
-    api::{Health, Live, Probes, replicas::Replica},
-    browser::{LocalTask, all},
+    api::{Health, Live, LiveResource, Loader, Probes, replicas::Replica},
+    browser::{monotonic_ms, pause, spawn},
     model::{
         lab::{Cell, MemberReads},
         order::sort,
     },
     parts::ViewState,
 };
+
+/// The time between two rounds of reads, milliseconds.
+const ROUND_MS: u32 = 2_000;
+/// Answers within this time are shown together, so that cells of different rounds are rarely compared.
+const TOGETHER_MS: f64 = 700.0;
+const CHECK_MS: u32 = 15;
 
 /// What the parts of this screen share.
 #[derive(Debug, Clone, Copy)]
@@ -21,10 +27,7 @@ pub(super) struct Lab {
     probes: Probes,
     pub(super) key: Memo<Option<String>>,
     pub(super) lines: RwSignal<Vec<MemberReads>>,
-    /// Number of the current round of reads. Responses from earlier rounds are ignored.
-    round: RwSignal<u32>,
-    /// When the last round of reads began, on the node's clock.
-    pub(super) read_ms: RwSignal<Option<u64>>,
+    loader: StoredValue<Option<Loader>>,
     /// The last action's result.
     pub(super) message: RwSignal<String>,
     pub(super) is_busy: RwSignal<bool>,
@@ -32,20 +35,47 @@ pub(super) struct Lab {
 
 impl Lab {
     pub(super) fn start() -> Self {
-        Self {
+        let lab = Self {
             live: Live::from_context(),
             probes: Health::from_context().probes,
             key: ViewState::from_context().param("key"),
             lines: RwSignal::new(Vec::new()),
-            round: RwSignal::new(0),
-            read_ms: RwSignal::new(None),
+            loader: StoredValue::new(None),
             message: RwSignal::new(String::new()),
             is_busy: RwSignal::new(false),
-        }
+        };
+        let members = Memo::new(move |_| lab.members());
+        Effect::new(move || {
+            if let (Some(key), members) = (lab.key.get(), members.get()) {
+                lab.follow(key, members);
+            }
+        });
+        lab
+    }
+
+    /// Reads a key in rounds, until the current owner is cleaned up.
+    fn follow(self, key: String, members: Vec<(String, String)>) {
+        let line = |(node, http)| MemberReads {
+            node,
+            http,
+            cells: [Cell::Asking, Cell::Asking, Cell::Asking],
+        };
+        self.lines.set(members.into_iter().map(line).collect());
+        let rounds = ReadRounds {
+            lab: self,
+            latest: StoredValue::new(self.lines.get_untracked()),
+            waiting: StoredValue::default(),
+            is_gathering: StoredValue::new(false),
+        };
+        let resource = LiveResource::<()>::of(key, async move |key, _| {
+            rounds.read(key).await;
+            Ok(())
+        });
+        self.loader.set_value(Some(*resource.every(|_| ROUND_MS)));
     }
 
     /// The members' names and HTTP addresses in order; the serving node has no address.
-    pub(super) fn members(self) -> Vec<(String, String)> {
+    fn members(self) -> Vec<(String, String)> {
         self.live.status.with(|status| {
             let Some(status) = status else {
                 return Vec::new();
@@ -83,80 +113,91 @@ impl Lab {
         })
     }
 
-    fn replica(key: &str, line: &MemberReads) -> Replica {
-        Replica {
-            address: Some(line.http.clone()).filter(|http| !http.is_empty()),
-            key: key.to_owned(),
+    /// Begins the next round at once.
+    pub(super) fn read_again(self) {
+        if let Some(loader) = self.loader.get_value() {
+            loader.refetch();
         }
     }
+}
 
-    /// Repeats all reads of the selected key.
-    pub(super) async fn read_again(self) {
-        if let Some(key) = self.key.get_untracked() {
-            self.read_all(key).await;
-        }
-    }
+/// The reads of one key. Each cell has one request in flight, and keeps its answer until the next.
+#[derive(Clone, Copy)]
+struct ReadRounds {
+    lab: Lab,
+    latest: StoredValue<Vec<MemberReads>>,
+    /// The row and the column of each cell with a request in flight.
+    waiting: StoredValue<Vec<(usize, usize)>>,
+    is_gathering: StoredValue<bool>,
+}
 
-    /// Reads the key from every member at every level, concurrently.
-    pub(super) async fn read_all(self, key: String) {
-        let round = self.round.get_untracked() + 1;
-        self.round.set(round);
-        self.read_ms.set(Some(self.live.now.get_untracked()));
-        let members = untrack(|| self.members());
-        let line = |(node, http)| MemberReads {
-            node,
-            http,
-            cells: [Cell::Asking, Cell::Asking, Cell::Asking],
-        };
-        self.lines.set(members.into_iter().map(line).collect());
-        let lines = self.lines.get_untracked();
-        let tasks = lines.iter().map(|line| self.read_line(round, &key, line));
-        all(tasks.collect()).await;
-    }
-
-    fn read_line(self, round: u32, key: &str, line: &MemberReads) -> LocalTask {
-        let (node, http) = (line.node.clone(), line.http.clone());
-        let replica = Self::replica(key, line);
-        Box::pin(async move {
-            if !http.is_empty() && !self.probes.may_ask(&http) {
-                let reason =
-                    "This node joined after the page was opened: reload the page.".to_owned();
-                for level in ReadLevel::ALL {
-                    let reason = reason.clone();
-                    self.put(round, &node, level, Cell::OutOfReach { reason });
-                }
-                return;
-            }
+impl ReadRounds {
+    /// Reads all cells that are not still waiting. A slow cell does not hold up the next round.
+    async fn read(self, key: &str) {
+        let (began_ms, mut asked) = (monotonic_ms(), Vec::new());
+        self.is_gathering.set_value(true);
+        for (row, line) in self.latest.get_value().into_iter().enumerate() {
             let Ok(reach) = AbortController::new() else {
-                return;
+                continue;
             };
-            let one = |level: ReadLevel| -> LocalTask {
-                let (node, replica, reach) = (node.clone(), replica.clone(), reach.clone());
-                Box::pin(async move {
-                    let cell = match level {
-                        ReadLevel::Stale => replica.stale().await,
-                        _ => replica.at(level, &reach).await,
-                    };
-                    // A node that is unreachable for stale reads is unreachable at every level.
-                    if level == ReadLevel::Stale && matches!(cell, Cell::OutOfReach { .. }) {
-                        reach.abort();
+            for level in ReadLevel::ALL {
+                let place = (row, level_index(level));
+                if self.waiting.read_value().contains(&place) {
+                    // An answer that has not been renewed for a whole round may no longer hold.
+                    if line.cells[place.1].read().is_some() {
+                        self.latest.write_value()[row].cells[place.1] = Cell::Asking;
                     }
-                    self.put(round, &node, level, cell);
-                })
-            };
-            all(ReadLevel::ALL.map(one).into()).await;
-        })
+                } else {
+                    self.waiting.write_value().push(place);
+                    asked.push(place);
+                    spawn(self.read_cell(row, line.clone(), level, key.to_owned(), reach.clone()));
+                }
+            }
+        }
+        let is_waiting = || {
+            asked
+                .iter()
+                .any(|it| self.waiting.read_value().contains(it))
+        };
+        while is_waiting() && monotonic_ms() - began_ms < TOGETHER_MS {
+            pause(CHECK_MS).await;
+        }
+        self.is_gathering.set_value(false);
+        self.lab.lines.set(self.latest.get_value());
     }
 
-    fn put(self, round: u32, node: &str, level: ReadLevel, cell: Cell) {
-        if self.round.get_untracked() != round {
-            return;
+    async fn read_cell(
+        self,
+        row: usize,
+        line: MemberReads,
+        level: ReadLevel,
+        key: String,
+        reach: AbortController,
+    ) {
+        let (column, address) = (
+            level_index(level),
+            Some(line.http).filter(|it| !it.is_empty()),
+        );
+        let cell = if address
+            .as_ref()
+            .is_none_or(|it| self.lab.probes.may_ask(it))
+        {
+            Replica { address, key }
+                .at(level, &reach, &line.cells[column])
+                .await
+        } else {
+            let reason = "This node joined after the page was opened: reload the page.".to_owned();
+            Cell::OutOfReach { reason }
+        };
+        // A node that is unreachable for stale reads is unreachable at every level.
+        if level == ReadLevel::Stale && matches!(cell, Cell::OutOfReach { .. }) {
+            reach.abort();
         }
-        self.lines.update(|lines| {
-            if let Some(line) = lines.iter_mut().find(|line| line.node == node) {
-                line.cells[level_index(level)] = cell;
-            }
-        });
+        self.latest.write_value()[row].cells[column] = cell;
+        self.waiting.write_value().retain(|it| *it != (row, column));
+        if !self.is_gathering.get_value() {
+            self.lab.lines.set(self.latest.get_value());
+        }
     }
 }
 

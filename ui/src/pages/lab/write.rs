@@ -26,14 +26,11 @@ pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
         spawn(async move {
             lab.message.set(match write_probe(&probe_key()).await {
                 Ok((counter, revision)) => {
-                    format!(
-                        "Wrote {counter} as revision {}, then read it from every node.",
-                        grouped(revision)
-                    )
+                    format!("Wrote {counter} as revision {}.", grouped(revision))
                 }
                 Err(why) => why,
             });
-            lab.read_again().await;
+            lab.read_again();
             lab.is_busy.set(false);
         });
     };

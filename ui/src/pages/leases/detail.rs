@@ -7,7 +7,7 @@ use leptos::prelude::*;
 
 use super::{LeasesScreen, key_links};
 use crate::{
-    api::{Login, leases},
+    api::{LiveResource, Login, POLL_MS, leases},
     browser::{after, focus, spawn_apart},
     model::{
         failure::UserMessage,
@@ -16,10 +16,7 @@ use crate::{
         plan::counted,
         text::{age, grouped},
     },
-    parts::{
-        Button, Dialog, Fact, Icon, MessageLine, POLL_MS, Polled, ProblemBox, Toasts, ViewState,
-        WhyOff, use_polled,
-    },
+    parts::{Button, Dialog, Fact, Icon, MessageLine, ProblemBox, Toasts, ViewState, WhyOff},
 };
 
 /// Keys that are listed before the user asks for all.
@@ -34,7 +31,7 @@ struct OpenLease {
     id: StoredValue<String>,
     /// `None` until the lease is loaded, and after its end.
     lease: Signal<Option<Arc<LeaseInfo>>>,
-    polled: Polled<Option<Arc<LeaseInfo>>>,
+    polled: LiveResource<Option<Arc<LeaseInfo>>>,
     /// Why the last revocation failed.
     problem: RwSignal<UserMessage>,
     is_asking: RwSignal<bool>,
@@ -103,15 +100,14 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
 }
 
 /// Also reads a lease that is gone: the node may be behind, or a client may choose the id again.
-fn poll(id: String) -> Polled<Option<Arc<LeaseInfo>>> {
-    use_polled(
-        Signal::stored(Some(id)),
-        |lease| match lease {
-            Some(lease) if lease.key_count <= MANY_KEYS => POLL_MS,
-            _ => SLOW_POLL_MS,
-        },
-        async |id| Ok(leases::lease(id).await?.map(Arc::new)),
-    )
+fn poll(id: String) -> LiveResource<Option<Arc<LeaseInfo>>> {
+    LiveResource::of(id, async |id, _| Ok(leases::lease(id).await?.map(Arc::new))).every(|lease| {
+        match lease {
+            Some(Some(lease)) if lease.key_count > MANY_KEYS => SLOW_POLL_MS,
+            Some(None) => SLOW_POLL_MS,
+            _ => POLL_MS,
+        }
+    })
 }
 
 #[component]
@@ -169,8 +165,8 @@ impl OpenLease {
 
     /// Says why the lease is not shown, or not up to date.
     fn note(self) -> UserMessage {
-        match (self.polled.failure(), self.polled.get().as_deref()) {
-            (Some(why), _) => why.message(),
+        match (self.polled.problem(), self.polled.get().as_deref()) {
+            (Some(_), _) => self.polled.note(),
             (None, None) => "Loading lease…".into(),
             (None, Some(None)) => "This lease has expired, was revoked or never existed.".into(),
             (None, Some(Some(_))) => UserMessage::default(),

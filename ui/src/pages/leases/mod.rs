@@ -9,14 +9,14 @@ use conclave_shared::api::lease::{LeaseInfo, LeaseList};
 use leptos::prelude::*;
 
 use crate::{
-    api::leases,
+    api::{LiveResource, POLL_MS, leases},
     browser::{every, monotonic_ms},
     model::{
         address::Screen,
         key_id,
         leases::{parse_id, time_left},
     },
-    parts::{POLL_MS, Polled, SearchBox, Title, ViewState, link_to, use_polled},
+    parts::{SearchBox, Title, ViewState, link_to},
 };
 
 /// Leases of one page.
@@ -25,7 +25,7 @@ const PAGE: usize = 100;
 /// State of the Leases screen.
 #[derive(Clone, Copy)]
 struct LeasesScreen {
-    list: Polled<LeaseList>,
+    list: LiveResource<LeaseList>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<u64>,
     start: Memo<Option<String>>,
@@ -37,12 +37,10 @@ struct LeasesScreen {
 pub(super) fn LeasesPage() -> impl IntoView {
     let route = ViewState::from_context();
     let (typed, start) = (route.param("lease"), route.param("start"));
+    let subject = Signal::derive(move || start.get().unwrap_or_default());
     let page = LeasesScreen {
-        list: use_polled(
-            start.into(),
-            |_| POLL_MS,
-            async |start| leases::page(start, PAGE).await,
-        ),
+        list: LiveResource::new(subject, async |start, _| leases::page(start, PAGE).await)
+            .every(|_| POLL_MS),
         now: RwSignal::new(clock()),
         start,
         selected: Memo::new(move |_| parse_id(typed.read().as_deref()?)),

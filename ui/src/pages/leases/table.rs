@@ -32,10 +32,7 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
     let has_owners = Memo::new(move |_| leases().iter().any(|lease| lease.owner.is_some()));
     let note = move || match (
         of(|list| list.count),
-        page.list
-            .failure()
-            .map(|why| why.message())
-            .unwrap_or_default(),
+        page.list.problem().unwrap_or_default(),
     ) {
         (None, why) if why.is_empty() => UserMessage::from("Loading leases…"),
         (None, why) => why,

@@ -3,8 +3,7 @@
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, values},
-    browser::Loaded,
+    api::{Live, LiveResource, values},
     model::{
         address::Screen,
         events::row::author,
@@ -13,18 +12,18 @@ use crate::{
         locks::etcd::{EtcdContender, EtcdQueue, EtcdQueues},
         text::{age, grouped},
     },
-    parts::{Button, Line, MessageLine, Polled, Rows, Span, link_to},
+    parts::{Button, Line, MessageLine, Rows, Span, link_to},
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
 const FIRST_WAITERS: usize = 3;
 
 #[component]
-pub(super) fn EtcdLocks(found: Polled<EtcdQueues>) -> impl IntoView {
+pub(super) fn EtcdLocks(found: LiveResource<EtcdQueues>) -> impl IntoView {
     let has_any = move || found.get().is_some_and(|it| !it.queues.is_empty());
-    let note = move || match (found.failure(), found.get()) {
-        (Some(why), _) if has_any() => why.message().prefixed("This list may be out of date. "),
-        (Some(why), _) => why.message(),
+    let note = move || match (found.problem(), found.get()) {
+        (Some(why), _) if has_any() => why.prefixed("This list may be out of date. "),
+        (Some(why), _) if found.failure().is_some() => why,
         (None, Some(it)) if it.is_cut => {
             "The search has reached its limit, so some may be missing. Filter by prefix.".into()
         }
@@ -112,9 +111,11 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
             "lk-etcd-lease",
         )
     });
-    let creation = Loaded::new(move || values::version(id.clone(), Some(create_revision)));
+    let creation = LiveResource::of(id, async move |id, _| {
+        values::version(id, create_revision).await
+    });
     let now = Live::from_context().now;
-    let joined = move || match creation.get().flatten() {
+    let joined = move || match creation.look(Clone::clone) {
         Some(it) => format!(
             "{}, joined {} ago",
             author(it.client.as_deref()),

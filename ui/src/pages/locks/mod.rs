@@ -11,8 +11,8 @@ use conclave_shared::{LockInfo, LockList};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Claims, Live, Login, etcd_locks, http::FetchRequest},
-    browser::{after, every},
+    api::{Claims, Live, LiveResource, Login, POLL_MS, etcd_locks, http::FetchRequest},
+    browser::every,
     model::{
         access::{BrowserToken, ListedNames},
         address::escape,
@@ -20,11 +20,11 @@ use crate::{
         locks::{etcd::EtcdQueues, list::LockTable},
         news::{Interest, LiveEvent},
     },
-    parts::{POLL_MS, Polled, SearchBox, Title, ViewState, use_polled},
+    parts::{SearchBox, Title, ViewState},
 };
 
-/// Delay that batches events before the list is reloaded, in milliseconds.
-const TOGETHER_MS: u32 = 50;
+/// The shortest pause between two reads of the list, in milliseconds.
+const PAUSE_MS: u32 = 50;
 /// Maximum number of locks listed for a prefix.
 const MOST: u32 = 200;
 
@@ -33,8 +33,8 @@ const MOST: u32 = 200;
 struct LocksScreen {
     locks: RwSignal<LockTable>,
     /// Fills `locks`. Its own data is the selected lock, if the list omits it.
-    polled: Polled<Option<LockInfo>>,
-    etcd: Polled<EtcdQueues>,
+    polled: LiveResource<Option<LockInfo>>,
+    etcd: LiveResource<EtcdQueues>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<f64>,
     selected: Memo<Option<String>>,
@@ -50,31 +50,33 @@ pub(super) fn LocksPage() -> impl IntoView {
     let (locks, claims) = (RwSignal::new(LockTable::default()), Claims::from_context());
     let now = RwSignal::new(claims.clock());
     every(500, move || now.set(claims.clock()));
-    let polled = use_polled(
-        prefix.into(),
-        |_| POLL_MS,
-        async move |prefix| {
-            // Timestamp the list before the request, so that its age is never underestimated.
-            let requested_at = now.get();
-            let listed = list(prefix.to_owned()).await?;
-            locks.write().take(listed, requested_at);
-            let omitted = selected
-                .get()
-                .filter(|name| locks.read().get(name).is_none());
-            let Some(name) = omitted else { return Ok(None) };
-            Login::of_tab().check_listing(ListedNames::Locks, &name)?;
-            let target = format!("/api/locks?level=stale&name={}", escape(&name));
-            FetchRequest::get(target)
-                .timeout(3_000)
-                .json()
-                .await
-                .map(Some)
-        },
-    );
+    let subject = Signal::derive(move || prefix.get().unwrap_or_default());
+    let polled = LiveResource::new(subject, async move |prefix, _| {
+        // Timestamp the list before the request, so that its age is never underestimated.
+        let requested_at = now.get();
+        let listed = list(prefix.to_owned()).await?;
+        locks.write().take(listed, requested_at);
+        let omitted = selected
+            .get()
+            .filter(|name| locks.read().get(name).is_none());
+        let Some(name) = omitted else { return Ok(None) };
+        Login::of_tab().check_listing(ListedNames::Locks, &name)?;
+        let target = format!("/api/locks?level=stale&name={}", escape(&name));
+        FetchRequest::get(target)
+            .timeout(3_000)
+            .json()
+            .await
+            .map(Some)
+    })
+    .every(|_| POLL_MS)
+    .with_pause(PAUSE_MS)
+    .on_events(|event| matches!(event, LiveEvent::Lock(_)))
+    .on_signal(move || selected.with(|_| ()));
     let page = LocksScreen {
         locks,
         polled,
-        etcd: use_polled(prefix.into(), EtcdQueues::interval_ms, etcd_locks::find),
+        etcd: LiveResource::new(subject, async |prefix, _| etcd_locks::find(prefix).await)
+            .every(|found| found.map_or(POLL_MS, EtcdQueues::interval_ms)),
         now,
         selected,
         prefix,
@@ -99,7 +101,7 @@ pub(super) fn LocksPage() -> impl IntoView {
 }
 
 impl LocksScreen {
-    /// Reads the list again on lock events, and when another lock is selected.
+    /// Subscribes to lock events, and empties the list when the prefix changes.
     fn follow(self) {
         let live = Live::from_context();
         Effect::new(move || {
@@ -112,24 +114,8 @@ impl LocksScreen {
             }
         });
         Effect::new(move || {
-            if self.selected.read().is_some() {
-                self.polled.refetch();
-            }
-        });
-        Effect::new(move || {
             self.prefix.with(|_| ());
             self.locks.set(LockTable::default());
-        });
-        let is_due = StoredValue::new(false);
-        live.on_news(move |batch| {
-            let is_news =
-                |news: &LiveEvent| matches!(news, LiveEvent::Lock(_) | LiveEvent::Gap { .. });
-            if batch.iter().any(is_news) && !std::mem::replace(&mut *is_due.write_value(), true) {
-                after(TOGETHER_MS, move || {
-                    is_due.set_value(false);
-                    self.polled.refetch();
-                });
-            }
         });
     }
 

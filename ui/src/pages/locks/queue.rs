@@ -45,9 +45,7 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
             </div>
             <dl class="properties">
                 <Fact label="Holder" testid="queue-holder" value=owner />
-                <Fact label="Session" class="mono" value=move || holder().map_or("none".to_owned(), |it| it.session) />
                 <div><dt>"Token"</dt><dd class="mono" data-testid="queue-token"><Token token /></dd></div>
-                <Fact label="Next token" class="mono" value=move || format!("above {}", grouped(page.locks.read().revision)) />
             </dl>
             <Waiters page lock />
             <Line class="hint" role="status" testid="lock-handed" text=hand_over(lock) />

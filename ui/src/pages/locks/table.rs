@@ -29,11 +29,10 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
         } else {
             ""
         };
-        match page.polled.failure() {
-            Some(why) if locks.revision == 0 || matches!(why, ApiError::NotAllowed(_)) => {
-                why.message()
-            }
-            Some(why) => why.message().prefixed(&format!(
+        let is_denied = matches!(page.polled.failure(), Some(ApiError::NotAllowed(_)));
+        match page.polled.problem() {
+            Some(why) if locks.revision == 0 || is_denied => why,
+            Some(why) => why.prefixed(&format!(
                 "{cut}Updated {} ago. ",
                 age(locks.passed(page.now.get()))
             )),
@@ -61,7 +60,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
                     </tbody>
                 </table>
             </div>
-            <Show when=move || is_empty() && page.polled.failure().is_none() && page.etcd.get().is_none_or(|it| it.queues.is_empty())>
+            <Show when=move || is_empty() && page.polled.has_data() && page.polled.failure().is_none() && page.etcd.get().is_none_or(|it| it.queues.is_empty())>
                 <div class="empty"><Icon name="unlock" /><Line text=none /></div>
             </Show>
             <MessageLine class="hint" testid="locks-note" text=note />

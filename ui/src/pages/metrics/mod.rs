@@ -64,7 +64,7 @@ pub(super) fn MetricsPage() -> impl IntoView {
                     <CopyButton label="Copy curl" testid="copy-prometheus" text=move || format!("{} {}", login.curl(), quoted(&node_url("/metrics"))) />
                 </span>
             </div>
-            <ProblemBox text=move || polled.failure().map(|why| why.message()).unwrap_or_default() retry=move || polled.refetch() />
+            <ProblemBox text=move || polled.note() retry=move || polled.refetch() />
             <div class="metrics-moment">
                 <Line testid="moment" text=move || moment(state) />
                 <Button label="Resume charts" testid="resume" hidden=move || state.held.read().is_none() on_click=move || state.let_go() />

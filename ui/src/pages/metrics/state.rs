@@ -4,7 +4,7 @@ use conclave_shared::api::metrics::{MetricsSeries, RANGE_S};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, metrics::series},
+    api::{Live, LiveResource, POLL_MS, metrics::series},
     browser::monotonic_ms,
     model::{
         failure::ApiError,
@@ -13,7 +13,7 @@ use crate::{
             window::{append, index_of},
         },
     },
-    parts::{POLL_MS, Polled, ViewState, use_polled},
+    parts::ViewState,
 };
 
 /// The default time range, seconds. The other range covers all samples that a node keeps.
@@ -75,12 +75,11 @@ impl MetricsScreen {
     }
 
     /// Polls while the charts are not paused. A new range discards all samples.
-    pub(super) fn follow(self) -> Polled<()> {
+    pub(super) fn follow(self) -> LiveResource<()> {
         let loaded_s = StoredValue::new(0);
-        use_polled(
-            self.range.into(),
-            |()| POLL_MS,
-            async move |_| {
+        LiveResource::new(
+            Signal::derive(move || self.range_s().to_string()),
+            async move |_, _| {
                 let range_s = self.range_s();
                 if loaded_s.get_value() != range_s {
                     loaded_s.set_value(range_s);
@@ -94,6 +93,7 @@ impl MetricsScreen {
                 Ok(())
             },
         )
+        .every(|_| POLL_MS)
     }
 
     async fn load(self, range_s: u64) -> Result<(), ApiError> {

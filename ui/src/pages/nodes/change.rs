@@ -8,7 +8,7 @@ use leptos::prelude::*;
 
 use super::{Nodes, detail::leader_hint};
 use crate::{
-    api::members,
+    api::{LiveResource, Loader, members},
     browser::spawn,
     model::{
         failure::{ApiError, UserMessage},
@@ -16,6 +16,9 @@ use crate::{
     },
     parts::{Button, Check, Dialog, Fact, Field, Icon, Line, ProblemBox, toast},
 };
+
+/// The interval between two dry runs, milliseconds.
+const DRY_RUN_MS: u32 = 2_000;
 
 /// State of the open dialog.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +29,7 @@ struct DialogState {
     /// Why the last attempt did not succeed.
     problem: RwSignal<UserMessage>,
     is_busy: RwSignal<bool>,
-    /// The change was refused but can be forced, and the user chose to do so.
+    /// The change would be refused but can be forced, and the user chose to do so.
     needs_force: RwSignal<bool>,
     is_forced: RwSignal<bool>,
 }
@@ -44,13 +47,10 @@ pub(super) fn ChangeDialog(nodes: Nodes, action: MemberCommand, node: String) ->
     };
     let is_removal = action == MemberCommand::Remove;
     let is_planned = is_removal || action == MemberCommand::Promote;
-    if is_planned {
-        spawn(state.dry_run());
-    }
+    let dry_runs = is_planned.then(|| state.follow_dry_run());
     let has_to_type = is_removal && nodes.row(&node).is_none_or(|row| row.voter);
     let typed = RwSignal::new(String::new());
     let is_ready = move || {
-        // A refusal of the actual request overrides the dry run's result.
         let is_allowed = match state.needs_force.get() {
             true => state.is_forced.get(),
             false => !is_planned || state.plan.read().as_ref().is_some_and(|plan| plan.allowed),
@@ -69,16 +69,10 @@ pub(super) fn ChangeDialog(nodes: Nodes, action: MemberCommand, node: String) ->
                 <h2>{words.clone()}</h2>
                 <Line text=meaning />
                 <Line class="hint" testid="dialog-done-by" text=move || leader_hint(nodes) />
-                {is_planned.then(|| view! { <DryRun state /> })}
+                {dry_runs.map(|loader| view! { <DryRun state loader /> })}
                 {name_field}
                 <ProblemBox testid="member-problem" text=state.problem />
                 <div class="dialog-actions">
-                    <Button
-                        label="Retry"
-                        testid="member-again"
-                        hidden=move || !is_planned || state.plan.read().is_some() || state.problem.read().is_empty()
-                        on_click=move || spawn(state.dry_run())
-                    />
                     <Button label="Cancel" testid="cancel" on_click=close />
                     <Button
                         class=if is_removal { "danger-button" } else { "primary" }
@@ -96,18 +90,18 @@ pub(super) fn ChangeDialog(nodes: Nodes, action: MemberCommand, node: String) ->
 
 /// The quorum before and after, and the option to force a removal that loses it.
 #[component]
-fn DryRun(state: DialogState) -> impl IntoView {
+fn DryRun(state: DialogState, loader: Loader) -> impl IntoView {
     let of = move |text: fn(&MemberPlan) -> String| {
         Signal::derive(move || state.plan.read().as_ref().map(text).unwrap_or_default())
     };
-    let is_waiting = move || state.plan.read().is_none() && state.problem.read().is_empty();
+    let is_waiting = move || state.plan.read().is_none() && loader.failure().is_none();
     view! {
         <Line class="waiting" text=move || if is_waiting() { "Previewing the change…" } else { "" } />
         <dl class="properties" data-testid="member-plan" hidden=move || state.plan.read().is_none()>
             <Fact label="Now" testid="plan-before" value=of(|plan| change::quorum(&plan.before)) />
             <Fact label="Afterwards" testid="plan-after" value=of(|plan| change::quorum(&plan.after)) />
-            <Fact label="Dry run" testid="plan-text" value=of(|plan| plan.text.clone()) />
         </dl>
+        <ProblemBox testid="plan-problem" text=move || loader.note() />
         <Line class="danger" testid="plan-refusal" text=of(|plan| change::refusal(plan).unwrap_or_default()) />
         <Show when=move || state.needs_force.get()>
             <div class="problem">
@@ -128,16 +122,34 @@ fn DryRun(state: DialogState) -> impl IntoView {
 }
 
 impl DialogState {
-    async fn dry_run(self) {
-        self.problem.set(UserMessage::default());
-        match members::plan(self.action, &self.node.get_value()).await {
-            Ok(plan) => {
-                self.needs_force
-                    .set(plan.refusal == Some(ErrorCode::WouldLoseQuorum));
-                self.plan.set(Some(plan));
-            }
-            Err(why) => self.problem.set(why.message()),
+    /// Repeats the dry run at intervals, and after a refusal.
+    fn follow_dry_run(self) -> Loader {
+        *LiveResource::<()>::of(self.node.get_value(), async move |node, _| {
+            self.dry_run(node).await
+        })
+        .every(|_| DRY_RUN_MS)
+        .with_pause(0)
+        .on_signal(move || self.is_busy.track())
+    }
+
+    async fn dry_run(self, node: &str) -> Result<(), ApiError> {
+        if self.is_busy.get() {
+            return Ok(());
         }
+        let plan = members::plan(self.action, node).await?;
+        // The confirmation stays bound to the member that the dialog was opened for.
+        if self.plan.read().as_ref().is_some_and(|it| it.id != plan.id) {
+            let text = format!("Another member is named {node} now. Close this dialog.");
+            return Err(ApiError::NotAllowed(text));
+        }
+        if self.plan.read().as_ref() != Some(&plan) {
+            // The user has agreed to force the plan that was shown, and no other.
+            self.is_forced.set(false);
+            self.needs_force
+                .set(plan.refusal == Some(ErrorCode::WouldLoseQuorum));
+            self.plan.set(Some(plan));
+        }
+        Ok(())
     }
 
     /// Closes the dialog and shows the result on success; otherwise shows the error.
@@ -150,9 +162,6 @@ impl DialogState {
                 nodes.ask.set(None);
             }
             Err(why) => {
-                if why.code() == Some(ErrorCode::WouldLoseQuorum) {
-                    self.needs_force.set(true);
-                }
                 let unknown = " Check the member list to see whether the change was applied.";
                 let advice = if why.may_be_applied() { unknown } else { "" };
                 self.problem.set(why.message().suffixed(advice));

@@ -4,9 +4,8 @@ use conclave_shared::api::metrics::{Mark, RANGE_S};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, metrics},
-    browser::{is_hidden, pause, spawn},
-    model::failure::UserMessage,
+    api::{Live, LiveResource, metrics},
+    model::{failure::UserMessage, news::LiveEvent},
     parts::{Age, MessageLine, Span},
 };
 
@@ -17,25 +16,18 @@ const SHOWN: usize = 20;
 
 #[component]
 pub(super) fn ClusterChanges() -> impl IntoView {
-    let (live, marks, note) = (
-        Live::from_context(),
-        RwSignal::new(Vec::new()),
-        RwSignal::new(UserMessage::from("Loading…")),
-    );
-    spawn(async move {
-        loop {
-            if !is_hidden() {
-                note.set(match metrics::series(live, RANGE_S, 60).await {
-                    Ok(series) => {
-                        marks.set(series.marks);
-                        format!("What {} has seen in the last 15 minutes.", series.node).into()
-                    }
-                    Err(why) => why.message(),
-                });
-            }
-            pause(EVERY_MS).await;
-        }
-    });
+    let live = Live::from_context();
+    let series = LiveResource::of(String::new(), async move |_, _| {
+        metrics::series(live, RANGE_S, 60).await
+    })
+    .every(|_| EVERY_MS)
+    .on_events(|event| matches!(event, LiveEvent::Leader(_) | LiveEvent::Member(_)));
+    let marks = Memo::new(move |_| series.look(|it| it.marks.clone()));
+    let note = move || match (series.problem(), series.get()) {
+        (Some(_), _) => series.note(),
+        (None, Some(it)) => format!("What {} has seen in the last 15 minutes.", it.node).into(),
+        (None, None) => UserMessage::from("Loading…"),
+    };
     let line = |mark: Mark| view! { <li><Span text=mark.text /><span class="hint"><Age moment_ms=mark.time_ms /></span></li> };
     view! {
         <details class="nodes-list nodes-fold">

@@ -89,7 +89,8 @@ fn load_window(shared: OverviewState) {
         let Some(left) = left.filter(|_| log.covered.is_some()) else {
             return EVENTS / PAGE;
         };
-        if changes.is_loading.get() || now == 0 {
+        // The feed repeats a failed request by itself.
+        if changes.is_loading.get() || changes.failure.read().is_some() || now == 0 {
             return left;
         }
         let is_covered = log

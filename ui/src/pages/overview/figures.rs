@@ -5,17 +5,19 @@ use leptos::prelude::*;
 
 use super::{Card, OverviewState};
 use crate::{
-    api::{Live, metrics},
-    browser::{is_hidden, pause, spawn},
+    api::{Live, LiveResource, metrics},
+    browser::pause,
     model::{
         address::{Address, Screen},
+        failure::ApiError,
+        member::MemberView,
         overview::{
             activity::{WINDOW_MS, window_text},
             spark::path,
             words,
         },
     },
-    parts::{Span, href},
+    parts::{MessageLine, Span, href},
 };
 
 /// Time between two points, and between two requests, in seconds.
@@ -24,31 +26,27 @@ const STEP_S: u32 = 5;
 #[component]
 pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
     let live = Live::from_context();
-    let series = RwSignal::new(None::<MetricsSeries>);
-    spawn(async move {
-        learn_tenure(live, shared).await;
-        loop {
-            if !is_hidden()
-                && let Ok(content) = metrics::series(live, WINDOW_MS / 1_000, STEP_S.into()).await
-            {
-                series.set(Some(content));
-            }
-            pause(STEP_S * 1_000).await;
-        }
+    LiveResource::of(String::new(), async move |_, _| {
+        learn_tenure(live, shared).await
     });
+    let series = LiveResource::of(String::new(), async move |_, _| {
+        first_heartbeat(shared).await;
+        metrics::series(live, WINDOW_MS / 1_000, STEP_S.into()).await
+    })
+    .every(|_| STEP_S * 1_000);
     let leads = move || {
-        shared.topology.read().leader().is_some_and(|leader| {
+        let is_measured = |leader: &MemberView| {
             series
-                .read()
-                .as_ref()
+                .get()
                 .map_or(leader.serving, |it| it.node == leader.node)
-        })
+        };
+        shared.topology.read().leader().is_some_and(is_measured)
     };
     let figure = move |word: &'static str,
                        name: SeriesName,
                        unit: &'static str,
                        is_of_leader: bool| {
-        let points = move || points(series.read().as_ref(), name).to_vec();
+        let points = move || points(series.get().as_deref(), name).to_vec();
         let last = move || points().into_iter().rev().flatten().next();
         view! {
             <div class="ov-figure" data-testid="spark" data-series=name.as_str() hidden=move || is_of_leader && !leads()>
@@ -63,11 +61,10 @@ pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
         }
     };
     let note = move || {
-        let series = series.read();
-        let steps = points(series.as_ref(), SeriesName::Term).len() as u64;
+        let series = series.get();
+        let steps = points(series.as_deref(), SeriesName::Term).len() as u64;
         let window = window_text(steps * u64::from(STEP_S) * 1_000);
         series
-            .as_ref()
             .map(|it| format!("{window} on {}", it.node))
             .unwrap_or_default()
     };
@@ -85,24 +82,28 @@ pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
                 {figure("Commit p99", SeriesName::CommitP99Ms, " ms", true)}
                 {figure("Largest lag, entries", SeriesName::ReplicationLagEntries, "", true)}
             </dl>
+            <MessageLine class="hint" testid="load-note" text=move || series.note() />
         </Card>
     }
 }
 
-/// Reads the start of the leader's tenure from the metrics.
-async fn learn_tenure(live: Live, shared: OverviewState) {
-    // Wait for the first heartbeat, which names the leader.
+/// Waits for the first heartbeat, which names the leader and the serving node.
+async fn first_heartbeat(shared: OverviewState) {
     while shared.topology.read_untracked().last_contact == 0 {
         pause(100).await;
     }
-    let Ok(content) = metrics::series(live, RANGE_S, 60).await else {
-        return;
-    };
+}
+
+/// Reads the start of the leader's tenure from the metrics.
+async fn learn_tenure(live: Live, shared: OverviewState) -> Result<(), ApiError> {
+    first_heartbeat(shared).await;
+    let content = metrics::series(live, RANGE_S, 60).await?;
     let terms = content.get(SeriesName::Term).unwrap_or_default().iter();
     let oldest = terms
         .zip(&content.times)
         .find_map(|(term, time)| term.map(|_| *time));
     shared.topology.write().learn(&content.marks, oldest);
+    Ok(())
 }
 
 /// Returns the points of a series since the node has started.

@@ -21,7 +21,7 @@ use crate::{
         text::grouped,
         topology::Topology,
     },
-    parts::{Button, Span, Title, ViewState},
+    parts::{Span, Title, ViewState},
 };
 
 /// What the parts of the screen share.
@@ -109,11 +109,7 @@ fn ShareBar(#[prop(into)] percent: Signal<u64>) -> impl IntoView {
 
 #[component]
 fn ClusterCard(shared: OverviewState) -> impl IntoView {
-    let (route, health) = (ViewState::from_context(), Health::from_context());
-    let toggle = move || {
-        let was_table = shared.is_table.get_untracked();
-        route.set("view", if was_table { "" } else { "table" });
-    };
+    let health = Health::from_context();
     let term = move || match shared.topology.read().term {
         0 => String::new(),
         term => format!("Term {}", grouped(term)),
@@ -127,11 +123,9 @@ fn ClusterCard(shared: OverviewState) -> impl IntoView {
             String::new()
         }
     };
-    let hidden = Signal::derive(move || is_crowded(shared.topology));
     let aside = view! {
         <Span class="ov-note" testid="term" text=term />
         <Span class="ov-note" testid="reign" text=tenure />
-        <Button class="link-button ov-toggle" testid="view-as-table" label="View as table" pressed=shared.is_table hidden on_click=toggle />
     };
     view! {
         <Card name="ov-cluster" title="Cluster" aside=aside.into_any()>

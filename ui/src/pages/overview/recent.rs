@@ -31,7 +31,7 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
         let (name, by, time_ms) = (row.name(), row.by(), row.time_ms);
         let what = match (name.is_empty(), row.events.len()) {
             (true, _) => row.words(),
-            (false, 1) => name,
+            (false, 1) if row.kind() != "lock" => name,
             (false, _) => format!("{name} {}", row.words()),
         };
         view! {

@@ -9,11 +9,11 @@ use web_sys::SubmitEvent;
 use super::{
     OpenFolder,
     differences::{self, ChosenKeys},
-    resource::FolderResource,
+    status,
 };
 use crate::{
     api::{
-        self,
+        self, LiveResource,
         plans::{PlanJob, read_folder},
     },
     model::{
@@ -33,7 +33,7 @@ use crate::{
 const NEIGHBOURS: usize = 200;
 const OFFERS: usize = 12;
 
-type FolderComparison = FolderResource<Vec<Arc<ComparedValues>>>;
+type FolderComparison = LiveResource<Vec<Arc<ComparedValues>>>;
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
     if folder.prefix().is_empty() {
@@ -71,14 +71,15 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
 
 /// Buttons for the folders beside this one, if the token may list them.
 fn offers(folder: OpenFolder) -> AnyView {
-    let found = FolderResource::<Vec<String>>::new(vec![folder.prefix()], async |prefix, _| {
+    let found = LiveResource::<Vec<String>>::of(folder.prefix(), async |prefix, _| {
         let page = api::keys::first(names::parent(prefix), "/", NEIGHBOURS).await?;
         let all = page.folders.into_iter().map(|it| it.prefix);
         Ok(all
             .filter(|it| names::why_no_pair(prefix, it).is_none())
             .take(OFFERS)
             .collect())
-    });
+    })
+    .on_folder(names::parent(&folder.prefix()).to_owned());
     let offer = move |other: Memo<String>| {
         let choose = move || folder.show("with", Some(&other.get()), "[data-testid=compare-start]");
         view! { <Button class="keys-offer mono" testid="compare-offer" label=names::shown(&other.get()) on_click=choose /> }
@@ -109,10 +110,9 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         names::shown(&other),
         StoredValue::new(other.clone()),
     );
-    let found = FolderComparison::new(
-        vec![folder.prefix(), other.clone()],
-        async move |prefix, _| read_plan(prefix, &other).await.map(compare::differences),
-    );
+    let found = folder
+        .load(async move |prefix, _| read_plan(prefix, &other).await.map(compare::differences))
+        .on_folder(stored.get_value());
     let (chosen, page) = (ChosenKeys::default(), RwSignal::new(0_u64));
     let total = move || found.look(Vec::len);
     let skipped = move || page.get() as usize % total().div_ceil(LISTED).max(1) * LISTED;
@@ -136,7 +136,7 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         }
     };
     view! {
-        {found.status()}
+        {status(vec![*found])}
         <Line class="keys-wrap" testid="compare-summary" role="status" text=summary />
         {toolbar(folder, stored, found, chosen)}
         {differences::list(folder, Arc::new(listed), ["missing here", "different", "only here: a copy deletes it"], Some(chosen), None)}

@@ -6,10 +6,10 @@ use leptos::prelude::*;
 use super::{
     OpenFolder, actions,
     differences::{ChosenKeys, checkbox, last_change},
-    resource::FolderResource,
+    status,
 };
 use crate::{
-    api::folders,
+    api::{LiveResource, folders},
     model::{
         folder::{
             names,
@@ -22,9 +22,7 @@ use crate::{
 };
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
-    let usage = FolderResource::<Usage>::new(vec![folder.prefix()], async |prefix, _| {
-        folders::usage(prefix).await
-    });
+    let usage = folder.load::<Usage>(async |prefix, _| folders::usage(prefix).await);
     let total = |usage: &Usage| match usage.keys {
         0 => "This folder has no keys. History shows those that were deleted.".to_owned(),
         keys => format!(
@@ -37,11 +35,11 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
     let chosen = ChosenKeys::default();
     let contents = folder.by_param("start", move |start| {
         let start = start.unwrap_or_default();
-        let page = FolderResource::<FolderPage>::new(vec![folder.prefix()], async move |prefix, known| {
+        let page = folder.load::<FolderPage>(async move |prefix, known| {
             folders::page(prefix, &start, known).await
         });
         vec![
-            usage.status_with(page),
+            status(vec![*usage, *page]),
             view! { <Line class="quiet" testid="folder-total" text=move || usage.look(total) /> }.into_any(),
             view! { <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div> }.into_any(),
             table(folder, page, chosen),
@@ -69,7 +67,7 @@ fn link(folder: OpenFolder, id: String, is_folder: bool) -> AnyView {
     view! { <a class="mono" href=target>{name}</a> }.into_any()
 }
 
-fn chart(folder: OpenFolder, usage: FolderResource<Usage>, of_folders: bool) -> AnyView {
+fn chart(folder: OpenFolder, usage: LiveResource<Usage>, of_folders: bool) -> AnyView {
     let (title, testid) = if of_folders {
         ("Largest subfolders", "space-folder")
     } else {
@@ -100,7 +98,7 @@ fn chart(folder: OpenFolder, usage: FolderResource<Usage>, of_folders: bool) -> 
     .into_any()
 }
 
-fn table(folder: OpenFolder, page: FolderResource<FolderPage>, chosen: ChosenKeys) -> AnyView {
+fn table(folder: OpenFolder, page: LiveResource<FolderPage>, chosen: ChosenKeys) -> AnyView {
     let is_first = folder.route.address.read().get("start").is_none();
     let next = move || page.look(|it| it.next.clone());
     let turn = move |start: Option<String>| folder.show("start", start.as_deref(), "#folder-keys");

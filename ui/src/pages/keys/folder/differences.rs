@@ -6,8 +6,7 @@ use leptos::prelude::*;
 
 use super::OpenFolder;
 use crate::{
-    api::values,
-    browser::spawn,
+    api::{LiveResource, values},
     model::{
         events::row::{EXPIRY, author},
         folder::{compare::ComparedValues, names},
@@ -82,20 +81,20 @@ pub(super) fn list(
 
 /// The time and the author of a key's last change up to a revision.
 pub(super) fn last_change(id: String, revision: u64) -> AnyView {
-    let (time, text) = (RwSignal::new(None), RwSignal::new(String::new()));
-    spawn(async move {
-        let version = values::versions_for_row(&id, revision, 1)
-            .await
-            .ok()
-            .and_then(|mut it| it.pop());
-        time.set(version.as_ref().map(|it| it.wall_time_ms));
-        text.set(match version {
-            Some(it) if it.change == "expire" => format!(" by {EXPIRY}"),
-            Some(it) => format!(" by {}", author(it.client.as_deref())),
-            None => "author unknown".to_owned(),
-        });
+    let change = LiveResource::of(id, async move |id, _| {
+        let version = values::versions_for_row(id, revision, 1).await?.pop();
+        Ok(version.map(|it| match it.change.as_str() {
+            "expire" => (it.wall_time_ms, EXPIRY.to_owned()),
+            _ => (it.wall_time_ms, author(it.client.as_deref())),
+        }))
     });
-    view! { <span class="quiet" data-testid="last-change">{move || time.get().map(|moment_ms| view! { <Age moment_ms /> })} {text}</span> }.into_any()
+    let time = move || change.look(Clone::clone).map(|it| it.0);
+    let text = move || match change.look(Clone::clone) {
+        Some((_, author)) => format!(" by {author}"),
+        None if change.has_data() || change.failure().is_some() => "author unknown".to_owned(),
+        None => String::new(),
+    };
+    view! { <span class="quiet" data-testid="last-change">{move || time().map(|moment_ms| view! { <Age moment_ms /> })} {text}</span> }.into_any()
 }
 
 pub(super) fn checkbox(chosen: ChosenKeys, id: String, label: String) -> AnyView {

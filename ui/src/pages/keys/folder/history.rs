@@ -5,7 +5,7 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use web_sys::SubmitEvent;
 
-use super::{OpenFolder, differences, resource::FolderResource};
+use super::{OpenFolder, differences, status};
 use crate::{
     api::{folders, plans::PlanJob},
     browser::{iso_time, now_ms, time_of},
@@ -58,10 +58,9 @@ fn reach(timeline: &FolderTimeline) -> String {
 
 fn page(folder: OpenFolder, before: Option<String>, folds: bool) -> AnyView {
     let is_newest = before.is_none();
-    let timeline =
-        FolderResource::<FolderTimeline>::new(vec![folder.prefix()], async move |prefix, known| {
-            folders::timeline(prefix, before.clone(), folds, known).await
-        });
+    let timeline = folder.load::<FolderTimeline>(async move |prefix, known| {
+        folders::timeline(prefix, before.clone(), folds, known).await
+    });
     let next = move || timeline.look(|it| it.next.clone());
     let turn =
         move |before: Option<String>| folder.show("before", before.as_deref(), "#folder-history");
@@ -82,7 +81,7 @@ fn page(folder: OpenFolder, before: Option<String>, folds: bool) -> AnyView {
             .into_any()
     });
     view! {
-        {timeline.status()}
+        {status(vec![*timeline])}
         <Line class="quiet" testid="folder-reach" text=move || timeline.look(reach) />
         <ol class="folder-timeline" aria-label="Revisions, the newest first" hidden=move || start().is_none()>
             <Rows each=move || timeline.look(|it| it.revisions.clone()) key={|it| format!("{} {}", it.first, it.revisions > 1)} children=move |it| row(folder, it) />
@@ -197,10 +196,9 @@ fn changes(folder: OpenFolder, since: String, only: Option<u64>) -> AnyView {
             moment(&since).map_or_else(|| since.clone(), time)
         ),
     };
-    let changes =
-        FolderResource::<ChangesSince>::new(vec![folder.prefix()], async move |prefix, _| {
-            folders::changes_since(prefix, &since, only).await
-        });
+    let changes = folder.load::<ChangesSince>(async move |prefix, _| {
+        folders::changes_since(prefix, &since, only).await
+    });
     let differs = |it: &ChangesSince| it.is_partial || !it.keys.is_empty();
     let summary = move |it: &ChangesSince| {
         if !differs(it) {
@@ -240,7 +238,7 @@ fn changes(folder: OpenFolder, since: String, only: Option<u64>) -> AnyView {
             <Button label="Show later changes" testid="folder-later" hidden=only.is_none() on_click=move || choose(folder, "since", &only.unwrap_or(0).to_string()) />
             <Button class="primary" label=only.map_or("Roll back to here", |_| "Roll back to before it") testid="folder-rollback" writes=true off on_click=roll_back />
         </div>
-        {changes.status()}
+        {status(vec![*changes])}
         <Line class="keys-wrap" testid="changes-summary" role="status" text=move || changes.look(summary) />
         {differences::list(folder, Arc::new(move || changes.look(|it| it.keys.clone())), ["added", "changed", "deleted"], None, Some(Signal::derive(move || changes.look(|it| it.to))))}
     }

@@ -6,16 +6,15 @@ mod contents;
 mod differences;
 mod history;
 mod import;
-mod resource;
 
 use conclave_shared::{api::access::Permission, plan::is_reserved};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Login, plans::Plans},
+    api::{LiveResource, Loader, Login, plans::Plans},
     browser::{TaskScope, after, focus},
-    model::folder::names,
-    parts::{Button, Tabs, ViewState, WhyOff},
+    model::{failure::ApiError, folder::names},
+    parts::{Button, LoadStatus, Tabs, ViewState, WhyOff},
 };
 
 const TABS: &[(&str, &str)] = &[
@@ -41,6 +40,14 @@ struct OpenFolder {
 impl OpenFolder {
     fn prefix(self) -> String {
         self.prefix.try_get_value().unwrap_or_default()
+    }
+
+    /// Loads data about the folder, and follows the changes of its keys.
+    fn load<T: Send + Sync + 'static>(
+        self,
+        read: impl AsyncFn(&str, Option<&T>) -> Result<T, ApiError> + 'static,
+    ) -> LiveResource<T> {
+        LiveResource::of(self.prefix(), read).on_folder(self.prefix())
     }
 
     /// Shows another folder.
@@ -77,6 +84,10 @@ impl OpenFolder {
             untrack(|| view(value))
         })
     }
+}
+
+fn status(loaders: Vec<Loader>) -> AnyView {
+    view! { <LoadStatus loaders testid="folder-problem" /> }.into_any()
 }
 
 #[component]

@@ -9,8 +9,8 @@ use conclave_shared::api::{
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, Login, multi},
-    browser::{after, focus, from_base64, spawn},
+    api::{Live, LiveResource, Login, multi},
+    browser::{after, focus, from_base64, keep_indentation},
     model::{
         connection::StreamStatus,
         failure::UserMessage,
@@ -28,8 +28,11 @@ use crate::{
         if_readable,
         questions::{json_warning, warning},
     },
-    parts::{Age, Button, Dialog, Line, ProblemBox, SecretGate, toast},
+    parts::{Age, Button, Dialog, Line, LoadStatus, ProblemBox, SecretGate, toast},
 };
+
+/// The shortest pause between two reads, milliseconds.
+const PAUSE_MS: u32 = 250;
 
 /// The state of the pane.
 #[derive(Clone, Copy)]
@@ -58,12 +61,16 @@ fn pane(key: &str, hash: Memo<Option<String>>) -> impl IntoView + use<> {
     keep_focus("#value-key", Box::new(move || editor.shown.track()));
     // The values stay as they are while the user decides.
     let is_deciding = Memo::new(move |_| has_draft.get() || editor.is_asking.get());
-    Effect::new(move || {
-        hash.with(|_| ());
+    let loader = LiveResource::<()>::of(key.to_owned(), async move |key, _| {
+        let found = multi::key(key).await?;
         if !is_deciding.get() {
-            spawn(editor.read(editor.key.get_value()));
+            editor.shown.set(Some(found));
         }
-    });
+        Ok(())
+    })
+    .with_pause(PAUSE_MS)
+    .every(|_| super::CHECK_MS)
+    .on_signal(move || drop((hash.get(), is_deciding.get())));
     let values = Memo::new(move |_| editor.shown.get().map(|shown| shown.values));
     let summary = move || match values.get().map(|values| values.len()) {
         None | Some(1) => String::new(),
@@ -81,6 +88,7 @@ fn pane(key: &str, hash: Memo<Option<String>>) -> impl IntoView + use<> {
             <Line testid="multi-summary" role="status" text=summary />
             <Line class="hint" testid="why-off" text=move || editor.refusal.get().unwrap_or_default() />
             <ProblemBox text=editor.problem />
+            <LoadStatus loaders=vec![*loader] />
             <div class="multi-values">{move || values.get().unwrap_or_default().into_iter().map(card).collect_view()}</div>
             <Show when=move || has_draft.get()>
                 <DraftForm editor />
@@ -173,6 +181,8 @@ fn DraftForm(editor: MultiEditor) -> impl IntoView {
                 data-testid="multi-editor"
                 rows="8"
                 spellcheck="false"
+                autocapitalize="off"
+                on:keydown=keep_indentation
                 readonly=move || editor.is_busy.get()
                 prop:value=move || editor.draft().map(|draft| draft.typed).unwrap_or_default()
                 on:input=typed
@@ -292,13 +302,6 @@ impl MultiEditor {
         }
     }
 
-    async fn read(self, key: String) {
-        match multi::key(&key).await {
-            Ok(found) => drop(self.shown.try_set(Some(found))),
-            Err(why) => drop(self.problem.try_set(why.message())),
-        }
-    }
-
     /// Replaces the values shown by one value, or deletes them.
     fn write(self, content: Option<(Vec<u8>, String)>) {
         let Some(MultiKey { key, context, .. }) = self.shown.get_untracked() else {
@@ -316,19 +319,28 @@ impl MultiEditor {
                 Ok(()) => {
                     toast(done);
                     self.keep(&key, None);
+                    self.is_asking.try_set(false);
+                    // The next write needs the new context, so the controls stay off until it is read.
+                    if let Ok(found) = multi::key(&key).await {
+                        self.shown.try_set(Some(found));
+                    }
                 }
                 Err(why) if self.problem.is_disposed() => {
                     toast(why.message().prefixed(&format!("Writing {key}: ")))
                 }
                 Err(why) if why.may_be_applied() => {
-                    self.problem.set(why.message().suffixed(
-                        " The values below were read again: check whether yours is among them.",
-                    ));
+                    let advice = match multi::key(&key).await {
+                        Ok(found) => {
+                            self.shown.try_set(Some(found));
+                            " The values below were read again: check whether yours is among them."
+                        }
+                        Err(_) => "",
+                    };
+                    self.problem.try_set(why.message().suffixed(advice));
                 }
                 Err(why) => self.problem.set(why.message()),
             }
             self.is_asking.try_set(false);
-            self.read(key).await;
             self.is_busy.try_set(false);
         });
     }

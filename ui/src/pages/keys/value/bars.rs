@@ -4,7 +4,7 @@ use leptos::prelude::*;
 
 use super::{editors::KeyEditor, write};
 use crate::{
-    api::Live,
+    api::{Live, Loader},
     model::{
         news::KeyEvent,
         text::{age, grouped},
@@ -36,7 +36,7 @@ fn Bar(
 }
 
 #[component]
-pub(super) fn Bars(work: KeyEditor) -> impl IntoView {
+pub(super) fn Bars(work: KeyEditor, loader: Loader) -> impl IntoView {
     let level = ViewState::from_context().param("level");
     let of = move |text: fn(&EditState) -> Option<String>| {
         Signal::derive(move || text(&work.state.read()))
@@ -57,6 +57,12 @@ pub(super) fn Bars(work: KeyEditor) -> impl IntoView {
         KeyState::Failed(why) => Some(format!("Could not load the value. {why}")),
         _ => None,
     });
+    let outdated = move || {
+        let why = loader
+            .problem()
+            .filter(|_| work.state.read().has_result())?;
+        Some(format!("This may be out of date. {why}"))
+    };
     let unconfirmed = move || {
         let is_copy = work
             .state
@@ -73,6 +79,9 @@ pub(super) fn Bars(work: KeyEditor) -> impl IntoView {
                 <Bar tone="plain" testid="value-writing" text=writing />
                 <ChangeBars work />
                 <Bar tone="warn" testid="value-copy" text=unconfirmed />
+                <Bar tone="warn" testid="value-outdated" text=outdated>
+                    <Button label="Try again" on_click=move || work.read() />
+                </Bar>
                 <UndoBars work />
             </div>
             <div role="alert">
@@ -135,8 +144,10 @@ fn ChangeBars(work: KeyEditor) -> impl IntoView {
     let change = move || work.state.read().change.clone();
     let has_draft = move || work.state.read().draft.is_some();
     let who = move || change().map(|change| describe(&change, work.restored.get()));
-    let when = move |end: &'static str| {
-        move || match change().map_or(0, |change| change.wall_time_ms) {
+    let when = move || {
+        let is_behind = work.state.read().is_behind();
+        let end = if is_behind { " Loading it…" } else { "" };
+        match change().map_or(0, |change| change.wall_time_ms) {
             0 => format!(".{end}"),
             moment => format!(" {} ago.{end}", age(now.get().saturating_sub(moment))),
         }
@@ -144,7 +155,7 @@ fn ChangeBars(work: KeyEditor) -> impl IntoView {
     let is_gone = move || change().is_some_and(|change| change.event != KeyEvent::Put);
     let refreshed = move || who().filter(|_| !has_draft() && work.state.read().deleted.is_none());
     view! {
-        <Bar tone="warn" testid="value-changed" text=move || who().filter(|_| has_draft()) ticking=when("")>
+        <Bar tone="warn" testid="value-changed" text=move || who().filter(|_| has_draft()) ticking=when>
             <Button
                 label="Recreate key"
                 testid="create-again"
@@ -155,7 +166,7 @@ fn ChangeBars(work: KeyEditor) -> impl IntoView {
             />
             <Button label="Show diff" testid="show-difference" hidden=is_gone on_click=move || work.spawn(write::compare(work)) />
         </Bar>
-        <Bar tone="plain" testid="value-refreshed" text=refreshed ticking=when(" Showing the current state.")>
+        <Bar tone="plain" testid="value-refreshed" text=refreshed ticking=when>
             <Button label="Close" class="quiet-button" on_click=move || work.update(|state| state.change = None) />
         </Bar>
     }

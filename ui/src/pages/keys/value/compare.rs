@@ -239,7 +239,7 @@ fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
     };
     let edit = move || {
         if let Some(text) = work.state.with_untracked(EditState::merged) {
-            work.edit(|state| state.edit(&text));
+            work.update(|state| state.edit(&text));
         }
     };
     let save = move || {
@@ -254,7 +254,7 @@ fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
             {(!is_binary && over > 0).then_some(merge)}
             <Button label=mine testid="save-mine" writes=true off=move || work.write_off() on_click=move || write::save_over(work, over) />
             <Button label="Edit merge" testid="edit-merge" hidden=is_binary off=undecided on_click=edit />
-            <Button label=theirs testid="take-theirs" on_click=move || work.edit(EditState::take_theirs) />
+            <Button label=theirs testid="take-theirs" on_click=move || work.update(EditState::take_theirs) />
             <Button label="Back to my draft" testid="compare-back" on_click=move || work.update(|state| state.compared = None) />
         </div>
         <Line class="hint" text=move || undecided().filter(|_| !is_binary).unwrap_or_default() />

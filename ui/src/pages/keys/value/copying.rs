@@ -18,9 +18,9 @@ use crate::{
     parts::{Button, Field, Line, ViewState},
 };
 
+/// The buttons that set `open` to the verb of a [`CopyDialog`].
 #[component]
-pub(super) fn CopyButtons(work: KeyEditor) -> impl IntoView {
-    let (scope, open) = (TaskScope::current(), RwSignal::new(""));
+pub(super) fn CopyButtons(work: KeyEditor, open: RwSignal<&'static str>) -> impl IntoView {
     let hidden = Signal::derive(move || work.state.read().opened().is_none());
     let unfit = move || {
         let state = work.state.read();
@@ -36,15 +36,19 @@ pub(super) fn CopyButtons(work: KeyEditor) -> impl IntoView {
     };
     let read_only =
         || Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX");
-    let shown = move || match open.get() {
-        "" => ().into_any(),
-        verb => untrack(|| dialog(scope, open, form(work.key(), verb))),
-    };
     view! {
         <Button label="Copy to…" testid="key-copy" hidden writes=true off=move || read_only().or_else(unfit) on_click=move || open.set(COPY) />
         <Button label="Rename…" testid="key-rename" hidden writes=true off=move || work.write_off().or_else(unfit) on_click=move || open.set(RENAME) />
-        {shown}
     }.into_any()
+}
+
+#[component]
+pub(super) fn CopyDialog(work: KeyEditor, open: RwSignal<&'static str>) -> impl IntoView {
+    let scope = TaskScope::current();
+    move || match open.get() {
+        "" => ().into_any(),
+        verb => untrack(|| dialog(scope, open, form(work.key(), verb))),
+    }
 }
 
 fn form(from: String, verb: &'static str) -> PlanForm {

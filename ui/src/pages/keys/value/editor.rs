@@ -2,13 +2,13 @@
 
 use conclave_shared::plan::PlanValue;
 use leptos::prelude::*;
-use web_sys::Event;
 
 use super::{editors::KeyEditor, questions::PaneQuestion, text_area::TextArea, write};
 use crate::{
     api::{Login, write::USER_NAME},
-    browser::{chosen_file, download, spawn, store, stored},
+    browser::{store, stored},
     model::{
+        address::VALUE_MODE,
         invisible, key_id,
         text::size,
         value::{
@@ -17,19 +17,16 @@ use crate::{
             hex,
             json::{self, JsonError},
             kubernetes,
-            record::{KeyRecord, ValueKind, beginning},
+            record::{ValueKind, beginning},
         },
     },
-    parts::{Button, Field, Line, SecretGate, ValueDiff, ViewState, WhyOff, toast},
+    parts::{Button, CopyButton, Field, Line, SecretGate, ValueDiff, ViewState, WhyOff, toast},
 };
 
 /// Values larger than this many bytes are initially shown truncated.
 const WHOLE_WITHIN: usize = 256 << 10;
 /// Bytes shown of a truncated value.
 const PART: usize = 64 << 10;
-/// Maximum bytes read from a chosen file. This only bounds memory; the node enforces the value
-/// limit.
-pub(super) const FILE_BYTES: u32 = 4 << 20;
 
 /// A value's display mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,7 +115,7 @@ pub(super) fn Editor(
     masked: Signal<Option<String>>,
     is_shown: RwSignal<bool>,
 ) -> impl IntoView {
-    let chosen = ViewState::from_context().param("view");
+    let chosen = ViewState::from_context().param(VALUE_MODE);
     let mode = Memo::new(move |_| ValueMode::of(&work.state.read(), chosen.read().as_deref()));
     let [is_all, is_formatted, is_diff]: [RwSignal<bool>; 3] = Default::default();
     let length = move || shown_bytes(&work.state.read()).len();
@@ -187,7 +184,7 @@ fn ModeSwitch(work: KeyEditor, mode: Memo<ValueMode>) -> impl IntoView {
             move || (!this.suits(&work.state.read())).then(|| "The value is not text.".to_owned());
         let hidden = move || !this.is_editable() && off().is_some();
         view! {
-            <Button label=this.word() testid=this.testid() pressed=move || mode.get() == this off hidden on_click=move || route.set("view", this.as_str()) />
+            <Button label=this.word() testid=this.testid() pressed=move || mode.get() == this off hidden on_click=move || route.set(VALUE_MODE, this.as_str()) />
         }
     };
     view! { <div class="segments" role="group" aria-label="View">{ValueMode::ALL.map(choice)}</div> }
@@ -275,7 +272,7 @@ fn FormatButton(
         .with_untracked(|state| state.text().map(json::format))
     {
         Some(Err(fault)) => toast(format!("Not formatted. {}", fault.sentence())),
-        Some(Ok(text)) if untrack(has_draft) => work.edit(|state| state.typed(&text)),
+        Some(Ok(text)) if untrack(has_draft) => work.update(|state| state.typed(&text)),
         _ => is_formatted.set(!is_formatted.get_untracked()),
     };
     view! {
@@ -298,25 +295,12 @@ fn Actions(work: KeyEditor, is_diff: RwSignal<bool>) -> impl IntoView {
         }
     });
     let is_absent = move || work.state.read().opened().is_none();
-    let save_file = move || {
-        if let Some(record) = work.state.read_untracked().opened() {
-            download(
-                &file_name(&key_id::shown(&work.key()), record),
-                &record.bytes,
-            );
-        }
-    };
-    let choose = move |event: Event| {
-        spawn(async move {
-            if let Some(file) = chosen_file(event, FILE_BYTES).await {
-                let content_type = if file.content_type.is_empty() {
-                    "application/octet-stream".to_owned()
-                } else {
-                    file.content_type
-                };
-                work.update(|state| state.chose(Draft::file(file.name, file.bytes, content_type)));
-            }
-        });
+    let text_record = move || {
+        work.state
+            .read()
+            .opened()
+            .filter(|it| it.text().is_some())
+            .cloned()
     };
     view! {
         <div class="value-actions">
@@ -335,12 +319,14 @@ fn Actions(work: KeyEditor, is_diff: RwSignal<bool>) -> impl IntoView {
                 hidden=is_clean
                 on_click=move || is_diff.set(!is_diff.get_untracked())
             />
-            <Button label="Discard changes" testid="key-discard" hidden=is_clean on_click=move || work.edit(EditState::discard) />
-            <label class="button value-replace" hidden=move || work.is_read_only()>
-                "Replace from file" <input type="file" data-testid="value-replace" on:change=choose />
-            </label>
-            <Button label="Download" testid="value-download" hidden=is_absent on_click=save_file />
-            <super::copying::CopyButtons work />
+            <Button label="Discard changes" testid="key-discard" hidden=is_clean on_click=move || work.update(EditState::discard) />
+            <Show when=move || text_record().is_some()>
+                <CopyButton
+                    label="Copy value"
+                    testid="copy-value"
+                    text=move || text_record().map(|it| String::from_utf8_lossy(&it.bytes).into_owned()).unwrap_or_default()
+                />
+            </Show>
             <Button
                 class="danger-button"
                 label="Delete…"
@@ -377,30 +363,5 @@ pub(super) fn NameQuestion() -> impl IntoView {
                 <Button label="Skip" class="quiet-button" on_click=move || answer("") />
             </form>
         </Show>
-    }
-}
-
-/// Derives a valid file name from the key's last segment.
-fn file_name(key: &str, record: &KeyRecord) -> String {
-    let last = key
-        .rsplit('/')
-        .find(|segment| !segment.is_empty())
-        .unwrap_or("value");
-    let name: String = last
-        .chars()
-        .map(|c| {
-            if c.is_alphanumeric() || "-_.".contains(c) {
-                c
-            } else {
-                '_'
-            }
-        })
-        .collect();
-    let is_named = name.contains('.');
-    match record.guess() {
-        ValueKind::Json if !is_named => name + ".json",
-        ValueKind::Text if !is_named => name + ".txt",
-        ValueKind::Binary(_) if !is_named => name + ".bin",
-        ValueKind::Json | ValueKind::Text | ValueKind::Binary(_) | ValueKind::Empty => name,
     }
 }

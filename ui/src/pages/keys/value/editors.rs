@@ -3,23 +3,20 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use conclave_shared::{ReadLevel, api::access::Permission};
+use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::BeforeUnloadEvent;
 
 use super::{forms::FormDrafts, questions::PaneQuestion};
 use crate::{
-    api::{
-        Live, Login,
-        values::{self, ReadSource},
-    },
+    api::{Live, Loader, Login, values::ReadSource},
     browser::{TaskScope, listen},
     model::{
         key_id,
-        news::{KeyEvent, LiveEvent},
+        news::LiveEvent,
         value::{
-            editing::{EditState, KeyState, RemoteEdit},
+            editing::{EditState, RemoteEdit},
             record::KeyRecord,
         },
     },
@@ -40,13 +37,12 @@ pub(super) struct KeyEditor {
     /// The scope of tasks that live as long as the state, which is never dropped during a write.
     scope: TaskScope,
     pub(super) state: RwSignal<EditState>,
-    /// The level that the user chose, and how the last read was served.
-    pub(super) level: StoredValue<Option<ReadLevel>>,
+    /// Reads the value while the pane is open.
+    pub(super) loader: StoredValue<Option<Loader>>,
+    /// How the last read was served.
     pub(super) source: RwSignal<Option<ReadSource>>,
     /// Revision of the user's own last restore.
     pub(super) restored: RwSignal<u64>,
-    /// Holder and fencing token of the lock that has the same name as the key.
-    pub(super) lock: RwSignal<Option<(String, u64)>>,
     /// The open dialog.
     pub(super) question: RwSignal<Option<PaneQuestion>>,
 }
@@ -118,31 +114,12 @@ impl KeyEditor {
             key: StoredValue::new(key.to_owned()),
             scope: TaskScope::current(),
             state: RwSignal::default(),
-            level: StoredValue::new(None),
+            loader: StoredValue::new(None),
             source: RwSignal::new(None),
             restored: RwSignal::new(0),
-            lock: RwSignal::new(None),
             question: RwSignal::new(None),
         };
-        let live = Live::from_context();
-        live.on_news(move |batch| work.news(batch));
-        let is_alone = Memo::new(move |_| {
-            live.status.track();
-            values::is_leader_gone()
-        });
-        Effect::new(move |earlier: Option<()>| {
-            let (is_writable, is_alone) = (live.writes_off.read().is_none(), is_alone.get());
-            let is_due = match &work.state.read_untracked().found {
-                KeyState::Present(record) => record.copy_age.is_some() && !is_alone,
-                KeyState::Failed(_) => is_writable,
-                // The first read began before the page knew that no leader will answer.
-                KeyState::Loading => is_alone && earlier.is_some(),
-                KeyState::Absent(_) => false,
-            };
-            if is_due {
-                work.read();
-            }
-        });
+        Live::from_context().on_news(move |batch| work.news(batch));
         work
     }
 
@@ -172,14 +149,6 @@ impl KeyEditor {
         self.state.try_update(change);
     }
 
-    /// Like [`Self::update`], but reloads an outdated value if the change dropped the draft.
-    pub(super) fn edit(self, change: impl FnOnce(&mut EditState)) {
-        self.update(change);
-        if self.state.try_with_untracked(EditState::is_behind) == Some(true) {
-            self.read();
-        }
-    }
-
     /// Opens a dialog about the record that is shown.
     pub(super) fn ask(self, question: fn(Arc<KeyRecord>) -> PaneQuestion) {
         self.question.set(self.opened().map(question));
@@ -194,48 +163,15 @@ impl KeyEditor {
         self.scope.spawn(task);
     }
 
-    /// Reads the value and the lock's holder again.
+    /// Reads the value again at once, if the pane is open.
     pub(super) fn read(self) {
-        self.spawn(async move {
-            let level = self.level.get_value();
-            let is_alone = values::is_leader_gone();
-            let asked = level.or_else(|| is_alone.then_some(ReadLevel::Stale));
-            match values::value_at(&self.key(), asked).await {
-                // The user has chosen another level meanwhile.
-                _ if self.level.get_value() != level => return,
-                Ok((read, source)) => {
-                    self.source.set(Some(source));
-                    let mut is_old = false;
-                    self.update(|state| is_old = state.arrived_first(read));
-                    if is_old || (is_alone && !values::is_leader_gone()) {
-                        self.read();
-                    }
-                }
-                Err(why) => {
-                    self.source.set(None);
-                    self.update(|state| {
-                        // A value must not stay on the page as if the chosen level had returned it.
-                        if level.is_some() && !state.is_needed() {
-                            state.found = KeyState::Loading;
-                        }
-                        state.failed(why.sentence());
-                    });
-                }
-            }
-            self.read_lock().await;
-        });
-    }
-
-    async fn read_lock(self) {
-        let holder = values::lock_holder(&self.key()).await;
-        if self.lock.get_untracked() != holder {
-            self.lock.update(|lock| *lock = holder);
+        if let Some(loader) = self.loader.get_value() {
+            loader.refetch();
         }
     }
 
     fn news(self, batch: &[LiveEvent]) {
         let key = self.key();
-        let mut is_old = false;
         for news in batch {
             match news {
                 LiveEvent::Key(event, change) if key_id::of_change(change) == key => {
@@ -245,27 +181,14 @@ impl KeyEditor {
                         origin: change.client.as_ref().unwrap_or(&change.origin).clone(),
                         wall_time_ms: change.wall_time_ms,
                     };
-                    let is_end = *event != KeyEvent::Put;
-                    self.update(|state| {
-                        if state.on_change(change) {
-                            is_old = true;
-                        } else if is_end && state.is_absent() {
-                            is_old = false;
-                        }
-                    });
+                    self.update(|state| state.on_change(change));
                 }
-                LiveEvent::Lock(change) if change.lock == key => {
-                    self.spawn(self.read_lock());
+                // The address leads to another cluster now, whose revisions may be lower.
+                LiveEvent::Gap { after: 0, .. } if !self.state.read_untracked().is_needed() => {
+                    self.state.set(EditState::default());
                 }
-                LiveEvent::Gap { .. } => is_old = true,
-                LiveEvent::Key(..)
-                | LiveEvent::Lock(_)
-                | LiveEvent::Member(_)
-                | LiveEvent::Leader(_) => {}
+                _ => {}
             }
-        }
-        if is_old {
-            self.read();
         }
     }
 }

@@ -3,15 +3,14 @@
 use conclave_shared::{KeyVersion, ReadLevel};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, questions::PaneQuestion, write::clock};
+use super::{editors::KeyEditor, questions::PaneQuestion, reading, write::clock};
 use crate::{
-    api::{Health, Live, Login, multi, values},
-    browser::{Loaded, node_url, spawn},
+    api::{Health, Live, LiveResource, multi, values},
     model::{
         address::Screen,
         events::row::author,
         key_id,
-        nodes::join::quoted,
+        news::LiveEvent,
         text::{age, grouped, size},
         value::{
             editing::KeyState,
@@ -20,13 +19,26 @@ use crate::{
         },
     },
     pages::keys::path::path_links,
-    parts::{Button, CopyButton, Fact, Line, ViewState, link_to},
+    parts::{Button, Fact, Line, ViewState, link_to},
 };
 
 /// Looks up the change of a key at a revision. The history may no longer have it.
-fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> Loaded<Option<KeyVersion>> {
-    let revision = Memo::new(move |_| work.state.read().opened().map(|record| pick(record)));
-    Loaded::new(move || values::version(work.key(), revision.get()))
+fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LiveResource<Option<KeyVersion>> {
+    let revision = move || work.state.read().opened().map(|it| pick(it).to_string());
+    let subject = Signal::derive(move || revision().unwrap_or_default());
+    LiveResource::new(subject, async move |revision, _| match revision.parse() {
+        Ok(revision) => values::version(&work.key(), revision).await,
+        Err(_) => Ok(None),
+    })
+}
+
+/// Follows the holder and the fencing token of the lock that has the same name as the key.
+fn lock_holder(key: String) -> LiveResource<Option<(String, u64)>> {
+    let is_alone = reading::is_alone();
+    LiveResource::of(key.clone(), async |key, _| values::lock_holder(key).await)
+        .with_pause(reading::PAUSE_MS)
+        .on_events(move |event| matches!(event, LiveEvent::Lock(change) if change.lock == key))
+        .on_signal(move || is_alone.with(|_| ()))
 }
 
 /// The key's name and its last change.
@@ -35,10 +47,8 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
     let (live, key) = (Live::from_context(), work.key());
     let last = version_at(work, |record| record.revision);
     let changed = move || {
-        let version = last
-            .get()
-            .flatten()
-            .filter(|it| it.revision == work.state.read().known_revision())?;
+        let (found, revision) = (last.get()?, work.state.read().known_revision());
+        let version = Option::as_ref(&found).filter(|it| it.revision == revision)?;
         let ago = age(live.now.get().saturating_sub(version.wall_time_ms));
         Some(format!(
             "Changed {ago} ago by {}",
@@ -58,42 +68,17 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
     }
 }
 
-#[component]
-pub(super) fn Copies(work: KeyEditor) -> impl IntoView {
-    let key = work.key();
-    let url = quoted(&node_url(&key_id::target(&key)));
-    let link =
-        window().location().origin().unwrap_or_default() + &link_to(Screen::Keys, "key", &key);
-    view! {
-        <div class="toolbar value-copies" role="group" aria-label="Copy">
-            <Show when=move || work.state.read().opened().is_some_and(|it| it.text().is_some())>
-                <CopyButton
-                    label="Copy value"
-                    testid="copy-value"
-                    text=move || work.state.read().opened().map(|it| String::from_utf8_lossy(&it.bytes).into_owned()).unwrap_or_default()
-                />
-            </Show>
-            <CopyButton label="Copy link" testid="copy-link" text=link />
-            <CopyButton label="Copy curl" testid="copy-curl" text=move || format!("{} {url}", Login::of_tab().curl()) />
-        </div>
-    }
-    .into_any()
-}
-
 /// Says that the key does not exist, or leads to the multi-master key of its name.
 #[component]
 pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
-    let (live, route) = (Live::from_context(), ViewState::from_context());
+    let (route, hash) = (ViewState::from_context(), multi::hash());
     let is_editable = key_id::why_not_editable(&work.key()).is_none();
-    let hash = Memo::new(move |_| {
-        let summary = live.status.get()?.multi.clone()?;
-        (is_editable && summary.keys > 0).then_some(summary.hash)
-    });
-    let is_multi = RwSignal::new(false);
-    Effect::new(move || {
-        let has_any = hash.read().is_some();
-        spawn(async move { is_multi.set(has_any && multi::exists(&work.key()).await) });
-    });
+    let exists = LiveResource::of(work.key(), async move |key, _| {
+        Ok(is_editable && hash.read().is_some() && multi::exists(key).await?)
+    })
+    .with_pause(reading::PAUSE_MS)
+    .on_signal(move || hash.with(|_| ()));
+    let is_multi = Memo::new(move |_| exists.look(|it| *it));
     let text = move || {
         match work.state.read().found {
         _ if is_multi.get() => {
@@ -202,16 +187,17 @@ pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
         version_at(work, |it| it.create_revision),
         of(|it| grouped(it.create_revision)),
     );
-    let created = move || match creation.get().flatten() {
-        Some(version) => format!(
+    let created = move || match creation.look(|it| Some(it.as_ref()?.wall_time_ms)) {
+        Some(moment_ms) => format!(
             "{} ago (revision {})",
-            age(now.get().saturating_sub(version.wall_time_ms)),
+            age(now.get().saturating_sub(moment_ms)),
             created_at.get()
         ),
         None => format!("revision {}", created_at.get()),
     };
+    let holder = lock_holder(work.key());
     let lock = move || {
-        let (owner, token) = work.lock.get()?;
+        let (owner, token) = holder.look(Clone::clone)?;
         let (href, holder) = (
             link_to(Screen::Locks, "lock", &work.key()),
             format!("{owner}, token {}", grouped(token)),

@@ -3,9 +3,9 @@
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, write};
+use super::{editors::KeyEditor, reading::PAUSE_MS, write};
 use crate::{
-    api::values,
+    api::{LiveResource, values},
     browser::{focus, spawn},
     model::{
         failure::{ApiError, UserMessage},
@@ -26,6 +26,7 @@ const NEW_PAGES: usize = 10;
 struct VersionList {
     work: KeyEditor,
     history: RwSignal<Option<KeyHistory>>,
+    /// Why older versions could not be loaded.
     problem: RwSignal<UserMessage>,
     /// Length of the list when the user last loaded older versions.
     requested: StoredValue<usize>,
@@ -47,11 +48,15 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         newer: RwSignal::new(0),
         oldest: RwSignal::new(0),
     };
-    let known_revision = Memo::new(move |_| work.state.read().known_revision());
-    Effect::new(move || {
-        known_revision.with(|_| ());
-        spawn(async move { list.report(list.load_newest().await) });
-    });
+    let newest = LiveResource::<()>::of(work.key(), async move |_, _| list.load_newest().await)
+        .with_pause(PAUSE_MS)
+        .on_events(move |event| event.key_id() == Some(work.key()));
+    let problem = move || match newest.failure() {
+        Some(why) if why.status() == 404 && !why.is_temporary() => list.nothing().into(),
+        _ => Some(newest.note())
+            .filter(|it| !it.is_empty())
+            .unwrap_or_else(|| list.problem.get()),
+    };
     let names = move || {
         list.revisions()
             .iter()
@@ -63,7 +68,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         Some(view! { <VersionRow list version /> }.into_any())
     };
     let end = move || match &*list.history.read() {
-        None if list.problem.read().is_empty() => "Loading history…".to_owned(),
+        None if problem().is_empty() => "Loading history…".to_owned(),
         Some(history) if !history.more => match (history.complete, history.versions.is_empty()) {
             (true, _) => "Complete history.".to_owned(),
             (false, true) => list.nothing(),
@@ -92,7 +97,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         </div>
         <Button label="Load older versions" testid="history-more" hidden=move || list.next_page().is_none() on_click=older />
         <Line class="quiet" testid="history-end" text=end />
-        <MessageLine class="quiet" testid="history-failed" text=list.problem />
+        <MessageLine class="quiet" testid="history-failed" text=problem />
         {move || difference(list)}
     }
 }

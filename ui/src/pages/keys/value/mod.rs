@@ -1,8 +1,8 @@
 //! The value pane: one key's value, history and editor.
 //!
-//! `editors` and `forms` keep unsaved state, and `write` changes the key. The components are `facts`
-//! (metadata and freshness), `bars` (notices), `editor`, `compare` (conflicts), `history` and
-//! `questions` (dialogs).
+//! `editors` and `forms` keep unsaved state, `reading` follows the key, and `write` changes it. The
+//! components are `facts` (metadata and freshness), `bars` (notices), `editor`, `menu`, `compare`
+//! (conflicts), `history` and `questions` (dialogs).
 
 mod bars;
 mod compare;
@@ -13,11 +13,13 @@ mod facts;
 pub(super) mod focus;
 pub(super) mod forms;
 mod history;
+mod menu;
 pub(super) mod questions;
+mod reading;
 mod text_area;
 mod write;
 
-use conclave_shared::{ReadLevel, api::access::Permission};
+use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
@@ -62,14 +64,7 @@ fn pane(key: &str) -> AnyView {
         ".value [role=tab][aria-selected=true]",
         Box::new(move || work.state.track()),
     );
-    let level = ViewState::from_context().param("level");
-    Effect::new(move || {
-        let chosen = ReadLevel::ALL
-            .into_iter()
-            .find(|it| level.read().as_deref() == Some(it.as_str()));
-        work.level.set_value(chosen);
-        work.read();
-    });
+    let loader = reading::follow(work);
     let state = Memo::new(move |_| match work.state.read().found {
         KeyState::Loading => "loading",
         KeyState::Present(_) => "here",
@@ -96,9 +91,9 @@ fn pane(key: &str) -> AnyView {
             on:keydown=press
         >
             <facts::Head work />
-            <bars::Bars work />
+            <menu::KeyMenu work />
+            <bars::Bars work loader />
             <Panels work state />
-            <facts::Copies work />
             {move || work.question.get().map(|question| questions::dialog(work, question))}
         </section>
     }

@@ -7,6 +7,7 @@ use leptos::{html, prelude::*};
 
 use super::editors::KeyEditor;
 use crate::{
+    browser::keep_indentation,
     model::{
         key_id,
         value::{highlight::pieces, json::JsonError},
@@ -86,7 +87,8 @@ pub(super) fn TextArea(
                 wrap="off"
                 readonly=move || is_part.get() || work.is_read_only()
                 on:scroll=move |_| scrolled.set(field.get_untracked().map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())))
-                on:input=move |event| work.edit(|state| state.typed(&event_target_value(&event)))
+                on:keydown=keep_indentation
+                on:input=move |event| work.update(|state| state.typed(&event_target_value(&event)))
             ></textarea>
         </div>
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use conclave_shared::{ErrorCode, limits};
 use leptos::prelude::*;
 
-use super::{editor::FILE_BYTES, editors::KeyEditor, questions::PaneQuestion};
+use super::{editors::KeyEditor, menu::FILE_BYTES, questions::PaneQuestion};
 use crate::{
     api::{
         Live,
