@@ -122,6 +122,17 @@ fn flag_name(argument: &OsString) -> Option<&str> {
     name.strip_prefix('-').unwrap_or(name).split('=').next()
 }
 
+/// Moves the name of a tool that talks to a node in front of leading flags such as `--addr`.
+pub(super) fn move_tool_first(arguments: &mut [OsString]) {
+    let index = command_index(arguments);
+    let words = match arguments.get(index..) {
+        Some([name, ..]) if name == "backup" || name == "doctor" => 1,
+        Some([name, verb, ..]) if name == "token" && verb == "revoke" => 2,
+        _ => return,
+    };
+    arguments[1..index + words].rotate_right(words);
+}
+
 /// Returns the index of the first argument after the leading flags.
 fn command_index(arguments: &[OsString]) -> usize {
     let (mut index, mut is_of_client) = (1, false);
