@@ -88,7 +88,8 @@ def restore(shell: Shell) -> None:
     cluster = start(shell)
     commands = shell.commands("Restore with Compose")
     shell.follow("Back up with Compose")
-    cluster.expect_refusal(commands)
+    # The first block only fetches the scheduled backups.
+    cluster.expect_refusal(commands[1:])
     cluster.expect_restore("restore", commands)
 
     cluster.add_keys()
