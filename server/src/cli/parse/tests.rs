@@ -438,7 +438,7 @@ fn doctor_uses_the_given_address_or_refuses_it() {
         ("[::1]", "[::1]:11000"),
         (":7", "localhost:7"),
         (" n1:7, n2:8", "n1:7"),
-        ("https://n1:7/", "n1:7"),
+        ("http://n1:7/", "n1:7"),
     ] {
         let Tool::Doctor { config, .. } = tool_of(&["doctor", "--addr", given]).unwrap() else {
             panic!("{given}");
