@@ -40,7 +40,7 @@ pub(in crate::app) async fn join(
     join_with(parts, accept, through, directory, voting_mode(parts.config)).await
 }
 
-/// As [`join`]. `accept` refuses the invitation, or returns the empty storage for it.
+/// As [`join()`]. `accept` refuses the invitation, or returns the empty storage for it.
 pub(super) async fn join_with(
     parts: &NodeParts<'_>,
     accept: impl AsyncFnOnce(&Invitation) -> Result<Storage, NotJoined>,
