@@ -285,7 +285,7 @@ fn install_crate(
         return Ok(());
     }
     println!(
-        "==> installing {name} {version} into {} (once, about two minutes)",
+        "==> installing {name} {version} into {} (once, a few minutes)",
         root.display()
     );
     let mut command = workspace.cargo(&["install", name, "--version", version, "--debug"]);
