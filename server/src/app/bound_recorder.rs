@@ -10,7 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::node::Node;
 use crate::runtime::{self, clock};
-use crate::storage::{Identity, LogStore, LowerBound, SyncedPosition};
+use crate::storage::{Identity, LogStore, LowerBound};
 
 /// A new term or membership is recorded within this time.
 const POLL: Duration = Duration::from_millis(100);
@@ -43,14 +43,8 @@ impl BoundRecorder {
         node: Node,
         log: LogStore,
     ) -> Self {
-        let stored = LowerBound::of(&directory, identity).unwrap_or_else(|| LowerBound {
-            position: SyncedPosition::default(),
-            older_copy: false,
-            cluster_id: identity.cluster.to_string(),
-            node_id: identity.id,
-            members: Vec::new(),
-            read_replicas: Vec::new(),
-        });
+        let stored = LowerBound::of(&directory, identity);
+        let stored = stored.unwrap_or_else(|| LowerBound::empty(identity));
         let writer = BoundWriter {
             directory,
             node,

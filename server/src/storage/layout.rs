@@ -7,7 +7,7 @@ use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::moving::MOVING_FILE;
 use crate::platform::files;
 
-const OWN_ENTRIES: [&str; 21] = [
+const OWN_ENTRIES: [&str; 23] = [
     IDENTITY_FILE,
     "node.json.tmp",
     SEEKING_FILE,
@@ -18,6 +18,8 @@ const OWN_ENTRIES: [&str; 21] = [
     super::etcd_addresses::FILE,
     "etcd-addresses.json.tmp",
     super::lower_bound::FILE,
+    super::reset_record::FILE,
+    "reset.json.tmp",
     super::rival_cluster::FILE,
     "suspended.json.tmp",
     "raft",

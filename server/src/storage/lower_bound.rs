@@ -89,9 +89,30 @@ pub struct LowerBound {
     /// The members that last ran as read replicas, for a start at which they are unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_replicas: Vec<NodeId>,
+    /// The directory is a copy: another process has answered with its id at this address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original_at: Option<String>,
+    /// A leader has shown that the cluster lacks the last committed entry of these files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ahead: bool,
 }
 
 impl LowerBound {
+    /// Returns the bound of an identity for which nothing is recorded.
+    #[must_use]
+    pub fn empty(identity: &Identity) -> Self {
+        Self {
+            position: SyncedPosition::default(),
+            older_copy: false,
+            cluster_id: identity.cluster.to_string(),
+            node_id: identity.id,
+            members: Vec::new(),
+            read_replicas: Vec::new(),
+            original_at: None,
+            ahead: false,
+        }
+    }
+
     /// Reads the bound of any identity. Blocks.
     #[must_use]
     pub fn read(directory: &Path) -> Option<Self> {
@@ -182,6 +203,8 @@ mod tests {
             node_id: 8,
             members: Vec::new(),
             read_replicas: Vec::new(),
+            original_at: None,
+            ahead: false,
         };
         bound.write(folder.path()).unwrap();
         assert_eq!(LowerBound::read(folder.path()).as_ref(), Some(&bound));

@@ -7,9 +7,9 @@ pub(crate) mod floor_file;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;
 pub mod memory_limit;
+pub(crate) mod shell;
 #[cfg(test)]
 pub(crate) mod testing;
-#[cfg(not(feature = "simulation"))]
 pub(crate) mod text;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod units;

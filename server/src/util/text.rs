@@ -8,6 +8,7 @@ use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 ///
 /// Without a mark, UTF-16 is recognised by its first character, which is ASCII in JSON and TOML.
 #[must_use]
+#[cfg_attr(feature = "simulation", expect(dead_code))]
 pub(crate) fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
     let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or(match bytes {
         [1..=127, 0, ..] => (UTF_16LE, 0),

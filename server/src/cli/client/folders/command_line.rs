@@ -3,7 +3,7 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use crate::util::text::escape_controls;
+use crate::util::shell::quoted;
 
 /// The credentials among these flags are names of files.
 const REPEATED: [&str; 6] = ["addr", "secret", "token", "cacert", "timeout", "client"];
@@ -76,24 +76,5 @@ impl Args for RepeatedFlags {
 
     fn augment_args_for_update(command: Command) -> Command {
         command
-    }
-}
-
-/// Quotes a word for a shell. The result has no control characters, so a terminal can show it.
-fn quoted(word: &[u8]) -> String {
-    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
-    match str::from_utf8(word) {
-        Ok(text) if !word.is_empty() && word.iter().all(is_plain) => text.to_owned(),
-        Ok(text) if escape_controls(text) == text => format!("'{}'", text.replace('\'', r"'\''")),
-        _ => {
-            let escaped = word.iter().map(|byte| {
-                if is_plain(byte) {
-                    char::from(*byte).to_string()
-                } else {
-                    format!("\\{byte:03o}")
-                }
-            });
-            format!("$'{}'", escaped.collect::<String>())
-        }
     }
 }

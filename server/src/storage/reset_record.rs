@@ -1,0 +1,69 @@
+//! The file that marks a data directory as reset. Its node only joins a cluster, and never founds one.
+//! The mark stays until the node has seen itself in a committed membership.
+
+use std::path::Path;
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+
+use super::directory::write_durably;
+use crate::platform::files;
+use crate::util::shell::quoted_path;
+
+pub(super) const FILE: &str = "reset.json";
+
+/// What `conclave reset` leaves for the next start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResetRecord {
+    /// The name under which the node must join; `None` if any name will do.
+    pub name: Option<String>,
+}
+
+impl ResetRecord {
+    /// Reads the record; `None` if the directory is not marked. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The file is unreadable or damaged. The node must not take it for absent.
+    pub fn read(directory: &Path) -> io::Result<Option<Self>> {
+        match fs::read(directory.join(FILE)) {
+            Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes)?)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes the record durably. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn write(&self, directory: &Path) -> io::Result<()> {
+        write_durably(directory, FILE, self)
+    }
+
+    /// Deletes the record, if there is one. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn remove(directory: &Path) -> io::Result<()> {
+        files::remove(&directory.join(FILE))
+    }
+}
+
+/// Returns the command that resets a data directory, quoted for the shell.
+#[must_use]
+pub fn reset_command(directory: &Path) -> String {
+    format!("conclave reset --data-dir {}", quoted_path(directory))
+}
+
+/// Returns the step that lets the node of a data directory join as a new member. It fits after "To
+/// rejoin, ".
+#[must_use]
+pub fn reset_advice(directory: &Path) -> String {
+    format!(
+        "run `{}` while the node is stopped (it keeps the secret and the folder `multi`)",
+        reset_command(directory)
+    )
+}

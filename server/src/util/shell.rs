@@ -1,0 +1,31 @@
+//! Quotes the words of commands that are printed for a person to run.
+
+use std::path::Path;
+
+use super::text::escape_controls;
+
+/// Quotes a word for a shell. The result has no control characters, so a terminal can show it.
+#[must_use]
+pub(crate) fn quoted(word: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
+    match str::from_utf8(word) {
+        Ok(text) if !word.is_empty() && word.iter().all(is_plain) => text.to_owned(),
+        Ok(text) if escape_controls(text) == text => format!("'{}'", text.replace('\'', r"'\''")),
+        _ => {
+            let escaped = word.iter().map(|byte| {
+                if is_plain(byte) {
+                    char::from(*byte).to_string()
+                } else {
+                    format!("\\{byte:03o}")
+                }
+            });
+            format!("$'{}'", escaped.collect::<String>())
+        }
+    }
+}
+
+/// Quotes a path for a shell.
+#[must_use]
+pub(crate) fn quoted_path(path: &Path) -> String {
+    quoted(path.as_os_str().as_encoded_bytes())
+}
