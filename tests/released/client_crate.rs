@@ -29,6 +29,7 @@ macro_rules! implement {
 
 mod v0_4;
 mod v0_5;
+mod v0_6;
 
 implement!([Clone + Eq + Sync]: Change, Lease, Page, Queued, Record, State, Update, Written);
 implement!([Copy + Eq + Sync]: ChangeKind, ErrorKind, ReadLevel);

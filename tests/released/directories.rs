@@ -7,7 +7,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,14 +16,11 @@ use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::{Map, Value, json};
 
 use crate::recording::{self, RecordedFacts};
+use crate::turn::Turn;
 
 const NODES: usize = 3;
-/// Binding this address acts as a lock on the cluster's fixed addresses.
-const TURN: &str = "127.83.17.254:18317";
-/// Longest wait for another run of this test on the same machine.
-const TURN_WITHIN: Duration = Duration::from_secs(180);
 /// Timeout for a quick operation on a busy machine.
-const SOON: Duration = Duration::from_secs(30);
+pub(crate) const SOON: Duration = Duration::from_secs(30);
 const DIRECTORIES: &str = "cluster";
 const BACKUP: &str = "backup.snap";
 /// A file that ends in this many zeros counts as allocated ahead.
@@ -36,10 +32,7 @@ const OF_THE_MOMENT: [&str; 4] = ["ttl_ms", "held_ms", "waiting_ms", "http"];
 
 /// Opens the directories and the backup of one release, and returns everything that is in them.
 pub(crate) async fn facts(from: &Path) -> RecordedFacts {
-    let turn = wait_for("the addresses are free", TURN_WITHIN, async || {
-        TcpListener::bind(TURN).map_err(|error| error.to_string())
-    });
-    let _turn = turn.await;
+    let _turn = Turn::Cluster.take().await;
     if recording::target().is_some() {
         record(from).await;
     }
@@ -71,12 +64,16 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     facts
 }
 
-/// Prepares three nodes with fixed Raft addresses and no age limit on history.
 async fn prepare() -> Cluster {
-    let mut cluster = Cluster::builder().nodes(NODES).prepare().await;
+    prepare_in("127.83.17", NODES).await
+}
+
+/// Prepares nodes whose Raft addresses begin with `network`, and that have no age limit on history.
+pub(crate) async fn prepare_in(network: &str, nodes: usize) -> Cluster {
+    let mut cluster = Cluster::builder().nodes(nodes).prepare().await;
     for (index, node) in cluster.nodes_mut().iter_mut().enumerate() {
         let (name, http) = (node.name().to_owned(), node.http_address());
-        let raft = format!("127.83.17.{}:18317", index + 1);
+        let raft = format!("{network}.{}:18317", index + 1);
         let args = ["-id", &name, "-haddr", &http, "-raddr", &raft];
         node.set_args(args);
         node.add_args(["-history-age", "876000h"]);
@@ -203,7 +200,7 @@ pub(crate) async fn restored(backup: &Path) -> Value {
 }
 
 /// Returns all values of all multi-master keys, once the node has those of the other members.
-async fn multi_master_keys(node: &TestNode) -> Value {
+pub(crate) async fn multi_master_keys(node: &TestNode) -> Value {
     let keys = wait_for("the multi-master keys", SOON, async || {
         let keys = node.get("/api/multi/keys?limit=1000").await;
         match keys.status {

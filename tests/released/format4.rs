@@ -9,6 +9,7 @@ use conclave_tests::tools::{run, text};
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::json;
 
+use crate::turn::Turn;
 use crate::{directories, recording};
 
 /// The leases that were not revoked, and where each was recorded.
@@ -62,6 +63,7 @@ pub(crate) async fn prepare() -> Cluster {
 async fn a_directory_of_format_4_is_opened_whole() {
     // A release that is being recorded may not know this format.
     if recording::target().is_none() {
+        let _turn = Turn::Format4.take().await;
         let mut cluster = prepare().await;
         directories::copy(&recorded("node0"), &cluster[0].data_dir()).unwrap();
         cluster[0].start().await;

@@ -9,6 +9,7 @@ use conclave_tests::etcd::json::encode;
 use conclave_tests::tools::{run, text};
 
 use crate::format4::prepare;
+use crate::turn::Turn;
 use crate::{directories, recording};
 
 fn recorded(name: &str) -> PathBuf {
@@ -42,6 +43,7 @@ async fn assert_whole(node: &TestNode) {
 async fn a_directory_of_format_5_is_opened_whole() {
     // A release that is being recorded may not know this format.
     if recording::target().is_none() {
+        let _turn = Turn::Format5.take().await;
         let mut cluster = prepare().await;
         directories::copy(&recorded("node0"), &cluster[0].data_dir()).unwrap();
         cluster[0].start().await;

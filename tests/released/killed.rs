@@ -11,6 +11,7 @@ use serde_json::json;
 use crate::directories::{contents, copy, is_allocated, named, restored, save};
 use crate::format4::prepare;
 use crate::recording::{self, RecordedFacts};
+use crate::turn::Turn;
 
 const DIRECTORY: &str = "killed";
 const LOG_FILE: &str = "raft/r-00_000_000_000_000_000_000.wal";
@@ -19,6 +20,7 @@ const UNALLOCATED_RELEASE: &str = "0.4.0";
 
 /// Returns what a start finds in the directory, and what a backup of the directory has.
 pub(crate) async fn facts(from: &Path) -> RecordedFacts {
+    let _turn = Turn::Killed.take().await;
     let saved = from.join(DIRECTORY);
     if recording::target().is_some() {
         record(&saved).await;

@@ -10,8 +10,8 @@
 //! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=1493535 \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.5.0 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=8cc373a5 \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.6.0 cargo test --test released
 //! ```
 
 #![cfg(target_os = "linux")]
@@ -28,6 +28,7 @@ mod folder_commands;
 mod folder_routes;
 mod format4;
 mod format5;
+mod healed;
 mod killed;
 mod members;
 mod metrics;
@@ -37,6 +38,7 @@ mod routes;
 mod secured;
 mod shape;
 mod sources;
+mod turn;
 
 #[tokio::test]
 async fn every_route_of_a_node_answers_as_released() {
@@ -94,6 +96,15 @@ async fn the_directory_of_a_killed_release_is_opened_whole() {
         opened.push((release, killed::facts(&folder).await));
     }
     recording::check_each("killed", &opened);
+}
+
+#[tokio::test]
+async fn a_healed_member_and_a_read_replica_of_a_release_are_opened_whole() {
+    let mut opened = Vec::new();
+    for (release, folder) in recording::folders("healed") {
+        opened.push((release, healed::facts(&folder).await));
+    }
+    recording::check_each("healed", &opened);
 }
 
 #[tokio::test]

@@ -55,7 +55,7 @@ const COMMANDS: &[&str] = &[
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 42] = [
+const SETTINGS: [(&str, &str); 43] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
@@ -71,6 +71,7 @@ const SETTINGS: [(&str, &str); 42] = [
     ("discover", r#""mdns""#),
     ("expect", "5"),
     ("join-timeout", r#""5s""#),
+    ("non-voter", "true"),
     ("inmem", "true"),
     ("secure", "true"),
     ("secret", r#""cluster.secret""#),
@@ -208,6 +209,7 @@ async fn settings(folder: &Path) -> Value {
 /// Returns the variables without which a setting is refused.
 fn needed_by(key: &str) -> &'static [(&'static str, &'static str)] {
     match key {
+        "non-voter" => &[("CONCLAVE_JOIN", "a:5")],
         "etcd-listen" => &[("CONCLAVE_ETCD_ADDR", "e:7")],
         "etcd-client-ca" | "ownerless-lease-users" => &[("CONCLAVE_SECURE", "true")],
         "etcd-client-allow" => &[

@@ -294,6 +294,8 @@ async fn streams(node: &TestNode, answers: &mut Answers) {
             .listen(node, names, &["hello", "put", "delete"])
             .await,
     );
+    let with_leader = ("GET /api/events?require_leader=true", "", "");
+    drop(answers.listen(node, with_leader, &["hello"]).await);
     // The revision is in the future, so the stream sends a snapshot instead of changes.
     let ahead = "GET /api/events?since=99999999&on_compacted=snapshot";
     let reset = ["reset", "put", "synced"];
