@@ -121,6 +121,8 @@ def five_containers(shell: Shell, command: str) -> None:
 
     before, elapsed = start("start", command)
     assert elapsed <= FORMATION_LIMIT_S, f"the cluster formed after {elapsed:.1f} s"
+    volumes = shell.output(f"docker volume ls -qf name={shell.name}").split()
+    assert sorted(volumes) == names, f"the containers have the named volumes {volumes}"
     shell.run(f"docker stop {' '.join(names)}")
     # Docker assigns the lowest free address, so a rotation changes all five.
     shift = random.randrange(1, 5)
