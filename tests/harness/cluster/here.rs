@@ -41,6 +41,32 @@ impl TestNode {
         .await;
     }
 
+    /// Starts the node, which must end with exit code 1 and all of `words` in its last line.
+    ///
+    /// # Panics
+    ///
+    /// The node keeps running, or ends otherwise.
+    pub async fn assert_start_fails(&mut self, words: &[&str]) {
+        self.spawn();
+        self.wait_fails(words).await;
+    }
+
+    /// Waits until the node has ended with exit code 1 and all of `words` in its last line.
+    ///
+    /// # Panics
+    ///
+    /// The node keeps running, or ends otherwise.
+    pub async fn wait_fails(&mut self, words: &[&str]) {
+        let status = self.wait_exit(SAID_WITHIN).await;
+        let log = self.stderr();
+        let last = log.lines().last().unwrap_or_default();
+        assert!(
+            status.code() == Some(1) && words.iter().all(|word| last.contains(word)),
+            "expected exit code 1 and {words:?}, got {status}:\n{}",
+            self.log_tail()
+        );
+    }
+
     /// Waits until a line of the node's log contains all of `words`.
     ///
     /// # Panics

@@ -6,6 +6,7 @@
 
 mod binary;
 mod builder;
+mod copies;
 mod freeze;
 mod here;
 pub mod node;
@@ -113,7 +114,7 @@ impl Cluster {
     /// Creates a node on newly reserved ports, behind a proxy if the cluster uses link proxies.
     fn new_node(&self, index: usize) -> TestNode {
         let name = format!("node{index}");
-        let mut node = match &self.links {
+        let node = match &self.links {
             Some(links) => {
                 let process = ProcessId::default();
                 let ports = links.add(index, &process);
@@ -121,6 +122,11 @@ impl Cluster {
             }
             None => TestNode::new(&name, self.root.path(), Ports::reserve()),
         };
+        self.configured(node)
+    }
+
+    /// Gives a node the cluster's environment, secret and binary.
+    fn configured(&self, mut node: TestNode) -> TestNode {
         let env = self.env.iter();
         let env: Vec<_> = env
             .map(|(name, value)| (name.as_str(), value.as_str()))
@@ -349,15 +355,21 @@ impl Cluster {
     ///
     /// The nodes differ, or one has panicked, healed or reported a difference.
     pub async fn assert_converged(&self) {
-        self.assert_converged_after_damage(None).await;
+        self.assert_converged_after_healing(&[]).await;
     }
 
     /// As [`Self::assert_converged`], but the node `damaged` may have healed.
+    pub async fn assert_converged_after_damage(&self, damaged: Option<usize>) {
+        self.assert_converged_after_healing(damaged.as_slice())
+            .await;
+    }
+
+    /// As [`Self::assert_converged`], but the nodes `healed` may have healed.
     ///
     /// # Panics
     ///
     /// As that function.
-    pub async fn assert_converged_after_damage(&self, damaged: Option<usize>) {
+    pub async fn assert_converged_after_healing(&self, healed: &[usize]) {
         wait_for("equal states on all nodes", SETTLED_WITHIN, async || {
             let statuses = self.statuses().await?;
             let state = |status: &Value| {
@@ -381,7 +393,7 @@ impl Cluster {
         for (index, node) in self.nodes.iter().enumerate() {
             let log = node.stderr();
             assert!(
-                damaged == Some(index) || !log.contains("does not vote or serve until"),
+                healed.contains(&index) || !log.contains("does not vote or serve until"),
                 "{} has healed without need:\n{log}",
                 node.name()
             );

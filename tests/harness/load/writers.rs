@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use crate::cluster::TestNode;
 use crate::http::{Client, Request, Response, SendFailure};
 use crate::random::{Random, fresh_seed};
-use crate::wait::{before_retry, wait_for};
+use crate::wait::{before_retry, pass, wait_for};
 
 /// Keys per folder (key prefix). This many fit in one page of a listing and in one recursive
 /// delete.
@@ -64,16 +64,28 @@ impl Writers {
     /// Like [`Self::start`], with keys that begin with `prefix`.
     #[must_use]
     pub fn start_below(prefix: &str, addresses: &[String], clients: usize) -> Self {
-        Self::begin(prefix, addresses, clients, 0)
+        Self::begin(prefix, addresses, clients, 0, None)
     }
 
     /// Like [`Self::start`], with values of all lengths up to about `most` bytes.
     #[must_use]
     pub fn start_with_values(addresses: &[String], clients: usize, most: usize) -> Self {
-        Self::begin("", addresses, clients, most)
+        Self::begin("", addresses, clients, most, None)
     }
 
-    fn begin(prefix: &str, addresses: &[String], clients: usize, most: usize) -> Self {
+    /// Like [`Self::start`], with a pause after each write, which limits the data of a long run.
+    #[must_use]
+    pub fn start_paced(addresses: &[String], clients: usize, pause: Duration) -> Self {
+        Self::begin("", addresses, clients, 0, Some(pause))
+    }
+
+    fn begin(
+        prefix: &str,
+        addresses: &[String],
+        clients: usize,
+        most: usize,
+        pause: Option<Duration>,
+    ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let acknowledged = Arc::new(AtomicU64::new(0));
         let addresses: WriteAddresses = Arc::new(Mutex::new(addresses.to_vec()));
@@ -84,6 +96,7 @@ impl Writers {
                 addresses: Arc::clone(&addresses),
                 place: number,
                 padding: (Random::new(run), most),
+                pause,
                 stop: Arc::clone(&stop),
                 acknowledged: Arc::clone(&acknowledged),
             };
@@ -166,6 +179,7 @@ struct LoadWriter {
     place: usize,
     /// Generator for the padding length of values, and its maximum.
     padding: (Random, usize),
+    pause: Option<Duration>,
     stop: Arc<AtomicBool>,
     acknowledged: Arc<AtomicU64>,
 }
@@ -190,6 +204,9 @@ impl LoadWriter {
             });
             if matches!(outcome, WriteOutcome::Acknowledged { .. }) {
                 self.acknowledged.fetch_add(1, Ordering::Relaxed);
+                if let Some(pause) = self.pause {
+                    pass(pause).await;
+                }
             } else {
                 self.place += 1;
                 client = self.connect();
