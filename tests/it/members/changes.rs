@@ -64,7 +64,7 @@ async fn assert_refused_as_removed(node: &mut TestNode) {
     assert_eq!(status.code(), Some(1), "{}", node.log_tail());
     let log = node.stderr();
     let last = log.lines().last().unwrap_or_default();
-    for word in ["removed", "-join", "data directory"] {
+    for word in ["removed", "-join", "conclave reset"] {
         assert!(last.contains(word), "`{word}` in {last}");
     }
 }
@@ -127,7 +127,7 @@ async fn a_removed_follower_learns_it_and_comes_back_only_as_a_new_member() {
 
     cluster[gone].stop().await;
     assert_refused_as_removed(&mut cluster[gone]).await;
-    fs::remove_dir_all(cluster[gone].data_dir()).expect("wipe");
+    super::reset_nodes::reset(&cluster[gone]).await;
     let address = cluster[asked].http_address();
     cluster[gone].add_args(["-join", &address]);
     cluster[gone].start().await;

@@ -40,7 +40,7 @@ async fn an_empty_cluster_of_one_is_not_started_beside_the_one_that_the_flag_nam
         let status = cluster[1].wait_exit(REFUSED_WITHIN).await;
         let said = cluster[1].stderr();
         assert_eq!(status.code(), Some(1), "{said}");
-        for word in ["another cluster", "remove the data directory"] {
+        for word in ["another cluster", "conclave reset"] {
             assert!(said.contains(word), "{said}");
         }
     }

@@ -114,10 +114,14 @@ async fn a_secured_founder_without_its_log_heals_once() {
 
     cluster[0].stop().await;
     delete_log(&cluster[0]);
-    let secret = format!("-secret {}", text(&cluster[0].data_dir().join("secret")));
     assert_ends(
         &mut cluster[0],
-        &["healed from damage before", "left-2", "-join", &secret],
+        &[
+            "healed from damage before",
+            "left-2",
+            "-join",
+            "conclave reset",
+        ],
     )
     .await;
     fs::remove_dir_all(left).unwrap();

@@ -146,7 +146,7 @@ async fn a_join_anew_that_comes_to_nothing_changes_nothing() {
     assert_refuses(&mut cluster[index], &["could not join", &nobody]).await;
     // Without -join the node stays removed: it must not start a new cluster.
     cluster[index].set_args(usual);
-    assert_refuses(&mut cluster[index], &["removed", "-join", "data directory"]).await;
+    assert_refuses(&mut cluster[index], &["removed", "-join", "conclave reset"]).await;
     assert_eq!(identity(&cluster[index]), before);
 }
 
@@ -158,7 +158,7 @@ async fn a_node_that_has_voted_is_never_given_up() {
     cluster[1].kill();
     // The log shows that the node was a member, even if `node.json` does not.
     as_never_added(&cluster[1]);
-    assert_refuses(&mut cluster[1], &["removed", "-join", "data directory"]).await;
+    assert_refuses(&mut cluster[1], &["removed", "-join", "conclave reset"]).await;
     assert!(!cluster[1].data_dir().join("left-1").exists());
 }
 

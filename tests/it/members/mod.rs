@@ -2,6 +2,8 @@
 
 mod behind;
 mod changes;
+mod copies;
+mod copies_churn;
 mod discovery;
 mod discovery_pace;
 mod failed_transfers;
@@ -9,6 +11,7 @@ mod forgotten_flags;
 mod formation;
 mod healing;
 mod joins_cut_off;
+mod member_list;
 mod members_churn;
 mod members_wrong;
 mod moved_addresses;
@@ -17,5 +20,8 @@ mod old_leaders;
 mod older_copies;
 mod read_replica_churn;
 mod read_replicas;
+mod replaced_ids;
+mod reset_nodes;
+mod restored_machines;
 mod restored_twice;
 mod second_clusters;

@@ -215,3 +215,24 @@ async fn a_removed_node_that_another_cluster_refuses_goes_on_as_it_was() {
     let read = cluster[index].get("/api/keys/a?level=stale").await;
     assert_eq!(read.expect_status(200).text(), "1");
 }
+
+#[tokio::test]
+async fn a_node_that_has_left_joins_the_same_cluster_again() {
+    let cluster = Cluster::start().await;
+    let node = &cluster[2];
+    let old_id = node.status_number("id").await;
+    node.put("/api/keys/old", "1").await.expect_status(201);
+    cluster.assert_converged().await;
+    node.post("/cluster/leave", "").await.expect_status(200);
+    cluster[0].delete("/api/keys/old").await.expect_status(200);
+
+    let target = peers(&cluster[0].raft_address());
+    node.post("/cluster/join", &target).await.expect_status(200);
+    cluster.wait_formed(&[0, 1, 2], JOINED_WITHIN).await;
+    assert!(node.status_number("id").await > old_id);
+    node.get("/api/keys/old").await.expect_status(404);
+    node.put("/api/multi/keys/new", "1")
+        .await
+        .expect_status(201);
+    cluster.assert_converged().await;
+}

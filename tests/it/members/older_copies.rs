@@ -1,45 +1,6 @@
-//! Copied data directories: an older copy replaces the original, as after a VM
-//! rollback, or a copy runs alongside the original.
-
-use std::fs;
-use std::path::Path;
-use std::process::Command;
+//! A member's data directory is replaced by an older copy, as after the rollback of a virtual machine.
 
 use conclave_tests::Cluster;
-use conclave_tests::cluster::RECOVERED_WITHIN;
-
-pub(super) fn copy_directory(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-aT").args([from, to]).status();
-    assert!(copied.is_ok_and(|status| status.success()));
-}
-
-#[tokio::test]
-async fn a_copy_beside_its_original_waits_and_then_names_both_addresses() {
-    let mut cluster = Cluster::builder().nodes(2).prepare().await;
-    cluster[0].start().await;
-    cluster[0].stop().await;
-    copy_directory(&cluster[0].data_dir(), &cluster[1].data_dir());
-    cluster[0].start().await;
-    let name = cluster[0].name().to_owned();
-    let mut args = cluster[1].usual_args();
-    let place = args.iter().position(|arg| arg == "-id").expect("a name");
-    args[place + 1] = name;
-    args.extend(["-join-timeout", "3s"].map(str::to_owned));
-    cluster[1].set_args(args);
-
-    cluster[1].spawn();
-    let status = cluster[1].wait_exit(RECOVERED_WITHIN).await;
-    let said = cluster[1].stderr();
-    assert_eq!(status.code(), Some(1), "{said}");
-    let last = said.lines().last().unwrap_or_default();
-    for node in cluster.nodes() {
-        assert!(last.contains(&node.http_address()), "{said}");
-    }
-
-    // Once the original stops, the copy counts as the same node at a new address.
-    cluster[0].stop().await;
-    cluster[1].start().await;
-}
 
 #[tokio::test]
 async fn a_member_that_was_set_back_joins_again_as_a_new_one() {
@@ -51,11 +12,7 @@ async fn a_member_that_was_set_back_joins_again_as_a_new_one() {
     let copy = cluster[set_back].working_dir().join("copy");
 
     cluster[set_back].stop().await;
-    let copied = Command::new("cp")
-        .arg("-a")
-        .args([&directory, &copy])
-        .status();
-    assert!(copied.is_ok_and(|status| status.success()));
+    cluster[set_back].save_directory(&copy).await;
     cluster[set_back].start().await;
     let lagging = 3 - leader - set_back;
     cluster[lagging].kill();
@@ -65,8 +22,7 @@ async fn a_member_that_was_set_back_joins_again_as_a_new_one() {
     }
     cluster.assert_converged().await;
     cluster[set_back].stop().await;
-    fs::remove_dir_all(&directory).expect("removed files");
-    fs::rename(&copy, &directory).expect("the older copy");
+    cluster[set_back].revert_to(&copy);
     cluster[set_back].add_args(["-join-timeout", "1s"]);
     cluster[set_back].spawn();
     cluster[set_back].wait_logs(&["an older copy"]).await;

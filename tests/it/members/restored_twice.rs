@@ -123,7 +123,7 @@ async fn nodes_that_were_all_restored_serve_nothing_until_one_is_joined() {
 #[tokio::test]
 async fn a_suspension_begins_only_with_a_leader_and_outlasts_it() {
     let mut cluster = Cluster::start().await;
-    // Without keys, a node that was not restored would exit, and advise removing its directory.
+    // Without keys, a node that was not restored would exit, and advise a reset.
     back_up(&cluster, 0).await;
     let raft_port = cluster[1].raft_address();
     restore(&mut cluster, 0, "-join", &raft_port).await;
@@ -158,5 +158,5 @@ async fn a_suspension_begins_only_with_a_leader_and_outlasts_it() {
     })
     .await;
     let log = cluster[0].stderr();
-    assert!(!log.contains("remove the data directory"), "{log}");
+    assert!(!log.contains("has no keys"), "{log}");
 }

@@ -1,10 +1,7 @@
 //! A first node that has lost its directory, or runs on an early copy, does not serve beside its cluster.
 
-use std::fs;
-
 use conclave_tests::Cluster;
 
-use super::older_copies::copy_directory;
 use super::restored_twice::assert_serves_nothing;
 
 #[tokio::test]
@@ -32,15 +29,14 @@ async fn a_first_node_from_before_the_joins_expels_nobody_and_heals() {
     cluster[0].start().await;
     assert_eq!(cluster[0].status_number("term").await, 1, "one election");
     cluster[0].stop().await;
-    copy_directory(&cluster[0].data_dir(), &copy);
+    cluster[0].save_directory(&copy).await;
     cluster.form().await;
     cluster[0].put("/api/keys/a", "1").await.expect_status(201);
     cluster.assert_converged().await;
     for node in cluster.nodes_mut() {
         node.kill();
     }
-    fs::remove_dir_all(cluster[0].data_dir()).unwrap();
-    fs::rename(copy, cluster[0].data_dir()).unwrap();
+    cluster[0].revert_to(&copy);
 
     cluster[0].start().await;
     cluster[1].spawn();
