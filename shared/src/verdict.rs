@@ -16,6 +16,9 @@ use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Ro
 
 /// Time without contact after which a member counts as unreachable, in milliseconds.
 pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
+/// How a stopped node becomes a new member without losing its unsent multi-master changes.
+pub const HOW_TO_REJOIN: &str = "Run conclave reset on its data directory, which keeps the folder \
+                                 `multi`, and start it with -join.";
 /// Share of the memory capacity from which the verdict warns, in percent.
 const MEMORY_WARNING: u64 = 90;
 
@@ -86,8 +89,7 @@ impl HealthVerdict {
             let headline = format!("{node} is no longer a member of this cluster.");
             return Self::new("removed", Tone::Danger, "Removed", headline).advising(
                 "Its data is no longer updated, and it refuses writes.",
-                "Use another node. To add this one again, empty its data directory and start it \
-                 with -join.",
+                &format!("Use another node. To add this one again, stop it. {HOW_TO_REJOIN}"),
             );
         }
         let members = MemberViews { status, cluster };

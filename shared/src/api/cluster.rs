@@ -335,6 +335,9 @@ pub struct HealingStatus {
     pub folder: String,
     /// When the node got its new id, milliseconds since 1970.
     pub time_ms: u64,
+    /// The old files have committed writes which the cluster lacks. `conclave recover` reads them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ahead: bool,
 }
 
 /// A node of another cluster that has this node's address in its membership.

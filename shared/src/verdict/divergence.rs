@@ -1,6 +1,6 @@
 //! The verdict on members whose states differ at the same log index.
 
-use super::{HealthVerdict, MemberViews, Tone, listed};
+use super::{HOW_TO_REJOIN, HealthVerdict, MemberViews, Tone, listed};
 use crate::api::cluster::{ClusterStatus, MemberStatus, NodeStatus};
 
 /// Returns the names of the members whose data may be wrong: those that differ from a majority, or
@@ -43,7 +43,7 @@ impl<'a> MemberViews<'a> {
             return Some(verdict(headline).advising(
                 &format!("Requests are served, but answers from {names} may be wrong."),
                 &format!(
-                    "Remove {names} from the cluster, then rejoin with an empty data directory."
+                    "Remove {names} from the cluster, and stop each removed node. {HOW_TO_REJOIN}"
                 ),
             ));
         }

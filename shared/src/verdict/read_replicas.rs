@@ -1,6 +1,6 @@
 //! The verdict on read replicas. Their problems are reported, but never endanger the quorum.
 
-use super::{HealthVerdict, MemberViews, listed};
+use super::{HOW_TO_REJOIN, HealthVerdict, MemberViews, listed};
 use crate::api::cluster::{DiskState, MemberStatus};
 
 impl<'a> MemberViews<'a> {
@@ -24,9 +24,8 @@ impl<'a> MemberViews<'a> {
         let has_flag = |it| self.status_of(it).is_some_and(|status| status.non_voter);
         for name in self.names(&|it| it.address.voter && has_flag(it)) {
             let problem = format!("{name} runs with -non-voter, but is still a voter.");
-            let advice = format!(
-                "To make {name} a read replica, remove it, and start it with an empty directory."
-            );
+            let advice =
+                format!("To make {name} a read replica, remove it and stop it. {HOW_TO_REJOIN}");
             verdict.warn("Still a voter", &problem, &advice);
         }
     }

@@ -371,6 +371,7 @@ fn a_voter_with_the_flag_is_told_how_to_become_a_read_replica() {
     all[1].non_voter = true;
     assert_eq!(
         verdict(&all, &[]).advice,
-        "To make node1 a read replica, remove it, and start it with an empty directory."
+        "To make node1 a read replica, remove it and stop it. Run conclave reset on its data \
+         directory, which keeps the folder `multi`, and start it with -join."
     );
 }

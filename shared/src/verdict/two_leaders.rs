@@ -1,6 +1,6 @@
 //! The verdict on two leaders of one term, which Raft allows only if a node has lost data.
 
-use super::{HealthVerdict, MemberViews, Tone};
+use super::{HOW_TO_REJOIN, HealthVerdict, MemberViews, Tone};
 use crate::api::cluster::{NodeStatus, Role};
 
 impl MemberViews<'_> {
@@ -22,8 +22,7 @@ impl MemberViews<'_> {
         let verdict = HealthVerdict::new("two-leaders", Tone::Danger, "Two leaders", headline);
         Some(verdict.advising(
             "They may grant the same lock, and do not see each other's writes.",
-            "Stop the node that runs on an older copy of its data. Start it with a new, empty \
-             directory and -join.",
+            &format!("Stop the node that runs on an older copy of its data. {HOW_TO_REJOIN}"),
         ))
     }
 }

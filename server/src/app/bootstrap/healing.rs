@@ -258,6 +258,7 @@ pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
             reason: record.reason,
             folder: record.folder.display().to_string(),
             time_ms: record.time_ms,
+            ahead: false,
         }));
         runtime::sleep(LEFTOVER_POLL).await;
     }

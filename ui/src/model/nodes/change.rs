@@ -49,7 +49,8 @@ impl MemberCommand {
         match self {
             Self::Remove => format!(
                 "{node} leaves the cluster permanently and cannot restart with its data. To add it \
-                 back, empty its data directory and start it with -join."
+                 back, stop it, run conclave reset on its data directory, and start it with -join. \
+                 A reset keeps its multi-master keys."
             ),
             Self::Promote => format!("{node} becomes a voter and counts towards the majority."),
             Self::Hand => format!(
