@@ -129,8 +129,9 @@ fn create(path: &Path) -> Result<Report, ToolError> {
     let secret = Secret::generate().map_err(cannot)?;
     secret.write_new(path).map_err(cannot)?;
     Ok(Report::new(format!(
-        "created the secret {} in `{file}`: start every node with -secret {file}, and keep a copy for restoring backups",
-        secret.id()
+        "created the secret {} in `{file}`: start every node with -secret {}, and keep a copy for restoring backups",
+        secret.id(),
+        crate::util::shell::quoted_path(path)
     )))
 }
 

@@ -150,7 +150,8 @@ impl Secret {
         let mut paths: Vec<_> = file.into_iter().chain(stored.as_deref()).collect();
         paths.dedup();
         for path in paths.iter().filter(|path| files::is_world_readable(path)) {
-            let command = crate::platform::files::privacy_command(path);
+            let command =
+                crate::platform::files::privacy_command(path, crate::util::shell::quoted_path);
             warnings.push(format!(
                 "every user of this machine can read the secret: run {command}"
             ));

@@ -24,8 +24,18 @@ pub(crate) fn quoted(word: &[u8]) -> String {
     }
 }
 
-/// Quotes a path for a shell.
+/// Returns a flag with its quoted value. A value that begins with a dash must not look like a flag.
+#[must_use]
+pub(crate) fn flag(name: &str, value: &str) -> String {
+    let separator = if value.starts_with('-') { '=' } else { ' ' };
+    format!("{name}{separator}{}", quoted(value.as_bytes()))
+}
+
+/// Quotes a path for a shell. The result does not look like a flag.
 #[must_use]
 pub(crate) fn quoted_path(path: &Path) -> String {
-    quoted(path.as_os_str().as_encoded_bytes())
+    match path.as_os_str().as_encoded_bytes() {
+        bytes @ [b'-', ..] => quoted(&[b"./", bytes].concat()),
+        bytes => quoted(bytes),
+    }
 }

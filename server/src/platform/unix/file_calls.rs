@@ -86,10 +86,10 @@ pub const fn keep_folder_private(_: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns the command that makes a file private.
+/// Returns the command that makes a file private. `quoted` quotes a path for a POSIX shell.
 #[must_use]
-pub fn privacy_command(path: &Path) -> String {
-    format!("chmod 600 {}", path.display())
+pub fn privacy_command(path: &Path, quoted: fn(&Path) -> String) -> String {
+    format!("chmod 600 {}", quoted(path))
 }
 
 /// Returns the user id of a file's owner.

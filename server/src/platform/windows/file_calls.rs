@@ -155,7 +155,7 @@ pub fn keep_folder_private(path: &Path) -> io::Result<()> {
 }
 
 #[must_use]
-pub fn privacy_command(path: &Path) -> String {
+pub fn privacy_command(path: &Path, _: fn(&Path) -> String) -> String {
     format!(
         "icacls \"{}\" /inheritance:r /grant:r \"{}:F\"",
         path.display(),

@@ -181,7 +181,8 @@ impl<'a> KeyCollector<'a> {
             }
         } else if self.doubled_names == self.keys.len() && !folder.is_empty() {
             self.warnings.push(format!(
-                "all keys go below `{folder}{folder}`; to avoid that, add --source-folder {folder}"
+                "all keys go below `{folder}{folder}`; to avoid that, add {}",
+                crate::util::shell::flag("--source-folder", folder)
             ));
         }
         Ok((SourceKeys(self.keys), self.warnings))
