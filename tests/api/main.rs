@@ -32,6 +32,7 @@ mod platform;
 mod read_only;
 mod request_log;
 mod requests;
+mod reset_command;
 mod scheduled_backups;
 mod tidy;
 mod tools;

@@ -84,7 +84,7 @@ struct BackupSource {
     #[arg(short, long, value_name = "FILE", conflicts_with_all = ["data_dir", "from_etcd"])]
     config: Option<PathBuf>,
 
-    /// Data directory of a stopped node.
+    /// Data directory of a stopped node, or a left-N folder of any node.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 

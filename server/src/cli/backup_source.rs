@@ -16,11 +16,12 @@ use tokio::task::block_in_place;
 use super::backup::BackupFlags;
 use super::damaged_directory::{self, DamageFlags};
 use super::from_etcd::EtcdSource;
+use super::left_source;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
 use crate::multi::state_file::MultiTotals;
-use crate::multi::{self, MultiState, state_file};
+use crate::multi::{MultiState, state_file};
 use crate::runtime::clock;
 use crate::security::SECRET_FILE;
 use crate::storage::{DataDirectory, StateSummary};
@@ -82,7 +83,9 @@ impl<'a> BackupReader<'a> {
                 )?)
             }
             BackupOrigin::Directory(path) => {
-                Self::Stopped(DataDirectory::open_stopped(path)?, options.damage, say)
+                let directory = DataDirectory::open_stopped(path)?;
+                damaged_directory::refuse_reset(&directory)?;
+                Self::Stopped(directory, options.damage, say)
             }
         })
     }
@@ -90,7 +93,9 @@ impl<'a> BackupReader<'a> {
     pub(super) fn is_secured(&self) -> bool {
         match self {
             Self::Running(source) => source.options.credentials.logs_in(),
-            Self::Stopped(directory, ..) => directory.path().join(SECRET_FILE).exists(),
+            Self::Stopped(directory, ..) => left_source::secret_directory(directory.path())
+                .join(SECRET_FILE)
+                .exists(),
             Self::Etcd(source) => source.is_secured(),
         }
     }
@@ -147,10 +152,9 @@ impl<'a> BackupReader<'a> {
                 let download = source.download("/api/multi/snapshot").await?;
                 Ok(Some(MultiPart::Download(Box::new(download))))
             }
-            Self::Stopped(directory, ..) => {
+            Self::Stopped(directory, _, say) => {
                 let work = scratch(directory, beside)?;
-                let [from, to] = [directory.path(), work.path()].map(|it| it.join(multi::FOLDER));
-                let state = multi::copy_folder(&from, &to);
+                let state = left_source::copy_multi(directory.path(), work.path(), *say);
                 let state = state.map_err(|error| ToolError::reading(directory.path(), &error))?;
                 Ok((state.keys() > 0).then_some(MultiPart::Loaded(state)))
             }

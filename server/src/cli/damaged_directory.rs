@@ -6,7 +6,9 @@ use clap::Args;
 
 use super::tool::{Status, ToolError};
 use super::work_folder::WorkFolder;
-use crate::storage::{DataDirectory, DirectoryError, Identity, StoppedNode};
+use crate::storage::{
+    DataDirectory, DirectoryError, IDENTITY_FILE, Identity, ResetRecord, StoppedNode,
+};
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(super) struct DamageFlags {
@@ -41,6 +43,19 @@ impl DamageFlags {
             "Add --accept-damage to take that, or use another member's directory or a backup";
         Err(ToolError::new(Status::Data, format!("{text}. {advice}")))
     }
+}
+
+/// Points to the old files of a directory that was reset and has not joined since.
+pub(super) fn refuse_reset(directory: &DataDirectory) -> Result<(), ToolError> {
+    let path = directory.path();
+    if matches!(ResetRecord::read(path), Ok(None)) || path.join(IDENTITY_FILE).exists() {
+        return Ok(());
+    }
+    let text = format!(
+        "`{}` was reset: give its `left-N` folder to --data-dir, which has the old files",
+        path.display()
+    );
+    Err(ToolError::new(Status::Data, text))
 }
 
 /// Reads what is readable. The identity is `None` if `node.json` is missing or damaged.

@@ -4,10 +4,12 @@ use std::path::Path;
 
 use clap::Args;
 
+use super::parse::COMMANDS;
 use crate::config::cli::{listen, node_name};
 use crate::config::image::is_in_image;
 use crate::config::{ConfigError, HostPort};
 use crate::raft::Member;
+use crate::util::shell::{flag, quoted_path};
 
 /// The settings of the new cluster and its only node.
 #[derive(Debug, Clone, Default, Args)]
@@ -73,18 +75,31 @@ pub(super) fn new_member(requested: &NewNode, before: Option<&Member>) -> Member
     }
 }
 
-/// Returns the instructions for starting the new cluster.
+/// Returns the instructions for starting the new cluster, and for the members of the old one.
 pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
+    const MULTI: &str = "  a reset keeps the folder `multi`, so that unsent multi-master changes reach the \
+         new cluster;\n  add --without-multi if such old changes would undo a deliberate restore";
     let Member { name, http, raft } = member;
     if is_in_image() {
         return format!(
             "start it:   the container of `{name}`, with its usual settings and this volume\n\
-             then add nodes:   the other containers, with empty volumes"
+             members of the old cluster are refused; stop each, and run on its volume:   conclave reset\n\
+             {MULTI}\n\
+             then add nodes:   the other containers, with reset or new volumes"
         );
     }
+    // A node refuses a bare directory that is named like a command.
+    let is_command = COMMANDS.iter().any(|it| out.as_os_str() == *it);
+    let prefix = if is_command { "./" } else { "" };
     format!(
-        "start it:   conclave -id {name} -haddr {http} -raddr {raft} {}\n\
-         then add nodes with empty directories:   conclave -id NAME … -join {http} DIR",
-        out.display()
+        "start it:   conclave {} {} {} {prefix}{}\n\
+         members of the old cluster are refused; stop each, and run:   conclave reset --data-dir DIR\n\
+         {MULTI}\n\
+         then add nodes, with reset or new directories:   conclave -id NAME … {} DIR",
+        flag("-id", name),
+        flag("-haddr", http),
+        flag("-raddr", raft),
+        quoted_path(out),
+        flag("-join", http)
     )
 }

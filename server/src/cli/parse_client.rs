@@ -40,11 +40,16 @@ pub(super) enum ClientLine {
 
 impl ClientLine {
     fn node(name: &str) -> Self {
-        Self::Node(format!(
-            "starting a node with the data directory `{name}`, and not the command of that name; \
-             write ./{name} to make that clear"
-        ))
+        Self::Node(node_note(name))
     }
+}
+
+/// Returns the note for a node whose data directory is named like a command.
+pub(super) fn node_note(name: &str) -> String {
+    format!(
+        "starting a node with the data directory `{name}`, and not the command of that name; \
+         write ./{name} to make that clear"
+    )
 }
 
 /// `for_node` is the same line as a node reads it.

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use clap::Parser;
 
 use super::damaged_directory::{self, DamageFlags};
+use super::left_source;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, how_to_start, new_member};
 use super::revisions;
 use super::tool::{Report, Status, ToolError, summary};
 use super::work_folder::WorkFolder;
-use crate::multi;
 use crate::security::Secret;
 use crate::storage::{DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode};
 
@@ -21,8 +21,9 @@ use crate::storage::{DataDirectory, IDENTITY_FILE, Identity, LowerBound, Stopped
 /// Use this when a majority of the disks is lost. The member's directory is read in full and never
 /// modified. Its last log entries are included even if they may not have been committed. Run
 /// --dry-run on every surviving directory first, and pick the one with the highest last entry
-/// (term, then index). The new cluster refuses members of the old one: restart them with empty
-/// directories and -join.
+/// (term, then index). The new cluster refuses members of the old one: run conclave reset on each,
+/// and start it with -join. A reset keeps the folder `multi`; add --without-multi if old
+/// multi-master changes must not reach the new cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave recover",
@@ -39,7 +40,7 @@ Exit codes: 0 recovered, 64 invalid command line, 65 the directory is damaged or
 75 the directory is in use by a node, 78 the clock is wrong."
 )]
 pub(super) struct Recover {
-    /// Data directory of the dead member. It is only read.
+    /// Data directory of the dead member, or a left-N folder of any node. It is only read.
     #[arg(long, value_name = "DIR")]
     pub(super) data_dir: PathBuf,
 
@@ -60,6 +61,7 @@ pub(super) struct Recover {
 
 pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, ToolError> {
     let dead = DataDirectory::open_stopped(&options.data_dir)?;
+    damaged_directory::refuse_reset(&dead)?;
     if ![IDENTITY_FILE, "raft"]
         .iter()
         .any(|it| dead.path().join(it).exists())
@@ -91,12 +93,11 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         .found(&new.path(), &member, node.end.voted, first)
         .await
         .map_err(|error| ToolError::writing(out, &error))?;
-    let multi = copy_multi(dead.path(), &new.path())?;
-    let secured = copy_secret(dead.path(), &new.path())?;
+    let multi = copy_multi(dead.path(), &new.path(), say)?;
+    let secured = copy_secret(&left_source::secret_directory(dead.path()), &new.path())?;
     new.publish(say)?;
     Ok(Report::new(format!(
-        "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}\n\
-         members of the old cluster are refused: start them with empty directories too",
+        "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}",
         revisions::describe(first),
         made.cluster,
         made.name,
@@ -115,7 +116,7 @@ async fn dry_run(
     let work = WorkFolder::anywhere(dead.path())?;
     let (node, identity) = read(dead, &work, say).await?;
     let found = describe(identity.as_ref(), &node);
-    let multi = copy_multi(dead.path(), work.path())?;
+    let multi = copy_multi(dead.path(), work.path(), say)?;
     let text = format!("{found}{multi}\nnothing was created: --dry-run");
     if let Err(damaged) = options.damage.check(&node, say) {
         // The report ranks this directory among the others.
@@ -162,8 +163,8 @@ fn copy_secret(from: &Path, to: &Path) -> Result<String, ToolError> {
 }
 
 /// Copies the multi-master keys from one data directory to another. Returns a line for the report.
-fn copy_multi(from: &Path, to: &Path) -> Result<String, ToolError> {
-    match multi::copy_folder(&from.join(multi::FOLDER), &to.join(multi::FOLDER)) {
+fn copy_multi(from: &Path, to: &Path, say: fn(&str)) -> Result<String, ToolError> {
+    match left_source::copy_multi(from, to, say) {
         Ok(state) if state.keys() == 0 => Ok(String::new()),
         Ok(state) => Ok(format!("\n  multi-master keys {}", state.keys())),
         // Damaged multi-master keys must not prevent the recovery of the Raft state.

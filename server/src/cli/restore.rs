@@ -21,8 +21,10 @@ use crate::storage::{FullState, StateSummary};
 /// Creates a new one-node cluster from a backup.
 ///
 /// The node gets a new identity and the backup's keys, locks and request outcomes. Restore on one
-/// node only. Start it, then join other nodes with empty data directories. It never replicates with
-/// members of the original cluster, and its revisions and fencing tokens are above all of that cluster.
+/// node only. Start it, then join the other nodes. It never replicates with members of the original
+/// cluster, and its revisions and fencing tokens are above all of that cluster. Run conclave reset on
+/// each old member before it joins. A reset keeps the folder `multi`; add --without-multi if old
+/// multi-master changes would undo the restore.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",

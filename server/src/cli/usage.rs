@@ -6,6 +6,7 @@ use super::backup::BackupFlags;
 use super::client::ClientCommand;
 use super::doctor::DoctorFlags;
 use super::recover::Recover;
+use super::reset::Reset;
 use super::restore::Restore;
 use super::secret::SecretCommand;
 use super::token::TokenCommand;
@@ -50,6 +51,7 @@ Maintenance commands:
   doctor                    check this machine and the configuration
   backup, restore           save the state in a file; create a cluster from it
   recover                   create a cluster from the data directory of a dead member
+  reset                     let a stopped node join as a new member; delete its old files
   format [NUMBER]           print the cluster's data format, or switch to a newer one
   secret, token             create the cluster's secret; create or revoke an access token
   completion SHELL          print a completion script
@@ -100,6 +102,7 @@ pub fn command_lines() -> (Command, Vec<Command>) {
         BackupFlags::command(),
         Restore::command(),
         Recover::command(),
+        Reset::command(),
         SecretCommand::command(),
         TokenCommand::command(),
     ]);

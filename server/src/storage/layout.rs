@@ -40,6 +40,22 @@ const SET_ASIDE: [&str; 2] = ["history.broken-", LEFT];
 /// Name prefix of the folder in which `restore` and `recover` build a data directory.
 pub const UNFINISHED_RESTORE: &str = "restore-unfinished-";
 
+/// Returns true if a node has used the directory, even if its identity is lost. Blocks.
+#[must_use]
+pub fn has_node_files(path: &Path) -> bool {
+    let signs = [
+        LOCK_FILE,
+        SEEKING_FILE,
+        MOVING_FILE,
+        super::reset_record::FILE,
+        super::lower_bound::FILE,
+        "raft",
+        "snapshots",
+        "multi",
+    ];
+    signs.iter().any(|name| path.join(name).exists())
+}
+
 /// Refuses a directory that belongs to no node and contains files that are not Conclave's.
 pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     let io_error = |source| DirectoryError::Io {
@@ -51,9 +67,11 @@ pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
         let name = entry.map_err(io_error)?.file_name();
         names.push(name.to_string_lossy().into_owned());
     }
-    // While a node changes its identity, the identity file is in a `left-N` folder.
+    // While a node changes its identity, the identity file is in a `left-N` folder. A reset node
+    // may have none at all.
     let has_identity = |name: &String| {
         name == IDENTITY_FILE
+            || name == super::reset_record::FILE
             || (name.starts_with(LEFT) && path.join(name).join(IDENTITY_FILE).exists())
     };
     if names.iter().any(has_identity) {

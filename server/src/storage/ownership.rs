@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use super::directory::{DirectoryError, IDENTITY_FILE};
+use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE};
 use crate::platform::files;
 
 /// The folders in which a running node creates files.
@@ -16,7 +16,10 @@ const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
 ///
 /// This process is root, and so far only another user has run the node.
 pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
-    let owner = fs::metadata(path.join(IDENTITY_FILE)).map_or(0, |it| files::owner_of(&it));
+    // A directory that was reset, or has lost its identity, still has an owner.
+    let owned = [IDENTITY_FILE, super::reset_record::FILE, LOCK_FILE, "raft"];
+    let first = owned.iter().find_map(|it| fs::metadata(path.join(it)).ok());
+    let owner = first.map_or(0, |it| files::owner_of(&it));
     if owner == 0 || crate::platform::user_id() != 0 {
         return Ok(());
     }
@@ -28,7 +31,7 @@ pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
         return Ok(());
     }
     let text = format!(
-        "it belongs to user {owner}, who could not open the files that root creates; start the node \
+        "it belongs to user {owner}, who could not open the files that root creates; run conclave \
          as that user, or give the directory to root with chown -R"
     );
     Err(DirectoryError::Io {

@@ -17,9 +17,21 @@ pub(super) const FILE: &str = "reset.json";
 pub struct ResetRecord {
     /// The name under which the node must join; `None` if any name will do.
     pub name: Option<String>,
+    /// Of a copy: the names of its original and the other members, which a second reset refuses too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taken_names: Vec<String>,
 }
 
 impl ResetRecord {
+    /// Returns the record of a directory that is not a copy.
+    #[must_use]
+    pub const fn named(name: Option<String>) -> Self {
+        Self {
+            name,
+            taken_names: Vec::new(),
+        }
+    }
+
     /// Reads the record; `None` if the directory is not marked. Blocks.
     ///
     /// # Errors
@@ -56,6 +68,17 @@ impl ResetRecord {
 #[must_use]
 pub fn reset_command(directory: &Path) -> String {
     format!("conclave reset --data-dir {}", quoted_path(directory))
+}
+
+/// Returns the command that deletes a `left-N` folder, quoted for the shell.
+#[must_use]
+pub fn delete_command(folder: &Path) -> String {
+    let directory = folder.parent().filter(|it| !it.as_os_str().is_empty());
+    format!(
+        "{} --delete {}",
+        reset_command(directory.unwrap_or(Path::new("."))),
+        quoted_path(Path::new(folder.file_name().unwrap_or_default()))
+    )
 }
 
 /// Returns the step that lets the node of a data directory join as a new member. It fits after "To

@@ -1,11 +1,13 @@
 //! `conclave status`: one node's view of its cluster, checked against the other addresses.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::SecurityMode;
+use conclave_shared::api::cluster::HealingStatus;
 use conclave_shared::verdict::{HealthVerdict, Tone};
 use conclave_shared::{ClusterStatus, NodeStatus};
 use futures::StreamExt as _;
@@ -15,6 +17,8 @@ use super::members::print_members;
 use super::terminal::print_line;
 use super::{CommandResult, NO, say};
 use crate::cli::tool::ToolError;
+use crate::storage::delete_command;
+use crate::util::shell::quoted_path;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
 
@@ -190,10 +194,7 @@ fn print_errors(view: &ClusterStatus) -> Result<(), ToolError> {
             )))?;
         }
         for healed in member.status.iter().flat_map(|it| &it.healed) {
-            print_line(&escape_controls(&format!(
-                "{node} has healed from its peers: {}. Check its disk, then delete `{}`.",
-                healed.reason, healed.folder
-            )))?;
+            print_line(&escape_controls(&healing_text(node, healed)))?;
         }
         for error in member.status.iter().flat_map(|it| &it.secret_error) {
             print_line(&escape_controls(&format!(
@@ -202,6 +203,30 @@ fn print_errors(view: &ClusterStatus) -> Result<(), ToolError> {
         }
     }
     Ok(())
+}
+
+fn healing_text(node: &str, healed: &HealingStatus) -> String {
+    let folder = Path::new(&healed.folder);
+    let advice = if healed.ahead {
+        format!(
+            "Keep `{}` until you have saved those writes or given them up. On its machine, \
+             `conclave recover --data-dir {} --out NEW_DIR` makes a separate cluster of them, and \
+             `{}` deletes them",
+            healed.folder,
+            quoted_path(folder),
+            delete_command(folder)
+        )
+    } else {
+        format!(
+            "Check its disk, then delete `{}`: run `{}` on its machine",
+            healed.folder,
+            delete_command(folder)
+        )
+    };
+    format!(
+        "{node} has healed from its peers: {}. {advice}.",
+        healed.reason
+    )
 }
 
 /// Prints the members' progress while the cluster is being secured, or gets a new secret.
@@ -253,4 +278,33 @@ fn print_backups(view: &ClusterStatus) -> Result<(), ToolError> {
         }))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_which_the_cluster_lacks_are_not_blamed_on_the_disk() {
+        let mut healed = HealingStatus {
+            old_id: 1,
+            reason: "why".to_owned(),
+            folder: "/my data/left-1".to_owned(),
+            time_ms: 0,
+            ahead: false,
+        };
+        let text = healing_text("n1", &healed);
+        assert!(text.contains("why. Check its disk"), "{text}");
+        assert!(
+            text.contains("--data-dir '/my data' --delete left-1"),
+            "{text}"
+        );
+        healed.ahead = true;
+        let text = healing_text("n1", &healed);
+        assert!(
+            text.contains("recover --data-dir '/my data/left-1'"),
+            "{text}"
+        );
+        assert!(!text.contains("disk"), "{text}");
+    }
 }

@@ -6,7 +6,10 @@ use conclave_shared::MemberAddress;
 
 use super::Finding;
 use crate::config::Config;
-use crate::storage::{DataDirectory, DirectoryError, Identity, last_known_members};
+use crate::storage::{
+    DataDirectory, DirectoryError, Identity, LowerBound, ResetRecord, last_known_members,
+    reset_command,
+};
 
 /// Facts about the data directory that other checks need.
 #[derive(Debug, Default)]
@@ -53,6 +56,10 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
     };
     let finding = match found {
         Err(error) => Finding::fail(WHAT, error.to_string()),
+        Ok(None) if matches!(ResetRecord::read(path), Ok(Some(_))) => Finding::ok(
+            WHAT,
+            format!("`{shown}` was reset: its node only joins a cluster{use_of_it}"),
+        ),
         Ok(None) => Finding::ok(WHAT, format!("`{shown}` is not initialised yet{use_of_it}")),
         Ok(Some(identity)) => {
             let Identity {
@@ -61,11 +68,23 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
             let text =
                 format!("`{shown}` is node `{name}` (id {id}) of cluster {cluster}{use_of_it}");
             dir_info.members = last_known_members(path).unwrap_or_default();
+            let original = LowerBound::of(path, &identity).and_then(|it| it.original_at);
             dir_info.identity = Some(identity);
-            Finding::ok(WHAT, text)
+            match original {
+                None => Finding::ok(WHAT, text),
+                Some(original) => Finding::fail(WHAT, copy_text(&text, &original, path)),
+            }
         }
     };
     (dir_info, vec![finding])
+}
+
+fn copy_text(identity: &str, original: &str, path: &Path) -> String {
+    format!(
+        "{identity}, but it is a copy of the node at {original}, and does not start. To join as a \
+         new member, run `{} --id NEW_NAME`, which keeps the folder `multi`",
+        reset_command(path)
+    )
 }
 
 fn nearest(path: &Path) -> Option<PathBuf> {

@@ -1,6 +1,7 @@
 //! Reports the differences that a running node has found between its state and other members'.
 
 use conclave_shared::NodeStatus;
+use conclave_shared::verdict::HOW_TO_REJOIN;
 
 use super::Finding;
 
@@ -23,7 +24,7 @@ pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
             .to_owned()
     } else {
         let names = diverged.join(" and ");
-        format!("remove {names} from the cluster, then rejoin with an empty data directory")
+        format!("remove {names} from the cluster, and stop each removed node. {HOW_TO_REJOIN}")
     };
     Some(Finding::fail(
         format!("replicas compared by `{}`", status.node),

@@ -12,18 +12,19 @@ use super::doctor::DoctorFlags;
 use super::from_etcd::choose_variables;
 use super::parse_client::{self, ClientLine};
 use super::recover::Recover;
+use super::reset::{self, Reset};
 use super::restore::Restore;
 use super::secret::{SecretCommand, matches_of};
 use super::token::TokenCommand;
 use super::usage::{ConfigFlags, OVERVIEW, node_command};
-use crate::config::cli::{Flags, default_directory, resolve};
+use crate::config::cli::{Flags, default_directory, node_name, resolve};
 use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
 use crate::raft::RaftOptions;
 
 /// First arguments that select a subcommand instead of a data directory.
-const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
+pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
 
 /// Commands that need a subcommand, as in `secret create`. Without one, the word is taken as a data
 /// directory, for compatibility with version 0.1.0.
@@ -38,6 +39,7 @@ pub(super) enum Tool {
     Backup(Box<BackupFlags>),
     Restore(Restore),
     Recover(Recover),
+    Reset(Reset),
     Secret(SecretCommand),
     Token(TokenCommand),
 }
@@ -104,12 +106,20 @@ fn node_or_tool(
             "Conclave is a distributed key-value and lock store.\n\n{OVERVIEW}"
         )));
     }
+    if first == Some("reset") && reset::is_node_line(&arguments) {
+        return node(
+            &arguments,
+            compat_env,
+            Some(parse_client::node_note("reset")),
+        );
+    }
     let second = arguments.get(2).and_then(|second| second.to_str());
     let has_verb = second
         .is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"))
         || parse_client::has_only_config_file(&arguments);
     let command = COMMANDS
         .into_iter()
+        .chain(["reset"])
         .chain(GROUPS.into_iter().filter(|_| has_verb))
         .find(|name| first == Some(*name));
     if command.is_some() {
@@ -259,6 +269,7 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
             Tool::Backup(Box::new(parsed_with(command, &line)?))
         }
         "restore" => Tool::Restore(parsed(arguments)?),
+        "reset" => Tool::Reset(parsed_with(Reset::command_here(), arguments)?),
         "secret" => Tool::Secret(parsed(arguments)?),
         "token" => Tool::Token(parsed(arguments)?),
         _ => Tool::Recover(parsed(arguments)?),
@@ -267,6 +278,7 @@ fn tool(command: &str, arguments: &[OsString]) -> Result<Tool, EarlyExit> {
         Tool::Restore(Restore { node, .. }) | Tool::Recover(Recover { node, .. }) => {
             node.check()?
         }
+        Tool::Reset(reset) => drop(reset.id.clone().map(node_name).transpose()?),
         Tool::Doctor { .. } | Tool::Backup(_) | Tool::Secret(_) | Tool::Token(_) => {}
     }
     Ok(tool)

@@ -1,0 +1,93 @@
+//! The command line of `conclave reset`, and how it differs from that of a node in `./reset`.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::error::ErrorKind;
+use clap::parser::ValueSource;
+use clap::{Command, CommandFactory as _, Parser};
+
+use crate::config::cli::Flags;
+use crate::config::image::is_in_image;
+use crate::config::layers::without_empty_variable;
+use crate::storage::{IDENTITY_FILE, has_node_files};
+
+/// Resets a stopped node, so that it joins a cluster as a new member.
+///
+/// The Raft files move to a folder left-N in the data directory, which recover and backup can read.
+/// The secret and the folder `multi` are kept. The node then only joins a cluster, and never founds
+/// one. Use this for a node that was removed, is a copy, or belongs to a cluster that was restored
+/// or recovered.
+#[derive(Debug, Parser)]
+#[command(
+    name = "conclave reset",
+    bin_name = "conclave reset",
+    max_term_width = 100,
+    after_help = "\
+Examples:
+  conclave reset --data-dir ./node2
+  conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 -join :11000 ./node2
+  conclave reset --data-dir ./node2 --delete left-1
+  conclave reset --data-dir ./copy-of-node2 --id node3
+
+Exit codes: 0 done, 64 invalid command line, 65 not a data directory, a newer format, or a copy that
+needs --id or --original-gone, 66 no such directory or folder, 74 disk error, 75 the directory is in
+use by a node, or the folder may still be needed, 77 root must not change another user's directory."
+)]
+pub(in crate::cli) struct Reset {
+    /// Data directory of the node. In the container image, the default is the node's.
+    #[arg(long, value_name = "DIR")]
+    pub(super) data_dir: PathBuf,
+
+    /// Name under which the node joins [default: as before]. A copy needs a new name.
+    #[arg(long, value_name = "NAME")]
+    pub(in crate::cli) id: Option<String>,
+
+    /// The directory is a copy, and its original will never run again. The copy may keep the name.
+    #[arg(long)]
+    pub(super) original_gone: bool,
+
+    /// With --original-gone: only clear the mark of a copy, so that it starts as the member again.
+    /// If its data is older than what the original has acknowledged, it must still heal.
+    #[arg(long, requires = "original_gone", conflicts_with_all = ["id", "without_multi"])]
+    pub(super) keep_data: bool,
+
+    /// Move the folder `multi` to left-N too. Use this if the node's old multi-master changes would
+    /// undo a deliberate restore.
+    #[arg(long)]
+    pub(super) without_multi: bool,
+
+    /// Only delete this left-N folder, given by its name or path. The node may be running.
+    #[arg(long, value_name = "FOLDER",
+          conflicts_with_all = ["id", "original_gone", "keep_data", "without_multi"])]
+    pub(super) delete: Option<PathBuf>,
+}
+
+impl Reset {
+    /// Returns the command line. Outside the image, a variable that was set for another purpose must
+    /// not choose the directory.
+    pub(in crate::cli) fn command_here() -> Command {
+        if is_in_image() {
+            return Self::command().mut_arg("data_dir", |it| it.env("CONCLAVE_DATA_DIR"));
+        }
+        Self::command()
+    }
+}
+
+/// Returns true if a line that begins with `reset` starts a node in `./reset`, as before the command
+/// existed: a node accepts the line, and the directory is a node's or a flag is only a node's.
+pub(in crate::cli) fn is_node_line(arguments: &[OsString]) -> bool {
+    let node = Flags::command().mut_args(without_empty_variable);
+    let Ok(matches) = node.try_get_matches_from(arguments) else {
+        return false;
+    };
+    // A node refuses a second data directory.
+    if matches.value_source("data_dir") == Some(ValueSource::CommandLine) {
+        return false;
+    }
+    let as_command = Reset::command().try_get_matches_from(&arguments[1..]);
+    let directory = Path::new("reset");
+    directory.join(IDENTITY_FILE).exists()
+        || has_node_files(directory)
+        || as_command.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument)
+}
