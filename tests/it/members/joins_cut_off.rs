@@ -170,6 +170,11 @@ async fn an_invitation_that_was_never_used_needs_a_join() {
     for part in ["raft", "snapshots", "history"] {
         fs::remove_dir_all(cluster[0].data_dir().join(part)).expect("removed");
     }
+    // An invited node has no lower bound. This one has recorded one, unless it was killed at once.
+    let bound = cluster[0].data_dir().join("lower-bound");
+    if bound.exists() {
+        fs::remove_file(bound).expect("removed");
+    }
     change_identity(&cluster[0], &[("formation", json!("joined"))]);
     let cluster_id = cluster_id.as_str().expect("a cluster id");
     let words = ["was invited", cluster_id, "-join", "can also empty it"];
