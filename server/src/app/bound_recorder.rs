@@ -4,7 +4,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use conclave_shared::MemberAddress;
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -17,22 +16,12 @@ const POLL: Duration = Duration::from_millis(100);
 /// Minimum interval between writes for new entries alone, and after a failed write.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Longest wait for the last write when the node stops.
-const FINISH_WAIT: Duration = Duration::from_secs(3);
-
-/// Another member's evidence that this node's files are an older copy.
-#[derive(Debug, Clone)]
-pub(super) struct OlderCopy {
-    /// The last entry that this node is known to have acknowledged; 0 if unknown.
-    pub(super) confirmed: u64,
-    /// The membership of that member.
-    pub(super) members: Vec<MemberAddress>,
-    pub(super) reason: String,
-}
+pub(super) const FINISH_WAIT: Duration = Duration::from_secs(3);
 
 /// The task that writes the bound. Dropping it stops the task.
 #[derive(Debug)]
 pub(super) struct BoundRecorder {
-    finish: oneshot::Sender<Option<OlderCopy>>,
+    finish: oneshot::Sender<()>,
     task: AbortOnDropHandle<()>,
 }
 
@@ -57,10 +46,9 @@ impl BoundRecorder {
         Self { finish, task }
     }
 
-    /// Records the end of the closed log. For an older copy, records a bound beyond that end.
-    pub(super) async fn finish(self, older_copy: Option<OlderCopy>) {
-        let limit = older_copy.as_ref().map_or(FINISH_WAIT, |_| Duration::MAX);
-        drop(self.finish.send(older_copy));
+    /// Records the end of the closed log, and waits up to `limit` for that.
+    pub(super) async fn finish(self, limit: Duration) {
+        drop(self.finish);
         drop(tokio::time::timeout(limit, self.task).await);
     }
 }
@@ -74,12 +62,9 @@ struct BoundWriter {
 }
 
 impl BoundWriter {
-    async fn run(mut self, mut finished: oneshot::Receiver<Option<OlderCopy>>) {
+    async fn run(mut self, mut finished: oneshot::Receiver<()>) {
         let mut due = clock::now();
-        let older_copy = loop {
-            if let Ok(older_copy) = tokio::time::timeout(POLL, &mut finished).await {
-                break older_copy.ok().flatten();
-            }
+        while tokio::time::timeout(POLL, &mut finished).await.is_err() {
             let bound = self.current();
             let is_urgent = bound.position.term != self.stored.position.term
                 || bound.members != self.stored.members;
@@ -87,14 +72,8 @@ impl BoundWriter {
                 due = clock::now() + INTERVAL;
                 self.write(bound).await;
             }
-        };
-        let mut bound = self.current();
-        if let Some(copy) = older_copy {
-            // The copy may have written entries of its own, beyond the confirmed index.
-            bound.position.commit_index = copy.confirmed.max(self.log.next_index());
-            bound.older_copy = true;
-            bound.members = copy.members;
         }
+        let bound = self.current();
         if bound != self.stored {
             self.write(bound).await;
         }

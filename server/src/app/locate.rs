@@ -1,14 +1,15 @@
 //! Reconnects members whose addresses have changed. The membership cannot do that alone: without a
 //! majority nobody records the new addresses, and a member that was away has an old copy of it.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 use serde::Deserialize;
 
+use super::bootstrap::Findings;
 use super::parts::{NodeParts, member};
 use super::peer_status::{self, answer_limit};
+use super::rejoin::recheck;
 use super::running::RunningNode;
 use crate::app::http_client;
 use crate::config::{Config, HostPort};
@@ -29,8 +30,9 @@ pub(super) struct NodeLocation {
     pub(super) cluster_id: Option<String>,
 }
 
-/// Looks for the other members whenever this node has no working leader.
-pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNode) -> Infallible {
+/// Looks for the other members whenever this node has no working leader. Completes if a leader
+/// shows that this node must give up its id.
+pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let node = &started.node;
     let mut search_began = clock::now();
     loop {
@@ -41,7 +43,16 @@ pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNod
         }
         let is_searching = node.status().leader.is_none() && !node.is_removed();
         if is_searching {
-            join(note_addresses(parts, started), greet_leader(parts, started)).await;
+            // The check comes first, because the leader dials a member that has greeted it.
+            let listed = parts.listed_or_found();
+            if let Some(findings) = recheck::check_once(parts, started, &listed).await {
+                return findings;
+            }
+            join(
+                note_addresses(parts, started, &listed),
+                greet_leader(parts, started),
+            )
+            .await;
         }
         if !is_searching || clock::since(search_began) >= SEARCH_TIME {
             parts.discovery.inspect(|discovery| discovery.rest());
@@ -52,7 +63,7 @@ pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNod
 
 /// Identifies the listed and discovered nodes. Members of this cluster are then dialled at their current
 /// address, which also gives them this node's address.
-async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode) {
+async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode, listed: &[HostPort]) {
     let cluster = Some(started.identity.cluster.to_string());
     let note = async |address: &HostPort| {
         if let Some(here) = who_is_at(address, parts.config).await
@@ -69,7 +80,7 @@ async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode) {
                 .note_found(&here.node, &raft.to_string());
         }
     };
-    join_all(parts.listed_or_found().iter().map(note)).await;
+    join_all(listed.iter().map(note)).await;
 }
 
 /// Gives this node's address to a leader that has an old one. That leader may have joined or moved while

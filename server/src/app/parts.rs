@@ -1,5 +1,6 @@
 //! The components that exist before a node has an identity, and what its flags say about members.
 
+use super::bootstrap::PeerFlags;
 use super::bootstrap::presence::Presence;
 use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode, HostPort};
@@ -65,6 +66,16 @@ pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
             .cloned()
             .collect(),
         FormationMode::Alone | FormationMode::Discover { .. } => Vec::new(),
+    }
+}
+
+/// Returns what the flags say about other nodes.
+pub(super) fn peer_flags(config: &Config) -> PeerFlags {
+    match group(config) {
+        _ if !config.join.is_empty() => PeerFlags::Join,
+        Some(group) if group.needs_others() => PeerFlags::Group,
+        Some(_) => PeerFlags::GroupOfOne,
+        None => PeerFlags::Absent,
     }
 }
 

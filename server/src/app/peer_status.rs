@@ -1,10 +1,14 @@
 //! Asks other nodes for their status, for a node that cannot rely on its own membership. A secured
 //! node gets answers only from holders of its secret.
 
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use conclave_shared::{MemberAddress, NodeStatus, Role};
-use futures::future::{join, join_all};
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 
 use super::http_client::{self, HttpFailure};
 use super::locate::who_is_at;
@@ -16,6 +20,8 @@ use crate::raft::ClusterId;
 
 /// A leader that is not in the membership is sought for this long after its last heartbeat.
 const RECENT_CONTACT: Duration = Duration::from_secs(2);
+/// Bounds the delay of a start whose peers are cut off, whatever `-round-trip` is.
+const FIRST_LEADER_MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Time limit of one request, with its connection and handshakes: 1 s at the default `-round-trip`.
 pub(super) fn answer_limit(config: &Config) -> Duration {
@@ -37,20 +43,33 @@ pub(super) fn addresses<'a>(
     members.into_iter().filter_map(address).collect()
 }
 
-/// Returns the statuses of the peers that answer.
-pub(super) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<NodeStatus> {
-    let asker = LocalNode {
+/// Returns this node as a caller that is no member.
+pub(super) fn asker(config: &Config) -> LocalNode {
+    LocalNode {
         name: config.name.clone(),
         round_trip: config.raft_options.round_trip,
         security: config.security.clone(),
         ..LocalNode::default()
-    };
-    let distinct = (0..peers.len()).filter(|at| !peers[..*at].contains(&peers[*at]));
-    let asked = distinct.map(|at| {
-        tokio::time::timeout(answer_limit(config), ask_status(&peers[at], asker.clone()))
-    });
-    let answers = join_all(asked).await;
-    answers.into_iter().flatten().flatten().collect()
+    }
+}
+
+async fn of_peer(config: &Config, peer: &PeerAddress) -> Option<NodeStatus> {
+    let asked = ask_status(peer, asker(config));
+    tokio::time::timeout(answer_limit(config), asked)
+        .await
+        .ok()?
+        .ok()
+}
+
+fn distinct(peers: &[PeerAddress]) -> impl Iterator<Item = &PeerAddress> {
+    let firsts = (0..peers.len()).filter(|at| !peers[..*at].contains(&peers[*at]));
+    firsts.map(|at| &peers[at])
+}
+
+/// Returns the statuses of the peers that answer.
+pub(super) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<NodeStatus> {
+    let answers = join_all(distinct(peers).map(|peer| of_peer(config, peer))).await;
+    answers.into_iter().flatten().collect()
 }
 
 /// Returns the statuses of the nodes that `-join` or `-cluster` lists, or that `-discover` finds.
@@ -85,26 +104,68 @@ pub(super) fn leads_with_quorum(status: &NodeStatus) -> bool {
     status.role == Role::Leader && status.has_quorum()
 }
 
-/// Returns the statuses of a cluster's leaders that have a quorum. Asks the `known` members, the
-/// callers and the listed nodes, and then the leaders that they follow.
+/// Returns the statuses of a cluster's leaders that have a quorum.
 pub(super) async fn leaders(
     parts: &NodeParts<'_>,
     cluster: ClusterId,
     known: &[MemberAddress],
 ) -> Vec<NodeStatus> {
-    let cluster_id = cluster.to_string();
-    let peers = [addresses(&cluster_id, known), callers_of(parts, cluster)].concat();
-    let (mut statuses, listed) = join(of_peers(parts.config, &peers), of_listed(parts)).await;
-    statuses.extend(listed.into_iter().filter(|it| it.cluster_id == cluster_id));
-    let followed = statuses.iter().flat_map(|status| {
-        let members = status.members.iter();
-        members.filter(|member| status.known_leader() == Some(&member.node))
-    });
-    let unasked = followed.filter(|leader| statuses.iter().all(|it| it.id != leader.id));
-    let unasked = addresses(&cluster_id, unasked);
-    statuses.extend(of_peers(parts.config, &unasked).await);
-    statuses.retain(leads_with_quorum);
-    statuses
+    let (mut all, listed) = (Vec::new(), parts.listed_or_found());
+    let collect = |leader| {
+        all.push(leader);
+        ControlFlow::Continue(())
+    };
+    find_leaders(parts, (cluster, known, &listed), collect).await;
+    all
+}
+
+/// Returns the first leader with a quorum that answers: within 0.5 s at the default `-round-trip`.
+pub(super) async fn first_leader(
+    parts: &NodeParts<'_>,
+    cluster: ClusterId,
+    known: &[MemberAddress],
+    listed: &[HostPort],
+) -> Option<NodeStatus> {
+    let limit = FIRST_LEADER_MAX_WAIT.min(answer_limit(parts.config) / 2);
+    let found = find_leaders(parts, (cluster, known, listed), ControlFlow::Break);
+    tokio::time::timeout(limit, found).await.ok()?
+}
+
+/// Asks the `known` members, the callers and the `listed` nodes, and then the leaders that they follow.
+/// Passes each leader with a quorum to `visit` once, as soon as it has answered.
+async fn find_leaders(
+    parts: &NodeParts<'_>,
+    (cluster, known, listed): (ClusterId, &[MemberAddress], &[HostPort]),
+    mut visit: impl FnMut(NodeStatus) -> ControlFlow<NodeStatus>,
+) -> Option<NodeStatus> {
+    let (config, cluster_id) = (parts.config, cluster.to_string());
+    let ask = |peer: PeerAddress| async move { of_peer(config, &peer).await }.boxed_local();
+    let mut asked = [addresses(&cluster_id, known), callers_of(parts, cluster)].concat();
+    let mut answers: FuturesUnordered<_> = distinct(&asked).cloned().map(ask).collect();
+    answers.extend(
+        listed
+            .iter()
+            .map(|it| at_any_port(config, it).boxed_local()),
+    );
+    let mut visited = BTreeSet::new();
+    while let Some(answer) = answers.next().await {
+        let Some(status) = answer.filter(|it| it.cluster_id == cluster_id) else {
+            continue;
+        };
+        if !leads_with_quorum(&status) {
+            let members = status.members.iter();
+            let followed = members.filter(|it| status.known_leader() == Some(&it.node));
+            let mut unasked = addresses(&cluster_id, followed);
+            unasked.retain(|it| !asked.contains(it));
+            asked.extend(unasked.iter().cloned());
+            answers.extend(unasked.into_iter().map(ask));
+        } else if visited.insert(status.id)
+            && let ControlFlow::Break(leader) = visit(status)
+        {
+            return Some(leader);
+        }
+    }
+    None
 }
 
 /// Asks whichever leader sends heartbeats. An old membership may not contain it.

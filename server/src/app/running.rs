@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::bootstrap::healing;
-use super::bound_recorder::{BoundRecorder, OlderCopy};
+use super::bound_recorder::{BoundRecorder, FINISH_WAIT};
 use super::disk;
 use super::parts::{NodeParts, member, voting_mode};
 use crate::config::{Config, HistoryOptions};
@@ -68,8 +68,7 @@ impl RunningNode {
 
     /// Returns the index of the last entry in the log, or in a snapshot that was just installed.
     pub(super) fn last_index(&self) -> u64 {
-        let applied = self.node.status().applied_index;
-        applied.max(self.log.next_index().saturating_sub(1))
+        last_index(&self.node, &self.log)
     }
 
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
@@ -113,14 +112,22 @@ impl RunningNode {
     async fn close(self, peers: &PeerServer, why: &'static str) {
         self.multi.hand_on().await;
         peers.wait(why);
-        self.stop_raft(None).await;
+        self.stop_raft(FINISH_WAIT).await;
     }
 
-    /// Stops Raft at once, and closes the files. With `older_copy`, no later start resumes this id.
-    pub(super) async fn stop_raft(self, older_copy: Option<OlderCopy>) {
+    /// Stops Raft at once, and returns the last index of its log. Nothing writes to the data directory
+    /// afterwards.
+    pub(super) async fn stop_for_good(self) -> u64 {
+        let (node, log) = (self.node.clone(), self.log.clone());
+        self.stop_raft(Duration::MAX).await;
+        last_index(&node, &log)
+    }
+
+    /// Stops Raft, and closes the files. Waits up to `limit` for the lower bound.
+    async fn stop_raft(self, limit: Duration) {
         self.node.shutdown().await;
         self.log.close().await;
-        let bound = OptionFuture::from(self.bound.map(|bound| bound.finish(older_copy)));
+        let bound = OptionFuture::from(self.bound.map(|bound| bound.finish(limit)));
         futures::future::join(bound, self.recorder.stop()).await;
     }
 
@@ -128,6 +135,11 @@ impl RunningNode {
     pub(super) async fn abandon(self) {
         self.recorder.stop().await;
     }
+}
+
+fn last_index(node: &Node, log: &LogStore) -> u64 {
+    let applied = node.status().applied_index;
+    applied.max(log.next_index().saturating_sub(1))
 }
 
 /// The history and the tasks that record and sync it.
@@ -273,6 +285,7 @@ async fn start_node(
     let options = node_options(config, &identity, metrics, local.memory.clone());
     let calls = Arc::new(asking.clone());
     let node = Node::new(options, consensus.clone(), calls, Contact::default());
+    node.hold_address_change();
     node.attach_history(recorder.history.clone());
     node.attach_multi_summary(multi.summariser());
     let notified = addresses.clone();

@@ -10,7 +10,7 @@ use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
 use futures::future::join;
 
-use super::bound_recorder::OlderCopy;
+use super::bootstrap::{DirectoryState, Findings, IdFault, NameHolder};
 use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
 use super::running::RunningNode;
@@ -55,7 +55,7 @@ pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &Runni
 }
 
 /// Suspends and resumes the node. Returns only if the node is an older copy of a member.
-pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> OlderCopy {
+pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let node = &started.node;
     let mut guard = SoleVoterGuard {
         parts,
@@ -76,7 +76,9 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Older
         if !node.is_sole_voter() {
             guard.resume().await;
         } else if let Some(older_copy) = guard.check().await {
-            return older_copy;
+            let mut findings = Findings::new(NameHolder::Unknown, String::new());
+            findings.fault = Some(older_copy);
+            return findings;
         }
         runtime::sleep(SHORT_PAUSE).await;
         drop(tokio::time::timeout(CHECK_INTERVAL, parts.peers.callers().next_new()).await);
@@ -107,7 +109,7 @@ impl SoleVoterGuard<'_> {
         }
     }
 
-    async fn check(&mut self) -> Option<OlderCopy> {
+    async fn check(&mut self) -> Option<IdFault> {
         let mut peers = self.parts.peers.callers().within(CALLER_AGE);
         // Only a voter dials for Raft. This evidence needs no answer, which a firewall may prevent.
         let is_later_voter = |it: &&PeerAddress| {
@@ -129,11 +131,15 @@ impl SoleVoterGuard<'_> {
             return None;
         }
         if let Some(witness) = members.iter().find(|it| self.node.is_older_than(it)) {
-            return Some(OlderCopy {
-                confirmed: 0,
-                members: witness.members.clone(),
-                reason: format!("`{}` has voters that were added later", witness.node),
-            });
+            let reason = format!(
+                "the data directory is an older copy: `{}` has voters that were added later",
+                witness.node
+            );
+            return Some(IdFault::new(
+                DirectoryState::OlderCopy,
+                reason,
+                witness.members.clone(),
+            ));
         }
         listed.retain(|it| it.cluster_id != self.own_cluster_id);
         let mut claiming = members.iter().filter(|it| self.is_claimed_by(it, &members));
@@ -230,8 +236,9 @@ fn explain_listed(other: &NodeStatus) -> String {
     format!(
         "it was restored or recovered, and -join, -cluster or -discover names `{}` at {}, a member \
          of another cluster, {}. Restore on one node only. To use this node's data, stop the nodes \
-         of the other cluster, and let them join with new data directories. To run two clusters, \
-         start this node without those flags. If the other cluster lists it as a member, remove it there",
+         of the other cluster, run `conclave reset` on each (it keeps the folder `multi`), and let \
+         them join. To run two clusters, start this node without those flags. If the other cluster \
+         lists it as a member, remove it there",
         other.node,
         http_address(other),
         other.cluster_id
@@ -241,8 +248,9 @@ fn explain_listed(other: &NodeStatus) -> String {
 fn explain_claim(other: &NodeStatus) -> String {
     format!(
         "it is a cluster of its own, but `{}` of cluster {} has a member with this node's name and \
-         address. Start this node with that member's data directory, or with a new, empty directory \
-         and -join {}. To use this node's data, stop the other cluster, or remove the member there",
+         address. Start this node with that member's data directory, or run `conclave reset` on \
+         this one (it keeps the folder `multi`) and start it with -join {}. To use this node's data, \
+         stop the other cluster, or remove the member there",
         other.node,
         other.cluster_id,
         http_address(other)

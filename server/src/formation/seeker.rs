@@ -74,8 +74,8 @@ pub struct Seeker<L> {
     ledger: L,
     held: BTreeMap<DirectoryId, ReceivedPledge>,
     doing: SeekerActivity,
-    /// The node only joins, as a read replica.
-    is_non_voter: bool,
+    /// Set if the node only joins: its reply to every question.
+    only_joins: Option<FormationState>,
     /// The HTTP addresses that answered as non-voters in the latest round. Only that round counts: a
     /// node may restart without the flag.
     non_voters: BTreeSet<String>,
@@ -110,7 +110,7 @@ impl<L: PledgeStore> Seeker<L> {
             ledger,
             held: BTreeMap::new(),
             doing: SeekerActivity::Seeking,
-            is_non_voter: false,
+            only_joins: None,
             non_voters: BTreeSet::new(),
         })
     }
@@ -121,8 +121,22 @@ impl<L: PledgeStore> Seeker<L> {
     /// # Errors
     ///
     /// The disk fails.
-    pub fn into_non_voter(mut self) -> io::Result<Self> {
-        self.is_non_voter = true;
+    pub fn into_non_voter(self) -> io::Result<Self> {
+        self.only_joining(FormationState::NonVoter)
+    }
+
+    /// As [`Self::into_non_voter`], for a node that was reset. A list forms no cluster without it.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub fn into_joiner(self) -> io::Result<Self> {
+        let reason = "it was reset, and only joins an existing cluster".to_owned();
+        self.only_joining(FormationState::Elsewhere(reason))
+    }
+
+    fn only_joining(mut self, reply: FormationState) -> io::Result<Self> {
+        self.only_joins = Some(reply);
         if self.kept.leads() {
             // Its replies release the nodes that are pledged to it, so that attempt must never resume.
             self.lead()?;
@@ -144,18 +158,20 @@ impl<L: PledgeStore> Seeker<L> {
             member: self.me.clone(),
             group: Some(self.group.clone()),
             format: self.format,
-            pledge: (!self.is_non_voter)
+            pledge: self
+                .only_joins
+                .is_none()
                 .then_some((self.kept.pledge.leader, self.kept.pledge.attempt)),
         }
     }
 
     /// Replies to another node, and counts its pledge if it is for the current attempt.
     pub fn answer(&mut self, question: &FormRequest, now: Instant) -> Reply {
-        if self.is_non_voter {
+        if let Some(state) = &self.only_joins {
             return Reply {
                 from: Some(self.kept.directory),
                 member: self.me.clone(),
-                state: FormationState::NonVoter,
+                state: state.clone(),
             };
         }
         let own = (self.kept.directory, self.kept.pledge.attempt);
@@ -232,8 +248,13 @@ impl<L: PledgeStore> Seeker<L> {
         if !self.kept.leads() {
             return Ok(SeekerStep::Wait(self.waits_for_leader("pledged")));
         }
-        if self.is_non_voter {
-            let text = "this node runs with -non-voter, and joins once the other nodes have formed a cluster";
+        if let Some(state) = &self.only_joins {
+            let text = match state {
+                FormationState::NonVoter => {
+                    "this node runs with -non-voter, and joins once the other nodes have formed a cluster"
+                }
+                _ => "this node was reset, and only joins an existing cluster",
+            };
             return Ok(SeekerStep::Wait(text.to_owned()));
         }
         self.note_non_voters(replies);

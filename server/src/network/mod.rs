@@ -35,5 +35,5 @@ pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};
 pub use rpc::reverse::{Callbacks, offer_callbacks};
-pub use rpc::status::{PeerAddress, ask_status};
+pub use rpc::status::{PeerAddress, ask_advertised_address, ask_for_entry, ask_status};
 pub use wire::{LocalNode, peek_caller};

@@ -60,8 +60,9 @@ pub enum ServiceError {
     #[error("this node has reached its limit of {most} open streams")]
     TooManyStreams { most: u64 },
     #[error(
-        "this node was removed from its cluster and serves only `stale` reads; to rejoin, start \
-         it with -join and an empty data directory"
+        "this node was removed from its cluster and serves only `stale` reads; to rejoin, stop \
+         it, run `conclave reset` on its data directory (it keeps the folder `multi`), and start it \
+         with -join"
     )]
     Removed,
     /// The change may have been applied, or may be applied later.

@@ -22,7 +22,11 @@ pub struct HealingRecord {
     pub old_id: NodeId,
     pub new_id: NodeId,
     pub reason: String,
+    /// The files were intact, but of another time than the cluster.
     pub older_copy: bool,
+    /// The files have committed entries that the cluster lacks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ahead: bool,
     pub time_ms: u64,
     /// The other members, through which an interrupted join can be finished.
     pub peers: Vec<MemberAddress>,

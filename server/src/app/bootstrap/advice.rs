@@ -5,7 +5,8 @@ use std::path::Path;
 use conclave_shared::MemberAddress;
 
 use crate::raft::NodeId;
-use crate::security::SECRET_FILE;
+use crate::storage::{HealingRecord, reset_advice, reset_command};
+use crate::util::shell::quoted_path;
 
 /// Returns the advice for the node `own`. `members` is its last known membership, or empty.
 pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddress]) -> String {
@@ -17,16 +18,13 @@ pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddre
     } else {
         addresses.join(",")
     };
-    let secret = directory.join(SECRET_FILE);
-    let secret = if secret.exists() {
-        format!("-secret {}", secret.display())
-    } else {
-        "-secret if the cluster has one".to_owned()
-    };
-    let join =
-        format!("start this node with a new, empty directory, -join {through}, and {secret}");
+    let join = format!(
+        "{}, and start it with -join {through}",
+        reset_advice(directory)
+    );
+    let quoted = quoted_path(directory);
     let salvage = format!(
-        "restore a backup, or save what is readable with `conclave recover --data-dir {shown} \
+        "restore a backup, or save what is readable with `conclave recover --data-dir {quoted} \
          --out NEW --accept-damage`"
     );
     let voters: Vec<_> = members.iter().filter(|member| member.voter).collect();
@@ -36,7 +34,7 @@ pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddre
             let other = if first.id == own { second } else { first };
             format!(
                 "`{}` has no majority without this node: stop it, run `conclave recover` on its \
-                 directory, and start it with the result. Then {join}",
+                 directory, and start it with the result. Then, for this node, {join}",
                 other.node
             )
         }
@@ -46,4 +44,48 @@ pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddre
         ),
     };
     format!("Keep `{shown}`, and delete no single file in it. {step}")
+}
+
+/// Returns the error for a directory that is a copy. `reason` names its original.
+pub(super) fn for_copy(directory: &Path, reason: &str) -> String {
+    let (shown, reset) = (directory.display(), reset_command(directory));
+    format!(
+        "the data directory `{shown}` is a copy: {reason}. It does not start again, because it could \
+         take the original's place. To make it a new member, run `{reset} --id NEW-NAME` (it keeps \
+         the secret and the folder `multi`), and start it with that -id and -join. If the original is \
+         gone for good, `{reset} --original-gone --keep-data` lets it start. For a separate cluster, \
+         restore a backup"
+    )
+}
+
+/// Returns the advice for a node that cannot heal, because the cluster has its member elsewhere.
+pub(super) fn for_other_address(directory: &Path) -> String {
+    format!(
+        "If that member's machine still exists, stop this node for good. If this node is to replace \
+         it, {}, and start it with -join",
+        reset_advice(directory)
+    )
+}
+
+/// Returns the command that deletes the `left-N` folder of a healing.
+pub(super) fn delete_command(directory: &Path, record: &HealingRecord) -> String {
+    let name = Path::new(record.folder.file_name().unwrap_or_default());
+    format!(
+        "{} --delete {}",
+        reset_command(directory),
+        quoted_path(name)
+    )
+}
+
+/// Returns what to do with the old files after a healing.
+pub(super) fn for_leftovers(directory: &Path, record: &HealingRecord) -> String {
+    let (shown, delete) = (record.folder.display(), delete_command(directory, record));
+    if record.ahead {
+        let quoted = quoted_path(&record.folder);
+        return format!(
+            "`{shown}` has writes which the cluster lacks: `conclave recover --data-dir {quoted} \
+             --out NEW` reads them. Afterwards `{delete}` deletes the folder"
+        );
+    }
+    format!("The old files are in `{shown}`. Once you have checked the disk, run `{delete}`")
 }

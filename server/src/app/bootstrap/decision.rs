@@ -1,23 +1,33 @@
-//! Decides whether a starting node resumes, joins, founds a cluster, heals or stops. The table in
-//! `docs/internals/membership.md` has every case, and is this file's test.
+//! Decides whether a node resumes, joins, founds a cluster, heals or stops: at a start, while it waits
+//! to heal, and while it runs. The tables in `docs/internals/membership.md` have every case, and are
+//! this file's test.
 
-/// What a start finds in the data directory.
+/// What the data directory is, by its files and by the leader's evidence (see `evidence.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DirectoryState {
+pub(in crate::app) enum DirectoryState {
     Empty,
     /// Empty, but another node may count it as a founding member.
     Pledged,
     /// Only the lower bound of a member with peers is left.
     Emptied,
+    /// `conclave reset` has emptied it, and the node has not been a member since.
+    Reset,
     /// `node.json` is damaged, or is missing beside Raft files.
     IdentityLost,
     /// The node has an id, but has never voted or stored an entry.
     Invited,
     /// The cluster reported the id as unknown, and the node was never a voter.
     NeverAdded,
+    /// Another process has answered with this directory's id.
+    Copy,
     Removed,
     Intact,
+    /// The log lacks entries that the node has acknowledged.
     OlderCopy,
+    /// The cluster lacks the last committed entry of the log.
+    Ahead,
+    /// The id is gone, and a member with another id has this node's name and address.
+    Replaced,
     /// Raft files are damaged or missing, and other members are on record.
     Damaged,
     /// The same, but no membership is on record.
@@ -29,7 +39,7 @@ pub(super) enum DirectoryState {
 
 /// What the flags say about other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PeerFlags {
+pub(in crate::app) enum PeerFlags {
     Absent,
     Join,
     /// `-cluster` or `-discover`.
@@ -38,66 +48,140 @@ pub(super) enum PeerFlags {
     GroupOfOne,
 }
 
+/// Who has this node's name in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StartDecision {
+pub(in crate::app) enum NameHolder {
+    /// No leader with a quorum has answered.
+    Unknown,
+    /// Another process, which answers now with this node's cluster and id.
+    Original,
+    Nobody,
+    /// A member at an address at which this node may not replace it.
+    Elsewhere,
+    /// A member that this node may replace, but which has answered the leader within 10 s.
+    Recent,
+    /// The same, after 10 s of silence.
+    Silent,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::app) enum StartDecision {
     Resume,
     Join,
     /// Join the group's cluster, or form one with the group.
     Gather,
+    /// Join the group's cluster, but form none.
+    Seek,
     /// Found a cluster alone.
     Found,
+    /// Neither vote nor serve, and ask the leader again.
+    Wait,
+    /// Join the cluster under a new id.
     Heal,
+    /// Record that the directory is a copy, and stop.
+    Mark,
     Stop,
 }
 
-pub(super) const fn decide(state: DirectoryState, flags: PeerFlags) -> StartDecision {
+pub(in crate::app) const fn decide(
+    state: DirectoryState,
+    flags: PeerFlags,
+    holder: NameHolder,
+) -> StartDecision {
     use DirectoryState::{
-        Damaged, DamagedWithoutMembers, Emptied, Empty, Intact, Invited, NeverAdded, OlderCopy,
-        Pledged,
+        Ahead, Damaged, DamagedWithoutMembers, Emptied, Empty, Intact, Invited, NeverAdded,
+        OlderCopy, Pledged, Replaced, Reset,
     };
     use PeerFlags::{Absent, Group, GroupOfOne, Join};
     match (state, flags) {
-        (Intact, _) => StartDecision::Resume,
         (Empty, Absent) => StartDecision::Found,
-        (Empty | Emptied | Invited | NeverAdded, Join) => StartDecision::Join,
+        (Empty | Emptied | Reset | Invited | NeverAdded, Join) => StartDecision::Join,
         (Empty | Pledged | Invited, Group | GroupOfOne) | (Emptied | NeverAdded, Group) => {
             StartDecision::Gather
         }
-        (Damaged | OlderCopy, _) | (DamagedWithoutMembers, Join | Group) => StartDecision::Heal,
+        (Reset, Group | GroupOfOne) => StartDecision::Seek,
+        (Intact, _) => match holder {
+            NameHolder::Original => StartDecision::Mark,
+            // Silence is no evidence: the node may have been moved a moment ago.
+            _ => StartDecision::Resume,
+        },
+        (OlderCopy | Ahead | Replaced | Damaged, _) | (DamagedWithoutMembers, Join | Group) => {
+            match holder {
+                NameHolder::Original => StartDecision::Mark,
+                NameHolder::Silent => StartDecision::Heal,
+                // A removal is an operator's decision, which no node undoes by itself.
+                NameHolder::Nobody => StartDecision::Stop,
+                NameHolder::Unknown | NameHolder::Elsewhere | NameHolder::Recent => {
+                    StartDecision::Wait
+                }
+            }
+        }
         _ => StartDecision::Stop,
     }
+}
+
+/// Returns true if the leader's answer can change the decision. It can show that a removed node was
+/// [`DirectoryState::Replaced`].
+pub(super) fn needs_answer(state: DirectoryState, flags: PeerFlags) -> bool {
+    state == DirectoryState::Removed
+        || decide(state, flags, NameHolder::Original) == StartDecision::Mark
 }
 
 #[cfg(test)]
 mod tests {
     use super::DirectoryState::*;
+    use super::NameHolder::*;
     use super::PeerFlags::*;
     use super::*;
 
+    const STATES: [DirectoryState; 17] = [
+        Empty,
+        Pledged,
+        Emptied,
+        Reset,
+        IdentityLost,
+        Invited,
+        NeverAdded,
+        Copy,
+        Removed,
+        Intact,
+        OlderCopy,
+        Ahead,
+        Replaced,
+        Damaged,
+        DamagedWithoutMembers,
+        DamagedSoleMember,
+        DamagedAgain,
+    ];
+    const HOLDERS: [NameHolder; 6] = [Unknown, Original, Nobody, Elsewhere, Recent, Silent];
+
+    /// Returns the cells of the rows that name `state`: one row for the flags, and one for the holder.
+    fn rows_of(state: DirectoryState) -> Vec<Vec<&'static str>> {
+        let page = include_str!("../../../../docs/internals/membership.md");
+        let rows = page.lines().filter(|line| line.starts_with("| `"));
+        let rows = rows.map(|row| row.trim_matches('|').split('|').map(str::trim));
+        let mut rows: Vec<Vec<_>> = rows.map(Iterator::collect).collect();
+        let names = |row: &[&'static str]| row[0].split(':').next().unwrap_or_default();
+        rows.retain(|row| row.len() > 4 && names(row).contains(&format!("`{state:?}`")));
+        rows
+    }
+
     #[test]
     fn every_case_is_decided_as_the_manual_says() {
-        let page = include_str!("../../../../docs/internals/membership.md");
-        for state in [
-            Empty,
-            Pledged,
-            Emptied,
-            IdentityLost,
-            Invited,
-            NeverAdded,
-            Removed,
-            Intact,
-            OlderCopy,
-            Damaged,
-            DamagedWithoutMembers,
-            DamagedSoleMember,
-            DamagedAgain,
-        ] {
-            let start = format!("| `{state:?}`");
-            let row = page.lines().find(|line| line.starts_with(&start)).unwrap();
-            let documented: Vec<_> = row.split('|').skip(2).take(4).map(str::trim).collect();
-            let decided = [Absent, Join, Group, GroupOfOne]
-                .map(|flags| format!("{:?}", decide(state, flags)).to_lowercase());
-            assert_eq!(documented, decided, "{state:?}");
+        for state in STATES {
+            let rows = rows_of(state);
+            for (column, flags) in [Absent, Join, Group, GroupOfOne].into_iter().enumerate() {
+                let by_flags = rows[0][column + 1];
+                assert_eq!(by_flags == "ask", needs_answer(state, flags), "{state:?}");
+                for (column, holder) in HOLDERS.into_iter().enumerate() {
+                    let documented = match by_flags {
+                        "ask" => rows[1][column + 1],
+                        decision => decision,
+                    };
+                    let decided = format!("{:?}", decide(state, flags, holder)).to_lowercase();
+                    assert_eq!(documented, decided, "{state:?} {flags:?} {holder:?}");
+                }
+            }
         }
     }
 }

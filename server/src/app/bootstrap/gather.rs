@@ -9,6 +9,7 @@ use super::candidates::{Candidates, PollRound};
 use super::identity::save_identity;
 use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
+use super::presence::FoundingRole;
 use crate::app::parts::NodeParts;
 use crate::app::running::{RunningNode, start};
 use crate::config::{AddressOrigin, FormationMode, HostPort};
@@ -62,6 +63,7 @@ pub(super) async fn gather(
     parts: &NodeParts<'_>,
     group: Group,
     kept: Option<SeekerState>,
+    role: FoundingRole,
     storage: Storage,
 ) -> anyhow::Result<Option<RunningNode>> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
@@ -72,7 +74,10 @@ pub(super) async fn gather(
     } else {
         parts.config.initial_format
     };
-    let sought = parts.presence.seek(group, parts.config, kept, path).await;
+    let sought = parts
+        .presence
+        .seek((group, role), parts.config, kept, path)
+        .await;
     sought.context("cannot write to the data directory")?;
     parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);

@@ -8,21 +8,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
+use conclave_shared::MemberAddress;
 use conclave_shared::api::cluster::HealingStatus;
-use conclave_shared::{MemberAddress, NodeStatus};
 
+use super::decision::{DirectoryState, NameHolder, StartDecision, decide};
+use super::evidence::IdFault;
+use super::inquiry::{Findings, Inquiry};
 use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
-use super::{advice, copied, survey};
-use crate::app::parts::{NodeParts, voting_mode};
-use crate::app::peer_status;
+use super::{advice, marks, survey};
+use crate::app::parts::{NodeParts, peer_flags, voting_mode};
 use crate::app::running::RunningNode;
 use crate::config::HostPort;
-use crate::formation::normalised;
 use crate::node::{Invitation, Node, SILENT, VotingMode};
 use crate::raft::NodeId;
 use crate::runtime::{self, clock};
-use crate::storage::{HealingRecord, Identity, Storage};
+use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// Time beyond `-join-timeout` while a leader is only waiting out the old id's silence.
@@ -34,46 +35,38 @@ const LEFTOVER_POLL: Duration = Duration::from_secs(2);
 /// The reason given to peers.
 pub(in crate::app) const HEALING: &str = "it has lost data, and is rejoining as a new member";
 
-/// What is wrong with a member's Raft files.
-#[derive(Debug, Clone)]
-pub(in crate::app) struct LostData {
-    pub(in crate::app) reason: String,
-    pub(in crate::app) is_older_copy: bool,
-    /// The last known membership; empty if unknown.
-    pub(in crate::app) members: Vec<MemberAddress>,
-}
-
 /// Why the old id cannot be replaced now.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 enum HealingObstacle {
-    #[error("no leader with a majority of the voters was found")]
-    NoLeader,
-    #[error("its id {0} is no longer a member")]
-    NoMember(NodeId),
-    #[error("another node of its name has joined at {0}")]
-    Successor(String),
-    #[error("its id {0} has not been silent to the leader for {SILENT:?}")]
-    NotSilent(NodeId),
+    #[error("{}", explain(.1))]
+    Decided(StartDecision, Findings),
     #[error("{0}")]
     JoinFailed(String),
 }
 
-/// Checks a leader's status for whether the node at `own_raft` may replace the member `old`.
-fn check(leader: &NodeStatus, old: NodeId, own_raft: &str) -> Result<(), HealingObstacle> {
-    let member = leader.members.iter().find(|member| member.id == old);
-    let name = &member.ok_or(HealingObstacle::NoMember(old))?.node;
-    for namesake in leader.members.iter().filter(|it| it.node == *name) {
-        // A later learner at this address is left from an interrupted healing.
-        let is_own_learner = !namesake.voter && normalised(&namesake.raft) == normalised(own_raft);
-        if namesake.id > old && !is_own_learner {
-            return Err(HealingObstacle::Successor(namesake.raft.clone()));
+fn explain(findings: &Findings) -> String {
+    let address = &findings.address;
+    match findings.holder {
+        NameHolder::Unknown => "no leader with a majority of the voters was found".to_owned(),
+        NameHolder::Original => format!("its original runs at {address}"),
+        NameHolder::Nobody => "it is no longer a member".to_owned(),
+        NameHolder::Elsewhere => {
+            format!("the cluster has the member of its name at another address, {address}")
         }
-        let progress = leader.followers.iter().find(|it| it.id == namesake.id);
-        if progress.is_none_or(|it| it.silent_ms <= clock::millis(SILENT)) {
-            return Err(HealingObstacle::NotSilent(namesake.id));
+        NameHolder::Recent | NameHolder::Silent => {
+            format!("the member of its name has not been silent to the leader for {SILENT:?}")
         }
     }
-    Ok(())
+}
+
+impl HealingObstacle {
+    /// Returns true if waiting a little is likely to end it.
+    const fn is_passing(&self) -> bool {
+        match self {
+            Self::Decided(_, findings) => matches!(findings.holder, NameHolder::Recent),
+            Self::JoinFailed(_) => true,
+        }
+    }
 }
 
 /// Returns the Raft addresses of members, as targets of a join.
@@ -92,7 +85,8 @@ struct HealingPermit {
 struct Healer<'a> {
     parts: &'a NodeParts<'a>,
     old: &'a Identity,
-    lost: &'a LostData,
+    lost: &'a IdFault,
+    inquiry: Inquiry<'a>,
 }
 
 /// Replaces the identity `old`, whose storage must be closed. Returns `None` if the join has failed
@@ -100,24 +94,26 @@ struct Healer<'a> {
 ///
 /// # Errors
 ///
-/// The disk fails, the old id is no longer a member, or a damaged node could not join in time.
+/// The disk fails, the directory is a copy, the node is no longer a member, or a damaged node could not
+/// join in time.
 pub(in crate::app) async fn heal(
     parts: &NodeParts<'_>,
     old: &Identity,
-    lost: &LostData,
+    lost: &IdFault,
 ) -> anyhow::Result<Option<RunningNode>> {
-    let healer = Healer { parts, old, lost };
+    let mut inquiry = Inquiry::new(parts, old);
+    inquiry.own.members.clone_from(&lost.members);
+    let healer = Healer {
+        parts,
+        old,
+        lost,
+        inquiry,
+    };
     let reason = &lost.reason;
-    let advice = parts.directory.map_or_else(
-        || "Start the node again, with -join".to_owned(),
-        |it| advice::after_damage(it.path(), old.id, &lost.members),
-    );
     tracing::error!(
         "{reason}. This node does not vote or serve until it has rejoined under a new id"
     );
     parts.presence.elsewhere(HEALING);
-    let original = copied::wait_for_original(parts, old).await;
-    original.with_context(|| reason.clone())?;
     let mut deadline = Some(clock::now() + parts.config.join_timeout);
     let mut reported = None;
     loop {
@@ -139,20 +135,28 @@ pub(in crate::app) async fn heal(
                 }
             },
         };
-        let allowance = match obstacle {
-            HealingObstacle::NotSilent(_) | HealingObstacle::JoinFailed(_) => SILENCE_ALLOWANCE,
-            _ => Duration::ZERO,
+        if let HealingObstacle::Decided(StartDecision::Mark, findings) = &obstacle {
+            return Err(marks::end_copy(parts, old, findings).await);
+        }
+        let allowance = if obstacle.is_passing() {
+            SILENCE_ALLOWANCE
+        } else {
+            Duration::ZERO
         };
         let is_late = deadline
             .take_if(|at| clock::now() >= *at + allowance)
             .is_some();
-        if matches!(obstacle, HealingObstacle::NoMember(_)) || is_late && !lost.is_older_copy {
+        let must_stop = matches!(obstacle, HealingObstacle::Decided(StartDecision::Stop, _));
+        if must_stop || is_late && lost.is_damage() {
+            let advice = healer.advice(&obstacle);
             return Err(anyhow!(
                 "{reason}. This node cannot heal: {obstacle}. {advice}"
             ));
         } else if is_late {
+            let advice = healer.advice(&obstacle);
             tracing::error!("this node cannot heal yet, and keeps trying: {obstacle}. {advice}");
         }
+        let obstacle = obstacle.to_string();
         if reported.as_ref() != Some(&obstacle) {
             tracing::warn!("waiting to heal: {obstacle}");
             let waiting = format!("{HEALING}; waiting to heal: {obstacle}");
@@ -164,17 +168,29 @@ pub(in crate::app) async fn heal(
 }
 
 impl Healer<'_> {
-    /// Checks that the old id may be replaced now.
+    fn advice(&self, obstacle: &HealingObstacle) -> String {
+        let Some(path) = self.parts.directory.map(DataDirectory::path) else {
+            return "Start the node again, with -join".to_owned();
+        };
+        match obstacle {
+            HealingObstacle::Decided(_, it) if it.holder == NameHolder::Elsewhere => {
+                advice::for_other_address(path)
+            }
+            _ => advice::after_damage(path, self.old.id, &self.lost.members),
+        }
+    }
+
+    /// Asks the leader, and checks that the old id may be replaced now.
     async fn permit(&self) -> Result<HealingPermit, HealingObstacle> {
-        let id = self.old.id;
-        let mut leaders =
-            peer_status::leaders(self.parts, self.old.cluster, &self.lost.members).await;
-        // An id is a log index. A leader whose log ends before it is an older copy itself.
-        leaders.retain(|it| it.last_log_index >= id || it.members.len() > 1);
-        let has_id = |leader: &NodeStatus| leader.members.iter().any(|member| member.id == id);
-        let leader = leaders.into_iter().max_by_key(|it| (has_id(it), it.term));
-        let leader = leader.ok_or(HealingObstacle::NoLeader)?;
-        check(&leader, id, &self.parts.config.raft.to_string())?;
+        let (findings, leader) = self.inquiry.while_healing().await;
+        let decision = decide(
+            self.lost.state,
+            peer_flags(self.parts.config),
+            findings.holder,
+        );
+        let (StartDecision::Heal, Some(leader)) = (decision, leader) else {
+            return Err(HealingObstacle::Decided(decision, findings));
+        };
         let was_voter = leader
             .members
             .iter()
@@ -229,17 +245,17 @@ impl Healer<'_> {
             old_id: self.old.id,
             new_id,
             reason: self.lost.reason.clone(),
-            older_copy: self.lost.is_older_copy,
+            older_copy: !self.lost.is_damage(),
+            ahead: self.lost.state == DirectoryState::Ahead,
             time_ms: clock::wall_ms(),
             peers,
             was_voter,
         };
         record.write().context("cannot record the healing")?;
         tracing::warn!(
-            "healing: id {new_id} replaces id {}. The old files are in `{}`; delete that folder \
-             once you have checked the disk",
+            "healing: id {new_id} replaces id {}. {}",
             self.old.id,
-            record.folder.display()
+            advice::for_leftovers(directory.path(), &record)
         );
         Ok(survey::open(directory, None, self.parts.metrics).await?)
     }
@@ -253,53 +269,17 @@ pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
         let Ok(Some(record)) = latest else {
             return node.set_healed(None);
         };
+        let (mut reason, folder) = (record.reason, record.folder.display().to_string());
+        if record.ahead {
+            reason = format!("{reason}. `{folder}` has writes which the cluster lacks");
+        }
         node.set_healed(Some(HealingStatus {
             old_id: record.old_id,
-            reason: record.reason,
-            folder: record.folder.display().to_string(),
+            reason,
+            folder,
             time_ms: record.time_ms,
             ahead: false,
         }));
         runtime::sleep(LEFTOVER_POLL).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::HealingObstacle::{NoMember, NotSilent, Successor};
-    use super::*;
-
-    /// Checks id 9 at `here:1` against members of its name: id, address, voter, and seconds of silence.
-    fn check_beside(namesakes: &[(u64, &str, bool, u64)]) -> Result<(), HealingObstacle> {
-        let members: Vec<_> = namesakes
-            .iter()
-            .map(|(id, raft, voter, silent)| {
-                json!({"node": "n", "id": id, "http": "", "raft": raft, "voter": voter,
-                    "match_index": 0, "silent_ms": silent * 1_000})
-            })
-            .collect();
-        let status = json!({
-            "node": "leader", "id": 1, "cluster_id": "", "env": "", "term": 2, "role": "leader",
-            "last_log_index": 0, "commit_index": 0, "applied_index": 0, "snapshot_index": 0,
-            "purged_index": 0, "revision": 0, "state_hash": {"revision": 0, "hash": ""},
-            "followers": members, "members": members, "watchers": 0, "locks": 0,
-            "keys": 0, "bytes": 0, "uptime_ms": 0, "version": "", "ui_build": "", "now_ms": 0,
-        });
-        check(&serde_json::from_value(status).unwrap(), 9, "here:1")
-    }
-
-    #[test]
-    fn only_the_silent_old_id_is_replaced() {
-        let old = (9, "here:1", true, 11);
-        assert_eq!(check_beside(&[old]), Ok(()));
-        assert_eq!(check_beside(&[(9, "here:1", true, 9)]), Err(NotSilent(9)));
-        assert_eq!(check_beside(&[(20, "here:1", true, 60)]), Err(NoMember(9)));
-        assert_eq!(check_beside(&[old, (20, "here:1", false, 11)]), Ok(()));
-        assert_eq!(
-            check_beside(&[old, (20, "there:1", false, 11)]),
-            Err(Successor("there:1".to_owned()))
-        );
     }
 }

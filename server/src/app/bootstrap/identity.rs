@@ -1,11 +1,14 @@
-//! Plans a start from the data directory and the flags, and saves a new identity.
+//! Plans a start from the data directory, the flags and the leader's answer, and saves a new identity.
 
 use anyhow::Context as _;
 
-use super::decision::{DirectoryState, PeerFlags, StartDecision, decide};
-use super::healing::LostData;
-use super::survey::{Survey, open};
-use crate::app::parts::{group, member};
+use super::decision::{DirectoryState, NameHolder, StartDecision, decide, needs_answer};
+use super::evidence::{IdFault, OwnLog};
+use super::inquiry::Inquiry;
+use super::marks;
+use super::presence::FoundingRole;
+use super::survey::{Survey, known_members, open};
+use crate::app::parts::{NodeParts, group, member, peer_flags};
 use crate::config::Config;
 use crate::formation::{DirectoryId, Group, SeekerState};
 use crate::metrics::Metrics;
@@ -14,75 +17,116 @@ use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 /// A [`StartDecision`], with what is needed to carry it out. A `DirectoryId` is present if an earlier,
 /// unfinished start has already given the data directory an id.
 pub(in crate::app) enum StartPlan {
-    Resume(Storage, Identity),
+    Resume(Storage, Identity, NameHolder),
     Join(Storage, Option<DirectoryId>),
-    Gather(Storage, Group, Option<SeekerState>),
+    Gather(Storage, Group, Option<SeekerState>, FoundingRole),
     Found(Storage, Option<DirectoryId>),
-    Heal(Identity, LostData),
+    Heal(Identity, IdFault),
 }
 
 impl StartPlan {
-    /// Returns the identity of a node that is already a member.
-    pub(in crate::app) const fn identity(&self) -> Option<&Identity> {
-        match self {
-            Self::Resume(_, identity) | Self::Heal(identity, _) => Some(identity),
-            Self::Join(..) | Self::Gather(..) | Self::Found(..) => None,
-        }
-    }
-
     /// Returns true if the start may still fail because of the node's own data.
     pub(in crate::app) const fn depends_on_data(&self) -> bool {
         match self {
-            Self::Heal(_, lost) => !lost.is_older_copy,
-            _ => self.identity().is_some(),
+            Self::Resume(..) => true,
+            Self::Heal(_, lost) => lost.is_damage(),
+            Self::Join(..) | Self::Gather(..) | Self::Found(..) => false,
         }
     }
 }
 
-fn peer_flags(config: &Config) -> PeerFlags {
-    match group(config) {
-        _ if !config.join.is_empty() => PeerFlags::Join,
-        Some(group) if group.needs_others() => PeerFlags::Group,
-        Some(_) => PeerFlags::GroupOfOne,
-        None => PeerFlags::Absent,
+/// Reads the data directory.
+///
+/// # Errors
+///
+/// The disk fails, or the node must not start, whatever a leader says. The message names the next step.
+pub(in crate::app) async fn load(
+    config: &Config,
+    directory: Option<&DataDirectory>,
+    metrics: &Metrics,
+) -> anyhow::Result<Survey> {
+    let survey = match directory {
+        Some(directory) => survey(config, directory, metrics).await?,
+        None => Survey::in_memory(),
+    };
+    let flags = peer_flags(config);
+    if needs_answer(survey.state, flags) {
+        return Ok(survey);
     }
-}
-
-fn refuse_founding_non_voter(config: &Config, decision: StartDecision) -> anyhow::Result<()> {
     let lists_only_itself = matches!(group(config), Some(Group::List(list)) if list.len() == 1);
-    let would_found =
-        decision == StartDecision::Found || decision == StartDecision::Gather && lists_only_itself;
+    let would_found = match decide(survey.state, flags, NameHolder::Unknown) {
+        StartDecision::Stop => anyhow::bail!(survey.refusal),
+        StartDecision::Seek if lists_only_itself => anyhow::bail!(survey.refusal),
+        StartDecision::Gather => lists_only_itself,
+        decision => decision == StartDecision::Found,
+    };
     anyhow::ensure!(
         !(config.non_voter && would_found),
         "-non-voter: a read replica cannot found a cluster. Name the other nodes with -join or \
          -cluster, or find them with -discover"
     );
-    Ok(())
+    Ok(survey)
 }
 
-/// Reads the data directory, and plans the start.
+/// Plans the start. A member asks the leader first.
 ///
 /// # Errors
 ///
 /// The disk fails, or the node must not start. The message names the next step.
-pub(in crate::app) async fn load(
-    config: &Config,
-    directory: Option<&DataDirectory>,
-    metrics: &Metrics,
+pub(in crate::app) async fn plan(
+    parts: &NodeParts<'_>,
+    survey: Survey,
 ) -> anyhow::Result<StartPlan> {
-    let mut survey = match directory {
-        Some(directory) => survey(config, directory, metrics).await?,
-        None => Survey {
-            storage: Some(Storage::in_memory()),
-            ..Survey::new(DirectoryState::Empty, String::new())
-        },
-    };
-    let decision = decide(survey.state, peer_flags(config));
-    refuse_founding_non_voter(config, decision)?;
-    if let Some(directory) = directory
-        && survey.state == DirectoryState::NeverAdded
-        && decision != StartDecision::Stop
-    {
+    if needs_answer(survey.state, peer_flags(parts.config)) {
+        plan_member(parts, survey).await
+    } else {
+        plan_new_node(parts, survey).await
+    }
+}
+
+async fn plan_member(parts: &NodeParts<'_>, survey: Survey) -> anyhow::Result<StartPlan> {
+    let identity = survey.identity.context("the node's identity is missing")?;
+    if let Some(lost) = survey.lost {
+        // The healing asks the leader until the table lets it go on.
+        return Ok(StartPlan::Heal(identity, lost));
+    }
+    let mut inquiry = Inquiry::new(parts, &identity);
+    let members = parts
+        .directory
+        .map(|it| known_members(it.path(), &identity));
+    inquiry.own.members = members.unwrap_or_default();
+    inquiry.own.is_confirmed |= survey.state == DirectoryState::Removed;
+    if let Some(storage) = &survey.storage {
+        inquiry.own.log = Some(OwnLog {
+            committed: storage.log.committed(),
+            last_index: storage
+                .last_index()
+                .context("cannot recover the data directory")?,
+            term: storage.log.term(),
+        });
+    }
+    let findings = inquiry.at_start().await;
+    let last_index = inquiry.own.log.map_or(0, |log| log.last_index);
+    let state = findings.state_after(survey.state);
+    let decision = decide(state, peer_flags(parts.config), findings.holder);
+    if let Some(storage) = survey.storage {
+        if decision == StartDecision::Resume {
+            return Ok(StartPlan::Resume(storage, identity, findings.holder));
+        }
+        storage.log.close().await;
+    }
+    if decision == StartDecision::Mark {
+        return Err(marks::end_copy(parts, &identity, &findings).await);
+    }
+    let fault = findings.fault.context(survey.refusal)?;
+    marks::record(parts, &identity, &fault, last_index).await;
+    Ok(StartPlan::Heal(identity, fault))
+}
+
+async fn plan_new_node(parts: &NodeParts<'_>, mut survey: Survey) -> anyhow::Result<StartPlan> {
+    let config = parts.config;
+    // Only a node that was never added has files that it cannot use.
+    if let Some(directory) = parts.directory.filter(|_| survey.storage.is_none()) {
         // If the process restarts before the node has a new id, these files are moved back.
         let left = directory
             .set_aside()
@@ -91,7 +135,7 @@ pub(in crate::app) async fn load(
             "the cluster never added this node: moved its files to `{}`, joining again",
             left.display()
         );
-        survey.storage = Some(open(directory, None, metrics).await?);
+        survey.storage = Some(open(directory, None, parts.metrics).await?);
     }
     // Keep the directory id. Other nodes may be pledged to it (see `formation`), and only a reply
     // with the same id frees them to form or join another cluster.
@@ -100,14 +144,18 @@ pub(in crate::app) async fn load(
     let kept = survey.seeking.or_else(again);
     let own = kept.as_ref().map(|kept| kept.directory);
     let plan = || {
-        Some(match decision {
-            StartDecision::Resume => StartPlan::Resume(survey.storage?, survey.identity?),
-            StartDecision::Join => StartPlan::Join(survey.storage?, own),
-            StartDecision::Gather => StartPlan::Gather(survey.storage?, group(config)?, kept),
-            StartDecision::Found => StartPlan::Found(survey.storage?, own),
-            StartDecision::Heal => StartPlan::Heal(survey.identity?, survey.lost?),
-            StartDecision::Stop => return None,
-        })
+        let storage = survey.storage?;
+        let role = match decide(survey.state, peer_flags(config), NameHolder::Unknown) {
+            StartDecision::Join => return Some(StartPlan::Join(storage, own)),
+            StartDecision::Found => return Some(StartPlan::Found(storage, own)),
+            StartDecision::Gather | StartDecision::Seek if config.non_voter => {
+                FoundingRole::NonVoter
+            }
+            StartDecision::Gather => FoundingRole::Founder,
+            StartDecision::Seek => FoundingRole::Joiner,
+            _ => return None,
+        };
+        Some(StartPlan::Gather(storage, group(config)?, kept, role))
     };
     plan().context(survey.refusal)
 }
@@ -138,15 +186,15 @@ async fn survey(
     undone.context("cannot undo an interrupted healing")?;
     tracing::warn!("a healing was interrupted, and starts over");
     let mut survey = Survey::of(directory, name, metrics).await?;
-    // An older copy looks intact if its bound could not be written.
+    // Files of another time look intact if their bound could not be written.
     if let Some(storage) = survey.storage.take() {
         storage.log.close().await;
-        survey.state = DirectoryState::OlderCopy;
-        survey.lost = Some(LostData {
-            reason: healing.reason,
-            is_older_copy: true,
-            members: healing.peers,
-        });
+        survey.state = if healing.ahead {
+            DirectoryState::Ahead
+        } else {
+            DirectoryState::OlderCopy
+        };
+        survey.lost = Some(IdFault::new(survey.state, healing.reason, healing.peers));
     }
     Ok(survey)
 }

@@ -3,13 +3,15 @@
 
 mod advice;
 mod candidates;
-mod copied;
 mod decision;
+mod evidence;
 mod gather;
 pub(super) mod healing;
 mod identity;
+mod inquiry;
 pub(super) mod invitation;
 pub(super) mod join;
+pub(super) mod marks;
 pub(super) mod presence;
 mod survey;
 mod wrong_cluster;
@@ -25,27 +27,37 @@ use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use identity::save_identity;
 use join::JoinOptions;
 
-pub(super) use identity::{StartPlan, load};
-pub(super) use survey::open;
+pub(super) use decision::{DirectoryState, NameHolder, PeerFlags, StartDecision, decide};
+pub(super) use evidence::{IdFault, OwnLog};
+pub(super) use identity::{StartPlan, load, plan};
+pub(super) use inquiry::{Findings, Inquiry};
+pub(super) use survey::{Survey, open};
 
 /// Carries out a plan, and starts the node.
 pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
     loop {
         let started = match plan {
-            StartPlan::Resume(storage, identity) => return resume(parts, storage, identity).await,
+            StartPlan::Resume(storage, identity, holder) => {
+                return resume(parts, storage, identity, holder).await;
+            }
             StartPlan::Join(storage, own) => return join_named(parts, storage, own).await,
             StartPlan::Found(storage, own) => return found(parts, storage, own).await,
-            StartPlan::Gather(storage, group, kept) => {
-                gather::gather(parts, group, kept, storage).await?
+            StartPlan::Gather(storage, group, kept, role) => {
+                gather::gather(parts, group, kept, role, storage).await?
             }
             StartPlan::Heal(old, lost) => Box::pin(healing::heal(parts, &old, &lost)).await?,
         };
         match started {
             Some(started) => return Ok(started),
             // Loading discards the unused id of the failed join.
-            None => plan = load(parts.config, parts.directory, parts.metrics).await?,
+            None => plan = plan_again(parts).await?,
         }
     }
+}
+
+async fn plan_again(parts: &NodeParts<'_>) -> anyhow::Result<StartPlan> {
+    let survey = load(parts.config, parts.directory, parts.metrics).await?;
+    Box::pin(plan(parts, survey)).await
 }
 
 async fn join_named(
@@ -87,8 +99,8 @@ async fn resume(
     parts: &NodeParts<'_>,
     storage: Storage,
     identity: Identity,
+    holder: NameHolder,
 ) -> anyhow::Result<RunningNode> {
-    copied::wait_for_original(parts, &identity).await?;
     parts.presence.member(&identity);
     let config = parts.config;
     if !config.join.is_empty() || group(config).is_some() {
@@ -98,6 +110,9 @@ async fn resume(
     }
     let started = start(parts, storage, identity.clone()).await;
     let mut started = started.map_err(|error| with_advice(error, parts, &identity))?;
+    if holder != NameHolder::Unknown {
+        started.node.allow_address_change();
+    }
     second_cluster::suspend_until_checked(parts, &started).await;
     let mut through = members_named(config);
     let healing = parts
@@ -161,6 +176,6 @@ pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<Ru
 ///
 /// As [`run`].
 pub(super) async fn restart(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
-    let plan = load(parts.config, parts.directory, parts.metrics).await?;
+    let plan = plan_again(parts).await?;
     Box::pin(run(parts, plan)).await
 }

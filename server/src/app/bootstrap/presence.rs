@@ -30,6 +30,16 @@ impl PledgeStore for FormationFile {
     }
 }
 
+/// The part that an empty node takes when its group forms a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::app) enum FoundingRole {
+    Founder,
+    /// A read replica. The others found the cluster without it.
+    NonVoter,
+    /// A reset node. It shows that a cluster has existed, so a list with it founds none.
+    Joiner,
+}
+
 /// This node's bootstrap state.
 enum PresenceState {
     Elsewhere(String),
@@ -130,18 +140,20 @@ impl Presence {
     /// The disk fails.
     pub(super) async fn seek(
         &self,
-        group: Group,
+        (group, role): (Group, FoundingRole),
         config: &Config,
         kept: Option<SeekerState>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
         let (state, member) = (self.state.clone(), self.member.clone());
-        let (format, is_non_voter) = (config.initial_format, config.non_voter);
+        let format = config.initial_format;
         runtime::blocking(move || {
-            let mut seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
-            if is_non_voter {
-                seeker = seeker.into_non_voter()?;
-            }
+            let seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
+            let seeker = match role {
+                FoundingRole::Founder => seeker,
+                FoundingRole::NonVoter => seeker.into_non_voter()?,
+                FoundingRole::Joiner => seeker.into_joiner()?,
+            };
             *state.lock() = PresenceState::Seeking(Box::new(seeker));
             Ok(())
         })

@@ -4,26 +4,28 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use conclave_shared::MemberAddress;
 
 use super::advice;
 use super::decision::DirectoryState;
-use super::healing::LostData;
+use super::evidence::IdFault;
 use crate::formation::SeekerState;
 use crate::metrics::Metrics;
 use crate::raft::{Member, NodeId};
 use crate::runtime::clock;
 use crate::storage::{
     DataDirectory, DirectoryError, Formation, HealingRecord, Identity, LowerBound, OpenError,
-    Storage, last_known_members,
+    ResetRecord, Storage, last_known_members, reset_command,
 };
+use crate::util::shell::quoted;
 
 /// How long the tasks of a stopped node may take to close its log.
 const LOG_CLOSE_WAIT: Duration = Duration::from_secs(5);
 const LOG_CLOSE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The contents of a data directory.
-pub(super) struct Survey {
+pub(in crate::app) struct Survey {
     pub(super) state: DirectoryState,
     /// The error for the operator, if the decision is to stop.
     pub(super) refusal: String,
@@ -31,7 +33,10 @@ pub(super) struct Survey {
     /// `None` if the Raft files cannot be used.
     pub(super) storage: Option<Storage>,
     pub(super) seeking: Option<SeekerState>,
-    pub(super) lost: Option<LostData>,
+    /// Set if the files alone show that the id must not be used again.
+    pub(super) lost: Option<IdFault>,
+    /// The name under which a reset node must join.
+    reset_name: Option<String>,
 }
 
 impl Survey {
@@ -43,11 +48,45 @@ impl Survey {
             storage: None,
             seeking: None,
             lost: None,
+            reset_name: None,
         }
+    }
+
+    /// Returns the survey of a node without a data directory.
+    pub(super) fn in_memory() -> Self {
+        Self {
+            storage: Some(Storage::in_memory()),
+            ..Self::new(DirectoryState::Empty, String::new())
+        }
+    }
+
+    /// Returns the node's name, if the directory has one.
+    pub(in crate::app) fn name(&self) -> Option<&str> {
+        let name = self.identity.as_ref().map(|it| it.name.as_str());
+        match self.state {
+            DirectoryState::Reset => self.reset_name.as_deref(),
+            DirectoryState::Invited | DirectoryState::NeverAdded => None,
+            _ => name,
+        }
+    }
+
+    /// Returns true if the node has not been a member with this directory.
+    pub(in crate::app) const fn is_new(&self) -> bool {
+        use DirectoryState::{Emptied, Empty, Invited, NeverAdded, Pledged};
+        matches!(self.state, Empty | Pledged | Emptied | Invited | NeverAdded)
     }
 
     /// Reads a directory that must belong to the node `name`, if one is given.
     pub(super) async fn of(
+        directory: &DataDirectory,
+        name: Option<&str>,
+        metrics: &Metrics,
+    ) -> anyhow::Result<Self> {
+        let survey = Self::of_files(directory, name, metrics).await?;
+        survey.with_reset(directory.path(), name)
+    }
+
+    async fn of_files(
         directory: &DataDirectory,
         name: Option<&str>,
         metrics: &Metrics,
@@ -61,7 +100,9 @@ impl Survey {
             }
             Err(error) => return Err(error.into()),
         };
-        let mut survey = if identity.formation == Formation::Removed {
+        let mut survey = if let Some(survey) = marked(path, &identity) {
+            survey
+        } else if identity.formation == Formation::Removed {
             removed(directory, &identity, metrics).await?
         } else {
             match open(directory, Some(&identity), metrics).await {
@@ -75,6 +116,39 @@ impl Survey {
         }
         survey.identity = Some(identity);
         Ok(survey)
+    }
+
+    /// Applies the record of `conclave reset`, which lasts until the node is a member again.
+    fn with_reset(mut self, path: &Path, name: Option<&str>) -> anyhow::Result<Self> {
+        if !self.is_new() || self.state == DirectoryState::Pledged {
+            return Ok(self);
+        }
+        let shown = path.display();
+        let record = ResetRecord::read(path).with_context(|| {
+            format!(
+                "cannot read `reset.json` in `{shown}`: run `{}` again",
+                reset_command(path)
+            )
+        })?;
+        let Some(record) = record else {
+            return Ok(self);
+        };
+        // A copy that is reset under a new name may still have its original's flags.
+        if let (Some(found), Some(requested)) = (&record.name, name) {
+            anyhow::ensure!(
+                found == requested,
+                "data directory `{shown}` was reset for the node `{found}`, not `{requested}`; start \
+                 it with -id {}",
+                quoted(found.as_bytes())
+            );
+        }
+        self.state = DirectoryState::Reset;
+        self.reset_name = record.name;
+        self.refusal = format!(
+            "data directory `{shown}` was reset, so its node founds no cluster. Start it with -join \
+             and a member's address, or name the other nodes with -cluster or -discover"
+        );
+        Ok(self)
     }
 
     /// Adds the state of an unfinished cluster formation.
@@ -150,6 +224,26 @@ async fn without_identity(directory: &DataDirectory, metrics: &Metrics) -> anyho
     survey.with_pledge(directory)
 }
 
+/// Returns the survey of a directory that an earlier run has marked as a copy, or as ahead.
+fn marked(path: &Path, identity: &Identity) -> Option<Survey> {
+    let bound = LowerBound::of(path, identity)?;
+    if let Some(original) = &bound.original_at {
+        let reason = format!("`{}` was found running at {original}", identity.name);
+        return Some(Survey::new(
+            DirectoryState::Copy,
+            advice::for_copy(path, &reason),
+        ));
+    }
+    let reason = format!(
+        "the data directory `{}` is ahead of its cluster, which lacks its last committed entry",
+        path.display()
+    );
+    bound.ahead.then(|| Survey {
+        lost: Some(IdFault::new(DirectoryState::Ahead, reason, bound.members)),
+        ..Survey::new(DirectoryState::Ahead, String::new())
+    })
+}
+
 fn identity_lost(path: &Path, error: &DirectoryError) -> Survey {
     let bound = LowerBound::read(path);
     let (id, members) = bound.map(|it| (it.node_id, it.members)).unwrap_or_default();
@@ -210,9 +304,8 @@ fn readable(path: &Path, identity: &Identity, storage: Storage) -> Survey {
 fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
     let bound = LowerBound::of(path, identity);
     let is_older_copy = bound.as_ref().is_some_and(|bound| bound.older_copy);
-    let recorded = bound.map(|it| it.members).filter(|it| !it.is_empty());
-    let is_recorded = recorded.is_some();
-    let members = recorded.unwrap_or_else(|| earlier_members(path, identity));
+    let is_recorded = bound.is_some_and(|it| !it.members.is_empty());
+    let members = known_members(path, identity);
     let mut healings = HealingRecord::all_in(path).into_iter();
     let mut refusal = reason.clone();
     let state = if is_older_copy {
@@ -223,8 +316,9 @@ fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
     } else if let Some(earlier) = healings.find(|healing| !healing.older_copy) {
         refusal = format!(
             "{reason}. This node has healed from damage before, so check its disk. It heals again \
-             once you have moved `{}` away",
-            earlier.folder.display()
+             once you have moved `{}` away, or have run `{}`",
+            earlier.folder.display(),
+            advice::delete_command(path, &earlier)
         );
         DirectoryState::DamagedAgain
     } else if members.is_empty() {
@@ -234,13 +328,16 @@ fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
     };
     let advice = advice::after_damage(path, identity.id, &members);
     Survey {
-        lost: Some(LostData {
-            reason,
-            is_older_copy,
-            members,
-        }),
+        lost: Some(IdFault::new(state, reason, members)),
         ..Survey::new(state, format!("{refusal}. {advice}"))
     }
+}
+
+/// Returns the last membership that is known without the log; empty if there is none.
+pub(super) fn known_members(path: &Path, identity: &Identity) -> Vec<MemberAddress> {
+    let recorded = LowerBound::of(path, identity).map(|it| it.members);
+    let recorded = recorded.filter(|it| !it.is_empty());
+    recorded.unwrap_or_else(|| earlier_members(path, identity))
 }
 
 /// Returns the members of the snapshot, or else the founders, for a directory without a bound. Both

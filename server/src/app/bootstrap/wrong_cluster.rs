@@ -12,6 +12,7 @@ use crate::app::running::RunningNode;
 use crate::config::Config;
 use crate::node::Node;
 use crate::runtime::{self, clock};
+use crate::storage::reset_advice;
 
 /// Timeout for each check that delays serving clients.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
@@ -54,9 +55,9 @@ pub(in crate::app) async fn refuse(config: &Config, started: &RunningNode) -> an
     let directory = config.data_dir.clone().unwrap_or_default();
     bail!(
         "{}. An earlier start without that flag made this node a one-node cluster, which has no \
-         keys: remove the data directory `{}` and start again",
+         keys: {}, and start it again",
         named(&other),
-        directory.display()
+        reset_advice(&directory)
     )
 }
 
@@ -74,9 +75,9 @@ pub(in crate::app) async fn warn(config: Config, node: Node) {
         let own = node.status().cluster_id;
         if let Some(other) = foreign(members, &own) {
             tracing::warn!(
-                "{}. This node stays in its own cluster, {own}; to join the other cluster, start \
-                 it with an empty data directory",
-                named(&other)
+                "{}. This node stays in its own cluster, {own}; to join the other cluster, {}",
+                named(&other),
+                reset_advice(config.data_dir.as_deref().unwrap_or("DIR".as_ref()))
             );
         }
         return;

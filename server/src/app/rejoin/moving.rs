@@ -199,7 +199,8 @@ async fn check(
                 ServiceError::InvalidArgument(error.to_string())
             })?;
         match who(parts, &target).await {
-            Ok(Some(cluster)) if cluster != own => targets.push(target),
+            // A removed node may return to its former cluster, as a new member.
+            Ok(Some(cluster)) if cluster != own || node.is_removed() => targets.push(target),
             Ok(Some(_)) => problem = format!("{peer} is a member of this node's own cluster"),
             Ok(None) => problem = format!("{peer} is not a member of any cluster"),
             Err(error) => problem = format!("{peer}: {error}"),

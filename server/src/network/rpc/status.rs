@@ -1,4 +1,5 @@
-//! Requests to a node that need not be in this node's membership: its status, and a bare handshake.
+//! Requests to a node that need not be in this node's membership: its status, a log entry, and a bare
+//! handshake.
 
 use std::io;
 
@@ -6,11 +7,12 @@ use conclave_shared::NodeStatus;
 
 use crate::network::dial::connect::dial;
 use crate::network::wire::{
-    CallFrame, Handshake, HelloAck, LocalNode, Purpose, ReplyFrame, receive, send,
+    CallFrame, Connection, FirstFrame, Handshake, HelloAck, LocalNode, Purpose, ReplyFrame,
+    receive, send,
 };
 use crate::network::{Addresses, Peers};
-use crate::node::{PeerReply, PeerRequest};
-use crate::raft::{ClusterId, NodeId};
+use crate::node::{EntryPresence, PeerReply, PeerRequest};
+use crate::raft::{ClusterId, EntryId, NodeId};
 
 /// The sender's id in such a request. No member has it.
 pub(in crate::network) const NO_MEMBER: NodeId = 0;
@@ -29,25 +31,68 @@ pub struct PeerAddress {
 ///
 /// The node is unreachable, is not running, has another secret, or is another node.
 pub async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<NodeStatus> {
+    match call(peer, asker, PeerRequest::Status).await? {
+        PeerReply::Status(json) => Ok(serde_json::from_slice(&json)?),
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+/// Asks a leader whether it has an entry. The caller sets the time limit.
+///
+/// # Errors
+///
+/// As [`ask_status`]. Or no quorum confirms the leader, or it runs a version up to 0.6.0.
+pub async fn ask_for_entry(
+    leader: &PeerAddress,
+    asker: LocalNode,
+    entry: EntryId,
+) -> io::Result<EntryPresence> {
+    match call(leader, asker, PeerRequest::FindEntry(entry)).await? {
+        PeerReply::Entry(presence) => Ok(presence),
+        _ => Err(io::ErrorKind::InvalidData.into()),
+    }
+}
+
+/// Returns the Raft address that `peer` advertises. The caller sets the time limit.
+///
+/// # Errors
+///
+/// As [`ask_status`].
+pub async fn ask_advertised_address(
+    peer: &PeerAddress,
+    asker: LocalNode,
+    own_raft: &str,
+) -> io::Result<String> {
+    // A node introduces itself only to a caller that does the same.
+    let raft = own_raft.to_owned();
+    let (_, welcome) = connect(peer, LocalNode { raft, ..asker }).await?;
+    let introduction = welcome.introduction.ok_or(io::ErrorKind::InvalidData)?;
+    Ok(introduction.raft)
+}
+
+/// Sends one request over a connection of its own. A peer that cannot decode it closes only that one.
+async fn call(peer: &PeerAddress, asker: LocalNode, request: PeerRequest) -> io::Result<PeerReply> {
+    let (mut connection, _) = connect(peer, asker).await?;
+    send(&mut connection, &CallFrame { number: 0, request }).await?;
+    let reply: ReplyFrame = receive(&mut connection).await?;
+    reply.result.map_err(io::Error::other)
+}
+
+async fn connect(
+    peer: &PeerAddress,
+    asker: LocalNode,
+) -> io::Result<(Connection, FirstFrame<HelloAck>)> {
     let local = LocalNode {
         cluster: peer.cluster,
         id: NO_MEMBER,
         ..asker
     };
     let hello = Handshake::new(Purpose::Forward, &local, peer.id);
-    let (mut connection, answer) = dial(&peer.raft, &hello, &local).await?;
+    let (connection, answer) = dial(&peer.raft, &hello, &local).await?;
     if answer.message != HelloAck::Welcome {
         return Err(io::ErrorKind::ConnectionRefused.into());
     }
-    let call = CallFrame {
-        number: 0,
-        request: PeerRequest::Status,
-    };
-    send(&mut connection, &call).await?;
-    match receive::<ReplyFrame>(&mut connection).await?.result {
-        Ok(PeerReply::Status(json)) => Ok(serde_json::from_slice(&json)?),
-        _ => Err(io::ErrorKind::InvalidData.into()),
-    }
+    Ok((connection, answer))
 }
 
 impl Peers {

@@ -1,6 +1,7 @@
 //! Adding members and updating their addresses. The leader applies one change at a time.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use conclave_shared::{ReadLevel, limits};
@@ -283,6 +284,9 @@ impl Node {
         }
         if self.is_leader(&facts) {
             return self.update_here(id, own.clone()).await.is_ok();
+        }
+        if self.0.members.holds_address_change.load(Ordering::SeqCst) {
+            return false;
         }
         for other in self.awaited_members(&facts) {
             let update = PeerRequest::UpdateMember {

@@ -1,6 +1,7 @@
 //! Membership: adding, promoting and removing members. The leader makes one change at a time.
 
 pub(super) mod add;
+mod entry_query;
 mod own_entry;
 pub(super) mod read_replicas;
 mod removal;
@@ -18,4 +19,6 @@ pub(super) struct MembershipState {
     turn: Mutex<()>,
     /// This node was removed from the cluster, which is permanent.
     is_removed: AtomicBool,
+    /// This node must not ask the leader to change its address yet.
+    holds_address_change: AtomicBool,
 }

@@ -1,5 +1,7 @@
 //! What the membership says about this node.
 
+use std::sync::atomic::Ordering;
+
 use conclave_shared::{MemberAddress, NodeStatus, Role};
 
 use crate::node::Node;
@@ -24,6 +26,19 @@ impl Node {
     #[must_use]
     pub fn is_replacing_voter(&self) -> bool {
         self.0.consensus.has_older_voter_named(self.name()) && !self.is_read_replica()
+    }
+
+    /// Keeps this node from asking the leader to change its address. A copy or an older directory must
+    /// not take the member's address before it is recognised.
+    pub fn hold_address_change(&self) {
+        let holds = &self.0.members.holds_address_change;
+        holds.store(true, Ordering::SeqCst);
+    }
+
+    /// Undoes [`Self::hold_address_change`].
+    pub fn allow_address_change(&self) {
+        let holds = &self.0.members.holds_address_change;
+        holds.store(false, Ordering::SeqCst);
     }
 
     /// Returns true for an id that was allocated after this node's membership. An id is a log index.

@@ -63,7 +63,8 @@ impl Node {
             let cluster = self.0.options.cluster;
             tracing::error!(
                 "this node was removed from cluster {cluster}. It serves only `stale` reads; to \
-                 rejoin, start it with -join and an empty data directory"
+                 rejoin, stop it, run `conclave reset` on its data directory (it keeps the folder \
+                 `multi`), and start it with -join"
             );
         }
     }

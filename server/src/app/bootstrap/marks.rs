@@ -1,0 +1,68 @@
+//! Records in the lower bound what the cluster has shown about a directory. A later start may find no
+//! leader, and must still not use the id.
+
+use super::advice;
+use super::decision::DirectoryState;
+use super::evidence::IdFault;
+use super::inquiry::Findings;
+use crate::app::parts::NodeParts;
+use crate::runtime;
+use crate::storage::{Identity, LowerBound};
+
+/// Records an older copy or a log that is ahead. The log must be closed, and end at `last_index`.
+pub(in crate::app) async fn record(
+    parts: &NodeParts<'_>,
+    identity: &Identity,
+    fault: &IdFault,
+    last_index: u64,
+) {
+    let change = |bound: &mut LowerBound| {
+        bound.members.clone_from(&fault.members);
+        bound.ahead = fault.state == DirectoryState::Ahead;
+        if fault.state == DirectoryState::OlderCopy {
+            // A bound beyond the log also stops version 0.6.0. The copy may have entries of its own.
+            bound.position.commit_index = fault.acknowledged.max(last_index + 1);
+            bound.older_copy = true;
+        }
+    };
+    change_bound(parts, identity, change).await;
+}
+
+/// Records that the directory is a copy. Returns the error with which the node ends.
+pub(in crate::app) async fn end_copy(
+    parts: &NodeParts<'_>,
+    identity: &Identity,
+    findings: &Findings,
+) -> anyhow::Error {
+    let (name, original, here) = (&identity.name, &findings.address, &parts.config.http);
+    change_bound(parts, identity, |it| {
+        it.original_at = Some(original.clone())
+    })
+    .await;
+    let reason = format!("`{name}` runs at {original} and would also run at {here}");
+    match parts.directory {
+        Some(directory) => anyhow::Error::msg(advice::for_copy(directory.path(), &reason)),
+        None => anyhow::anyhow!("this process is a copy: {reason}. Start it with another -id"),
+    }
+}
+
+async fn change_bound(
+    parts: &NodeParts<'_>,
+    identity: &Identity,
+    change: impl FnOnce(&mut LowerBound),
+) {
+    let Some(path) = parts.directory.map(|it| it.path().to_owned()) else {
+        return;
+    };
+    let mut bound = LowerBound::of(&path, identity).unwrap_or_else(|| LowerBound::empty(identity));
+    change(&mut bound);
+    if let Err(error) = runtime::blocking(move || bound.write(&path))
+        .await
+        .flatten()
+    {
+        tracing::error!(
+            "cannot write the file `lower-bound`: {error}. Do not start this data directory again: \
+             a later start may use its id"
+        );
+    }
+}
