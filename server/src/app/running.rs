@@ -21,7 +21,8 @@ use crate::history::{History, Limits};
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::{
-    Addresses, LocalNode, PeerServer, PeerServices, PeerTransport, Peers, offer_callbacks, share,
+    Addresses, ConflictGuard, LocalNode, PeerServer, PeerServices, PeerTransport, Peers,
+    offer_callbacks, share,
 };
 use crate::node::{
     BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
@@ -301,6 +302,7 @@ async fn start_node(
         snapshots: storage.snapshots,
         disk: disk.clone(),
         contact: node.contact().clone(),
+        conflicts: ConflictGuard::new(storage.log.clone(), node.contact().clone()),
         handler: Arc::new(node.clone()),
         addresses,
         callbacks: asking.callbacks(),

@@ -31,6 +31,7 @@ pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
 pub use multi::share;
 pub use raft::client::PeerTransport;
+pub use raft::conflicts::ConflictGuard;
 pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};

@@ -53,8 +53,7 @@ pub(super) fn for_copy(directory: &Path, reason: &str) -> String {
         "the data directory `{shown}` is a copy: {reason}. It does not start again, because it could \
          take the original's place. To make it a new member, run `{reset} --id NEW-NAME` (it keeps \
          the secret and the folder `multi`), and start it with that -id and -join. If the original is \
-         gone for good, `{reset} --original-gone --keep-data` lets it start. For a separate cluster, \
-         restore a backup"
+         gone for good, use --original-gone instead of --id. For a separate cluster, restore a backup"
     )
 }
 
