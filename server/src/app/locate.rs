@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::bootstrap::Findings;
 use super::parts::{NodeParts, member};
 use super::peer_status::{self, answer_limit};
-use super::rejoin::recheck;
+use super::rejoin::recheck::{self, CheckResult};
 use super::running::RunningNode;
 use crate::app::http_client;
 use crate::config::{Config, HostPort};
@@ -45,7 +45,8 @@ pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNod
         if is_searching {
             // The check comes first, because the leader dials a member that has greeted it.
             let listed = parts.listed_or_found();
-            if let Some(findings) = recheck::check_once(parts, started, &listed).await {
+            let checked = recheck::check_with_any_leader(parts, started, &listed).await;
+            if let CheckResult::GiveUpId(findings) = checked {
                 return findings;
             }
             join(

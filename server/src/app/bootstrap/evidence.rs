@@ -31,7 +31,7 @@ pub(in crate::app) struct OwnFacts {
     pub(in crate::app) log: Option<OwnLog>,
 }
 
-/// The node's log, as read after the leader's status and before the question about `committed`.
+/// The node's log. `committed` is read before the leader's status, and the rest after it.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::app) struct OwnLog {
     pub(in crate::app) committed: Option<EntryId>,
@@ -169,7 +169,8 @@ impl OwnFacts {
         // A joining node is not listed yet, while the member that it replaces still is.
         let is_gone = self.is_confirmed && self.entry_at(leader).is_none();
         let successor = self.namesakes(leader).last().map(|member| member.id)?;
-        if is_gone && self.namesake_elsewhere(leader).is_none() {
+        // An earlier id is the member that this node was replacing when it left or was removed.
+        if is_gone && successor > self.id && self.namesake_elsewhere(leader).is_none() {
             let reason = format!(
                 "the data directory is an older copy: id {successor} has replaced its id {} at this \
                  address",
@@ -294,7 +295,7 @@ mod tests {
 
     #[test]
     fn a_sole_voter_convinces_only_its_learners() {
-        for (id, entry, state) in [(9, Missing, Ahead), (8, Present, Replaced)] {
+        for (id, entry, state) in [(9, Missing, Ahead), (20, Present, Replaced)] {
             let (mut own, sole) = (own(100, 5), leader(&[], &[(id, HERE, 0)]));
             assert_eq!(conflict(&own, sole.clone(), Some(entry)), None, "a voter");
             own.members = leader(&[2], &[(9, HERE, 0)]).members;
@@ -312,8 +313,9 @@ mod tests {
         assert_eq!(beside(&own, &[(20, THERE, 60)]), None);
         assert_eq!(beside(&own, &[(3, HERE, 60), (9, HERE, 0)]), None);
         assert_eq!(beside(&own, &[]), None);
+        assert_eq!(beside(&own, &[(3, HERE, 60)]), None, "it has left");
         own.is_confirmed = false;
-        assert_eq!(beside(&own, &[(3, HERE, 60)]), None, "it is joining");
+        assert_eq!(beside(&own, &[(20, HERE, 60)]), None, "it is joining");
     }
 
     #[test]

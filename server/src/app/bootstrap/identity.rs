@@ -4,7 +4,7 @@ use anyhow::Context as _;
 
 use super::decision::{DirectoryState, NameHolder, StartDecision, decide, needs_answer};
 use super::evidence::{IdFault, OwnLog};
-use super::inquiry::Inquiry;
+use super::inquiry::{Findings, Inquiry};
 use super::marks;
 use super::presence::FoundingRole;
 use super::survey::{Survey, known_members, open};
@@ -17,7 +17,7 @@ use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 /// A [`StartDecision`], with what is needed to carry it out. A `DirectoryId` is present if an earlier,
 /// unfinished start has already given the data directory an id.
 pub(in crate::app) enum StartPlan {
-    Resume(Storage, Identity, NameHolder),
+    Resume(Storage, Identity, Findings),
     Join(Storage, Option<DirectoryId>),
     Gather(Storage, Group, Option<SeekerState>, FoundingRole),
     Found(Storage, Option<DirectoryId>),
@@ -111,7 +111,7 @@ async fn plan_member(parts: &NodeParts<'_>, survey: Survey) -> anyhow::Result<St
     let decision = decide(state, peer_flags(parts.config), findings.holder);
     if let Some(storage) = survey.storage {
         if decision == StartDecision::Resume {
-            return Ok(StartPlan::Resume(storage, identity, findings.holder));
+            return Ok(StartPlan::Resume(storage, identity, findings));
         }
         storage.log.close().await;
     }

@@ -16,9 +16,6 @@ use crate::raft::EntryId;
 use crate::runtime;
 use crate::storage::Identity;
 
-/// A leader serves only four connections of non-members at once, so one can be closed unanswered.
-const ENTRY_ATTEMPTS: usize = 2;
-
 /// The inputs that the cluster gives to the decision.
 #[derive(Debug)]
 pub(in crate::app) struct Findings {
@@ -27,8 +24,8 @@ pub(in crate::app) struct Findings {
     pub(super) address: String,
     /// What the leader has shown about an intact or removed directory.
     pub(in crate::app) fault: Option<IdFault>,
-    /// The leader has answered the question about the last committed entry.
-    pub(in crate::app) has_compared_logs: bool,
+    /// A leader with a quorum has answered every question.
+    pub(in crate::app) is_complete: bool,
 }
 
 impl Findings {
@@ -37,7 +34,7 @@ impl Findings {
             holder,
             address,
             fault: None,
-            has_compared_logs: false,
+            is_complete: false,
         }
     }
 
@@ -104,9 +101,10 @@ impl<'a> Inquiry<'a> {
     pub(in crate::app) async fn judge(&self, leader: &NodeStatus) -> Findings {
         let (findings, answer) =
             join(self.name_holder(leader), self.complete(leader.clone())).await;
+        let has_compared = answer.entry.is_some() || self.committed().is_none();
         Findings {
             fault: self.fault(&answer).await,
-            has_compared_logs: answer.entry.is_some(),
+            is_complete: leads_with_quorum(leader) && has_compared,
             ..findings
         }
     }
@@ -129,12 +127,19 @@ impl<'a> Inquiry<'a> {
         answers.iter().all(agrees).then_some(conflict)
     }
 
+    fn committed(&self) -> Option<EntryId> {
+        self.own.log?.committed
+    }
+
     /// Adds whether the leader has this node's last committed entry.
     async fn complete(&self, status: NodeStatus) -> LeaderAnswer {
-        let committed = self.own.log.and_then(|log| log.committed);
-        let entry = match committed {
-            Some(entry) if leads_with_quorum(&status) => self.ask_for_entry(&status, entry).await,
-            _ => None,
+        let entry = match self.committed().filter(|_| leads_with_quorum(&status)) {
+            // The usual case needs no question: this leader has written the entry.
+            Some(own) if own.term == status.term && own.index <= status.last_log_index => {
+                Some(EntryPresence::Present)
+            }
+            Some(own) => self.ask_for_entry(&status, own).await,
+            None => None,
         };
         LeaderAnswer { status, entry }
     }
@@ -143,13 +148,11 @@ impl<'a> Inquiry<'a> {
         let config = self.parts.config;
         let member = leader.members.iter().find(|it| it.id == leader.id);
         let address = peer_status::addresses(&leader.cluster_id, member).pop()?;
-        for _ in 0..ENTRY_ATTEMPTS {
-            let asked = ask_for_entry(&address, asker(config), entry);
-            if let Ok(presence) = runtime::timeout(answer_limit(config), asked).await.ok()? {
-                return Some(presence);
-            }
-        }
-        None
+        let asked = ask_for_entry(&address, asker(config), entry);
+        runtime::timeout(answer_limit(config), asked)
+            .await
+            .ok()?
+            .ok()
     }
 
     async fn name_holder(&self, leader: &NodeStatus) -> Findings {

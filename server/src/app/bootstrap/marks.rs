@@ -1,5 +1,5 @@
 //! Records in the lower bound what the cluster has shown about a directory. A later start may find no
-//! leader, and must still not use the id.
+//! leader, and must still not vote. A replaced id needs no record: it counts in no quorum.
 
 use super::advice;
 use super::decision::DirectoryState;

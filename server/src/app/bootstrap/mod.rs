@@ -37,8 +37,8 @@ pub(super) use survey::{Survey, open};
 pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
     loop {
         let started = match plan {
-            StartPlan::Resume(storage, identity, holder) => {
-                return resume(parts, storage, identity, holder).await;
+            StartPlan::Resume(storage, identity, findings) => {
+                return resume(parts, storage, identity, &findings).await;
             }
             StartPlan::Join(storage, own) => return join_named(parts, storage, own).await,
             StartPlan::Found(storage, own) => return found(parts, storage, own).await,
@@ -99,7 +99,7 @@ async fn resume(
     parts: &NodeParts<'_>,
     storage: Storage,
     identity: Identity,
-    holder: NameHolder,
+    findings: &Findings,
 ) -> anyhow::Result<RunningNode> {
     parts.presence.member(&identity);
     let config = parts.config;
@@ -110,7 +110,7 @@ async fn resume(
     }
     let started = start(parts, storage, identity.clone()).await;
     let mut started = started.map_err(|error| with_advice(error, parts, &identity))?;
-    if holder != NameHolder::Unknown {
+    if findings.is_complete {
         started.node.allow_address_change();
     }
     second_cluster::suspend_until_checked(parts, &started).await;

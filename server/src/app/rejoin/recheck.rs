@@ -19,109 +19,88 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// A leader sends heartbeats within this time of a start, so the first checks come sooner.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The result of one check.
+pub(in crate::app) enum CheckResult {
+    /// No leader has answered every question.
+    Open,
+    Passed,
+    GiveUpId(Findings),
+}
+
 /// Checks a node that has a leader, or was removed. Completes when it must give up its id.
 pub(in crate::app) async fn keep_checking(
     parts: &NodeParts<'_>,
     started: &RunningNode,
 ) -> Findings {
-    let mut check = Recheck::new(parts, started);
     let mut pause = FIRST_INTERVAL;
     while !started.node.is_removed() {
         runtime::sleep(pause).await;
         pause = CHECK_INTERVAL.min(2 * pause);
-        if let Some(findings) = check.run(peer_status::of_leader(parts, started)).await {
+        let leader = peer_status::of_leader(parts, started);
+        if let CheckResult::GiveUpId(findings) = check(parts, started, leader).await {
             return findings;
         }
     }
-    // One answer is enough: no other member can take this address while this process has it.
-    let mut check = Recheck::new(parts, started);
     let listed = members_named(parts.config);
-    while !check.is_answered {
-        if let Some(findings) = check.run_with_any_leader(&listed).await {
-            return findings;
+    loop {
+        match check_with_any_leader(parts, started, &listed).await {
+            CheckResult::Open => runtime::sleep(CHECK_INTERVAL).await,
+            // No other member can take this address while this process has it.
+            CheckResult::Passed => std::future::pending().await,
+            CheckResult::GiveUpId(findings) => return findings,
         }
-        runtime::sleep(CHECK_INTERVAL).await;
     }
-    std::future::pending().await
 }
 
-/// Checks a node that has no working leader. Returns the findings if it must give up its id.
-pub(in crate::app) async fn check_once(
+/// Checks a node that has no working leader.
+pub(in crate::app) async fn check_with_any_leader(
     parts: &NodeParts<'_>,
     started: &RunningNode,
     listed: &[HostPort],
-) -> Option<Findings> {
-    let mut check = Recheck::new(parts, started);
-    check.run_with_any_leader(listed).await
+) -> CheckResult {
+    let RunningNode { node, identity, .. } = started;
+    let (mut others, replicas) = (node.members(), node.read_replicas());
+    others.retain(|it| it.id != identity.id && !replicas.contains(&it.id));
+    let leader = peer_status::first_leader(parts, identity.cluster, &others, listed);
+    check(parts, started, leader).await
 }
 
-struct Recheck<'a> {
-    parts: &'a NodeParts<'a>,
-    started: &'a RunningNode,
-    /// A leader with a quorum has answered the latest check.
-    is_answered: bool,
-    /// The term of the last leader that has compared its log with this node's.
-    compared_in: Option<u64>,
-}
-
-impl<'a> Recheck<'a> {
-    const fn new(parts: &'a NodeParts<'a>, started: &'a RunningNode) -> Self {
-        Self {
-            parts,
-            started,
-            is_answered: false,
-            compared_in: None,
-        }
+async fn check(
+    parts: &NodeParts<'_>,
+    started: &RunningNode,
+    leader: impl Future<Output = Option<NodeStatus>>,
+) -> CheckResult {
+    let RunningNode { node, log, .. } = started;
+    let mut inquiry = Inquiry::new(parts, &started.identity);
+    // What the leader must have is read before its status, and what it may know is read after it.
+    let (is_removed, committed) = (node.is_removed(), log.committed());
+    inquiry.own.is_confirmed |= is_removed || node.is_added();
+    let Some(leader) = leader.await else {
+        return CheckResult::Open;
+    };
+    inquiry.own.members = node.members();
+    inquiry.own.log = (!is_removed).then(|| OwnLog {
+        committed,
+        last_index: started.last_index(),
+        term: log.term(),
+    });
+    let findings = inquiry.judge(&leader).await;
+    let state = findings.state_after(if is_removed {
+        DirectoryState::Removed
+    } else {
+        DirectoryState::Intact
+    });
+    match decide(state, peer_flags(parts.config), findings.holder) {
+        StartDecision::Resume => {}
+        // Raft has stopped campaigning, and the process still serves `stale` reads.
+        StartDecision::Stop if state == DirectoryState::Removed => {}
+        _ => return CheckResult::GiveUpId(findings),
     }
-
-    async fn run_with_any_leader(&mut self, listed: &[HostPort]) -> Option<Findings> {
-        let RunningNode { node, identity, .. } = self.started;
-        let mut others = node.members();
-        others.retain(|it| it.id != identity.id);
-        let leader = peer_status::first_leader(self.parts, identity.cluster, &others, listed);
-        self.run(leader).await
+    if !findings.is_complete {
+        return CheckResult::Open;
     }
-
-    async fn run(&mut self, leader: impl Future<Output = Option<NodeStatus>>) -> Option<Findings> {
-        let RunningNode { node, log, .. } = self.started;
-        let mut inquiry = Inquiry::new(self.parts, &self.started.identity);
-        // What the leader must have is read before its status, and what it may know is read after it.
-        let is_removed = node.is_removed();
-        inquiry.own.is_confirmed |= is_removed || node.is_added();
-        let committed = log.committed();
-        let leader = leader.await?;
-        // A leader's log only grows, so one question for each term is enough. A reverted leader may
-        // keep its term.
-        let is_shorter = committed.is_some_and(|it| it.index > leader.last_log_index);
-        let must_ask = self.compared_in != Some(leader.term) || is_shorter;
-        inquiry.own.members = node.members();
-        inquiry.own.log = (!is_removed).then(|| OwnLog {
-            committed: committed.filter(|_| must_ask),
-            last_index: self.started.last_index(),
-            term: log.term(),
-        });
-        let findings = inquiry.judge(&leader).await;
-        let own_state = if is_removed {
-            DirectoryState::Removed
-        } else {
-            DirectoryState::Intact
-        };
-        let state = findings.state_after(own_state);
-        match decide(state, peer_flags(self.parts.config), findings.holder) {
-            StartDecision::Resume => {}
-            // Raft has stopped campaigning, and the process still serves `stale` reads.
-            StartDecision::Stop if state == DirectoryState::Removed => {}
-            _ => return Some(findings),
-        }
-        self.is_answered = findings.holder != NameHolder::Unknown;
-        if self.is_answered {
-            node.allow_address_change();
-        }
-        if findings.has_compared_logs {
-            self.compared_in = Some(leader.term);
-        }
-        None
-    }
+    node.allow_address_change();
+    CheckResult::Passed
 }
 
 /// Stops the node for good under its old id. Returns the work that heals it, which may be cancelled.

@@ -8,12 +8,15 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
+use crate::network::rpc::status::NO_MEMBER;
 use crate::network::wire::Purpose;
 use crate::raft::NodeId;
 
 /// Maximum concurrent sessions per peer and purpose. Most purposes need one; control needs two, one
 /// for heartbeats and one for votes.
 const SESSIONS: usize = 4;
+/// The same for all callers without an id together. Every member may be starting at once.
+const SESSIONS_WITHOUT_ID: usize = 64;
 
 #[derive(Debug)]
 struct Session {
@@ -27,8 +30,8 @@ struct Session {
 pub(super) struct Sessions(Arc<Mutex<Vec<Arc<Session>>>>);
 
 impl Sessions {
-    /// Runs a session. Aborts it with `ConnectionAborted` once four newer sessions of the same peer
-    /// and purpose have started. Cancel safe.
+    /// Runs a session. Aborts it with `ConnectionAborted` once too many newer sessions of the same
+    /// peer and purpose have started. Cancel safe.
     pub(in crate::network) async fn run(
         &self,
         from: NodeId,
@@ -53,7 +56,11 @@ impl Sessions {
         let same = |other: &&Arc<Session>| other.from == from && other.purpose == purpose;
         // A cancelled session may still be in the list.
         let others: Vec<_> = all.iter().filter(same).collect();
-        let surplus = (others.len() + 1).saturating_sub(SESSIONS);
+        let most = match from {
+            NO_MEMBER => SESSIONS_WITHOUT_ID,
+            _ => SESSIONS,
+        };
+        let surplus = (others.len() + 1).saturating_sub(most);
         for oldest in others.into_iter().take(surplus) {
             oldest.end.cancel();
         }

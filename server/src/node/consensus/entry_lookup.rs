@@ -11,7 +11,7 @@ use crate::raft::{EntryId, TypeConfig};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EntryPresence {
     Present,
-    /// Only a snapshot covers that index, so its term is unknown.
+    /// Only a snapshot covers that index, and it may have had that term.
     Purged,
     /// The log ends before that index, or has another term there.
     Missing,
@@ -19,12 +19,18 @@ pub enum EntryPresence {
 
 fn find(state: &RaftState<TypeConfig>, entry: EntryId) -> EntryPresence {
     let log = &state.log_ids;
-    if log.purged().is_some_and(|it| entry.index <= it.index()) {
-        EntryPresence::Purged
-    } else if log.get(entry.index).map(EntryId::from) == Some(entry) {
-        EntryPresence::Present
-    } else {
-        EntryPresence::Missing
+    let purged = log.purged().copied().map(EntryId::from);
+    compare(entry, purged, log.get(entry.index).map(EntryId::from))
+}
+
+/// Compares `entry` with a log's last purged entry, and with the one `found` at its index.
+fn compare(entry: EntryId, purged: Option<EntryId>, found: Option<EntryId>) -> EntryPresence {
+    match purged.filter(|last| entry.index <= last.index) {
+        // Terms never fall along a log, so no purged entry had a later term than the last one.
+        Some(last) if last.term < entry.term => EntryPresence::Missing,
+        Some(_) => EntryPresence::Purged,
+        None if found == Some(entry) => EntryPresence::Present,
+        None => EntryPresence::Missing,
     }
 }
 
@@ -39,5 +45,30 @@ impl Consensus {
         });
         queued.await.ok()?;
         receiver.await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EntryPresence::{Missing, Present, Purged};
+    use super::*;
+
+    #[test]
+    fn a_purged_entry_is_missing_only_if_its_term_was_never_reached() {
+        let id = |index, term| EntryId { index, term };
+        for (entry, found, presence) in [
+            (id(5, 2), None, Purged),
+            (id(10, 3), Some(id(10, 3)), Purged),
+            (id(5, 4), None, Missing),
+            (id(11, 3), Some(id(11, 3)), Present),
+            (id(11, 3), Some(id(11, 4)), Missing),
+            (id(99, 3), None, Missing),
+        ] {
+            assert_eq!(
+                compare(entry, Some(id(10, 3)), found),
+                presence,
+                "{entry:?}"
+            );
+        }
     }
 }

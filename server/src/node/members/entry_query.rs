@@ -17,7 +17,13 @@ impl Node {
         if presence != EntryPresence::Missing {
             return Ok(presence);
         }
+        // A follower's round is answered by its leader, and says nothing about the follower's log.
+        let term = self.leading()?.term;
         self.next_round(ReadLevel::Consistent).await?;
+        self.0.consensus.refresh_facts();
+        if self.leading()?.term != term {
+            return Err(self.no_leader("the leader changed during the request"));
+        }
         self.find_entry(entry).await
     }
 
