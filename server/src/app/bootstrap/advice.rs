@@ -5,7 +5,7 @@ use std::path::Path;
 use conclave_shared::MemberAddress;
 
 use crate::raft::NodeId;
-use crate::storage::{HealingRecord, reset_advice, reset_command};
+use crate::storage::{HealingRecord, delete_command, reset_advice, reset_command};
 use crate::util::shell::quoted_path;
 
 /// Returns the advice for the node `own`. `members` is its last known membership, or empty.
@@ -66,19 +66,9 @@ pub(super) fn for_other_address(directory: &Path) -> String {
     )
 }
 
-/// Returns the command that deletes the `left-N` folder of a healing.
-pub(super) fn delete_command(directory: &Path, record: &HealingRecord) -> String {
-    let name = Path::new(record.folder.file_name().unwrap_or_default());
-    format!(
-        "{} --delete {}",
-        reset_command(directory),
-        quoted_path(name)
-    )
-}
-
 /// Returns what to do with the old files after a healing.
-pub(super) fn for_leftovers(directory: &Path, record: &HealingRecord) -> String {
-    let (shown, delete) = (record.folder.display(), delete_command(directory, record));
+pub(super) fn for_leftovers(record: &HealingRecord) -> String {
+    let (shown, delete) = (record.folder.display(), delete_command(&record.folder));
     if record.ahead {
         let quoted = quoted_path(&record.folder);
         return format!(

@@ -255,7 +255,7 @@ impl Healer<'_> {
         tracing::warn!(
             "healing: id {new_id} replaces id {}. {}",
             self.old.id,
-            advice::for_leftovers(directory.path(), &record)
+            advice::for_leftovers(&record)
         );
         Ok(survey::open(directory, None, self.parts.metrics).await?)
     }
@@ -278,7 +278,7 @@ pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
             reason,
             folder,
             time_ms: record.time_ms,
-            ahead: false,
+            ahead: record.ahead,
         }));
         runtime::sleep(LEFTOVER_POLL).await;
     }

@@ -16,7 +16,7 @@ use crate::raft::{Member, NodeId};
 use crate::runtime::clock;
 use crate::storage::{
     DataDirectory, DirectoryError, Formation, HealingRecord, Identity, LowerBound, OpenError,
-    ResetRecord, Storage, last_known_members, reset_command,
+    ResetRecord, Storage, delete_command, last_known_members, reset_command,
 };
 use crate::util::shell::quoted;
 
@@ -318,7 +318,7 @@ fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
             "{reason}. This node has healed from damage before, so check its disk. It heals again \
              once you have moved `{}` away, or have run `{}`",
             earlier.folder.display(),
-            advice::delete_command(path, &earlier)
+            delete_command(&earlier.folder)
         );
         DirectoryState::DamagedAgain
     } else if members.is_empty() {
