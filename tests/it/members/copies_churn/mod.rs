@@ -81,7 +81,7 @@ struct Figures {
     longest_healing: Duration,
 }
 
-struct Campaign<'a> {
+struct CopiesChurn<'a> {
     cluster: &'a mut Cluster,
     supervisor: &'a Supervisor,
     writers: &'a Writers,
@@ -93,7 +93,7 @@ struct Campaign<'a> {
     figures: Figures,
 }
 
-impl Campaign<'_> {
+impl CopiesChurn<'_> {
     async fn run(mut self, rounds: usize) -> Figures {
         for index in MEMBERS {
             self.save(index).await;
@@ -246,7 +246,7 @@ async fn no_copy_replaces_a_member_that_reboots_moves_or_is_reverted() {
     let writers = Writers::start_paced(&cluster.addresses(), CLIENTS, WRITE_PAUSE);
     let supervisor = Supervisor::default();
     let ids = ids(&cluster).await;
-    let campaign = Campaign {
+    let campaign = CopiesChurn {
         cluster: &mut cluster,
         supervisor: &supervisor,
         writers: &writers,
