@@ -390,6 +390,13 @@ impl Cluster {
             }
         })
         .await;
+        // Until it heals, a node that is ahead of its cluster does have another state.
+        let mut ahead = healed.to_vec();
+        ahead.retain(|it| self.nodes[*it].stderr().contains("is ahead of its cluster"));
+        let names_ahead = |line: &str| {
+            let mut names = ahead.iter().map(|it| self.nodes[*it].name());
+            names.any(|name| line.contains(&format!("the state of `{name}`")))
+        };
         for (index, node) in self.nodes.iter().enumerate() {
             let log = node.stderr();
             assert!(
@@ -402,8 +409,11 @@ impl Cluster {
                 "{} has panicked:\n{log}",
                 node.name()
             );
+            let mut differences = log
+                .lines()
+                .filter(|line| line.contains("differs from this node's at log index"));
             assert!(
-                !log.contains("differs from this node's at log index"),
+                ahead.contains(&index) || differences.all(names_ahead),
                 "{} has reported a different state:\n{log}",
                 node.name()
             );

@@ -43,9 +43,17 @@ async fn assert_heals_and_keeps(node: &mut TestNode, old_id: u64, keys: usize) {
     assert!(read.stdout.contains(&format!("keys {keys},")), "{read:?}");
 }
 
+/// Whether the newest machine reaches the others when it boots.
+#[derive(Clone, Copy, PartialEq)]
+enum BootNetwork {
+    Connected,
+    /// Its start finds no leader, so it meets the leader with a running Raft.
+    CutOff,
+}
+
 /// Restores three machines, and boots the newest last. `leaders` lead in turn before its snapshot.
-async fn restore_all(leaders: &[usize], writes_since: usize) {
-    let mut cluster = Cluster::start().await;
+async fn restore_all(leaders: &[usize], writes_since: usize, network: BootNetwork) {
+    let mut cluster = Cluster::builder().links().start().await;
     let mut ids = ids(&cluster).await;
     for (index, leaders) in [&[], &[], leaders].into_iter().enumerate() {
         for leader in leaders {
@@ -66,7 +74,14 @@ async fn restore_all(leaders: &[usize], writes_since: usize) {
     let granted = cluster[0].post("/api/locks/job", &claim("first")).await;
     granted.expect_status(200);
 
+    if network == BootNetwork::CutOff {
+        cluster.links().isolate(2);
+    }
     cluster[2].spawn();
+    if network == BootNetwork::CutOff {
+        cluster[2].wait_logs(&["is up"]).await;
+        cluster.links().heal();
+    }
     assert_heals_and_keeps(&mut cluster[2], ids[2], 3 * BATCH).await;
     ids[2] = cluster[2].status_number("id").await;
     wait_listed(&cluster, &ids).await;
@@ -89,15 +104,25 @@ async fn restore_all(leaders: &[usize], writes_since: usize) {
 #[tokio::test]
 async fn the_newest_snapshot_heals_if_it_has_the_term_of_the_others() {
     for writes_since in settings::by_tier(&[LONGER_LOG][..], &[LONGER_LOG, SHORTER_LOG]) {
-        restore_all(&[], *writes_since).await;
+        restore_all(&[], *writes_since, BootNetwork::Connected).await;
     }
 }
 
 #[tokio::test]
 async fn the_newest_snapshot_heals_if_it_could_win_an_election() {
     for writes_since in settings::by_tier(&[SHORTER_LOG][..], &[SHORTER_LOG, LONGER_LOG]) {
-        restore_all(&[1, 0, 1, 0, 2], *writes_since).await;
+        restore_all(&[1, 0, 1, 0, 2], *writes_since, BootNetwork::Connected).await;
     }
+}
+
+#[tokio::test]
+async fn the_newest_snapshot_deposes_no_leader_that_it_meets_later() {
+    restore_all(&[1, 0, 1, 0, 2], SHORTER_LOG, BootNetwork::CutOff).await;
+}
+
+#[tokio::test]
+async fn the_newest_snapshot_takes_no_entries_of_a_leader_that_it_meets_later() {
+    restore_all(&[], LONGER_LOG, BootNetwork::CutOff).await;
 }
 
 #[tokio::test]
