@@ -82,7 +82,7 @@ impl<'a> Inquiry<'a> {
         let (cluster, listed) = (self.identity.cluster, members_named(self.parts.config));
         let leader = peer_status::first_leader(self.parts, cluster, &self.own.members, &listed);
         let judged = async { Some(self.judge(&leader.await?).await) };
-        self.while_stopped(judged).await
+        Box::pin(self.while_stopped(judged)).await
     }
 
     /// Asks for a node that waits to heal. Also returns the leader that has answered.
@@ -93,7 +93,7 @@ impl<'a> Inquiry<'a> {
         let rank = |leader: &NodeStatus| (self.own.entry_at(leader).is_some(), leader.term);
         let leader = leaders.into_iter().max_by_key(rank);
         let holder = OptionFuture::from(leader.as_ref().map(|it| self.name_holder(it)));
-        let findings = self.while_stopped(holder).await;
+        let findings = Box::pin(self.while_stopped(holder)).await;
         (findings, leader)
     }
 
@@ -148,7 +148,7 @@ impl<'a> Inquiry<'a> {
         let config = self.parts.config;
         let member = leader.members.iter().find(|it| it.id == leader.id);
         let address = peer_status::addresses(&leader.cluster_id, member).pop()?;
-        let asked = ask_for_entry(&address, asker(config), entry);
+        let asked = Box::pin(ask_for_entry(&address, asker(config), entry));
         runtime::timeout(answer_limit(config), asked)
             .await
             .ok()?
@@ -204,7 +204,11 @@ impl<'a> Inquiry<'a> {
             id: self.identity.id,
             raft: raft.to_owned(),
         };
-        let asked = ask_advertised_address(&address, asker(config), &self.own.raft);
+        let asked = Box::pin(ask_advertised_address(
+            &address,
+            asker(config),
+            &self.own.raft,
+        ));
         runtime::timeout(answer_limit(config), asked)
             .await
             .ok()?
@@ -214,7 +218,8 @@ impl<'a> Inquiry<'a> {
     /// Returns whether the node at an HTTP address has this identity.
     async fn has_status_at(&self, address: &HostPort) -> bool {
         let config = self.parts.config;
-        let asked = http_client::send(address, "/api/status", None, config.security.as_ref());
+        let security = config.security.as_ref();
+        let asked = Box::pin(http_client::send(address, "/api/status", None, security));
         let Ok(Ok((_, body))) = runtime::timeout(answer_limit(config), asked).await else {
             return false;
         };
