@@ -47,8 +47,7 @@ Node:
     -c FILE                 read the settings from a file
 
 Maintenance commands:
-  config                    print a node's effective configuration
-  doctor                    check this machine and the configuration
+  config, doctor            print a node's effective configuration; check it and this machine
   backup, restore           save the state in a file; create a cluster from it
   recover                   create a cluster from the data directory of a dead member
   reset                     let a stopped node join as a new member; delete its old files
