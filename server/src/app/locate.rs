@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use conclave_shared::NodeStatus;
 use futures::future::{join, join_all};
 use serde::Deserialize;
 
@@ -43,17 +44,10 @@ pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNod
         }
         let is_searching = node.status().leader.is_none() && !node.is_removed();
         if is_searching {
-            // The check comes first, because the leader dials a member that has greeted it.
-            let listed = parts.listed_or_found();
-            let checked = recheck::check_with_any_leader(parts, started, &listed).await;
-            if let CheckResult::GiveUpId(findings) = checked {
+            let asked = Box::pin(ask_leaders(parts, started));
+            if let ((), Some(findings)) = join(note_addresses(parts, started), asked).await {
                 return findings;
             }
-            join(
-                note_addresses(parts, started, &listed),
-                greet_leader(parts, started),
-            )
-            .await;
         }
         if !is_searching || clock::since(search_began) >= SEARCH_TIME {
             parts.discovery.inspect(|discovery| discovery.rest());
@@ -64,7 +58,7 @@ pub(super) async fn look_for_members(parts: &NodeParts<'_>, started: &RunningNod
 
 /// Identifies the listed and discovered nodes. Members of this cluster are then dialled at their current
 /// address, which also gives them this node's address.
-async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode, listed: &[HostPort]) {
+async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode) {
     let cluster = Some(started.identity.cluster.to_string());
     let note = async |address: &HostPort| {
         if let Some(here) = who_is_at(address, parts.config).await
@@ -81,17 +75,34 @@ async fn note_addresses(parts: &NodeParts<'_>, started: &RunningNode, listed: &[
                 .note_found(&here.node, &raft.to_string());
         }
     };
-    join_all(listed.iter().map(note)).await;
+    join_all(parts.listed_or_found().iter().map(note)).await;
+}
+
+/// Finds the leaders, checks this node's identity with the newest, and then greets them. Returns the
+/// findings if this node must give up its id.
+async fn ask_leaders(parts: &NodeParts<'_>, started: &RunningNode) -> Option<Findings> {
+    let own = &started.identity;
+    let mut others = started.node.members();
+    others.retain(|it| it.id != own.id);
+    let mut leaders = Vec::new();
+    let newest = async {
+        leaders = peer_status::leaders(parts, own.cluster, &others).await;
+        leaders.iter().max_by_key(|it| it.term).cloned()
+    };
+    if let CheckResult::GiveUpId(findings) = Box::pin(recheck::check(parts, started, newest)).await
+    {
+        return Some(findings);
+    }
+    greet_leaders(parts, started, &leaders).await;
+    None
 }
 
 /// Gives this node's address to a leader that has an old one. That leader may have joined or moved while
 /// this node was away.
-async fn greet_leader(parts: &NodeParts<'_>, started: &RunningNode) {
+async fn greet_leaders(parts: &NodeParts<'_>, started: &RunningNode, leaders: &[NodeStatus]) {
     let own = &started.identity;
     let raft = parts.config.raft.to_string();
-    let mut others = started.node.members();
-    others.retain(|it| it.id != own.id);
-    for leader in peer_status::leaders(parts, own.cluster, &others).await {
+    for leader in leaders {
         if !leader
             .members
             .iter()

@@ -12,7 +12,6 @@ use crate::app::bootstrap::{
 use crate::app::parts::{NodeParts, members_named, peer_flags};
 use crate::app::peer_status;
 use crate::app::running::RunningNode;
-use crate::config::HostPort;
 use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -42,8 +41,10 @@ pub(in crate::app) async fn keep_checking(
         }
     }
     let listed = members_named(parts.config);
+    let (cluster, members) = (started.identity.cluster, started.node.members());
     loop {
-        match check_with_any_leader(parts, started, &listed).await {
+        let leader = peer_status::first_leader(parts, cluster, &members, &listed);
+        match check(parts, started, leader).await {
             CheckResult::Open => runtime::sleep(CHECK_INTERVAL).await,
             // No other member can take this address while this process has it.
             CheckResult::Passed => std::future::pending().await,
@@ -52,20 +53,8 @@ pub(in crate::app) async fn keep_checking(
     }
 }
 
-/// Checks a node that has no working leader.
-pub(in crate::app) async fn check_with_any_leader(
-    parts: &NodeParts<'_>,
-    started: &RunningNode,
-    listed: &[HostPort],
-) -> CheckResult {
-    let RunningNode { node, identity, .. } = started;
-    let (mut others, replicas) = (node.members(), node.read_replicas());
-    others.retain(|it| it.id != identity.id && !replicas.contains(&it.id));
-    let leader = peer_status::first_leader(parts, identity.cluster, &others, listed);
-    check(parts, started, leader).await
-}
-
-async fn check(
+/// Checks the node with the status that `leader` fetches.
+pub(in crate::app) async fn check(
     parts: &NodeParts<'_>,
     started: &RunningNode,
     leader: impl Future<Output = Option<NodeStatus>>,
