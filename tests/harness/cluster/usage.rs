@@ -27,6 +27,15 @@ fn memory(process: u32, field: &str) -> Option<u64> {
     Some(kib * 1024)
 }
 
+/// Returns the bytes that a process has caused to be written to a disk; `None` if it has exited.
+#[must_use]
+pub fn written_bytes(process: u32) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{process}/io")).ok()?;
+    let mut lines = text.lines();
+    let bytes = lines.find_map(|line| line.strip_prefix("write_bytes:"))?;
+    bytes.trim().parse().ok()
+}
+
 /// User and kernel CPU time, in steps of 10 ms.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct Times {

@@ -76,6 +76,26 @@ impl GrpcClient {
         call
     }
 
+    /// As [`Self::begin`], for a method of the lock service.
+    #[must_use]
+    pub fn begin_lock(&self, method: &str, request: &impl Message) -> GrpcStream {
+        let url = format!("http://localhost/v3lockpb.Lock/{method}");
+        let mut call = self.open_with(http::Request::post(url));
+        call.send(frame(request));
+        call.close();
+        call
+    }
+
+    /// Sends a put at once. The result is its revision.
+    pub fn put_one(&self, key: String, value_bytes: usize) -> impl Future<Output = u64> + use<> {
+        let put = PutRequest {
+            key: key.into(),
+            value: vec![b'x'; value_bytes],
+            prev_kv: false,
+        };
+        self.begin("KV/Put", &put).revision()
+    }
+
     /// Writes keys in one revision, and returns it.
     pub fn put_all(
         &self,
@@ -95,13 +115,7 @@ impl GrpcClient {
                 success: keys.iter().map(put).collect(),
             },
         );
-        async {
-            call.only::<AnyResponse>()
-                .await
-                .header
-                .expect("a header")
-                .revision
-        }
+        call.revision()
     }
 
     /// Writes `keys_per_revision` keys at a time, and returns the revision of each such group.
@@ -181,6 +195,11 @@ impl GrpcStream {
         let message = self.next().await;
         assert_eq!(self.status().await, "0");
         message
+    }
+
+    async fn revision(self) -> u64 {
+        let response: AnyResponse = self.only().await;
+        response.header.expect("a header").revision
     }
 
     /// Skips all messages, and returns the `grpc-status`.

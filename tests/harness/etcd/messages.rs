@@ -32,6 +32,19 @@ messages! {
     TxnRequest {
         success: Vec<RequestOp> = (message, repeated, tag = 2),
     }
+    ConditionalTxnRequest {
+        compare: Vec<RevisionCompare> = (message, repeated, tag = 1),
+        success: Vec<RequestOp> = (message, repeated, tag = 2),
+    }
+    // Tests for equality.
+    RevisionCompare {
+        target: i32 = (int32, tag = 2),
+        key: Vec<u8> = (bytes, tag = 3),
+        mod_revision: u64 = (uint64, tag = 6),
+    }
+    TxnResponse {
+        succeeded: bool = (bool, tag = 2),
+    }
     RequestOp {
         put: Option<PutRequest> = (message, optional, tag = 2),
     }

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::etcd::GrpcClient;
 use crate::etcd::messages::{
     AnyResponse, GrantRequest, LockRequest, LockResponse, PutRequest, RangeRequest, RenewalRequest,
-    UnlockRequest, frame,
+    UnlockRequest,
 };
 use crate::{Client, Random, Request, wait};
 
@@ -174,10 +174,6 @@ impl TimedClient {
     }
 
     async fn call_lock(&self, method: &str, request: &impl Message) -> LockResponse {
-        let url = format!("http://localhost/v3lockpb.Lock/{method}");
-        let mut call = self.grpc.open_with(http::Request::post(url));
-        call.send(frame(request));
-        call.close();
-        call.only().await
+        self.grpc.begin_lock(method, request).only().await
     }
 }

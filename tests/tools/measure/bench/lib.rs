@@ -9,6 +9,7 @@ mod beside;
 mod consul;
 mod distance;
 mod etcd;
+mod everyday;
 mod growth;
 mod grpc;
 mod histogram;
@@ -73,6 +74,9 @@ pub fn main() -> Result<()> {
     }
     if let Some(etcd) = options.etcd.as_ref().filter(|_| options.growth) {
         return runtime.block_on(growth::run(&options, etcd));
+    }
+    if let Some(etcd) = options.etcd.as_ref().filter(|_| options.everyday) {
+        return runtime.block_on(everyday::run(&options, etcd));
     }
     let target = runtime.block_on(Target::open(&options))?;
     let device = target::measure_device(options.value_bytes)?;

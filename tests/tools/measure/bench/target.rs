@@ -233,6 +233,14 @@ impl Target {
             .collect()
     }
 
+    /// Returns the bytes that the nodes have written to their disk.
+    pub(crate) fn written_bytes(&self) -> Option<u64> {
+        let processes = self.processes().into_iter();
+        processes
+            .map(|(_, process)| usage::written_bytes(process))
+            .sum()
+    }
+
     /// Returns the nodes' total CPU time, or `None` for an external cluster.
     pub(crate) fn cpu_time(&self) -> Option<Duration> {
         let processes = self.processes();

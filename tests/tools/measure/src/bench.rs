@@ -148,6 +148,7 @@ fn sections(workspace: &Workspace, flags: &BenchFlags) -> Result<Vec<BenchSectio
         BenchSection::new(heading, &flags, &[]).with("--etcd", &etcd)
     };
     sections.extend([
+        BenchSection::new("Everyday jobs", &["--everyday"], &[]).with("--etcd", &etcd),
         BenchSection::new("100,000 keys", &["--seconds", SIZE_SECONDS], &[PUT]),
         BenchSection::new("1,000,000 keys", &million, &[PUT]),
         watch("Change streams", &[]),

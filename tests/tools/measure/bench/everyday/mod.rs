@@ -1,0 +1,161 @@
+//! `--everyday`: the jobs of a cluster that is not saturated by puts and gets, beside etcd.
+//!
+//! One gRPC client drives both systems. Each job gets new clusters, which work in turns.
+
+mod client;
+mod jobs;
+
+use std::io::Write as _;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::spread::Spread;
+use tokio::task::JoinSet;
+
+use crate::options::Options;
+use crate::target::Target;
+use crate::{SETTLE, etcd};
+use client::JobClient;
+use jobs::{EverydayJob, JOBS, VALUE_BYTES};
+
+/// The columns of the table, in the order of [`measure`]'s figures.
+const FIGURES: [&str; 7] = [
+    "calls a second",
+    "p50 ms",
+    "p99.9 ms",
+    "longest ms",
+    "processor ms a call",
+    "disk kB a call",
+    "largest node MB",
+];
+
+type RoundFigures = [f64; FIGURES.len()];
+
+/// Prints one row for each job that `--only` selects.
+///
+/// # Errors
+///
+/// No job is selected, or a cluster does not start.
+pub(crate) async fn run(options: &Options, etcd: &Path) -> Result<()> {
+    let is_wanted = |job: &EverydayJob| options.only.iter().any(|it| job.name.contains(it));
+    let jobs: Vec<_> = JOBS.into_iter().filter(is_wanted).collect();
+    ensure!(
+        !jobs.is_empty(),
+        "--only selects no row; with --everyday, rows have names such as `{}`",
+        JOBS[0].name
+    );
+    println!(
+        "Conclave / {} (ratio): medians of {} rounds, in turns. Processor time and disk bytes are \
+         the sum of three nodes.\n",
+        etcd::version(etcd)?,
+        options.repeat
+    );
+    println!("| job | {} |", FIGURES.join(" | "));
+    println!("|---|{}", "---:|".repeat(FIGURES.len()));
+    for job in jobs {
+        let rounds = in_turns(options, etcd, job).await?;
+        let cells = Vec::from_iter((0..FIGURES.len()).map(|figure| cell(&rounds, figure)));
+        println!("| {} | {} |", job.name, cells.join(" | "));
+        std::io::stdout().flush()?;
+    }
+    Ok(())
+}
+
+/// Returns Conclave's and etcd's figures of each round.
+async fn in_turns(
+    options: &Options,
+    etcd: &Path,
+    job: EverydayJob,
+) -> Result<Vec<[RoundFigures; 2]>> {
+    let options = Options {
+        etcd_api: true,
+        ..options.clone()
+    };
+    let mut targets = [
+        Target::open(&options).await?,
+        Target::open_etcd(etcd, VALUE_BYTES).await?,
+    ];
+    for target in &targets {
+        job.prepare(&target.addresses[0]).await;
+    }
+    let mut rounds = Vec::new();
+    for round in 0..options.repeat {
+        let mut figures = [RoundFigures::default(); 2];
+        // The order alternates, so that drift in machine speed favours neither system.
+        for system in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
+            targets[system].leader_first().await?;
+            let length = job.length(options.seconds);
+            figures[system] = measure(&targets[system], job, length).await?;
+        }
+        rounds.push(figures);
+    }
+    Ok(rounds)
+}
+
+async fn measure(target: &Target, job: EverydayJob, length: Duration) -> Result<RoundFigures> {
+    let mut clients = Vec::new();
+    for number in 0..job.clients {
+        clients.push(JobClient::open(job, number, &target.addresses).await);
+    }
+    tokio::time::sleep(SETTLE).await;
+    let usage = || target.cpu_time().zip(target.written_bytes());
+    let (cpu_before, disk_before) = usage().context("a node has ended")?;
+    let began = Instant::now();
+    let running: JoinSet<_> = clients
+        .into_iter()
+        .map(|client| client.run(began, length))
+        .collect();
+    let mut times = running.join_all().await.concat();
+    let elapsed = began.elapsed().max(length);
+    let (cpu, disk) = usage().context("a node has ended")?;
+    times.sort_unstable();
+    let rare = *times.get(times.len() * 999 / 1_000).context("no call")?;
+    let (calls, spread) = (times.len() as f64, Spread::of(times));
+    let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
+    let memory = target.resident_bytes().into_iter().map(|(_, bytes)| bytes);
+    Ok([
+        calls / elapsed.as_secs_f64(),
+        milliseconds(spread.percentile(50)),
+        milliseconds(rare),
+        milliseconds(spread.longest()),
+        milliseconds(cpu.saturating_sub(cpu_before)) / calls,
+        disk.saturating_sub(disk_before) as f64 / 1e3 / calls,
+        memory.max().unwrap_or(0) as f64 / 1e6,
+    ])
+}
+
+/// Shows both systems' medians of a figure, and the median of the rounds' ratios.
+fn cell(rounds: &[[RoundFigures; 2]], figure: usize) -> String {
+    let median = |of: fn(f64, f64) -> f64| {
+        let pairs = rounds.iter();
+        let mut all = Vec::from_iter(pairs.map(|[ours, theirs]| of(ours[figure], theirs[figure])));
+        all.sort_by(f64::total_cmp);
+        all[all.len() / 2]
+    };
+    let shown = |number: f64| format!("{number:.*}", if number < 10.0 { 2 } else { 0 });
+    let ratio = median(|ours, theirs| ours / theirs);
+    let both = format!(
+        "{} / {}",
+        shown(median(|ours, _| ours)),
+        shown(median(|_, theirs| theirs))
+    );
+    if ratio.is_finite() {
+        format!("{both} ({ratio:.2})")
+    } else {
+        both
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cell_has_both_medians_and_the_median_of_the_ratios() {
+        let rounds = |pairs: [[f64; 2]; 3]| pairs.map(|it| it.map(|it| [it; FIGURES.len()]));
+        let usual = rounds([[1.0, 4.0], [2.0, 20.0], [30.0, 15.0]]);
+        assert_eq!(cell(&usual, 0), "2.00 / 15 (0.25)");
+        assert_eq!(cell(&rounds([[3.0, 0.0]; 3]), 0), "3.00 / 0.00");
+    }
+}
