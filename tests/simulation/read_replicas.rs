@@ -135,13 +135,26 @@ fn a_slow_read_replica_extends_no_timeout_and_keeps_no_log() {
             exists: Some(true),
             ..KeyCondition::default()
         };
-        for _ in 0..400 {
-            let request = WriteRequest::own(put("key", &value, unmet.clone()));
-            drop(leader.node.write(request).await);
-            runtime::sleep(Duration::from_millis(15)).await;
-            let purged = leader.consensus.progress().purged;
-            let mut followers = leader.consensus.followers().into_iter();
-            has_purged_ahead |= followers.any(|it| it.id == id && it.match_index < purged);
+        let writes = async {
+            for _ in 0..400 {
+                let request = WriteRequest::own(put("key", &value, unmet.clone()));
+                drop(leader.node.write(request).await);
+                runtime::sleep(Duration::from_millis(15)).await;
+            }
+        };
+        // The purge is ahead only for the few milliseconds until the snapshot has arrived.
+        let samples = async {
+            loop {
+                runtime::sleep(Duration::from_millis(1)).await;
+                let purged = leader.consensus.progress().purged;
+                let mut followers = leader.consensus.followers().into_iter();
+                has_purged_ahead |= followers.any(|it| it.id == id && it.match_index < purged);
+            }
+        };
+        tokio::select! {
+            biased;
+            () = writes => {}
+            () = samples => {}
         }
         assert_eq!(leader.consensus.syncs().allowance(), Duration::ZERO);
 

@@ -15,10 +15,12 @@ use crate::runtime::clock;
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
-/// How long a request that only updates the commit index waits for a request with entries to
-/// replace it. Under load this saves one request per follower and batch; otherwise followers see
-/// the commit this much later.
+/// How long a busy leader holds a request that only updates the commit index, so that a request with
+/// entries can replace it. That saves one request per follower and batch.
 const COMMIT_ALONE: Duration = Duration::from_millis(1);
+/// A leader is busy once entries have followed this many commit indexes in a row at once. A client
+/// that waits for each commit to reach a follower can look like that by chance, but rarely.
+const BUSY_AFTER: u8 = 8;
 
 /// When each unanswered request was issued, oldest first.
 #[derive(Debug, Clone, Default)]
@@ -37,6 +39,34 @@ impl PendingAppends {
     }
 }
 
+/// Decides whether a commit index waits for entries. A quiet leader sends it at once, because
+/// watchers, reads and writes on the follower wait for it.
+#[derive(Debug, Default)]
+struct CommitPace {
+    /// When the last request was sent, if it had only a commit index.
+    commit_sent: Option<Instant>,
+    followed_in_a_row: u8,
+}
+
+impl CommitPace {
+    /// Notes a request, and returns whether to hold it.
+    fn holds(&mut self, has_entries: bool, now: Instant) -> bool {
+        if let Some(sent) = self.commit_sent.take() {
+            let is_followed = has_entries && now - sent < COMMIT_ALONE / 2;
+            self.followed_in_a_row = if is_followed {
+                self.followed_in_a_row + 1
+            } else {
+                0
+            };
+        }
+        let is_busy = self.followed_in_a_row >= BUSY_AFTER;
+        if !has_entries && !is_busy {
+            self.commit_sent = Some(now);
+        }
+        !has_entries && is_busy
+    }
+}
+
 /// Sends openraft's append requests until the input stream ends or the connection breaks.
 async fn send_appends(
     input: impl Stream<Item = AppendRequest> + Unpin,
@@ -47,19 +77,21 @@ async fn send_appends(
     let mut input = input.fuse();
     // Reuse one timer: registering a new earliest timer would wake the runtime.
     let mut alone = std::pin::pin!(tokio::time::sleep(COMMIT_ALONE));
+    let mut pace = CommitPace::default();
     while let Ok(permit) = window.acquire().await {
         permit.forget();
         let Some(mut request) = input.next().await else {
             break;
         };
-        pending.0.lock().push_back(clock::now());
-        if request.entries.is_empty() {
-            alone.as_mut().reset((clock::now() + COMMIT_ALONE).into());
+        let now = clock::now();
+        pending.0.lock().push_back(now);
+        if pace.holds(!request.entries.is_empty(), now) {
+            alone.as_mut().reset((now + COMMIT_ALONE).into());
             tokio::select! {
                 biased;
                 // The next request carries the commit index too, so it replaces the empty one.
                 Some(next) = input.next() => request = next,
-                () = alone.as_mut() => {}
+                () = alone.as_mut() => pace = CommitPace::default(),
             }
         }
         if let Err(error) = sink.send(request).await {
@@ -136,5 +168,30 @@ impl AppendSession {
                 Some(()) = sender => self.sender = None,
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many of 100 commit indexes are held, if entries follow each after `gap(round)`
+    /// microseconds.
+    fn held(gap: impl Fn(u64) -> u64) -> usize {
+        let (mut pace, mut now) = (CommitPace::default(), clock::now());
+        let holds = |round: &u64| {
+            assert!(!pace.holds(true, now), "entries never wait");
+            let holds = pace.holds(false, now);
+            now += Duration::from_micros(gap(*round));
+            holds
+        };
+        (0..100).filter(holds).count()
+    }
+
+    #[test]
+    fn only_a_busy_leader_holds_a_commit_index() {
+        assert_eq!(held(|_| 20_000), 0);
+        assert_eq!(held(|round| if round % 5 == 0 { 900 } else { 100 }), 0);
+        assert_eq!(held(|_| 100), 100 - usize::from(BUSY_AFTER));
     }
 }
