@@ -29,7 +29,7 @@ async fn serves_with_slow_leader(cluster: &SimCluster, round_trip_ms: u64) -> bo
 #[test]
 fn a_leader_with_slow_links_goes_on_or_is_replaced() {
     for round_trip_ms in [
-        170, 300, 340, 380, 420, 600, 780, 1_000, 1_300, 1_550, 3_000,
+        170, 300, 340, 380, 420, 500, 600, 780, 1_000, 1_300, 1_550, 3_000,
     ] {
         with_cluster(3, async |cluster| {
             assert!(
@@ -37,7 +37,7 @@ fn a_leader_with_slow_links_goes_on_or_is_replaced() {
                 "{round_trip_ms} ms"
             );
             assert!(
-                round_trip_ms > 300 || cluster.term() == 1,
+                round_trip_ms > 500 || cluster.term() == 1,
                 "{round_trip_ms} ms"
             );
         });
@@ -74,6 +74,19 @@ fn a_slow_leader_is_replaced_while_it_brings_a_voter_up_to_date() {
     }
 }
 
+/// The near voter answers alone in every gap of the lease, which looks like a lost quorum.
+#[test]
+fn a_leader_with_one_near_voter_and_a_slow_quorum_is_replaced() {
+    for one_way in [330, 375].map(Duration::from_millis) {
+        with_cluster(5, async |cluster| {
+            (3..=5).for_each(|id| cluster.network.delay_link(1, id, one_way));
+            runtime::sleep(RESUMED_WITHIN).await;
+            assert_ne!(cluster.leader(), Some(1), "{one_way:?}");
+            assert!(liveness::serves_steadily(cluster, 3).await, "{one_way:?}");
+        });
+    }
+}
+
 #[test]
 fn a_leader_sends_no_entries_while_its_heartbeats_are_paused() {
     let catches_up_during_pause = async |cluster: &SimCluster| {
@@ -81,7 +94,7 @@ fn a_leader_sends_no_entries_while_its_heartbeats_are_paused() {
         let has_caught_up = || lagging.last_entry() == leader.last_entry();
         faults::isolate(cluster, 3);
         write_entries(cluster, 10).await;
-        let one_way = Duration::from_millis(300);
+        let one_way = Duration::from_millis(350);
         cluster.network.delay_links(1, one_way);
         let paused = async {
             while !leader.consensus.has_paused_heartbeats() {

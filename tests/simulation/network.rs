@@ -389,7 +389,11 @@ impl PeerClient for Endpoint {
                         serde_json::to_vec(&status).expect("JSON"),
                     ));
                 }
-                let reply = process.node.handle(from, request).await;
+                let mut reply = process.node.handle(from, request).await;
+                // As a leader does whose link to the caller is full.
+                if matches!(reply, Ok(PeerReply::Got(_))) && random::once_in(4) {
+                    reply = reply.map(PeerReply::without_value);
+                }
                 if matches!(reply, Ok(PeerReply::ReadIndex(_) | PeerReply::Term(_))) {
                     delays.pass(DelayPoint::ReadIndexReply).await;
                 }

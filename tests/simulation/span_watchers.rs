@@ -83,11 +83,7 @@ impl SpanWatcher {
                 has_previous: true,
                 has_progress: true,
             };
-            stream
-                .add(None, Some(position + 1), selects)
-                .await
-                .ok()?
-                .ok()?;
+            stream.add(None, Some(position + 1), selects).await.ok()?;
         }
         loop {
             if random::once_in(10) {

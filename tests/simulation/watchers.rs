@@ -132,7 +132,7 @@ impl SimWatcher {
                     () = self.follow(watch, id, process.number) => {}
                 }
             }
-            Err(ServiceError::Removed) => {}
+            Err(ServiceError::Removed | ServiceError::Starting(_)) => {}
             Err(ServiceError::RevisionGone { oldest, .. }) => {
                 self.position = oldest - 1;
                 self.note(Delivery::Gone(oldest - 1));

@@ -20,6 +20,7 @@ use super::messages::json_form;
 use super::{error, grpc};
 use crate::gateway::{Need, ReadNeed};
 use crate::metrics::SlowClient;
+use crate::node::watch::CallNeeds;
 use crate::node::{Answer, NodeStamp, WriteRequest};
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 use crate::state::{Op, Outcome};
@@ -211,9 +212,13 @@ impl EtcdCall {
         }
     }
 
-    /// Applies a write. A rejection becomes its error.
+    /// Applies a write, on this node too, as etcd does. A rejection becomes its error.
     pub(super) async fn write(&self, op: Op) -> Result<Answer<Outcome>, Status> {
-        match self.edge.write(WriteRequest::own(op), None).await? {
+        match self
+            .edge
+            .write(WriteRequest::applied_here(op), None)
+            .await?
+        {
             Answer {
                 value: Outcome::Rejected(rejection),
                 ..
@@ -238,11 +243,18 @@ impl EtcdCall {
         self.encoding.decode(&first.unwrap_or_default())
     }
 
-    /// Returns what ends a long call: the node stops or is cut off, or the token ends.
+    /// Returns what ends a long call: the node stops or is cut off, or the token ends. `with_leader`
+    /// is what the call needs if its client requires a leader.
     pub(super) fn interruption(
         &self,
+        with_leader: CallNeeds,
     ) -> Result<impl Future<Output = Status> + Send + use<>, Status> {
-        let (edge, needs_leader) = (self.edge.clone(), self.needs_leader);
+        let edge = self.edge.clone();
+        let needs = if self.needs_leader {
+            with_leader
+        } else {
+            CallNeeds::Membership
+        };
         let (node, closing) = (
             edge.local_reader(ReadNeed::AnyData)?,
             self.connection.closing.clone(),
@@ -259,7 +271,7 @@ impl EtcdCall {
             tokio::select! {
                 () = edge.draining() => error::stopped(),
                 () = closing.cancelled() => error::stopped(),
-                () = node.cut_off(needs_leader) => error::no_leader(),
+                () = node.cut_off(needs) => error::no_leader(),
                 status = token_ended, if edge.token().is_some() => status,
             }
         })
@@ -268,9 +280,10 @@ impl EtcdCall {
     /// Ends a stream with the error of its [interruption](Self::interruption).
     pub(super) fn guarded(
         &self,
+        with_leader: CallNeeds,
         replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
     ) -> Result<ReplyStream, Status> {
-        let open = Some((replies.boxed(), Box::pin(self.interruption()?)));
+        let open = Some((replies.boxed(), Box::pin(self.interruption(with_leader)?)));
         let guarded = stream::unfold(open, |open| async {
             let (mut replies, mut end) = open?;
             let reply = tokio::select! {

@@ -16,6 +16,7 @@ use super::messages::locks::{
 };
 use super::queue::{self, QueueRequest, QueueWatch};
 use super::steps;
+use crate::node::watch::CallNeeds;
 use crate::node::watch::spans::SpanEvent;
 use crate::serving::{BudgetShare, SMALL_BYTES};
 use crate::state::{Change, Key, Operand, Record, Span, Step, StepResult};
@@ -142,7 +143,7 @@ pub(super) fn observe(call: &EtcdCall, requests: RequestStream) -> Result<ReplyS
             Ok(Some((observer.next_reply().await?, observer)))
         }))
     };
-    call.guarded(open.try_flatten_stream())
+    call.guarded(CallNeeds::NewChanges, open.try_flatten_stream())
 }
 
 /// Reports each leader and its proclamations. As in etcd, a leader that has come and gone while the

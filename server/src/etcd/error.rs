@@ -80,8 +80,8 @@ pub(super) fn stopped() -> Status {
     known(Code::Unavailable, "server stopped")
 }
 
-/// The write may have been applied. Clients do not repeat it.
-pub(super) fn outcome_unknown() -> Status {
+/// A write may have been applied, so clients do not repeat it. They do repeat a read.
+pub(super) fn timed_out() -> Status {
     known(Code::Unavailable, "request timed out")
 }
 
@@ -174,11 +174,10 @@ impl From<ServiceError> for Status {
     fn from(error: ServiceError) -> Self {
         match error {
             ServiceError::NoLeader { .. }
-            | ServiceError::NotCaughtUp { .. }
             | ServiceError::Starting(_)
             | ServiceError::Draining
             | ServiceError::Removed => no_leader(),
-            ServiceError::OutcomeUnknown { .. } => outcome_unknown(),
+            ServiceError::OutcomeUnknown { .. } | ServiceError::NotCaughtUp { .. } => timed_out(),
             ServiceError::Overloaded => overloaded(),
             ServiceError::DiskFull | ServiceError::MemoryFull { .. } => {
                 known(Code::ResourceExhausted, "mvcc: database space exceeded")

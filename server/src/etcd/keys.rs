@@ -181,7 +181,7 @@ async fn write(call: &EtcdCall, batch: Batch) -> Result<(BatchOutcome, u64), Sta
     match answer.value {
         // A replayed outcome has no results.
         Outcome::Batch(outcome) if !answer.meta.replayed => Ok((outcome, answer.meta.term)),
-        _ => Err(error::outcome_unknown()),
+        _ => Err(error::timed_out()),
     }
 }
 

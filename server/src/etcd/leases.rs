@@ -15,6 +15,7 @@ use super::messages::leases::{
     LeaseGrantRequest, LeaseLeasesResponse, LeaseRequest, LeaseResponse, LeaseStatus,
 };
 use crate::gateway::{GatewayError, Need, ReadNeed};
+use crate::node::watch::CallNeeds;
 use crate::node::{ReadOptions, ServiceError, StateView};
 use crate::state::{LeaseAccess, LeaseId, LeaseRefusal, Op, Outcome};
 
@@ -75,6 +76,7 @@ pub(super) fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Result<Rep
     let own = call.clone();
     let renewals = requests.map_ok(move |bytes| renew(own.clone(), bytes));
     call.guarded(
+        CallNeeds::Leader,
         renewals
             .map(|renewal| async { renewal?.await })
             .buffered(RENEWALS),

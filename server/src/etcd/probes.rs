@@ -28,8 +28,7 @@ pub(super) fn answer(edge: &Edge, request: &Parts) -> Option<Result<Response<Bod
         return None;
     }
     let query: Vec<_> = request.uri.query().unwrap_or_default().split('&').collect();
-    let starting =
-        (!edge.is_attached() || edge.suspension().is_some()).then_some("the node is starting");
+    let starting = (!edge.serves_data()).then_some("the node is starting");
     let path = request.uri.path().strip_prefix('/')?;
     Some(Ok(match path.split_once('/').unwrap_or((path, "")) {
         ("version", "") => {

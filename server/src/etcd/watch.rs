@@ -17,6 +17,7 @@ use super::messages::watch::{
 };
 use super::{error, steps};
 use crate::gateway::{GatewayError, Need, ReadNeed};
+use crate::node::watch::CallNeeds;
 use crate::node::watch::spans::{SpanEvent, SpanStream, SpanWatch, WatchRefusal};
 use crate::serving::{BudgetShare, SMALL_BYTES};
 use crate::state::{Change, KeyChange, Rejection, Span};
@@ -56,9 +57,12 @@ pub(super) fn watch(call: &EtcdCall, requests: RequestStream) -> Result<ReplyStr
         fragmenting: BTreeSet::new(),
         unsent: None,
     };
-    call.guarded(stream::unfold(watch, |mut watch| async {
-        Some((watch.next().await.map_err(resumable), watch))
-    }))
+    call.guarded(
+        CallNeeds::NewChanges,
+        stream::unfold(watch, |mut watch| async {
+            Some((watch.next().await.map_err(resumable), watch))
+        }),
+    )
 }
 
 /// etcd's Go client gives up its watches after "no leader", and resumes them after another code 14.
@@ -184,7 +188,7 @@ impl EtcdWatch {
         let added = self
             .watches
             .add(id, steps::positive(request.start_revision), selects)
-            .await?;
+            .await;
         Ok(added.map_err(|refusal| match refusal {
             WatchRefusal::IdInUse => {
                 "mvcc: duplicate watch ID provided on the WatchStream".to_owned()

@@ -160,8 +160,8 @@ impl Gateway {
         Ok(node)
     }
 
-    /// Returns the node for a stream, and waits at most `limit` for a node that is starting.
-    /// Cancel safe.
+    /// Returns the node for a stream, and waits at most `limit` for a node that is starting or has
+    /// no data yet. Cancel safe.
     pub(super) async fn node_for_stream(
         &self,
         need: Need<'_>,
@@ -169,8 +169,8 @@ impl Gateway {
     ) -> Result<Arc<Node>, GatewayError> {
         self.authorize(need)?;
         match limit {
-            Some(limit) => drop(tokio::time::timeout(limit, self.attached()).await),
-            None => drop(self.attached().await),
+            Some(limit) => drop(tokio::time::timeout(limit, self.data_arrived()).await),
+            None => self.data_arrived().await,
         }
         self.node(need)
     }

@@ -15,6 +15,7 @@ use crate::multi::{self, Multi, PeerContact};
 use crate::node::locks::Hold;
 use crate::node::read::differences::{ComparedPage, RevisionComparison};
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
+use crate::node::watch::CallNeeds;
 use crate::node::watch::spans::SpanStream;
 use crate::node::{
     Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView, WriteRequest,
@@ -178,8 +179,8 @@ impl DataReader {
         self.0.span_stream()
     }
 
-    pub(crate) async fn cut_off(&self, needs_leader: bool) {
-        self.0.cut_off(needs_leader).await;
+    pub(crate) async fn cut_off(&self, needs: CallNeeds) {
+        self.0.cut_off(needs).await;
     }
 
     pub(crate) async fn allow_leading_slash(&self) -> Result<(), ServiceError> {

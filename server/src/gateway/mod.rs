@@ -38,6 +38,7 @@ pub(crate) use need::{Need, ReadNeed};
 pub(crate) use readiness::HealthCheck;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const DATA_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REPLACING_VOTER: &str = "the node has not replaced the earlier voter of its name yet";
 
 /// A request to move this node into another cluster.
@@ -259,6 +260,23 @@ impl Gateway {
         }
     }
 
+    /// Waits until [`Self::attached`] has a node with data, or one that will never get any. Cancel safe.
+    async fn data_arrived(&self) {
+        loop {
+            let node = self.attached().await;
+            if node.has_data() || node.is_removed() {
+                return;
+            }
+            tokio::time::sleep(DATA_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns whether the node answers `stale` reads.
+    pub(crate) fn serves_data(&self) -> bool {
+        self.unchecked_node()
+            .is_ok_and(|node| node.has_data() && node.suspension().is_none())
+    }
+
     /// Returns why a request that needs a leader must wait; `None` if there is a leader.
     pub(crate) fn waits_for(&self) -> Option<String> {
         self.suspension()
@@ -283,7 +301,9 @@ impl Gateway {
             Ok(node) if node.suspension().is_some() => Some("the node is suspended; see its log"),
             Ok(node) if node.disk_stalled_for().is_some() => Some("the disk is stalled"),
             Ok(node) if !node.has_leader() => Some("there is no leader"),
-            Ok(node) if !node.has_caught_up() => Some("the node is catching up"),
+            Ok(node) if !node.has_caught_up() || node.is_state_behind() => {
+                Some("the node is catching up")
+            }
             Ok(node) if node.is_replacing_voter() => Some(REPLACING_VOTER),
             Ok(node) if node.format() < LEASE_FORMAT => {
                 Some("the cluster does not have data format 4 yet")
@@ -320,6 +340,9 @@ impl Gateway {
     /// Returns why the node does not count as caught up.
     fn catching_up(&self) -> Option<&'static str> {
         match self.unchecked_node() {
+            Ok(node) if node.has_caught_up() && node.is_state_behind() => {
+                Some("the node is behind its cluster")
+            }
             Ok(node) if node.has_caught_up() => {
                 node.is_replacing_voter().then_some(REPLACING_VOTER)
             }

@@ -16,7 +16,13 @@ impl Gateway {
         match self.status() {
             Err(error) => checks.push(HealthCheck::failed("started", error.to_string())),
             Ok(status) => {
-                checks.push(match self.suspension() {
+                let no_data = || {
+                    self.unchecked_node()
+                        .and_then(|it| it.check_has_data())
+                        .err()
+                };
+                let obstacle = self.suspension().or_else(|| Some(no_data()?.to_string()));
+                checks.push(match obstacle {
                     None => HealthCheck::passed("started"),
                     Some(reason) => HealthCheck::failed("started", reason),
                 });

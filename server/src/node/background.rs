@@ -76,7 +76,7 @@ async fn keep_beating(node: Node) {
             node.attend(&facts);
             node.note_own_round();
         }
-        if node.mind_commits(&facts)
+        if node.check_fitness(&facts)
             && let Err(error) = consensus.beat().await
         {
             return tracing::debug!(%error, "raft has stopped");

@@ -59,6 +59,8 @@ pub struct WriteRequest {
     /// The lock that must be held for the write to be applied (`Conclave-Lock`).
     pub guard: Option<Guard>,
     pub routing: Routing,
+    /// A follower answers only once it has applied the write too.
+    pub waits_for_apply: bool,
 }
 
 impl WriteRequest {
@@ -71,6 +73,16 @@ impl WriteRequest {
             client: None,
             guard: None,
             routing: Routing::Forward,
+            waits_for_apply: false,
+        }
+    }
+
+    /// As [`Self::own`], for a client that expects every later read on this node to see the write.
+    #[must_use]
+    pub fn applied_here(op: Op) -> Self {
+        Self {
+            waits_for_apply: true,
+            ..Self::own(op)
         }
     }
 }

@@ -69,6 +69,13 @@ const _: () = {
 /// Longest wait for one membership change to commit, on fast disks.
 pub const MEMBERSHIP_COMMIT: Duration = Duration::from_secs(10);
 
+/// Returns the longest round trip to its quorum with which a leader serves. One heartbeat is in
+/// flight to each member, so slower rounds leave almost no time in which the lease holds.
+#[must_use]
+pub fn slowest_quorum_round(lease: Duration) -> Duration {
+    lease * 3 / 4
+}
+
 /// The timeouts that depend on the round-trip time and on the present speed of the disks.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
@@ -116,7 +123,13 @@ impl Timeouts {
         self.options.failover() + self.allowance
     }
 
-    /// Longest time of a read: finding a leader, and one lease for reaching a quorum.
+    /// Longest wait of a request for a node that is catching up.
+    #[must_use]
+    pub fn catch_up(self) -> Duration {
+        Duration::from_secs(7).max(2 * self.options.failover()) + self.allowance
+    }
+
+    /// Longest time in which a read learns its index: finding a leader, and reaching a quorum.
     #[must_use]
     pub fn read(self) -> Duration {
         self.retry().max(self.apply()) + self.options.lease()
@@ -128,11 +141,16 @@ impl Timeouts {
         4 * self.options.round_trip
     }
 
-    /// Longest wait for the leader's read index: one lease for its round of heartbeats, and half a
-    /// lease for the round trip to the leader.
+    /// Longest wait of a leader for a new quorum round, which may follow one that is in flight.
     #[must_use]
-    pub fn forwarded_read_index(options: &RaftOptions) -> Duration {
-        options.lease() * 3 / 2
+    pub fn quorum_round(options: &RaftOptions) -> Duration {
+        options.failover()
+    }
+
+    /// Longest wait for the leader's answer to a read: its quorum round, and the way there and back.
+    #[must_use]
+    pub fn forwarded_read(options: &RaftOptions) -> Duration {
+        Self::quorum_round(options) + slowest_quorum_round(options.lease())
     }
 
     /// The time that all unanswered writes together should need to commit. Further writes wait.
@@ -197,6 +215,11 @@ mod tests {
             allowance: MAX_ALLOWANCE,
         };
         assert!(slowest.retry() < Duration::from_secs(10));
+        let fast = Timeouts {
+            allowance: Duration::ZERO,
+            ..slowest
+        };
+        assert!(fast.read() + fast.catch_up() < Duration::from_secs(10));
     }
 
     #[test]
@@ -218,7 +241,12 @@ mod tests {
                     ),
                     (slow.retry(), slow.change_retry()),
                     (
-                        slow.term_round() + Timeouts::forwarded_read_index(&options),
+                        2 * slowest_quorum_round(options.lease()) + options.heartbeat,
+                        Timeouts::quorum_round(&options),
+                    ),
+                    (slow.apply(), slow.catch_up()),
+                    (
+                        slow.term_round() + Timeouts::forwarded_read(&options),
                         slow.read(),
                     ),
                     (slow.retry().max(slow.apply()), slow.read()),

@@ -78,9 +78,14 @@ async fn a_revision_whose_history_was_deleted_counts_as_compacted() {
 #[tokio::test]
 async fn a_follower_reads_the_writes_that_it_has_answered() {
     let served = ServedCluster::start(Cluster::builder()).await;
-    let mut client = served.client(served.cluster.followers().await[0]);
+    let follower = served.cluster.followers().await[0];
+    let mut client = served.client(follower);
     let read = json!({"key": base64("k"), "serializable": true});
     for number in 0..50 {
+        let native = served.cluster[follower].put("/api/keys/k", "native").await;
+        let answer = client.ok("kv/range", &read).await;
+        let revision = native.expect_header("conclave-revision");
+        assert_eq!(answer["kvs"][0]["mod_revision"], revision);
         let written = put(&mut client, "k", &number.to_string()).await;
         let answer = client.ok("kv/range", &read).await;
         assert_eq!(answer["kvs"][0]["mod_revision"], written.to_string());

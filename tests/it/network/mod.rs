@@ -8,6 +8,7 @@ mod fleets;
 mod forgotten_connections;
 mod half_open;
 mod idle_streams;
+mod lagging_nodes;
 mod large_events;
 mod large_folders;
 mod large_messages;

@@ -359,6 +359,7 @@ impl WriteFrame {
             client: self.client.clone(),
             guard: self.guard.clone(),
             routing: self.routing,
+            waits_for_apply: false,
         }
     }
 }

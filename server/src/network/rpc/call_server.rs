@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -15,13 +16,17 @@ use tracing::Instrument as _;
 
 use super::call_log;
 use super::calls::{WRITE_BYTES, put_frame, split, write_and_flush};
-use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode};
-use crate::node::{PeerHandler, PeerRequest, ServiceError};
+use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode_call};
+use crate::node::{PeerHandler, PeerReply, PeerRequest, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
 
 /// Maximum requests handled concurrently per peer.
 const CONCURRENT: usize = 4_096;
+/// While values of this size wait for the connection, a read gets an index instead of its value.
+const QUEUED_VALUE_BYTES: usize = 256 << 10;
+/// A value of up to this size is always sent.
+const SMALL_VALUE_BYTES: usize = 1 << 10;
 /// How long a stopped node keeps replying, while its peers discover the new leader.
 const GOODBYE: Duration = Duration::from_millis(100);
 
@@ -43,10 +48,12 @@ pub(in crate::network) async fn serve_calls(
     let (replies, others) = mpsc::channel(CONCURRENT);
     let (renewal_replies, renewals) = mpsc::channel(CONCURRENT);
     let outgoing = OutgoingReplies { renewals, others };
-    let writer = AbortOnDropHandle::new(tokio::spawn(write_replies(writer, outgoing)));
+    let queued = Arc::new(QueuedValues::default());
+    let writer = write_replies(writer, outgoing, queued.clone());
+    let writer = AbortOnDropHandle::new(tokio::spawn(writer));
     let permits = Arc::new(Semaphore::new(CONCURRENT));
     while let Some(frame) = frames.next().await {
-        let CallFrame { number, request } = decode(&frame?)?;
+        let (CallFrame { number, request }, takes_index) = decode_call(&frame?)?;
         let permit = permits
             .clone()
             .acquire_owned()
@@ -56,11 +63,12 @@ pub(in crate::network) async fn serve_calls(
             PeerRequest::Write(proposal) if proposal.op.is_renewal() => renewal_replies.clone(),
             _ => replies.clone(),
         };
-        let handler = handler.clone();
+        let (handler, queued) = (handler.clone(), queued.clone());
         // The task needs no timeout: every request has its own deadline.
         tokio::spawn(async move {
             let span = call_log::span(from, number, &request);
             let result = handler.handle(from, request).instrument(span.clone()).await;
+            let result = result.map(|reply| queued.admit(reply, takes_index));
             call_log::log_answer(&span, &result);
             // If the peer has disconnected, it must look up the outcome separately.
             drop(replies.send(ReplyFrame { number, result }).await);
@@ -72,6 +80,35 @@ pub(in crate::network) async fn serve_calls(
         writer.await.map_err(io::Error::other)?;
     }
     Ok(())
+}
+
+/// The bytes of large values that are not written yet. A caller cannot take a read back, and the
+/// replies to its writes wait behind these values.
+#[derive(Debug, Default)]
+struct QueuedValues(AtomicUsize);
+
+impl QueuedValues {
+    fn counted_bytes(reply: &PeerReply) -> usize {
+        Some(reply.value_bytes())
+            .filter(|bytes| *bytes > SMALL_VALUE_BYTES)
+            .unwrap_or(0)
+    }
+
+    /// Counts the reply's value, or leaves it out if the link is full.
+    fn admit(&self, reply: PeerReply, takes_index: bool) -> PeerReply {
+        let bytes = Self::counted_bytes(&reply);
+        if bytes == 0 {
+            return reply;
+        }
+        let add = |queued| (queued < QUEUED_VALUE_BYTES || !takes_index).then_some(queued + bytes);
+        match self
+            .0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+        {
+            Ok(_) => reply,
+            Err(_full) => reply.without_value(),
+        }
+    }
 }
 
 /// The replies that wait for the connection. Those to renewals go first, because the others may
@@ -99,26 +136,32 @@ impl OutgoingReplies {
     }
 }
 
-async fn write_replies<W: AsyncWrite + Unpin>(mut writer: W, mut outgoing: OutgoingReplies) {
+async fn write_replies<W: AsyncWrite + Unpin>(
+    mut writer: W,
+    mut outgoing: OutgoingReplies,
+    queued: Arc<QueuedValues>,
+) {
     let mut buffer = BytesMut::new();
     while let Some(reply) = outgoing.recv().await {
-        put_reply(&mut buffer, &reply);
+        let mut value_bytes = put_reply(&mut buffer, &reply);
         // The other requests of the same batch are ready to reply. Let them share this write.
         runtime::yield_now().await;
         while buffer.len() < WRITE_BYTES {
             let Some(reply) = outgoing.try_recv() else {
                 break;
             };
-            put_reply(&mut buffer, &reply);
+            value_bytes += put_reply(&mut buffer, &reply);
         }
         if write_and_flush(&mut writer, &buffer).await.is_err() {
             return; // the reading side ends with the connection
         }
+        queued.0.fetch_sub(value_bytes, Ordering::Relaxed);
         buffer.clear();
     }
 }
 
-fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) {
+/// Appends a reply, and returns what [`QueuedValues`] has counted for it.
+fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) -> usize {
     if let Err(error) = put_frame(buffer, reply) {
         let result = Err(ServiceError::Internal(error.to_string()));
         let short = ReplyFrame {
@@ -129,12 +172,13 @@ fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) {
             tracing::error!(%error, "cannot encode a reply");
         }
     }
+    reply.result.as_ref().map_or(0, QueuedValues::counted_bytes)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::PeerReply;
+    use crate::network::wire::{TAKES_INDEX, decode, encode};
 
     #[tokio::test]
     async fn the_reply_to_a_renewal_passes_the_waiting_replies() {
@@ -151,9 +195,27 @@ mod tests {
         }
         drop((replies, renewal_replies));
         let mut written = Vec::new();
-        write_replies(&mut written, OutgoingReplies { renewals, others }).await;
+        write_replies(
+            &mut written,
+            OutgoingReplies { renewals, others },
+            Arc::default(),
+        )
+        .await;
         let frames = FramedRead::new(&written[..], codec().new_codec());
         let numbers = frames.map(|frame| decode::<ReplyFrame>(&frame.unwrap()).unwrap().number);
         assert_eq!(numbers.collect::<Vec<_>>().await, [2, 3, 0, 1]);
+    }
+
+    #[test]
+    fn calls_of_this_version_and_of_0_6_0_decode_on_both() {
+        let request = PeerRequest::Status;
+        let call = CallFrame { number: 7, request };
+        let (old, new) = (
+            encode(&call).unwrap(),
+            encode(&(&call, TAKES_INDEX)).unwrap(),
+        );
+        assert!(!decode_call(&old).unwrap().1);
+        assert!(decode_call(&new).unwrap().1);
+        assert_eq!(decode::<CallFrame>(&new[..].into()).unwrap().number, 7);
     }
 }

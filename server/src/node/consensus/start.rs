@@ -12,6 +12,7 @@ use openraft::storage::RaftLogStorage;
 use super::links::{RaftNetwork, Transport};
 use super::{Consensus, Facts, FullDisks, RoundTrips, VotingModes};
 use crate::mutants::{self, Mutant};
+use crate::raft::timeouts::Timeouts;
 use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
 };
@@ -80,6 +81,7 @@ impl Consensus {
             id: setup.id,
             lease: setup.options.lease(),
             election_timeout: setup.options.election_min,
+            quorum_round: Timeouts::quorum_round(&setup.options),
             election: Arc::default(),
             is_unfit: Arc::default(),
             is_paused: Arc::default(),
@@ -90,8 +92,8 @@ impl Consensus {
             round_trips: setup.round_trips,
             voting_modes: setup.voting_modes,
             retention_limit: Arc::default(),
-            first_quorum: Arc::default(),
             facts: Arc::new(ArcSwap::from_pointee(Facts::unknown())),
+            term_changed: Arc::default(),
             refreshing: Arc::default(),
             ended: Arc::default(),
             published,

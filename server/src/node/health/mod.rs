@@ -1,5 +1,6 @@
 //! What a node knows of its own and its members' health.
 
+mod behind;
 mod etcd_addresses;
 mod lag;
 pub(super) mod quorum;
@@ -14,7 +15,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 
 use super::Node;
-use super::consensus::Facts;
+use super::consensus::{Consensus, Facts};
 use crate::raft::RaftOptions;
 use crate::runtime::clock;
 
@@ -22,6 +23,7 @@ use crate::runtime::clock;
 pub(super) struct HealthState {
     /// The term and time at which this node became leader; `None` while it is not the leader.
     elected: Mutex<Option<(u64, Instant)>>,
+    state_age: behind::StateAge,
     /// The leader's view of its members.
     attention: Mutex<quorum::QuorumMonitor>,
     replicas: Mutex<replicas::ReplicaComparisons>,
@@ -35,9 +37,10 @@ pub(super) struct HealthState {
 }
 
 impl HealthState {
-    pub(super) fn new(options: &RaftOptions) -> Self {
+    pub(super) fn new(options: &RaftOptions, consensus: &Consensus) -> Self {
         Self {
             elected: Mutex::new(None),
+            state_age: behind::StateAge::at_start(consensus),
             attention: Mutex::default(),
             replicas: Mutex::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),

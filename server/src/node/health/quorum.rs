@@ -75,11 +75,7 @@ impl Node {
             if without.look(&follower, answers, last, now)
                 && let Some(member) = facts.members.get(&follower.id)
             {
-                tracing::warn!(
-                    "`{}` responds to heartbeats but has received no log entries for 10 s: the \
-                     network may be dropping large packets",
-                    member.name
-                );
+                self.report_stalled_follower(&follower, &member.name);
             }
         }
     }
@@ -114,7 +110,7 @@ impl Node {
     }
 
     /// Returns how long this node has been the leader, or `None` if it is not the leader.
-    pub(super) fn led_for(&self) -> Option<Duration> {
+    pub(in crate::node) fn led_for(&self) -> Option<Duration> {
         self.0.health.elected.lock().map(|(_, at)| clock::since(at))
     }
 

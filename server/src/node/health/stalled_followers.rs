@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use crate::node::Node;
 use crate::node::consensus::Follower;
 use crate::raft::NodeId;
 
@@ -51,6 +52,23 @@ impl StallDetector {
     /// Returns whether replication to a follower has stalled.
     pub(in crate::node) fn has(&self, id: NodeId) -> bool {
         self.0.get(&id).is_some_and(|progress| progress.is_reported)
+    }
+}
+
+impl Node {
+    /// Logs the likely cause of a stall.
+    pub(super) fn report_stalled_follower(&self, follower: &Follower, name: &str) {
+        let consensus = &self.0.consensus;
+        let cause = if !consensus.has_room(follower.id) {
+            "its disk is full"
+        } else if follower.match_index < consensus.progress().purged {
+            "it needs a snapshot first, which takes long on a slow link"
+        } else {
+            "its link is very slow, or the network may be dropping large packets"
+        };
+        tracing::warn!(
+            "`{name}` responds to heartbeats but has received no log entries for 10 s: {cause}"
+        );
     }
 }
 

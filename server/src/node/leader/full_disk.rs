@@ -1,5 +1,6 @@
 //! A leader with a full disk transfers leadership to a voter with space.
 
+use super::transfer::rank;
 use crate::node::Node;
 use crate::node::consensus::Facts;
 use crate::raft::NodeId;
@@ -44,7 +45,7 @@ impl Node {
         followers
             .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
             .filter(|it| self.is_caught_up(it.id) && !self.has_failed_to_take_over(it.id))
-            .max_by_key(|it| it.match_index)
+            .max_by_key(rank)
             .map(|it| it.id)
     }
 }

@@ -1,19 +1,19 @@
 //! Changes of the leader, and the leader's expiry of keys and locks.
 //!
-//! A leader gives up in four ways:
+//! A leader gives up in three ways:
 //!
 //! | file | when | how |
 //! |---|---|---|
 //! | `transfer` | on request, before its removal, at a stop | it hands over |
 //! | `full_disk` | its disk has no room | it hands over |
-//! | `stalled_commits` | it cannot commit, sync or apply, or its quorum always answers late | it pauses its heartbeats |
-//! | `lost_quorum` | only a minority responds | it pauses its heartbeats |
+//! | `fitness` | its disk or its commits are stalled, or its quorum is lost or late | it pauses (`pause`) |
 
 pub(super) mod expiry;
 mod failover;
+mod fitness;
 mod full_disk;
-mod late_quorum;
-pub(super) mod lost_quorum;
+mod pause;
+mod quorum_rounds;
 mod stalled_apply;
 mod stalled_commits;
 mod transfer;
@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 
 use crate::raft::NodeId;
 
-pub(super) use stalled_commits::Commits;
+pub(super) use fitness::Fitness;
 
 /// The state of leadership transfers.
 #[derive(Default)]

@@ -17,7 +17,8 @@ impl Node {
         move |_| began + self.timeouts().retry()
     }
 
-    /// Sends a read to the leader. If another voter's `-round-trip` extends the wait, a new term ends it.
+    /// Sends a read to the leader. A new term ends the wait: a frozen leader would use up the time in
+    /// which its successor could be asked.
     pub(in crate::node) async fn forward_read(
         &self,
         leader: NodeId,
@@ -29,7 +30,7 @@ impl Node {
         tokio::select! {
             biased;
             reply = self.0.peers.call(leader, request, limit + extra) => reply,
-            () = consensus.term_ended(consensus.facts().term), if !extra.is_zero() => {
+            () = consensus.term_ended(consensus.facts().term) => {
                 Err(CallError::Lost("the leader has changed".to_owned()))
             }
         }

@@ -2,8 +2,6 @@
 //!
 //! Missing history gives "compacted", never a wrong answer.
 
-use std::pin::pin;
-
 use conclave_shared::ReadLevel;
 
 use super::past::off_thread;
@@ -19,8 +17,8 @@ const QUICK_VISITS: usize = 256;
 const LONG_READ_VISITS: usize = 10_000_000;
 
 impl Node {
-    /// Runs a batch that does not write. Its records may take `bytes`. Even a `stale` read sees the
-    /// writes that this node has answered. A batch that needs more than a few look-ups first waits
+    /// Runs a batch that does not write. Its records may take `bytes`. A `stale` read waits briefly
+    /// for the writes that this node has answered. A batch that needs more than a few look-ups first waits
     /// for `turn`, which limits how many run at once.
     ///
     /// # Errors
@@ -34,8 +32,8 @@ impl Node {
         turn: impl Future<Output = Result<(), ServiceError>> + Send,
     ) -> Result<Answer<Result<BatchOutcome, Rejection>>, ServiceError> {
         let options = ReadOptions::level(level);
-        if let Some(index) = self.answered_index().filter(|_| level == ReadLevel::Stale) {
-            self.wait_applied(index, options.wait).await?;
+        if level == ReadLevel::Stale {
+            self.wait_for_answered_writes().await;
         }
         let quick = Allowance {
             visits: QUICK_VISITS,
@@ -49,9 +47,7 @@ impl Node {
             let read = read.filter(|it| *it != Err(BatchLimit::Visited.into()));
             read.ok_or_else(|| Box::new(view.state.clone()))
         };
-        let Answer { value, mut meta } = self
-            .bounded(&options, pin!(self.read_here(&options, level, try_quickly)))
-            .await?;
+        let Answer { value, mut meta } = self.read_here(&options, level, try_quickly).await?;
         let read = match value {
             Ok(read) => read,
             Err(mut state) => {

@@ -1,4 +1,4 @@
-//! Tells streams that their node has lost its leader. One task checks that for all of them.
+//! Tells streams that their node has lost its leader, or is behind. One task checks that for all of them.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,27 +8,28 @@ use crate::runtime::{self, clock};
 
 /// A stream that needs a leader ends after this long without one, or later with slow disks or a long round trip.
 const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
-/// A follower that is behind and applies nothing for this long is cut off, although heartbeats arrive.
-/// Its disk may be full, or the network may drop large packets.
-const STUCK_LIMIT: Duration = Duration::from_secs(10);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between the checks of a call that waits for an election to end.
 const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A node that cannot catch up, as with a full disk, counts as started after this time.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
 
-/// Wakes the streams when a silent leader counts as lost, or is heard again. Never returns.
+/// What a long call needs from its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallNeeds {
+    Membership,
+    /// A working leader. Locks and renewals go through the leader, however old this node's state is.
+    Leader,
+    /// A working leader, and its changes in time.
+    NewChanges,
+}
+
+/// Wakes the streams when the node loses its leader or falls behind, or recovers. Never returns.
 pub(in crate::node) async fn follow_leader_contact(node: Node) {
-    let mut had_leader = false;
-    let mut progress = (0, clock::now());
+    let (mut had_leader, mut was_behind) = (false, false);
     loop {
         runtime::sleep(CHECK_INTERVAL).await;
-        let applied = node.0.consensus.published().events().applied();
-        if applied != progress.0 || node.contact().leaders_commit() <= Some(applied) {
-            progress = (applied, clock::now());
-        }
-        let is_stuck = clock::since(progress.1) >= STUCK_LIMIT + node.timeouts().allowance;
-        let was_stuck = node.0.watches.is_stuck.swap(is_stuck, Ordering::Relaxed);
+        let is_behind = node.is_state_behind();
         let leaderless_for = node.leaderless_for();
         let has_leader = leaderless_for.is_none();
         let is_lost = leaderless_for >= Some(node.leaderless_limit());
@@ -37,20 +38,33 @@ pub(in crate::node) async fn follow_leader_contact(node: Node) {
             .is_leader_lost
             .store(is_lost, Ordering::Relaxed);
         // A stream may have seen a leader that came and went between two checks.
-        if !(had_leader && has_leader) || is_stuck != was_stuck {
+        if !(had_leader && has_leader) || is_behind != was_behind {
             node.0.watches.wake();
         }
-        had_leader = has_leader;
+        (had_leader, was_behind) = (has_leader, is_behind);
     }
 }
 
 impl Node {
-    /// Returns true if this node has had no working leader for longer than an election takes, or
-    /// gets no changes from its leader.
+    /// Returns true if this node has had no working leader for longer than an election takes, or is
+    /// behind.
     pub(super) fn is_leader_lost(&self) -> bool {
-        let watches = &self.0.watches;
-        watches.is_stuck.load(Ordering::Relaxed)
-            || (watches.is_leader_lost.load(Ordering::Relaxed) && !self.has_leader())
+        self.is_still_behind()
+            || (self.0.watches.is_leader_lost.load(Ordering::Relaxed) && !self.has_leader())
+    }
+
+    /// Returns whether a stream that requires a leader may begin. Cancel safe.
+    pub(super) async fn gets_new_changes(&self) -> bool {
+        self.finds_leader().await && !self.stays_behind().await
+    }
+
+    /// Returns whether this node is behind. After an outage it needs a moment to learn its age.
+    async fn stays_behind(&self) -> bool {
+        if !self.is_still_behind() {
+            return false;
+        }
+        runtime::sleep(CHECK_INTERVAL).await;
+        self.is_still_behind()
     }
 
     fn leaderless_limit(&self) -> Duration {
@@ -77,29 +91,33 @@ impl Node {
         true
     }
 
-    /// Returns true once this node has caught up since its start, or waiting for that is of no use.
+    /// Returns true once this node has the data, and has caught up or cannot do so.
     #[must_use]
     pub fn has_started(&self) -> bool {
         let latch = &self.0.watches.has_started;
         if latch.load(Ordering::Relaxed) {
             return true;
         }
-        let has_started = self.has_caught_up()
+        let is_wait_over = self.has_caught_up()
             || self.leaderless_for() >= Some(LEADERLESS_LIMIT)
             || clock::since(self.0.started) >= CATCH_UP_LIMIT;
+        let has_started = is_wait_over && self.has_data();
         latch.fetch_or(has_started, Ordering::Relaxed) || has_started
     }
 
-    /// Completes when this node was removed, or if `needs_leader`, has had no leader for 3 s. Its
-    /// streams would look healthy, but show no changes. Cancel safe.
-    pub async fn cut_off(&self, needs_leader: bool) {
+    /// Completes when this node no longer has what a call needs. A stream would look healthy, but
+    /// show no changes. Cancel safe.
+    pub async fn cut_off(&self, needs: CallNeeds) {
         let mut lost_at = None;
         loop {
             let changed = self.0.watches.facts_changed.notified();
             if self.is_removed() {
                 return;
             }
-            if !needs_leader || self.has_leader() {
+            if needs == CallNeeds::NewChanges && self.stays_behind().await {
+                return;
+            }
+            if needs == CallNeeds::Membership || self.has_leader() {
                 lost_at = None;
                 changed.await;
             } else if clock::since(*lost_at.get_or_insert_with(clock::now))

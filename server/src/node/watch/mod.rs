@@ -34,6 +34,7 @@ use crate::runtime::{self, BackgroundTurn, clock};
 use crate::state::StateView;
 use batch_size::{BatchSize, WatchesBehind};
 use heartbeat::ClusterSample;
+pub use leader_contact::CallNeeds;
 pub(super) use leader_contact::follow_leader_contact;
 use state_parts::StateCursor;
 pub use state_parts::StatePart;
@@ -71,7 +72,7 @@ pub enum WatchEvent {
     Changes(Arc<Selection>),
     /// Everything up to this revision has been sent.
     Progress(u64),
-    /// As `Progress`, but the node has lost its leader, and may lack newer changes.
+    /// As `Progress`, but the node has lost its leader or is behind, and may lack newer changes.
     NoLeader(u64),
     /// The changes after `since` are no longer kept: the matching state follows, as of `revision`.
     Reset { revision: u64, oldest: u64 },
@@ -150,7 +151,6 @@ pub(super) struct WatchState {
     facts_changed: tokio::sync::Notify,
     leaderless_since: parking_lot::Mutex<Option<Instant>>,
     is_leader_lost: AtomicBool,
-    is_stuck: AtomicBool,
     has_started: AtomicBool,
     /// Number of watches in all streams of `spans`.
     span_watches: AtomicUsize,
@@ -188,14 +188,17 @@ impl Node {
     ///
     /// An error with the code `revision_gone` if `since` is unavailable, unless the client requested
     /// a reset instead. `TooManyStreams` at the stream limit. `Removed` on a removed node, unless
-    /// the client requested heartbeats. `NoLeader` if the stream requires one. Cancel safe.
+    /// the client requested heartbeats. `NoLeader` if the stream requires one. `Starting` on a node
+    /// without data. Cancel safe.
     pub async fn watch(&self, request: WatchRequest) -> Result<Watch, ServiceError> {
         if self.is_removed() && request.heartbeat.is_none() {
             return Err(ServiceError::Removed);
         }
+        self.check_has_data()?;
         let counted = self.count_watcher()?;
-        if request.requires_leader && (self.is_leader_lost() || !self.finds_leader().await) {
-            return Err(self.no_leader("the stream requires a working leader"));
+        if request.requires_leader && !self.gets_new_changes().await {
+            return Err(self
+                .no_leader("the stream requires a working leader, and a node that is not behind"));
         }
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();

@@ -113,11 +113,12 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// `TooManyStreams`, `Removed`.
+    /// `TooManyStreams`, `Removed`, `Starting`.
     pub fn span_stream(&self) -> Result<SpanStream, ServiceError> {
         if self.is_removed() {
             return Err(ServiceError::Removed);
         }
+        self.check_has_data()?;
         Ok(SpanStream {
             _counted: self.count_watcher()?,
             node: self.clone(),
@@ -147,20 +148,16 @@ impl SpanStream {
     ///
     /// # Errors
     ///
-    /// The outer error ends the stream: this node lags behind the writes that it has answered.
+    /// The id is in use, or the node has too many watches.
     pub async fn add(
         &mut self,
         id: Option<i64>,
         start: Option<u64>,
         selects: SpanWatch,
-    ) -> Result<Result<(i64, u64), WatchRefusal>, ServiceError> {
-        if let Some(index) = self.node.answered_index() {
-            self.node
-                .wait_applied(index, self.node.timeouts().apply())
-                .await?;
-        }
+    ) -> Result<(i64, u64), WatchRefusal> {
+        self.node.wait_for_answered_writes().await;
         if id.is_some_and(|id| self.watches.contains_key(&id)) {
-            return Ok(Err(WatchRefusal::IdInUse));
+            return Err(WatchRefusal::IdInUse);
         }
         let id = id.unwrap_or_else(|| self.free_id());
         let published = self.node.0.consensus.published();
@@ -170,12 +167,12 @@ impl SpanStream {
         let oldest = self.events.oldest().max(compacted);
         if start.is_some() && after + 1 < oldest {
             self.due.push_back(SpanEvent::Compacted { id, oldest });
-            return Ok(Ok((id, revision)));
+            return Ok((id, revision));
         }
         let open = &self.node.0.watches.span_watches;
         if open.fetch_add(1, Ordering::Relaxed) >= WATCHES {
             open.fetch_sub(1, Ordering::Relaxed);
-            return Ok(Err(WatchRefusal::TooMany));
+            return Err(WatchRefusal::TooMany);
         }
         if after < revision {
             self.catching_up.insert(id);
@@ -205,7 +202,7 @@ impl SpanStream {
         self.watches.insert(id, watch);
         self.pace.note_new_watch();
         self.woken.add(id);
-        Ok(Ok((id, revision)))
+        Ok((id, revision))
     }
 
     fn free_id(&mut self) -> i64 {

@@ -1,14 +1,16 @@
 //! Sends a follower's writes to the leader.
 
-use std::sync::atomic::Ordering;
-
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use super::admission::{MemoryPermit, WritePermit, is_large};
 use crate::node::consensus::Leader;
-use crate::node::{Answer, CallError, Node, PeerReply, PeerRequest, Proposal, ServiceError};
+use crate::node::{
+    Answer, CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Proposal, ServiceError,
+};
+use crate::raft::NodeId;
+use crate::raft::timeouts::Timeouts;
 use crate::runtime::{self, clock};
 use crate::state::Outcome;
 
@@ -51,14 +53,9 @@ impl Node {
         let began = clock::now();
         let request_id = proposal.request_id.clone();
         let request = PeerRequest::Write(proposal);
-        let limit = self.timeouts().forwarded_write();
-        match self.0.peers.call(leader.id, request, limit).await {
+        match self.call_leader(leader.id, request).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
                 permit.committed();
-                self.0
-                    .writes
-                    .answered
-                    .fetch_max(answer.meta.applied_index, Ordering::Relaxed);
                 answer.meta.forwarded = true;
                 answer.meta.timing.forward = Some(clock::since(began));
                 Ok(answer)
@@ -75,6 +72,49 @@ impl Node {
                 request_id,
                 reason: format!("leader `{}`: {reason}", leader.name),
             }),
+        }
+    }
+
+    /// Waits for the leader's answer to a write. A former leader gets the time to apply what its
+    /// successor has committed. If it has not answered by then, it is frozen or cut off.
+    async fn call_leader(
+        &self,
+        leader: NodeId,
+        request: PeerRequest,
+    ) -> Result<Result<PeerReply, ServiceError>, CallError> {
+        let limit = self.timeouts().forwarded_write();
+        let term = self.0.consensus.facts().term;
+        let replaced = async {
+            self.0.consensus.term_ended(term).await;
+            // Boxed, so that the rare wait does not enlarge the future of every write.
+            Box::pin(self.outlast_election()).await;
+        };
+        tokio::select! {
+            biased;
+            reply = self.0.peers.call(leader, request, limit) => reply,
+            () = replaced => Err(CallError::Lost("another leader was elected".to_owned())),
+        }
+    }
+
+    async fn outlast_election(&self) {
+        while !self.has_leader() {
+            runtime::sleep(LEADER_PAUSE).await;
+        }
+        runtime::sleep(self.timeouts().apply()).await;
+    }
+
+    /// Holds a forwarded write while this leader's lease has a gap, which a round in flight may
+    /// close. A refusal would cost the follower a slow round trip, and meet the next gap.
+    pub(in crate::node) async fn wait_for_lease(&self) {
+        let options = &self.0.options.raft;
+        let gap = options.lease()..Timeouts::quorum_round(options);
+        let deadline = clock::now() + (gap.end - gap.start);
+        let consensus = &self.0.consensus;
+        while consensus.quorum_age().is_some_and(|age| gap.contains(&age))
+            && !consensus.has_paused_heartbeats()
+            && clock::now() < deadline
+        {
+            runtime::sleep(LEADER_PAUSE).await;
         }
     }
 }

@@ -174,7 +174,7 @@ impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
 
     /// Sends a heartbeat.
     async fn append_entries(&mut self, request: AppendRequest, _option: RPCOption) -> CheckedReply {
-        if self.consensus.is_silent() {
+        if self.consensus.has_paused_heartbeats() {
             let reason = "heartbeats are paused so that the other voters can elect a leader";
             return Err(broken(io::Error::other(reason)));
         }
