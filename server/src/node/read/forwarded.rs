@@ -1,8 +1,8 @@
 //! Reads of one key that the leader serves.
 //!
-//! While values are queued on its link to a follower, the leader sends only the index at which it has
-//! read. The follower then serves its own copy, as it does for a listing. So reads that their clients
-//! have abandoned cannot block the link afterwards.
+//! The leader normally replies with the value. If large values already wait for the connection to the
+//! follower, the leader replies with a log index instead. The follower applies the log up to that
+//! index, and reads the key from its own state. This limits the backlog of replies that no client awaits.
 
 use std::pin::pin;
 use std::sync::Arc;

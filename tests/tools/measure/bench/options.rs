@@ -62,7 +62,7 @@ pub(crate) struct Options {
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
     pub(crate) growth: bool,
     /// Measure everyday jobs beside --etcd: a quiet cluster, leases, locks, large values and listings.
-    /// Prints latency, processor time and disk bytes. Takes about 14 minutes; `--only quiet` takes two.
+    /// Prints latency, processor time and disk bytes. `--only quiet` takes two minutes.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]
     #[arg(conflicts_with_all = ["rtt", "streams", "keys", "value_bytes", "read_replicas"])]
     pub(crate) everyday: bool,
