@@ -18,9 +18,6 @@ const IN_FLIGHT: usize = 64;
 /// How long a busy leader holds a request that only updates the commit index, so that a request with
 /// entries can replace it. That saves one request per follower and batch.
 const COMMIT_ALONE: Duration = Duration::from_millis(1);
-/// A leader is busy once entries have followed this many commit indexes in a row at once. A client
-/// that waits for each commit to reach a follower can look like that by chance, but rarely.
-const BUSY_AFTER: u8 = 8;
 
 /// When each unanswered request was issued, oldest first.
 #[derive(Debug, Clone, Default)]
@@ -45,25 +42,20 @@ impl PendingAppends {
 struct CommitPace {
     /// When the last request was sent, if it had only a commit index.
     commit_sent: Option<Instant>,
-    followed_in_a_row: u8,
+    /// Entries have followed a commit index at once, and no held index has waited in vain since.
+    is_busy: bool,
 }
 
 impl CommitPace {
     /// Notes a request, and returns whether to hold it.
     fn holds(&mut self, has_entries: bool, now: Instant) -> bool {
         if let Some(sent) = self.commit_sent.take() {
-            let is_followed = has_entries && now - sent < COMMIT_ALONE / 2;
-            self.followed_in_a_row = if is_followed {
-                self.followed_in_a_row + 1
-            } else {
-                0
-            };
+            self.is_busy = has_entries && now - sent < COMMIT_ALONE / 2;
         }
-        let is_busy = self.followed_in_a_row >= BUSY_AFTER;
-        if !has_entries && !is_busy {
+        if !has_entries && !self.is_busy {
             self.commit_sent = Some(now);
         }
-        !has_entries && is_busy
+        !has_entries && self.is_busy
     }
 }
 
@@ -175,14 +167,13 @@ impl AppendSession {
 mod tests {
     use super::*;
 
-    /// Returns how many of 100 commit indexes are held, if entries follow each after `gap(round)`
-    /// microseconds.
-    fn held(gap: impl Fn(u64) -> u64) -> usize {
+    /// Returns how many of 100 commit indexes are held, if entries follow each after `gap_us`.
+    fn held(gap_us: u64) -> usize {
         let (mut pace, mut now) = (CommitPace::default(), clock::now());
-        let holds = |round: &u64| {
+        let holds = |_: &u64| {
             assert!(!pace.holds(true, now), "entries never wait");
             let holds = pace.holds(false, now);
-            now += Duration::from_micros(gap(*round));
+            now += Duration::from_micros(gap_us);
             holds
         };
         (0..100).filter(holds).count()
@@ -190,8 +181,8 @@ mod tests {
 
     #[test]
     fn only_a_busy_leader_holds_a_commit_index() {
-        assert_eq!(held(|_| 20_000), 0);
-        assert_eq!(held(|round| if round % 5 == 0 { 900 } else { 100 }), 0);
-        assert_eq!(held(|_| 100), 100 - usize::from(BUSY_AFTER));
+        assert_eq!(held(20_000), 0);
+        assert_eq!(held(900), 0);
+        assert_eq!(held(100), 99);
     }
 }
