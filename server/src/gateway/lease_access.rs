@@ -12,8 +12,8 @@ use conclave_shared::ReadLevel;
 use conclave_shared::api::access::Permission;
 
 use super::{Gateway, Need};
-use crate::node::{Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Lease, LeaseAccess, LeaseId, Op, State};
+use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
+use crate::state::{Lease, LeaseAccess, LeaseId, LeaseRefusal, Op, State};
 
 /// What a caller wants of a lease without an owner.
 #[derive(Clone, Copy)]
@@ -64,20 +64,26 @@ impl Gateway {
         }
     }
 
-    /// Returns the access with which to propose a renewal.
-    pub(super) async fn lease_access(
+    /// Renews a lease if the caller may, and returns its TTL in milliseconds.
+    pub(super) async fn renew_for_caller(
         &self,
         node: &Node,
         id: LeaseId,
-    ) -> Result<LeaseAccess, ServiceError> {
-        let mut user = self.lease_user();
-        if user.is_some()
-            && !node.has_owned_lease(id)
-            && Box::pin(self.acts_as_owner(node, id, OwnerlessUse::Renewal)).await? == Some(true)
-        {
-            user = None;
+    ) -> Result<Answer<u64>, ServiceError> {
+        let renew = |user| node.renew_lease(LeaseAccess { id, user });
+        let user = self.lease_user();
+        if user.is_none() || node.has_owned_lease(id) {
+            return renew(user).await;
         }
-        Ok(LeaseAccess { id, user })
+        // A lagging node lacks the newest leases. Their owners must not wait until it has caught up.
+        if !node.has_lease(id) {
+            match renew(user.clone()).await {
+                Err(ServiceError::Lease(LeaseRefusal::NotOwner(_))) => {}
+                renewed => return renewed,
+            }
+        }
+        let acts = Box::pin(self.acts_as_owner(node, id, OwnerlessUse::Renewal)).await?;
+        renew(if acts == Some(true) { None } else { user }).await
     }
 
     /// Returns the operation with which `request` revokes a lease. A repeated request must have the

@@ -122,8 +122,7 @@ impl Gateway {
     /// Renews a lease of the caller, and returns its TTL in milliseconds.
     pub(crate) async fn renew_lease(&self, id: LeaseId) -> Result<Answer<u64>, GatewayError> {
         let node = self.node_for_write(Need::AnyWrite).await?;
-        let access = self.lease_access(&node, id).await?;
-        Ok(node.renew_lease(access).await?)
+        Ok(self.renew_for_caller(&node, id).await?)
     }
 
     /// Returns the outcome of a request, or withdraws the request if it has none.

@@ -6,6 +6,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::etcd::{JsonClient, ServedCluster};
 use conclave_tests::http::assert_problem;
+use conclave_tests::secured::secret_at;
 use conclave_tests::{Client, Cluster, Ports, Request, TestNode, wait_for};
 use futures::future::join_all;
 use serde_json::json;
@@ -42,7 +43,12 @@ async fn wait_status(address: &str, path: &str, status: u16, limit: Duration) {
 /// Returns a cluster with one key, and a follower that gets heartbeats but no more entries.
 async fn with_stuck_follower() -> (ServedCluster, usize) {
     let served = ServedCluster::start(Cluster::builder().links()).await;
-    let cluster = &served.cluster;
+    let stuck = block_entries(&served.cluster).await;
+    (served, stuck)
+}
+
+/// Writes the key `a`, and then keeps all further entries from one follower, which it returns.
+async fn block_entries(cluster: &Cluster) -> usize {
     let (leader, stuck) = (cluster.leader().await, cluster.followers().await[0]);
     let written = cluster[leader].put("/api/keys/a", "1").await;
     written.expect_status(201);
@@ -50,7 +56,7 @@ async fn with_stuck_follower() -> (ServedCluster, usize) {
     let links = cluster.links();
     links.largest(leader, stuck, Some(SMALL_MESSAGE_BYTES));
     import(&cluster[leader], 1).await;
-    (served, stuck)
+    stuck
 }
 
 #[tokio::test]
@@ -104,6 +110,65 @@ async fn writes_through_a_lagging_node_fail_no_serializable_read() {
     let create = [json!({"create_request": {"key": encode(b"a")}})];
     let mut watch = client.stream("watch", &create).await;
     assert_eq!(watch.next().await["created"], true);
+}
+
+#[tokio::test]
+async fn a_lagging_node_grants_a_free_lock_with_or_without_a_lease() {
+    let (served, stuck) = with_stuck_follower().await;
+    let mut leader = served.client(served.cluster.leader().await);
+    leader
+        .ok("lease/grant", &json!({"ID": 7, "TTL": 600}))
+        .await;
+    for (name, lease) in [(b"one", 7), (b"two", 0)] {
+        let lock = json!({"name": encode(name), "lease": lease});
+        let granted = served.client(stuck).ok("lock/lock", &lock).await;
+        let range = json!({"key": granted["key"]});
+        assert_eq!(leader.ok("kv/range", &range).await["count"], "1");
+    }
+}
+
+#[tokio::test]
+async fn a_lagging_node_that_stops_removes_the_keys_of_its_waiters() {
+    let (mut served, stuck) = with_stuck_follower().await;
+    let mut leader = served.client(served.cluster.leader().await);
+    leader
+        .ok("lease/grant", &json!({"ID": 7, "TTL": 600}))
+        .await;
+    leader
+        .ok("lock/lock", &json!({"name": encode(b"job")}))
+        .await;
+    let queue = json!({"key": encode(b"job/"), "range_end": encode(b"job0")});
+    let lock = json!({"name": encode(b"job"), "lease": 7});
+    let mut waiter = served.client(stuck);
+    let stop = async {
+        wait_for("the waiter's key", RECOVERED_WITHIN, async || {
+            let keys = leader.ok("kv/range", &queue).await;
+            (keys["count"] == "2")
+                .then_some(())
+                .ok_or_else(|| keys.to_string())
+        })
+        .await;
+        served.cluster[stuck].stop().await
+    };
+    let (answer, _exit) = tokio::join!(waiter.send("lock/lock", &lock), stop);
+    answer.expect_status(503);
+    assert_eq!(leader.ok("kv/range", &queue).await["count"], "1");
+}
+
+#[tokio::test]
+async fn a_lagging_node_renews_a_lease_that_it_has_not_applied_for_its_owner_only() {
+    let cluster = Cluster::builder().links().secured().start().await;
+    let node = &cluster[block_entries(&cluster).await];
+    let secret = secret_at(&node.http_address()).expect("a secured node");
+    let post = async |user: &str, path: &str, body: &str| {
+        let token = secret.token(&format!("create {user} write:app/"));
+        node.send(&Request::post(path, body).token(&token)).await
+    };
+    let granted = post("owner", "/api/leases", r#"{"ttl_ms": 600000}"#).await;
+    let lease = granted.expect_status(201).json();
+    let renew = format!("/api/leases/{}/renew", lease["id"].as_str().expect("an id"));
+    post("owner", &renew, "").await.expect_status(200);
+    assert_problem(&post("other", &renew, "").await, 503, "not_caught_up");
 }
 
 #[tokio::test]
