@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use conclave_shared::api::access::REVOCATION_KEYS;
 use futures::StreamExt;
 use tokio::io::AsyncWrite;
 use tokio::sync::{Semaphore, mpsc};
@@ -25,8 +26,8 @@ use crate::runtime;
 const CONCURRENT: usize = 4_096;
 /// While values of this size wait for the connection, a read gets an index instead of its value.
 const QUEUED_VALUE_BYTES: usize = 256 << 10;
-/// A value of up to this size is always sent.
-const SMALL_VALUE_BYTES: usize = 1 << 10;
+/// A value of up to this size is always sent: it takes no more room than the rest of its reply.
+const SMALL_VALUE_BYTES: usize = 64;
 /// How long a stopped node keeps replying, while its peers discover the new leader.
 const GOODBYE: Duration = Duration::from_millis(100);
 
@@ -54,6 +55,7 @@ pub(in crate::network) async fn serve_calls(
     let permits = Arc::new(Semaphore::new(CONCURRENT));
     while let Some(frame) = frames.next().await {
         let (CallFrame { number, request }, takes_index) = decode_call(&frame?)?;
+        let takes_index = takes_index && !reads_revocation(&request);
         let permit = permits
             .clone()
             .acquire_owned()
@@ -68,7 +70,13 @@ pub(in crate::network) async fn serve_calls(
         tokio::spawn(async move {
             let span = call_log::span(from, number, &request);
             let result = handler.handle(from, request).instrument(span.clone()).await;
-            let result = result.map(|reply| queued.admit(reply, takes_index));
+            let result = result.map(|reply| {
+                if queued.admit(reply.value_bytes(), takes_index) {
+                    reply
+                } else {
+                    reply.without_value()
+                }
+            });
             call_log::log_answer(&span, &result);
             // If the peer has disconnected, it must look up the outcome separately.
             drop(replies.send(ReplyFrame { number, result }).await);
@@ -82,32 +90,35 @@ pub(in crate::network) async fn serve_calls(
     Ok(())
 }
 
-/// The bytes of large values that are not written yet. A caller cannot take a read back, and the
+/// A revocation is always sent, because only a node that lags asks for one. With an index instead,
+/// that node could fall back to its old state, and admit the token.
+fn reads_revocation(request: &PeerRequest) -> bool {
+    matches!(request, PeerRequest::Get { key, .. } if key.starts_with(REVOCATION_KEYS))
+}
+
+/// The bytes of values that are not written yet. A caller cannot take a read back, and the
 /// replies to its writes wait behind these values.
 #[derive(Debug, Default)]
 struct QueuedValues(AtomicUsize);
 
 impl QueuedValues {
-    fn counted_bytes(reply: &PeerReply) -> usize {
-        Some(reply.value_bytes())
-            .filter(|bytes| *bytes > SMALL_VALUE_BYTES)
-            .unwrap_or(0)
+    const fn counted(value_bytes: usize) -> usize {
+        if value_bytes > SMALL_VALUE_BYTES {
+            value_bytes
+        } else {
+            0
+        }
     }
 
-    /// Counts the reply's value, or leaves it out if the link is full.
-    fn admit(&self, reply: PeerReply, takes_index: bool) -> PeerReply {
-        let bytes = Self::counted_bytes(&reply);
-        if bytes == 0 {
-            return reply;
-        }
+    /// Counts a value. Returns false instead if the link is full, and the caller can use an index.
+    fn admit(&self, value_bytes: usize, takes_index: bool) -> bool {
+        let bytes = Self::counted(value_bytes);
         let add = |queued| (queued < QUEUED_VALUE_BYTES || !takes_index).then_some(queued + bytes);
-        match self
-            .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
-        {
-            Ok(_) => reply,
-            Err(_full) => reply.without_value(),
-        }
+        bytes == 0
+            || self
+                .0
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+                .is_ok()
     }
 }
 
@@ -172,7 +183,7 @@ fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) -> usize {
             tracing::error!(%error, "cannot encode a reply");
         }
     }
-    reply.result.as_ref().map_or(0, QueuedValues::counted_bytes)
+    QueuedValues::counted(reply.result.as_ref().map_or(0, PeerReply::value_bytes))
 }
 
 #[cfg(test)]
@@ -204,6 +215,28 @@ mod tests {
         let frames = FramedRead::new(&written[..], codec().new_codec());
         let numbers = frames.map(|frame| decode::<ReplyFrame>(&frame.unwrap()).unwrap().number);
         assert_eq!(numbers.collect::<Vec<_>>().await, [2, 3, 0, 1]);
+    }
+
+    #[test]
+    fn many_short_values_fill_a_link_as_a_few_large_ones_do() {
+        for (bytes, expected) in [(500_000, 1), (1_024, 256), (128, 2_048)] {
+            let queued = QueuedValues::default();
+            let sent = (0..CONCURRENT).filter(|_| queued.admit(bytes, true));
+            assert_eq!(sent.count(), expected);
+            assert!(queued.admit(SMALL_VALUE_BYTES, true));
+            assert!(queued.admit(bytes, false), "0.6.0 needs the value");
+        }
+    }
+
+    #[test]
+    fn the_read_of_a_revocation_is_recognised() {
+        let get = |key: &str| PeerRequest::Get {
+            key: key.try_into().unwrap(),
+            min_revision: None,
+            wait: Duration::ZERO,
+        };
+        assert!(reads_revocation(&get("conclave/revoked/jobs")));
+        assert!(!reads_revocation(&get("jobs")));
     }
 
     #[test]
