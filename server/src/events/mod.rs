@@ -333,6 +333,12 @@ impl Events {
         }
     }
 
+    /// Returns the revision of the newest change.
+    #[must_use]
+    pub fn last_change(&self) -> u64 {
+        self.0.ring.read().last()
+    }
+
     /// Evicts entries after the archive has advanced or was disabled.
     pub fn make_room(&self) {
         if let Some(archive) = self.0.archive.get() {

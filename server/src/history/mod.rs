@@ -58,6 +58,10 @@ const PULL_BYTES: usize = 1 << 20;
 /// Pause between reads of the ring, so that a busy node packs changes in batches. There is no
 /// pause after a large batch.
 const GATHER: Duration = Duration::from_millis(20);
+/// The pause after a batch below `QUIET_BYTES`. Waking a thread costs more than packing so little.
+/// A reader of the history ends this pause.
+const QUIET_GATHER: Duration = Duration::from_millis(100);
+const QUIET_BYTES: usize = 16 << 10;
 /// Pages are trimmed by their age when no change has arrived for this long.
 const IDLE: Duration = Duration::from_secs(5);
 /// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
@@ -134,6 +138,8 @@ struct HistoryInner {
     given_up: AtomicBool,
     /// Wakes tasks that wait for a revision to be archived.
     progress: Notify,
+    /// Wakes the archiving task when such a wait begins.
+    awaited: Notify,
 }
 
 impl std::fmt::Debug for History {
@@ -181,6 +187,7 @@ impl History {
             taken: AtomicU64::new(recovered.taken),
             synced: Mutex::default(),
             progress: Notify::new(),
+            awaited: Notify::new(),
         }))
     }
 
@@ -207,9 +214,10 @@ impl History {
                 };
                 let changes = events.wait_after(taken, PULL_BYTES);
                 let pulled = runtime::timeout(patience, changes).await;
-                let is_behind = pulled.as_ref().is_ok_and(|(_, entries)| {
-                    entries.iter().map(|it| it.bytes()).sum::<usize>() > PULL_BYTES / 2
-                });
+                let bytes: usize = pulled
+                    .as_ref()
+                    .map_or(0, |(_, entries)| entries.iter().map(|it| it.bytes()).sum());
+                let is_behind = bytes > PULL_BYTES / 2;
                 let inner = history.0.clone();
                 let work = move || {
                     let left = match pulled {
@@ -229,7 +237,12 @@ impl History {
                 }
                 events.make_room();
                 history.0.progress.notify_waiters();
-                if !is_behind {
+                // A batch is also small when the next revision is too large to join it.
+                let has_all = history.taken() >= Some(events.last_change());
+                if bytes < QUIET_BYTES && has_all && left == TrimBacklog::Nothing {
+                    let (Ok(()) | Err(runtime::Elapsed)) =
+                        runtime::timeout(QUIET_GATHER, history.0.awaited.notified()).await;
+                } else if !is_behind {
                     runtime::sleep(GATHER).await;
                 }
             }
@@ -264,6 +277,7 @@ impl History {
             if self.taken().is_none_or(|taken| taken >= revision) {
                 return;
             }
+            self.0.awaited.notify_one();
             progress.await;
         }
     }

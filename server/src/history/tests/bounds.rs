@@ -1,7 +1,7 @@
 //! The page limit of queries, and the cleanup of orphaned index entries.
 
 use super::{ALL, HistoryDir, HistoryModel};
-use crate::events::ChangeKind;
+use crate::events::{ChangeKind, Events};
 use crate::history::page;
 use crate::history::{History, HistoryError, Version};
 
@@ -71,4 +71,21 @@ fn ends_that_a_crash_left_go_when_history_starts_over() {
     assert_eq!(first.0, page::end_name(b"later", floor + 1));
     let last = store.index.last(b"e", b"f").unwrap().unwrap();
     assert_eq!(last, first);
+}
+
+#[tokio::test]
+async fn a_reader_does_not_wait_for_the_pause_of_a_quiet_history() {
+    const PAUSES: u32 = 100;
+    let (history, events) = (History::in_memory(ALL), Events::default());
+    let _recording = history.start(events.clone(), || true);
+    let mut world = HistoryModel::new();
+    let reads = async {
+        for _ in 0..2 * PAUSES {
+            world.puts("a", 10, 1);
+            events.publish(vec![world.sets.last().unwrap().clone()], world.revision);
+            history.reached(world.revision).await;
+        }
+    };
+    let limit = PAUSES * crate::history::QUIET_GATHER;
+    crate::runtime::timeout(limit, reads).await.unwrap();
 }
