@@ -64,7 +64,12 @@ struct BoundWriter {
 impl BoundWriter {
     async fn run(mut self, mut finished: oneshot::Receiver<()>) {
         let mut due = clock::now();
-        while tokio::time::timeout(POLL, &mut finished).await.is_err() {
+        loop {
+            tokio::select! {
+                biased;
+                _ = &mut finished => break,
+                () = runtime::sleep_aligned(POLL) => {}
+            }
             let bound = self.current();
             let is_urgent = bound.position.term != self.stored.position.term
                 || bound.members != self.stored.members;

@@ -40,7 +40,7 @@ pub(super) async fn watch(config: Config, disk: DiskSpace, syncs: SyncMonitor) {
             log_state(&disk, state);
             logged = state;
         }
-        runtime::sleep(if disk.is_near() { POLL_NEAR } else { POLL }).await;
+        runtime::sleep_aligned(if disk.is_near() { POLL_NEAR } else { POLL }).await;
     }
 }
 

@@ -91,7 +91,7 @@ pub(super) async fn keep_addresses(node: Node, directory: Option<PathBuf>) {
             && node.knows_etcd_addresses()
             && node.etcd_addresses() == learnt
         {
-            runtime::sleep(MISSING_INTERVAL).await;
+            runtime::sleep_aligned(MISSING_INTERVAL).await;
         }
     }
 }

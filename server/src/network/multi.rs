@@ -22,9 +22,9 @@ use crate::multi::exchange::{Frames, NextBatch, Outbox, PeerReport, SyncMessage}
 use crate::multi::state::{MultiState, StateCopy};
 use crate::node::Consensus;
 use crate::raft::NodeId;
-use crate::runtime::{self, Task, clock};
+use crate::runtime::{self, Task, clock, sleep_aligned};
 
-/// Minimum and maximum interval between the receiver's progress reports.
+/// Intervals between the receiver's reports, with and without progress.
 const REPORT: Duration = Duration::from_millis(100);
 const REPORT_AGAIN: Duration = Duration::from_secs(1);
 /// A connection without a report for this long is closed.
@@ -59,7 +59,7 @@ pub async fn share(multi: Multi, local: LocalNode, addresses: Addresses, consens
             multi.set_members(members, |id| consensus.is_read_replica(id));
         }
         multi.look();
-        sleep(LOOK).await;
+        sleep_aligned(LOOK).await;
     }
 }
 
@@ -144,7 +144,7 @@ async fn send(
                 }
                 tokio::select! {
                     () = changed => {}
-                    () = sleep(LOOK) => {}
+                    () = sleep_aligned(LOOK) => looked = None,
                     () = wants_copy.notified() => {
                         let known = outbox.lock().known().clone();
                         tracing::debug!("sending a copy of the multi-master keys");
@@ -185,7 +185,7 @@ async fn report(multi: &Multi, mut sink: Sink, wants_copy: &Notify) -> io::Resul
             (reported, is_first, at) = (state, false, clock::now());
         }
         tokio::select! {
-            () = sleep(REPORT) => {}
+            () = sleep_aligned(REPORT) => {}
             () = wants_copy.notified() => sink.send(encode(&PeerReport::Copy)?).await?,
         }
     }
