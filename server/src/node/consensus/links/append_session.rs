@@ -42,7 +42,7 @@ impl PendingAppends {
 struct CommitPace {
     /// When the last request was sent, if it had only a commit index.
     commit_sent: Option<Instant>,
-    /// Entries have followed a commit index at once, and no held index has waited in vain since.
+    /// Entries have followed a commit index at once, and no hold has timed out since.
     is_busy: bool,
 }
 
@@ -56,6 +56,11 @@ impl CommitPace {
             self.commit_sent = Some(now);
         }
         !has_entries && self.is_busy
+    }
+
+    /// Notes that no request has replaced a held one in time.
+    const fn hold_timed_out(&mut self) {
+        self.is_busy = false;
     }
 }
 
@@ -83,7 +88,7 @@ async fn send_appends(
                 biased;
                 // The next request carries the commit index too, so it replaces the empty one.
                 Some(next) = input.next() => request = next,
-                () = alone.as_mut() => pace = CommitPace::default(),
+                () = alone.as_mut() => pace.hold_timed_out(),
             }
         }
         if let Err(error) = sink.send(request).await {
@@ -184,5 +189,16 @@ mod tests {
         assert_eq!(held(20_000), 0);
         assert_eq!(held(900), 0);
         assert_eq!(held(100), 99);
+    }
+
+    #[test]
+    fn a_leader_is_quiet_again_after_a_hold_has_timed_out() {
+        let (mut pace, now) = (CommitPace::default(), clock::now());
+        let mut put_is_held = || pace.holds(true, now) || pace.holds(false, now);
+        assert!(!put_is_held());
+        assert!(put_is_held());
+        pace.hold_timed_out();
+        assert!(!pace.holds(true, now));
+        assert!(!pace.holds(false, now));
     }
 }
