@@ -3,7 +3,9 @@
 use std::fs;
 
 use conclave_tests::api::key_history::{history, put, value_at};
+use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
+use conclave_tests::tools::run;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
 #[tokio::test]
@@ -189,6 +191,58 @@ async fn a_damaged_history_is_set_aside_and_the_node_serves() {
         value_at(&cluster[0], "k", revision).await.as_deref(),
         Some("after")
     );
+}
+
+#[tokio::test]
+async fn the_command_offers_the_value_that_the_oldest_kept_change_replaced() {
+    let cluster = Cluster::builder()
+        .nodes(1)
+        .args(&["-history-revisions", "20"])
+        .start()
+        .await;
+    let node = &cluster[0];
+    put(node, "changed", "good").await;
+    put(node, "deleted", "good").await;
+    let last = put(node, "quiet", "good").await;
+    wait_for("a trimmed history", RECOVERED_WITHIN, async || {
+        // Whole pages are trimmed, and this value fills one.
+        put(node, "filler", &"x".repeat(20_000)).await;
+        let read = node.get(&format!("/api/keys/quiet?revision={last}")).await;
+        (read.status == 410)
+            .then_some(())
+            .ok_or(read.status.to_string())
+    })
+    .await;
+    let changed = put(node, "changed", "wrong").await;
+    let deleted = node.delete("/api/keys/deleted").await;
+    let deleted = deleted.expect_number("conclave-revision");
+    put(node, "created", "new").await;
+
+    let address = format!("--addr={}", node.http_address());
+    let conclave = async |words: &str| {
+        let mut args: Vec<&str> = words.split(' ').collect();
+        args.push(&address);
+        run(cluster.folder(), &args, 0).await
+    };
+    for (key, change) in [("changed", changed), ("deleted", deleted)] {
+        let get = format!("get KEY --revision {}", change - 1);
+        let undo = format!("undo KEY --to {}", change - 1);
+        for format in ["", " --json"] {
+            let listed = conclave(&format!("history {key}{format}")).await;
+            assert_eq!(listed.stdout.lines().count(), 1, "{listed:?}");
+            for offer in [&get, &undo] {
+                let offer = format!("`conclave {offer}`");
+                assert!(listed.stderr.contains(&offer), "{listed:?}");
+            }
+        }
+        assert_eq!(conclave(&get.replace("KEY", key)).await.stdout, "good");
+        conclave(&undo.replace("KEY", key)).await;
+        assert_eq!(conclave(&format!("get {key}")).await.stdout, "good");
+    }
+    for key in ["created", "quiet"] {
+        let said = conclave(&format!("history {key}")).await.stderr;
+        assert_eq!(said, "conclave: earlier versions are no longer kept\n");
+    }
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use conclave_shared::{
-    ErrorCode, KeyHistory, KeyVersion, LockInfo, ReadLevel, limits, verdict::is_cut_off,
+    Envelope, ErrorCode, KeyHistory, KeyVersion, LockInfo, ReadLevel, limits, verdict::is_cut_off,
 };
 use leptos::prelude::*;
 
@@ -77,6 +77,23 @@ pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, 
         key_id::target(key)
     );
     record(FetchRequest::get(target).send().await?)
+}
+
+/// Reads a key's record as of a revision; `None` if the key did not exist then, or the revision is
+/// no longer kept.
+///
+/// # Errors
+///
+/// If the request fails for another reason.
+pub(crate) async fn earlier_record(key: &str, revision: u64) -> Result<Option<Envelope>, ApiError> {
+    let target = format!(
+        "{}&revision={revision}&format=json&level=stale",
+        key_id::target(key)
+    );
+    match FetchRequest::get(target).json::<Envelope>().await {
+        Err(why) if matches!(why.status(), 404 | 410) => Ok(None),
+        read => read.map(Some),
+    }
 }
 
 /// Returns whether the node is known to have no leader, so that asking for one only costs time.

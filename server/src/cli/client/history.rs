@@ -47,13 +47,12 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
     if let Some(prefix) = &flags.prefix {
         return folders::revisions::run(&flags.connection, prefix, flags.json).await;
     }
-    let first = versions(
-        &flags.connection.open()?,
-        &key_name::decode(&flags.key.unwrap_or_default(), flags.key_base64)?,
-        flags.connection.level,
-    );
+    let (cluster, level) = (flags.connection.open()?, flags.connection.level);
+    let key = key_name::decode(&flags.key.unwrap_or_default(), flags.key_base64)?;
+    let first = versions(&cluster, &key, level);
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT"]);
     let mut request = first.clone();
+    let mut oldest = None;
     loop {
         let response = request.send().await?;
         let page: KeyHistory = response.json()?;
@@ -65,15 +64,42 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
         } else {
             table.print(page.versions.iter().map(row))?;
         }
+        oldest = page.versions.last().map(|it| it.revision).or(oldest);
         match page.versions.last().filter(|_| page.more) {
             Some(last) => request = first.clone().query("before", last.revision),
             None if page.complete => return Ok(0),
-            None => {
-                say("earlier versions are no longer kept");
-                return Ok(0);
-            }
+            None => break,
         }
     }
+    if let Some(change) = oldest {
+        offer_replaced(&cluster, &key, change, level).await?;
+    }
+    say("earlier versions are no longer kept");
+    Ok(0)
+}
+
+/// Says how to get the value that the key's change at revision `change` replaced, if there is one.
+/// That value gets no row, because programs expect a time in every row.
+async fn offer_replaced(
+    cluster: &Conclave,
+    key: &[u8],
+    change: u64,
+    level: ReadLevel,
+) -> Result<(), ToolError> {
+    let revision = change.saturating_sub(1);
+    let request = cluster.request("GET", "/api/keys").query_key("key", key);
+    let request = request.query("revision", revision).query("level", level);
+    match request.send().await {
+        Ok(_) => say(&format!(
+            "revision {change} replaced a value whose author and time are unknown: \
+             `conclave get KEY --revision {revision}` prints it, and \
+             `conclave undo KEY --to {revision}` restores it"
+        )),
+        // The change created the key, or has been trimmed since it was listed.
+        Err(error) if matches!(error.status(), Some(404 | 410)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(())
 }
 
 fn row(version: &KeyVersion) -> [String; 4] {

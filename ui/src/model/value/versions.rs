@@ -1,9 +1,13 @@
-//! A key's loaded versions: how pages of them join, and what restoring one would lose.
+//! A key's loaded versions: how pages of them join, the value before the oldest one, and what
+//! restoring one would lose.
 
-use conclave_shared::KeyHistory;
+use conclave_shared::{Envelope, KeyHistory, KeyVersion};
 
 use super::record::KeyRecord;
 use crate::model::text::age;
+
+/// The `change` of the version that [`replaced_version`] makes.
+const REPLACED: &str = "earlier value";
 
 /// Returns the revision before which the next page starts; `None` at the end of the history.
 #[must_use]
@@ -34,6 +38,46 @@ pub fn append(history: &mut KeyHistory, mut page: KeyHistory) {
     (history.more, history.complete) = (page.more, page.complete);
 }
 
+/// Returns the revision that has the value which the oldest kept change replaced, if `page` ends a
+/// trimmed history. `before` is the page's cursor, and so the oldest change if the page is empty.
+#[must_use]
+pub fn replaced_revision(page: &KeyHistory, before: Option<u64>) -> Option<u64> {
+    if page.more || page.complete {
+        return None;
+    }
+    let oldest = match page.versions.last() {
+        // A creation replaces nothing.
+        Some(last) if last.record.as_ref().is_some_and(|it| it.version == 1) => return None,
+        Some(last) => last.revision,
+        None => before?,
+    };
+    oldest.checked_sub(1)
+}
+
+/// Makes a last version of the record at [`replaced_revision`]. The version has that revision,
+/// because the revision of the record's own write can no longer be read or restored.
+#[must_use]
+pub fn replaced_version(revision: u64, mut record: Envelope) -> KeyVersion {
+    // The node reports the time that would be left now, not the TTL that was written.
+    if record.ttl_ms.is_some() {
+        record.ttl_ms = Some(0);
+    }
+    KeyVersion {
+        revision,
+        wall_time_ms: 0,
+        change: REPLACED.to_owned(),
+        origin: String::new(),
+        client: None,
+        record: Some(record),
+    }
+}
+
+/// Returns true for a version of [`replaced_version`], whose author and time are unknown.
+#[must_use]
+pub fn is_replaced(version: &KeyVersion) -> bool {
+    version.change == REPLACED
+}
+
 /// Warns that a restore makes a key permanent, if the version or the current value expires.
 #[must_use]
 pub fn restore_warning(
@@ -43,6 +87,7 @@ pub fn restore_warning(
 ) -> Option<String> {
     let expiry = |lease: Option<&str>, ttl_ms: Option<u64>| match lease {
         Some(id) => Some(format!("lease {id}")),
+        None if ttl_ms == Some(0) => Some("a TTL".to_owned()),
         None => Some(format!("a TTL of {}", age(ttl_ms?))),
     };
     let (subject, expiry) = match expiry(lease, ttl_ms) {
@@ -59,8 +104,6 @@ pub fn restore_warning(
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::KeyVersion;
-
     use super::{super::record::RecordStamps, *};
 
     fn page(revisions: &[u64], more: bool) -> KeyHistory {
@@ -93,6 +136,47 @@ mod tests {
             join(&mut fresh, page(&[4, 3, 1], false), most);
             assert_eq!(fresh, wanted);
         }
+    }
+
+    #[test]
+    fn only_the_end_of_a_trimmed_history_has_a_replaced_value() {
+        let trimmed = |revisions: &[u64], more: bool| KeyHistory {
+            complete: false,
+            ..page(revisions, more)
+        };
+        let ending_with = |version: u64| {
+            let mut history = trimmed(&[8, 5], false);
+            history.versions[1].record = Some(Envelope {
+                version,
+                ..Envelope::default()
+            });
+            history
+        };
+        for (history, before, wanted) in [
+            (trimmed(&[8, 5], false), Some(9), Some(4)),
+            (ending_with(2), None, Some(4)),
+            (ending_with(1), None, None),
+            (trimmed(&[8, 5], true), None, None),
+            (page(&[8, 5], false), None, None),
+            (trimmed(&[], false), Some(5), Some(4)),
+            (trimmed(&[], false), None, None),
+        ] {
+            assert_eq!(replaced_revision(&history, before), wanted, "{history:?}");
+        }
+    }
+
+    #[test]
+    fn a_replaced_value_claims_no_length_for_its_ttl() {
+        let record = Envelope {
+            mod_revision: 2,
+            ttl_ms: Some(1_234),
+            ..Envelope::default()
+        };
+        let version = replaced_version(4, record);
+        assert!(is_replaced(&version));
+        assert_eq!(version.revision, 4);
+        let warning = restore_warning(None, version.record.unwrap().ttl_ms, None).unwrap();
+        assert!(warning.starts_with("This version had a TTL."), "{warning}");
     }
 
     #[test]

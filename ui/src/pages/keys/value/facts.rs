@@ -48,6 +48,9 @@ pub(super) fn Head(work: KeyEditor) -> impl IntoView {
     let last = version_at(work, |record| record.revision);
     let changed = move || {
         let (found, revision) = (last.get()?, work.state.read().known_revision());
+        if found.is_none() && work.state.read().opened().is_some() {
+            return Some("Changed before the history starts: author and time unknown".to_owned());
+        }
         let version = Option::as_ref(&found).filter(|it| it.revision == revision)?;
         let ago = age(live.now.get().saturating_sub(version.wall_time_ms));
         Some(format!(

@@ -11,7 +11,9 @@ use crate::{
         failure::{ApiError, UserMessage},
         plan::value_of,
         text::{grouped, size},
-        value::versions::{append, join, next_page},
+        value::versions::{
+            append, is_replaced, join, next_page, replaced_revision, replaced_version,
+        },
     },
     parts::{Age, Button, Line, MessageLine, Rows, ValueDiff},
 };
@@ -96,6 +98,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
             </table>
         </div>
         <Button label="Load older versions" testid="history-more" hidden=move || list.next_page().is_none() on_click=older />
+        <Line class="quiet" testid="history-replaced" text=move || list.replaced_note() />
         <Line class="quiet" testid="history-end" text=end />
         <MessageLine class="quiet" testid="history-failed" text=problem />
         {move || difference(list)}
@@ -119,7 +122,13 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
         }
     };
     let size = version.record.as_ref().map(|record| size(length(record)));
+    let (is_known, moment_ms) = (!is_replaced(&version), version.wall_time_ms);
+    let when = match is_known {
+        true => view! { <Age moment_ms /> }.into_any(),
+        false => "unknown".into_any(),
+    };
     let by = match version.client {
+        _ if !is_known => "unknown".to_owned(),
         Some(client) => format!("{client} ({})", version.origin),
         None => version.origin,
     };
@@ -147,7 +156,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
             <th scope="row" class="mono">{grouped(revision)}</th>
             <td>{version.change}</td>
             <td class="mono">{size}</td>
-            <td><Age moment_ms=version.wall_time_ms /></td>
+            <td>{when}</td>
             <td>{by}</td>
             <td>{restore}</td>
         </tr>
@@ -189,6 +198,7 @@ impl VersionList {
         (PAGE_BYTES / bytes.max(1)).clamp(4, 50)
     }
 
+    /// Reads a page. The last one of a trimmed history ends with the value before its oldest change.
     async fn page(self, before: Option<u64>) -> Result<KeyHistory, ApiError> {
         let key = self.work.key();
         let read = values::history(&key, before, self.page_length()).await;
@@ -199,7 +209,13 @@ impl VersionList {
         if is_cut {
             self.oldest.set(values::oldest(&key).await.unwrap_or(0));
         }
-        read
+        let mut page = read?;
+        if let Some(revision) = replaced_revision(&page, before)
+            && let Some(record) = values::earlier_record(&key, revision).await?
+        {
+            page.versions.push(replaced_version(revision, record));
+        }
+        Ok(page)
     }
 
     /// Reads back from the newest version to those that are loaded.
@@ -260,6 +276,19 @@ impl VersionList {
             self.newer.set(now.first().copied().unwrap_or(0));
             self.older.set(now.get(1).copied().unwrap_or(0));
         }
+    }
+
+    /// Explains the last row, if that is no kept change.
+    fn replaced_note(self) -> String {
+        let history = self.history.read();
+        let last = history.as_ref().and_then(|it| it.versions.last());
+        let note = match last.is_some_and(is_replaced) {
+            true => {
+                "The last row is the value that the oldest kept change replaced. Its author and time are unknown."
+            }
+            false => "",
+        };
+        note.to_owned()
     }
 
     /// Describes where the history starts, if older versions were compacted.
