@@ -237,6 +237,27 @@ longTest(`${PER_SECOND} changes a second for ${BURST_S} s leave the page respons
   await close();
 });
 
+test('a pause keeps its rows while more events come than the page keeps', async () => {
+  const busy = await startNode('busy');
+  try {
+    const { page, complaints, close } = await eventsPage('?prefix=pause/', {}, busy);
+    await call(busy, 'PUT', '/api/keys/pause/read', 'v');
+    await newest(page, 'pause/read');
+    await page.getByTestId('events-pause').click();
+    const then = Array.from({ length: 1_000 }, (_, n) => ({ op: 'put', key: `pause/${n}`, value: 'v' }));
+    for (let written = 0; written <= 2 * KEPT; written += then.length) await call(busy, 'POST', '/api/txn', { then });
+    await page.getByTestId('events-kept').filter({ hasText: /^39,00\d events; at this limit/ }).waitFor();
+    assert.equal((await keysOf(page)).at(-1), 'pause/read');
+    await page.getByTestId('events-pause').click();
+    await call(busy, 'PUT', '/api/keys/pause/after', 'v');
+    await newest(page, 'pause/after');
+    assert.deepEqual(complaints, []);
+    await close();
+  } finally {
+    await busy.stop();
+  }
+});
+
 longTest('500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
   const { page, allow, close } = await eventsPage('?prefix=whole/');
   allow(...FAULTS, /503/);

@@ -11,6 +11,8 @@ const FIRST_LIVE: u64 = 1 << 40;
 pub const FEWEST_ROWS: usize = 8;
 /// Rows that stay on each side of the row that is being read: about a screen.
 const HELD_AROUND: u64 = 25;
+/// A paused log keeps this multiple of its capacity: the paused rows, and the newest ones.
+const PAUSED_FACTOR: usize = 2;
 /// Averaging window of the rate, milliseconds.
 const RATE_MS: u64 = 5_000;
 
@@ -30,8 +32,9 @@ pub struct ChangeLog {
     pub next: Option<String>,
     /// The ids of rows that are not dropped.
     held: Range<u64>,
-    /// Rows after the held ones were dropped.
-    pub has_hole: bool,
+    is_paused: bool,
+    /// The id of the last row that was dropped after the held ones.
+    hole: Option<u64>,
 }
 
 impl ChangeLog {
@@ -60,16 +63,21 @@ impl ChangeLog {
                 .push_back(EventRow::new(FIRST_LIVE + self.live, events, now_ms));
             self.live += 1;
         }
-        while self.events > self.capacity {
-            let is_held = |row: &&Arc<EventRow>| self.held.contains(&row.id);
-            let held = self.rows.iter().take_while(is_held).count();
+        let limit = self.capacity * if self.is_paused { PAUSED_FACTOR } else { 1 };
+        while self.events > limit {
+            let held = match self.rows.front() {
+                Some(first) if self.held.contains(&first.id) => self.rows_until(self.held.end - 1),
+                _ => 0,
+            };
             if self.rows.len() <= held + FEWEST_ROWS {
                 break;
             }
             let Some(dropped) = self.rows.remove(held) else {
                 break;
             };
-            self.has_hole |= held > 0;
+            if held > 0 {
+                self.hole = Some(dropped.id);
+            }
             self.events -= dropped.events.len();
             if let Some(revision) = dropped.revision() {
                 self.next = Some((revision + 1).to_string());
@@ -77,17 +85,28 @@ impl ChangeLog {
         }
     }
 
-    /// Keeps a row and its neighbours, however many events follow. Releases those held before.
-    pub fn hold(&mut self, id: Option<u64>) {
-        if self.has_hole {
-            if id.is_some_and(|id| self.held.contains(&id)) {
-                return;
-            }
-            self.rows.retain(|row| row.id >= self.held.end);
+    /// Keeps the rows up to `paused`, or else the `open` row and its neighbours, however many
+    /// events follow. Releases those held before.
+    pub fn hold(&mut self, open: Option<u64>, paused: Option<u64>) {
+        self.is_paused = paused.is_some();
+        self.held = match (paused, open) {
+            (Some(last), _) => 0..last + 1,
+            (None, Some(id)) => id - HELD_AROUND..id + HELD_AROUND,
+            (None, None) => 0..0,
+        };
+        // Older pages continue from the hole, so the rows before it stay only while they are held.
+        if let Some(hole) = self.hole {
+            self.rows
+                .retain(|row| row.id > hole || self.held.contains(&row.id));
             self.events = self.rows.iter().map(|row| row.events.len()).sum();
-            self.has_hole = false;
+            self.hole = (self.rows_until(hole) > 0).then_some(hole);
         }
-        self.held = id.map_or(0..0, |id| id - HELD_AROUND..id + HELD_AROUND);
+    }
+
+    /// Returns true if rows after the held ones were dropped.
+    #[must_use]
+    pub const fn has_hole(&self) -> bool {
+        self.hole.is_some()
     }
 
     /// Puts whole revisions of the history, newest first, before the rows. `revision` is that of
@@ -127,7 +146,7 @@ impl ChangeLog {
     /// Returns true when no older page fits.
     #[must_use]
     pub const fn is_full(&self) -> bool {
-        self.has_hole || self.events >= self.capacity
+        self.has_hole() || self.events >= self.capacity
     }
 
     /// Returns an id that is at least that of every row, and below that of every later row.
@@ -218,13 +237,43 @@ mod tests {
     fn a_held_row_stays_and_leaves_no_hole_behind() {
         let mut log = ChangeLog::new(100);
         log.append(puts(1..=50), 0);
-        log.hold(Some(log.newest()));
+        log.hold(Some(log.newest()), None);
         log.append(puts(51..=1_000), 0);
-        assert!(shown(&log).contains(&50) && log.has_hole);
+        assert!(shown(&log).contains(&50) && log.has_hole());
         assert_eq!(log.events, 100);
-        log.hold(None);
+        log.hold(None, None);
         assert_eq!(shown(&log), (951..=1_000).collect::<Vec<_>>());
         assert_eq!((log.events, log.next.as_deref()), (50, Some("951")));
+    }
+
+    #[test]
+    fn a_pause_keeps_its_rows_and_the_newest_within_twice_the_capacity() {
+        let mut log = ChangeLog::new(100);
+        log.append(puts(1..=100), 0);
+        log.hold(None, Some(log.newest()));
+        log.append(puts(101..=200), 0);
+        assert!(!log.has_hole());
+        log.append(puts(201..=1_000), 0);
+        assert_eq!(shown(&log), Vec::from_iter((1..=100).chain(901..=1_000)));
+        assert!(log.has_hole());
+        log.hold(None, None);
+        assert_eq!(shown(&log), Vec::from_iter(901..=1_000));
+        assert_eq!((log.has_hole(), log.next.as_deref()), (false, Some("901")));
+    }
+
+    #[test]
+    fn an_open_row_stays_through_a_pause() {
+        let mut log = ChangeLog::new(100);
+        log.append(puts(1..=50), 0);
+        let open = Some(log.newest());
+        log.hold(open, None);
+        log.append(puts(51..=1_000), 0);
+        log.hold(open, Some(log.newest()));
+        log.append(puts(1_001..=2_000), 0);
+        assert!(shown(&log).contains(&50) && shown(&log).contains(&1_000));
+        log.hold(open, None);
+        assert_eq!(shown(&log), Vec::from_iter((25..=74).chain(1_901..=2_000)));
+        assert_eq!((log.has_hole(), log.next.as_deref()), (true, Some("1901")));
     }
 
     #[test]

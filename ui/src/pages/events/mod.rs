@@ -65,7 +65,11 @@ pub(super) fn EventsPage() -> impl IntoView {
         open: RwSignal::new(None),
         detail_height: RwSignal::new(0.0),
     };
-    Effect::new(move || feed.log.write().hold(choice.open.get()));
+    Effect::new(move || {
+        feed.log
+            .write()
+            .hold(choice.open.get(), choice.paused.get())
+    });
     // The rows are numbered anew whenever the log is loaded anew.
     let is_loaded = Memo::new(move |_| feed.log.read().covered.is_some());
     Effect::new(move || {
@@ -147,7 +151,9 @@ fn Numbers(feed: ChangeFeed) -> impl IntoView {
         let log = feed.log.read();
         let more = match (log.next.is_some(), log.is_full()) {
             _ if feed.is_loading.get() => "; loading…",
-            _ if log.has_hole => "; some after the open row were dropped",
+            _ if log.has_hole() => {
+                "; at this limit, events after the paused or open rows are dropped"
+            }
             (true, true) => "; choose a date or a filter for older ones",
             (true, false) => "; scroll up for older ones",
             (false, _) => "",
