@@ -341,6 +341,8 @@ test('the shown command works with this lock and its token, and not with the tok
   const put = (lock) => fetch(`${node.url}/api/keys/guarded`, { method: 'PUT', body: 'v', headers: { 'conclave-lock': lock } });
   assert.equal((await put(guard)).status, 201);
   assert.equal((await put(guard.replace(String(token), String(old.token)))).status, 412);
+  await page.getByText('Writes without the token are not checked').waitFor();
+  assert.ok((await fetch(`${node.url}/api/keys/guarded`, { method: 'PUT', body: 'unguarded' })).ok);
   await breakIt('guard/1');
   assert.deepEqual(complaints, []);
   await close();

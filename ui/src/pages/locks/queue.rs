@@ -63,7 +63,7 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
                 <h3>"Use the token in your writes"</h3>
                 <p class="quiet">
                     "A write that carries the token succeeds only while the lock is held with that token. "
-                    "A holder that lost the lock without noticing cannot change anything."
+                    "Writes without the token are not checked, and succeed even after the holder has lost the lock."
                 </p>
                 <div class="lk-snippet">
                     <pre class="mono" tabindex="0" data-testid="lock-snippet">{command}</pre>
