@@ -388,6 +388,26 @@ test(`a list of ${MANY} keys`, async () => {
   await close();
 });
 
+test(`a link to one of the last of ${MANY} keys does not load the names before it`, async () => {
+  const name = `bulk/${String(MANY - 2_000).padStart(6, '0')}`;
+  for (const view of ['', '&view=flat']) {
+    const { page, complaints, close, key } = await openKeys(`?key=${name}${view}`);
+    await key(name).waitFor();
+    assert.equal(await key(name).getAttribute('aria-selected'), 'true');
+    const pages = await page.evaluate(() => performance.getEntriesByType('resource').filter((it) => it.name.includes('delimiter=')).length);
+    assert.ok(pages <= 8, `${pages} pages`);
+    await key(name).focus();
+    await page.keyboard.press('ArrowUp');
+    const earlier = page.getByTestId('more-row').filter({ hasText: 'Earlier keys' });
+    await earlier.click();
+    await earlier.waitFor({ state: 'detached' });
+    await page.getByTestId('key-list').evaluate((list) => list.scrollTo(0, 0));
+    await key('bulk/000000').waitFor();
+    assert.deepEqual(complaints, []);
+    await close();
+  }
+});
+
 test(`job 2: a key is found among ${MANY}`, async () => {
   await put('config/prod/payments/database', 'x');
   const { page, complaints, close } = await open(browser, `${node.url}/ui/`);

@@ -2,44 +2,25 @@
 //!
 //! Pages are read in sequence, each at the node's revision at that time. Events keep them
 //! consistent: each range records the revision it was read at, so later changes are applied and
-//! earlier ones ignored. Invariant: between requests, the entries before `Level::edge` match the
-//! node at the last event's revision.
+//! earlier ones ignored. Invariant: between requests, the entries from `Level::floor` to
+//! `Level::edge` match the node at the last event's revision.
 
 use conclave_shared::KeyPage;
 use std::{collections::BTreeMap, mem};
 
-use super::KeyUpdate;
+use super::{
+    KeyUpdate,
+    entry::{EntryKind, TreeEntry, after, entries_of, folder_after, key_after},
+};
 use crate::model::key_id;
 
 /// Up to this many changes are inserted one by one; more are merged in one pass.
 const FEW: usize = 8;
 
-/// A key or a folder.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TreeEntry {
-    /// The key's id, or the folder's whole prefix with the delimiter.
-    pub name: String,
-    pub what: EntryKind,
-}
-
-/// An entry's type and metadata.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EntryKind {
-    Key {
-        revision: u64,
-        bytes: u64,
-    },
-    Folder {
-        count: u64,
-        /// True if the folder has more than `count` keys.
-        is_capped: bool,
-        /// Revision at which the node counted the keys. Only later changes adjust the count.
-        at: u64,
-    },
-}
-
 /// Entries loaded before the user has to ask for more.
 pub const FIRST_READ: usize = 200_000;
+/// A wanted entry that is not among this many is listed without those before it.
+const NEAR: usize = 1_000;
 
 /// The entries of one folder.
 #[derive(Debug, Clone)]
@@ -51,6 +32,10 @@ pub struct Level {
     loaded: u64,
     /// The start name and read revision of each range, in order.
     spans: Vec<(String, u64)>,
+    /// Where the listing starts; empty unless earlier entries were skipped.
+    floor: String,
+    /// The name of an entry that the listing has yet to reach.
+    wanted: Option<String>,
     /// Where the next page starts; none when all is read.
     next: Option<String>,
     /// Exclusive upper bound of the shown entries, if any. Differs from `next` during a reload.
@@ -75,6 +60,8 @@ impl Level {
             entries: Vec::new(),
             loaded: 0,
             spans: Vec::new(),
+            floor: String::new(),
+            wanted: None,
             next: Some(String::new()),
             edge: Some(String::new()),
             count: None,
@@ -94,7 +81,13 @@ impl Level {
         &self.entries
     }
 
-    /// Returns whether all entries are loaded.
+    /// Returns whether the entries before the loaded ones were skipped.
+    #[must_use]
+    pub fn has_earlier(&self) -> bool {
+        !self.floor.is_empty()
+    }
+
+    /// Returns whether the entries are loaded up to the last one.
     #[must_use]
     pub const fn is_whole(&self) -> bool {
         self.edge.is_none()
@@ -114,12 +107,54 @@ impl Level {
     /// Returns whether loading is paused until the user asks for more.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.next.is_some() && self.entries.len() >= self.most
+        // A reload goes on until it has replaced all entries.
+        self.next.is_some() && self.next == self.edge && self.entries.len() >= self.most
     }
 
     /// Raises the entry limit so that loading resumes.
     pub fn read_on(&mut self) {
         self.most = self.entries.len() + FIRST_READ;
+    }
+
+    /// Makes the listing reach an entry, without loading many entries before it.
+    pub fn want(&mut self, name: &str) {
+        self.wanted = Some(name.to_owned());
+    }
+
+    /// Discards the entries, and lists from `start`. Unless that is empty, loading pauses after one page.
+    pub fn list_from(&mut self, start: &str) {
+        *self = Self {
+            floor: start.to_owned(),
+            next: Some(start.to_owned()),
+            edge: Some(start.to_owned()),
+            count: self.count,
+            most: if start.is_empty() { FIRST_READ } else { 1 },
+            ..Self::new(&self.prefix, &self.delimiter)
+        };
+    }
+
+    /// Moves the listing if the next pages would not reach the wanted entry soon.
+    fn approach(&mut self) {
+        let Some(name) = self.wanted.take() else {
+            return;
+        };
+        if is_before(&name, &self.floor) {
+            self.list_from("");
+        }
+        if self.covers(&name) {
+            return;
+        }
+        if self.entries.len() > NEAR || self.is_held() {
+            self.list_from(&name);
+        } else {
+            self.wanted = Some(name);
+        }
+    }
+
+    /// Returns whether a name is within the loaded range.
+    fn covers(&self, name: &str) -> bool {
+        let edge = self.edge.as_deref();
+        !is_before(name, &self.floor) && edge.is_none_or(|edge| is_before(name, edge))
     }
 
     /// Returns the number of loaded keys, plus the key counts of the loaded subfolders.
@@ -140,6 +175,9 @@ impl Level {
     /// `None` if unknown.
     #[must_use]
     pub fn size(&self) -> Option<usize> {
+        if self.has_earlier() {
+            return None;
+        }
         if self.is_whole() {
             return Some(self.entries.len());
         }
@@ -149,7 +187,11 @@ impl Level {
 
     /// Starts page request `number` and returns its start key; `None` if no page is due.
     pub fn begin(&mut self, number: u64) -> Option<String> {
-        if self.meanwhile.is_some() || self.failure.is_some() || self.is_held() {
+        if self.meanwhile.is_some() || self.failure.is_some() {
+            return None;
+        }
+        self.approach();
+        if self.is_held() {
             return None;
         }
         let start = self.next.clone()?;
@@ -176,7 +218,7 @@ impl Level {
 
     /// Reloads from the start; existing entries stay until they are replaced.
     pub fn refresh(&mut self) {
-        self.next = Some(String::new());
+        self.next = Some(self.floor.clone());
         self.meanwhile = None;
         self.failure = None;
     }
@@ -325,11 +367,7 @@ impl Level {
         let mut delta: BTreeMap<String, Option<EntryKind>> = BTreeMap::new();
         for change in changes {
             let (name, is_folder) = self.entry_name(&change.key);
-            let is_shown = self
-                .edge
-                .as_deref()
-                .is_none_or(|edge| is_before(name, edge));
-            if !is_shown || change.revision <= self.read_at(name) {
+            if !self.covers(name) || change.revision <= self.read_at(name) {
                 continue;
             }
             let now = match delta.get(name) {
@@ -403,69 +441,4 @@ pub struct LevelChanges {
 
 fn is_before(one: &str, other: &str) -> bool {
     key_id::order(one, other).is_lt()
-}
-
-fn key_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
-    match now {
-        Some(EntryKind::Key { revision, .. }) if revision >= change.revision => now,
-        _ => change.bytes.map(|bytes| EntryKind::Key {
-            revision: change.revision,
-            bytes,
-        }),
-    }
-}
-
-fn folder_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
-    let (count, is_capped, at) = match now {
-        Some(EntryKind::Folder {
-            count,
-            is_capped,
-            at,
-        }) => (count, is_capped, at),
-        _ => (0, false, 0),
-    };
-    if change.revision <= at {
-        return now;
-    }
-    let count = match (is_capped, change.bytes.is_none(), change.is_new) {
-        (false, true, _) => count.saturating_sub(1),
-        (false, false, true) => count + 1,
-        _ => count,
-    };
-    (count > 0).then_some(EntryKind::Folder {
-        count,
-        is_capped,
-        at,
-    })
-}
-
-/// Merges a page's keys and folders, which are each sorted in byte order.
-fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
-    let at = page.revision;
-    let mut entries: Vec<TreeEntry> = Vec::with_capacity(page.keys.len() + page.folders.len());
-    entries.extend(page.keys.into_iter().map(|line| TreeEntry {
-        name: key_id::of_record(&line),
-        what: EntryKind::Key {
-            revision: line.mod_revision,
-            bytes: line.value_bytes.unwrap_or(0),
-        },
-    }));
-    entries.extend(page.folders.into_iter().map(|folder| TreeEntry {
-        name: folder.prefix,
-        what: EntryKind::Folder {
-            count: folder.count,
-            is_capped: folder.capped,
-            at,
-        },
-    }));
-    entries.sort_unstable_by(|one, other| key_id::order(&one.name, &other.name));
-    entries
-}
-
-/// Returns the smallest name that can follow an entry; none when there can be no such name.
-fn after(entry: &TreeEntry) -> Option<String> {
-    match entry.what {
-        EntryKind::Key { .. } => key_id::after(&entry.name),
-        EntryKind::Folder { .. } => key_id::after_prefix(&entry.name),
-    }
 }

@@ -5,6 +5,7 @@
 //! [`window`] selects the rows to render, and [`name`] formats key names. None of them does I/O:
 //! the screen fetches what [`tree::Tree::next_requests`] returns.
 
+pub mod entry;
 pub mod level;
 pub mod name;
 pub mod row;

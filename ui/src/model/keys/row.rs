@@ -5,7 +5,7 @@
 pub struct KeyRow {
     /// Index in the whole list, from 0.
     pub at: usize,
-    /// The key's id or the folder's prefix. A [`RowKind::More`] row has its level's prefix.
+    /// The key's id or the folder's prefix. A placeholder has its level's prefix.
     pub name: String,
     /// The displayed text; the first part may be truncated.
     pub label: (String, String),
@@ -42,7 +42,9 @@ pub enum RowKind {
         is_capped: bool,
         is_open: bool,
     },
-    /// Placeholder for a level's unloaded entries.
+    /// Placeholder for the entries that were skipped to reach a key.
+    Earlier,
+    /// Placeholder for the entries after the loaded ones.
     More {
         loaded: u64,
         of: Option<u64>,
@@ -59,6 +61,7 @@ impl KeyRow {
         let kind = match self.kind {
             RowKind::Key { .. } => 'k',
             RowKind::Folder { .. } => 'f',
+            RowKind::Earlier => 'e',
             RowKind::More { .. } => 'm',
         };
         format!("{kind}{}", self.name)

@@ -143,6 +143,7 @@ fn written(tree: &Tree) -> Vec<String> {
                 let more = if is_capped { "+" } else { "" };
                 format!("{indent}{label} {count}{more}")
             }
+            RowKind::Earlier => format!("{indent}^^^"),
             RowKind::More { .. } => format!("{indent}..."),
         }
     };
@@ -234,6 +235,70 @@ fn revealing_opens_what_is_above_and_nothing_else() {
     tree.toggle("a/");
     read_all(&mut tree, &node);
     assert_eq!(written(&tree).len(), 5, "what was open below comes back");
+}
+
+/// Returns a node with 1,100 keys in `big/`, and a tree in which one of the last was revealed.
+fn far_key() -> (FakeKeys, Tree) {
+    let mut node = node(&["a", "z"]);
+    for number in 0..1_100 {
+        node.put(&format!("big/{number:04}"), 1);
+    }
+    let mut tree = tree_of(&node, "/", &[]);
+    tree.reveal("big/1090");
+    read_all(&mut tree, &node);
+    (node, tree)
+}
+
+#[test]
+fn a_far_key_is_listed_without_the_keys_before_it() {
+    let (node, mut tree) = far_key();
+    assert_eq!(
+        written(&tree),
+        [
+            "a",
+            "big/ 1100",
+            "  ^^^",
+            "  1090",
+            "  1091",
+            "  1092",
+            "  ...",
+            "z"
+        ]
+    );
+    for (at, row) in tree.rows(0..tree.len()).iter().enumerate() {
+        assert_eq!((row.at, tree.position(&row.id())), (at, Some(at)));
+        assert_eq!(tree.rows(at..at + 1).first(), Some(row));
+    }
+    tree.read_on("big/");
+    read_all(&mut tree, &node);
+    assert_eq!(tree.position("kbig/1099"), Some(12));
+    tree.read_earlier("big/");
+    read_all(&mut tree, &node);
+    assert_eq!(written(&tree), written(&tree_of(&node, "/", &["big/"])));
+}
+
+#[test]
+fn a_list_without_its_earlier_keys_follows_changes_and_reloads() {
+    let (mut node, mut tree) = far_key();
+    let changes = [node.put("big/0000a", 1), node.put("big/1090a", 1)];
+    assert_eq!(tree.apply(&changes), ["big/1090a"]);
+    node.delete("big/1091");
+    tree.refresh();
+    read_all(&mut tree, &node);
+    assert_eq!(
+        written(&tree)[2..6],
+        ["  ^^^", "  1090", "  1090a", "  1092"]
+    );
+}
+
+#[test]
+fn a_key_outside_the_listed_range_moves_the_listing() {
+    let (node, mut tree) = far_key();
+    for (key, position) in [("big/1098", 3), ("big/1050", 3), ("big/0007", 9)] {
+        tree.reveal(key);
+        read_all(&mut tree, &node);
+        assert_eq!(tree.position(&format!("k{key}")), Some(position), "{key}");
+    }
 }
 
 #[test]

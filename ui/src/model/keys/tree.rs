@@ -11,7 +11,8 @@ use std::{
 
 use super::{
     KeyUpdate,
-    level::{EntryKind, Level, LevelChanges, TreeEntry},
+    entry::{EntryKind, TreeEntry},
+    level::{Level, LevelChanges},
     name::{label_from, split},
     row::{KeyRow, RowFlags, RowKind},
 };
@@ -109,17 +110,21 @@ impl Tree {
             .is_some_and(|it| it.count().is_none())
     }
 
-    /// Opens all ancestor folders of `name`, so that its row is listed.
+    /// Opens all ancestor folders of `name`, and makes their listings reach its row.
     pub fn reveal(&mut self, name: &str) {
         let (mut level, mut depth) = (self.root.clone(), 0);
         while depth < 64 && name.starts_with(&level) {
-            let above = Level::new(&level, &self.delimiter);
-            let (folder, is_folder) = above.entry_name(name);
+            let above = self
+                .levels
+                .entry(level.clone())
+                .or_insert_with(|| Level::new(&level, &self.delimiter));
+            let (entry, is_folder) = above.entry_name(name);
+            above.want(entry);
             if !is_folder {
                 return;
             }
-            self.open.insert(folder.to_owned());
-            (level, depth) = (folder.to_owned(), depth + 1);
+            self.open.insert(entry.to_owned());
+            (level, depth) = (entry.to_owned(), depth + 1);
         }
     }
 
@@ -176,6 +181,13 @@ impl Tree {
         if let Some(level) = self.levels.get_mut(level) {
             level.retry();
             level.read_on();
+        }
+    }
+
+    /// Lists a folder from its first entry, after earlier entries were skipped.
+    pub fn read_earlier(&mut self, level: &str) {
+        if let Some(level) = self.levels.get_mut(level) {
+            level.list_from("");
         }
     }
 
@@ -302,6 +314,9 @@ impl Tree {
                 return (!self.levels.get(&level)?.is_whole()).then(|| base + len - 1);
             }
             let current = self.levels.get(&level)?;
+            if kind == 'e' && level == name {
+                return current.has_earlier().then_some(base);
+            }
             if !name.starts_with(&level) {
                 return None;
             }
@@ -313,8 +328,8 @@ impl Tree {
                 .take_while(|(position, _)| *position < at)
                 .map(|(_, folder)| self.len_of(folder))
                 .sum();
-            base += at + above;
-            if entry == name && is_folder == (kind == 'f') && !is_more {
+            base += usize::from(current.has_earlier()) + at + above;
+            if entry == name && matches!((kind, is_folder), ('f', true) | ('k', false)) {
                 return Some(base);
             }
             if !is_folder || !self.open.contains(entry) {
@@ -360,7 +375,8 @@ impl Tree {
         };
         let below = self.open_below(prefix);
         let below: usize = below.iter().map(|(_, folder)| self.len_of(folder)).sum();
-        level.entries().len() + below + usize::from(!level.is_whole())
+        let placeholders = usize::from(level.has_earlier()) + usize::from(!level.is_whole());
+        level.entries().len() + below + placeholders
     }
 
     /// Appends the level's rows that are in `range`; its first row has index `base`.
@@ -375,7 +391,14 @@ impl Tree {
         let Some(level) = self.levels.get(prefix) else {
             return;
         };
-        let (mut base, mut done) = (base, 0);
+        if level.has_earlier() && range.contains(&base) {
+            rows.push(KeyRow {
+                position: 1,
+                kind: RowKind::Earlier,
+                ..self.more(level, prefix, base, depth)
+            });
+        }
+        let (mut base, mut done) = (base + usize::from(level.has_earlier()), 0);
         let of = level.size();
         let some = |upto: usize, base: usize, done: usize, rows: &mut Vec<KeyRow>| {
             let from = range.start.saturating_sub(base).min(upto - done) + done;

@@ -28,6 +28,8 @@ use crate::{
     parts::{Icon, Rows, aria, toast},
 };
 
+const EARLIER: &str = "Earlier keys skipped. List from the start";
+
 #[component]
 pub(super) fn KeyList(keys: Keys, hidden: Signal<bool>) -> impl IntoView {
     let list = NodeRef::<html::Div>::new();
@@ -89,11 +91,11 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
         label: (head, tail),
         ..
     } = row.get_untracked();
-    let is_more = matches!(kind, RowKind::More { .. });
+    let is_more = matches!(kind, RowKind::Earlier | RowKind::More { .. });
     let class = match kind {
         RowKind::Key { .. } => "key-row",
         RowKind::Folder { .. } => "folder-row",
-        RowKind::More { .. } => "more-row",
+        RowKind::Earlier | RowKind::More { .. } => "more-row",
     };
     let named = |own: &str| (class == own).then(|| name.clone());
     let head = if head.is_empty() && tail.is_empty() {
@@ -114,6 +116,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             String::new(),
         ],
         RowKind::Folder { count, .. } => [String::new(), counted(*count), String::new()],
+        RowKind::Earlier => [EARLIER.to_owned(), String::new(), String::new()],
         RowKind::More {
             loaded,
             of,
@@ -241,6 +244,7 @@ fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
         RowKind::Key { .. } => keys.route.open("key", Some(&row.name)),
         RowKind::Folder { is_open, .. } => keys.select(&row.name, is_open),
+        RowKind::Earlier => keys.read_earlier(&row.name),
         RowKind::More { .. } => keys.read_on(&row.name),
     }
 }

@@ -178,6 +178,11 @@ impl Keys {
         self.change(|inner| inner.tree.read_on(level));
     }
 
+    /// Lists a folder from its first entry.
+    pub(in crate::pages::keys) fn read_earlier(self, level: &str) {
+        self.change(|inner| inner.tree.read_earlier(level));
+    }
+
     /// Focuses the active row once it is rendered.
     pub(in crate::pages::keys) fn focus(self) {
         self.scope.spawn(async move {
