@@ -184,6 +184,18 @@ test('a row says revision, time, kind, key, size and by whom, and opens to what 
   await close();
 });
 
+test('times name their zone', async () => {
+  await put('zone');
+  const { page, complaints, close } = await eventsPage('?prefix=zone', { timezoneId: 'Asia/Kolkata' });
+  await newest(page, 'zone');
+  assert.equal(await page.locator('.ev-heads > :nth-child(2)').textContent(), 'Time (UTC+5:30)');
+  const [, local] = /^(.+) UTC\+5:30$/.exec(await rows(page).last().locator('time').getAttribute('title'));
+  assert.ok(Math.abs(Date.parse(`${local.replace(' ', 'T')}+05:30`) - Date.now()) < 60_000, local);
+  await page.getByTestId('events-limits').filter({ hasText: /since .* UTC\+5:30\./ }).waitFor();
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
 test('leaving the screen and coming back loses nothing', async () => {
   const { page, complaints, close } = await eventsPage();
   await put('away/1');

@@ -83,7 +83,7 @@ test('a busy folder is followed with few requests, and its keys and revisions co
   assert.equal((await list('busy/101')).count, 0);
   await by('folder-time').fill('2020-01-01T12:00');
   await page.keyboard.press('Enter');
-  await shows('folder-changes', 'Changes after 2020-01-01 12:00:00');
+  await shows('folder-changes', 'Changes after 2020-01-01 12:00:00 UTC');
   await page.reload();
   await shows('changes-summary', 'At least 100 keys differ');
 });

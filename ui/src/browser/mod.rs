@@ -10,4 +10,4 @@ pub(crate) use editing::keep_indentation;
 pub(crate) use files::{chosen_file, copy, download, from_base64};
 pub(crate) use page::{base, focus, forget, is_hidden, listen, node_url, store, stored};
 pub(crate) use tasks::{TaskScope, after, every, pause, spawn, spawn_apart, until_visible};
-pub(crate) use time::{day_span, iso_time, monotonic_ms, now_ms, time_of};
+pub(crate) use time::{day_span, iso_time, monotonic_ms, now_ms, time_of, zone_of};

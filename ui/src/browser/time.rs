@@ -3,6 +3,8 @@
 use js_sys::Date;
 use leptos::prelude::window;
 
+use crate::model::text::zone;
+
 /// Monotonic milliseconds since the page was opened; 0 without the Performance API.
 pub(crate) fn monotonic_ms() -> f64 {
     window().performance().map_or(0.0, |clock| clock.now())
@@ -17,18 +19,24 @@ fn date(moment_ms: u64) -> Date {
     Date::new(&(moment_ms as f64).into())
 }
 
-/// Formats a moment in the user's time zone: `2026-01-31 12:00:00.000`.
+/// Names the user's time zone at a moment: `UTC+1`.
+pub(crate) fn zone_of(moment_ms: u64) -> String {
+    zone(-(date(moment_ms).get_timezone_offset() as i32))
+}
+
+/// Formats a moment in the user's time zone: `2026-01-31 12:00:00.000 UTC+1`.
 pub(crate) fn time_of(moment_ms: u64) -> String {
     let date = date(moment_ms);
     format!(
-        "{}-{:02}-{:02} {:02}:{:02}:{:02}.{:03}",
+        "{}-{:02}-{:02} {:02}:{:02}:{:02}.{:03} {}",
         date.get_full_year(),
         date.get_month() + 1,
         date.get_date(),
         date.get_hours(),
         date.get_minutes(),
         date.get_seconds(),
-        date.get_milliseconds()
+        date.get_milliseconds(),
+        zone_of(moment_ms)
     )
 }
 

@@ -44,6 +44,17 @@ pub fn age(millis: u64) -> String {
     }
 }
 
+/// Names a time zone by its minutes ahead of UTC: `UTC`, `UTC-8`, `UTC+5:30`.
+#[must_use]
+pub fn zone(minutes: i32) -> String {
+    let sign = if minutes < 0 { '-' } else { '+' };
+    match (minutes.abs() / 60, minutes.abs() % 60) {
+        (0, 0) => "UTC".to_owned(),
+        (hours, 0) => format!("UTC{sign}{hours}"),
+        (hours, rest) => format!("UTC{sign}{hours}:{rest:02}"),
+    }
+}
+
 /// Writes a byte count in binary units with one decimal: `4.0 KiB`.
 #[must_use]
 pub fn size(bytes: u64) -> String {
@@ -97,6 +108,14 @@ mod tests {
         assert_eq!(age(125_000), "2 m 5 s");
         assert_eq!(age(8_040_000), "2 h 14 m");
         assert_eq!(age(200_000_000), "2 d 7 h");
+    }
+
+    #[test]
+    fn a_zone_is_named_by_its_offset() {
+        assert_eq!(
+            [0, 120, -480, 345, -210].map(zone),
+            ["UTC", "UTC+2", "UTC-8", "UTC+5:45", "UTC-3:30"]
+        );
     }
 
     #[test]

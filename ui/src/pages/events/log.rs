@@ -11,7 +11,7 @@ use web_sys::{Element, HtmlElement, MouseEvent};
 use super::{Choice, detail::Detail};
 use crate::{
     api::{LiveResource, values},
-    browser::{pause, time_of},
+    browser::{now_ms, pause, time_of, zone_of},
     model::{
         events::{filter::RowFilter, row::EventRow, short_values, window::List},
         key_id,
@@ -79,10 +79,11 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
         log.left_at.set(None);
     };
     let row = move |row: Memo<Arc<EventRow>>| view! { <LogRow choice row=row.get() /> };
+    let zone = move || log.zone();
     view! {
         <div class="ev-frame">
             <div class="ev-row ev-heads" aria-hidden="true">
-                {HEADINGS.map(|text| view! { <span>{text}</span> })}
+                {HEADINGS.map(|text| view! { <span>{text} {(text == "Time").then_some(zone)}</span> })}
             </div>
             <div
                 node_ref=frame
@@ -198,6 +199,12 @@ impl LogState {
             counts: RwSignal::default(),
             top: RwSignal::default(),
         }
+    }
+
+    /// Names the time zone of the rows in view, for their heading.
+    fn zone(self) -> String {
+        let time_ms = self.shown.read().last().map(|row| row.time_ms);
+        format!(" ({})", zone_of(time_ms.unwrap_or(now_ms() as u64)))
     }
 
     /// Handles a scroll: scrolling up stops following, reaching the end resumes it.

@@ -8,7 +8,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{ChangeFeed, Live},
-    browser::{day_span, download, now_ms, time_of},
+    browser::{day_span, download, now_ms, time_of, zone_of},
     model::{
         events::{export, filter::RowFilter},
         overview::words,
@@ -81,8 +81,9 @@ pub(super) fn EventsPage() -> impl IntoView {
     });
     let kept = move || match feed.oldest_ms.get() {
         Some(oldest) => format!(
-            "This node keeps the changes since {}. ",
-            &time_of(oldest)[..16]
+            "This node keeps the changes since {} {}. ",
+            &time_of(oldest)[..16],
+            zone_of(oldest)
         ),
         None => String::new(),
     };

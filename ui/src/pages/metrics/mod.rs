@@ -9,7 +9,7 @@ use web_sys::KeyboardEvent;
 
 use crate::{
     api::Login,
-    browser::{node_url, time_of},
+    browser::{node_url, time_of, zone_of},
     model::{
         metrics::{catalogue::CHARTS, plot::PlotFrame},
         nodes::join::quoted,
@@ -93,7 +93,7 @@ fn moment(state: MetricsScreen) -> String {
     let (cursor, held, at) = (state.cursor.get(), state.held.get(), state.index());
     let message = state.read(|data| {
         let time = data.times.get(at).copied().unwrap_or_default();
-        let clock = clock_of(time);
+        let clock = format!("{} {}", clock_of(time), zone_of(time));
         let mut message = match (cursor, held) {
             (None, _) => return format!("Latest values, {clock}."),
             (_, Some(_)) => format!("Paused at {clock}"),

@@ -8,7 +8,7 @@ use web_sys::SubmitEvent;
 use super::{OpenFolder, differences, status};
 use crate::{
     api::{folders, plans::PlanJob},
-    browser::{iso_time, now_ms, time_of},
+    browser::{iso_time, now_ms, time_of, zone_of},
     model::{
         folder::{
             compare::ChangesSince,
@@ -35,7 +35,7 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
 
 /// Formats a moment without its milliseconds.
 fn time(moment_ms: u64) -> String {
-    format!("{:.19}", time_of(moment_ms))
+    format!("{:.19} {}", time_of(moment_ms), zone_of(moment_ms))
 }
 
 /// Parses a time of the URL, or one of the form, which is in the user's time zone.
@@ -113,7 +113,7 @@ fn time_form(folder: OpenFolder) -> AnyView {
     };
     view! {
         <form class="toolbar folder-form" on:submit=submit>
-            <Field label="Or choose a time" kind="datetime-local" testid="folder-time" value=typed />
+            <Field label="Or choose a local time" kind="datetime-local" testid="folder-time" value=typed />
             <Button label="Show changes" testid="folder-time-show" off=move || moment(&typed.read()).is_none().then(String::new) />
         </form>
     }
