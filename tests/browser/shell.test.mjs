@@ -231,7 +231,7 @@ test('an age ticks by the node\'s clock, and hovering it gives the exact time', 
   const age = page.getByTestId('history-row').locator('time');
   await age.waitFor();
   const exact = await age.getAttribute('title');
-  assert.match(exact, /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}$/);
+  assert.match(exact, /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3} UTC([+-][\d:]+)?$/);
   const first = await age.textContent();
   assert.match(first, /^[<\d].* ago$/);
   await page.waitForFunction(([age, first]) => age.textContent !== first, [await age.elementHandle(), first]);
