@@ -133,6 +133,25 @@ test('keys are a tree by the delimiter of the address, or a flat list', async ()
   await close();
 });
 
+test('the screen opens on the top folder, and on a narrow page on the list alone', async () => {
+  const { page, complaints, close, key } = await openKeys();
+  const pane = page.getByTestId('folder-pane');
+  await page.getByTestId('folder-name').filter({ hasText: 'Top folder' }).waitFor();
+  await page.getByTestId('space-folder').filter({ hasText: 'app/' }).waitFor();
+  assert.equal(await page.locator('.keys-unselected').isVisible(), false);
+  assert.equal(new URL(page.url()).search, '');
+  await page.setViewportSize({ width: 360, height: 740 });
+  await pane.waitFor({ state: 'detached' });
+  await key('lone').waitFor();
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await pane.waitFor();
+  await key('lone').click();
+  await page.getByTestId('value-pane').waitFor();
+  await pane.waitFor({ state: 'detached' });
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
 test('on a narrow page the pane takes the place of the list', async () => {
   const { page, complaints, close, key } = await openKeys('', { viewport: { width: 360, height: 740 } });
   await key('lone').click();

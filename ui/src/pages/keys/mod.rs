@@ -25,7 +25,7 @@ use crate::{
     },
     parts::{Button, ViewState},
 };
-use state::Keys;
+use state::{Keys, scope};
 
 /// The widths at which the pane replaces the list.
 const NARROW: &str = "(width < 900px)";
@@ -45,7 +45,8 @@ pub(super) fn KeysPage() -> impl IntoView {
 #[component]
 fn AgreedKeys() -> impl IntoView {
     let keys = Keys::start();
-    let folder = drawn_folder(keys);
+    let shown = Memo::new(move |_| shown_folder(keys));
+    let folder = drawn_folder(keys, shown);
     view! {
         <div class="screen keys" data-open=move || keys.selected.read().is_some() || keys.folder.read().is_some()>
             <head::Head keys />
@@ -54,7 +55,7 @@ fn AgreedKeys() -> impl IntoView {
                     <head::Search keys />
                     <results::Results keys />
                 </div>
-                <Pane hint="Select a key to see its value, or a folder to see its keys and history." on_close=move || keys.focus()>
+                <Pane hint="Select a key to see its value, or a folder to see its keys and history." is_filled=move || shown.read().is_some() on_close=move || keys.focus()>
                     {move || keys.selected.get().map(|key| view! { <value::ValuePane key /> })}
                     {move || folder.get().map(|prefix| view! { <folder::FolderPane prefix /> })}
                 </Pane>
@@ -64,11 +65,19 @@ fn AgreedKeys() -> impl IntoView {
     }
 }
 
-/// Follows the selected folder once its first rows are painted. The pane and its requests would delay them.
-fn drawn_folder(keys: Keys) -> RwSignal<Option<String>> {
+/// Returns the selected folder. Without a selection or a search, the top folder is beside the list.
+fn shown_folder(keys: Keys) -> Option<String> {
+    let address = keys.route.address.get();
+    let is_idle = address.get("key").is_none() && address.get("prefix").is_none();
+    let top = (is_idle && !keys.is_narrow.get()).then(|| scope(&address).0);
+    keys.folder.get().or(top)
+}
+
+/// Follows the shown folder once its first rows are painted. The pane and its requests would delay them.
+fn drawn_folder(keys: Keys, shown: Memo<Option<String>>) -> RwSignal<Option<String>> {
     let drawn = RwSignal::new(None);
     let is_opening = move |folder: &str| untrack(|| keys.look(|tree| tree.is_opening(folder)));
-    Effect::new(move || match keys.folder.get() {
+    Effect::new(move || match shown.get() {
         Some(folder) if is_opening(&folder) => {
             drawn.set(None);
             spawn(async move {
@@ -105,6 +114,9 @@ fn Spaces(is_multi: bool) -> impl IntoView {
 fn Pane(
     #[prop(optional, into)] on_close: Option<Callback<()>>,
     #[prop(default = "Select a key to see its value.")] hint: &'static str,
+    /// The pane has content, whether or not something is selected.
+    #[prop(optional, into)]
+    is_filled: Option<Signal<bool>>,
     children: Children,
 ) -> impl IntoView {
     let route = ViewState::from_context();
@@ -166,7 +178,7 @@ fn Pane(
                 hidden=move || selected.read().is_none()
                 on_click=close
             />
-            <p class="keys-unselected hint" hidden=move || selected.read().is_some()>
+            <p class="keys-unselected hint" hidden=move || selected.read().is_some() || is_filled.is_some_and(|it| it.get())>
                 {hint}
             </p>
             {children()}
