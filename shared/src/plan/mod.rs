@@ -6,6 +6,7 @@
 
 mod key_sets;
 mod nested_json;
+pub mod source;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -17,7 +18,7 @@ pub use crate::api::folders::{Difference, PlanSummary};
 use crate::limits;
 
 pub use key_sets::{KeySet, Plan, PlanEntry, PlanValue};
-pub use nested_json::{JsonChildren, JsonSlice};
+pub use nested_json::JsonSlice;
 pub use transactions::PlanPart;
 
 /// What a plan needs to know of a key's record.

@@ -10,15 +10,13 @@ use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
+use super::source::SourceValue;
 use super::transactions::quoted;
 
 /// Deepest nesting. Each level parses its content again.
 const LEVELS: usize = 64;
 /// Most names of an object and the objects around it. They are kept to find repeated ones.
 const MAX_OPEN_NAMES: usize = 2_000_000;
-
-/// The names and values of an object's members, in their order.
-pub type JsonChildren<'a> = Vec<(String, JsonSlice<'a>)>;
 
 /// Takes a member of an object, or an item of a list with an empty name.
 type ChildSink<'s, 'a> = &'s mut dyn FnMut(String, JsonSlice<'a>) -> Result<(), String>;
@@ -85,12 +83,12 @@ impl<'a> JsonSlice<'a> {
             .map_err(|error| self.at(&without_position(&error)))
     }
 
-    /// Returns the members of an object.
+    /// Returns the names and values of an object's members, in their order.
     ///
     /// # Errors
     ///
     /// If the value is not an object, is too large or too deep, or repeats a name.
-    pub fn members(self) -> Result<JsonChildren<'a>, String> {
+    pub fn members(self) -> Result<Vec<(String, Self)>, String> {
         let mut members = Vec::new();
         self.for_each_member(&mut |name, json| {
             members.push((name, json));
@@ -116,8 +114,8 @@ impl<'a> JsonSlice<'a> {
         })
     }
 
-    /// Calls `add` for each value below an object, with its name in `folder` and its bytes as a
-    /// key. A list is one value, and `null` has no bytes.
+    /// Calls `add` for each value below an object, with its name in `folder`. A list is one value,
+    /// and `null` is none.
     ///
     /// # Errors
     ///
@@ -125,7 +123,7 @@ impl<'a> JsonSlice<'a> {
     pub fn for_each_key(
         self,
         folder: &str,
-        add: &mut impl FnMut(String, Option<String>, Self) -> Result<(), String>,
+        add: &mut impl FnMut(String, Option<SourceValue>, Self) -> Result<(), String>,
     ) -> Result<(), String> {
         self.for_each_member(&mut |name, json| {
             if name.is_empty() {
@@ -135,18 +133,19 @@ impl<'a> JsonSlice<'a> {
             let value = match json.text.as_bytes() {
                 [b'{', ..] => return json.for_each_key(&(name + "/"), add),
                 b"null" => None,
-                [b'"', ..] => Some(json.string()?),
-                _ => {
+                [b'"', ..] => Some(SourceValue::plain(json.string()?)),
+                [b'[', ..] => {
                     let mut compact = String::with_capacity(json.text.len());
                     json.write_compact(&mut compact)?;
-                    Some(compact)
+                    Some(SourceValue::list(compact))
                 }
+                _ => Some(SourceValue::plain(json.text)),
             };
             add(name, value, json).map_err(|reason| json.at(&reason))
         })
     }
 
-    fn for_each_child(self, take: ChildSink<'_, 'a>) -> Result<(), String> {
+    pub(super) fn for_each_child(self, take: ChildSink<'_, 'a>) -> Result<(), String> {
         if self.level > LEVELS {
             return Err(self.at(&format!("the nesting is deeper than {LEVELS} levels")));
         }

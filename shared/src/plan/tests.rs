@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::source::{JsonFormat, decode};
 use super::*;
 
 /// A value that ends in `~` is temporary.
@@ -107,4 +108,25 @@ fn parts_keep_to_the_limits_of_the_format() {
         sizes(4, &"\n".repeat(limits::VALUE_BYTES), 5, false),
         [3, 1]
     );
+}
+
+#[test]
+fn a_json_file_is_recognised_by_its_first_object() {
+    for (text, wanted) in [
+        (r#"{"key":"a","value":"b"}"#, JsonFormat::Ambiguous),
+        (r#"{"key":"a","value":"b","c":1}"#, JsonFormat::Nested),
+        (r#"{"key":"a","mod_revision":1}"#, JsonFormat::Export),
+        (r#"{"header":{"revision":1}}"#, JsonFormat::EtcdListing),
+        (r#"{"header":{"title":1}}"#, JsonFormat::Nested),
+    ] {
+        let first = JsonSlice::parse(text).unwrap();
+        assert_eq!(JsonFormat::of(first, false), wanted, "{text}");
+    }
+}
+
+#[test]
+fn damaged_text_is_not_decoded() {
+    for bytes in [&b"a\0b"[..], b"\xff\xfe\x00\xd8", b"\xef\xbb\xbf\xff"] {
+        assert_eq!(decode(bytes), None, "{bytes:?}");
+    }
 }

@@ -1,11 +1,11 @@
 //! Turns an export, a nested JSON object or a `.env` file into the keys that `conclave apply` makes of it.
 
-use adotenv::{DiagnosticCode, Severity};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use conclave_shared::{
-    limits,
-    plan::{JsonChildren, JsonSlice, KeySet, PlanValue, is_reserved},
+use conclave_shared::plan::source::{
+    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, decode, dotenv_fault,
+    is_content_type,
 };
+use conclave_shared::plan::{JsonSlice, KeySet, is_reserved};
 
 use super::names;
 use crate::model::{key_id, plan::counted, text::count};
@@ -19,15 +19,12 @@ const FILE_KEYS: usize = 200_000;
 const TOO_LARGE: &str =
     "the dashboard imports at most 64 MiB and 200,000 keys. Use the command conclave apply";
 const OTHER_FORMAT: &str = "it is not a Conclave export, a JSON object or a .env file. For YAML, TOML, INI, .properties and exports of etcd or Consul, use the command conclave apply";
-const EXPORT_FIELDS: &str = "key key_base64 value value_base64 value_bytes content_type ttl_ms lease flags origin create_revision mod_revision version";
+const AMBIGUOUS: &str = "it may be an export of one key, or an object with the names key and value. Use the command conclave apply with --format";
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct FileKey {
     name: Vec<u8>,
-    bytes: Vec<u8>,
-    content_type: Option<String>,
-    is_list: bool,
-    is_temporary: bool,
+    value: SourceValue,
 }
 
 /// The keys of a file; at least one.
@@ -48,6 +45,10 @@ impl ImportFile {
     /// A message for the user if the file has another format, is damaged or has no keys.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, String> {
         Self::read(&name.to_ascii_lowercase(), bytes)
+            .and_then(|file| match file.keys.is_empty() {
+                true => Err("it has no keys".to_owned()),
+                false => Ok(file),
+            })
             .map_err(|why| format!("The file cannot be imported: {why}."))
     }
 
@@ -63,8 +64,16 @@ impl ImportFile {
         }
         let (mut documents, mut file) = (JsonSlice::documents(&text), Self::default());
         if let Some(first) = documents.next() {
-            file.is_export =
-                is_export(&first?.members()?, documents.next().transpose()?.is_some())?;
+            let first = first?;
+            // A fault of the first object is reported before a foreign format.
+            first.members()?;
+            let has_more = documents.next().transpose()?.is_some();
+            file.is_export = match JsonFormat::of(first, has_more) {
+                JsonFormat::Export => true,
+                JsonFormat::Nested if !has_more => false,
+                JsonFormat::Nested | JsonFormat::EtcdListing => return Err(OTHER_FORMAT.to_owned()),
+                JsonFormat::Ambiguous => return Err(AMBIGUOUS.to_owned()),
+            };
         }
         for document in JsonSlice::documents(&text) {
             if file.is_export {
@@ -73,19 +82,14 @@ impl ImportFile {
                 file.add_object(document?)?;
             }
         }
-        if file.keys.is_empty() {
-            return Err("it has no keys".to_owned());
-        }
         Ok(file)
     }
 
     /// Names stay as they are written, and nothing is substituted.
     fn of_dotenv(name: &str, text: &str) -> Result<Self, String> {
         // Files of these formats can be valid `.env` files with another meaning.
-        if is_among(
-            name.rsplit('.').next().unwrap_or_default(),
-            "json jsonc yaml yml toml ini properties",
-        ) {
+        let ending = name.rsplit('.').next().unwrap_or_default();
+        if ["json", "jsonc", "yaml", "yml", "toml", "ini", "properties"].contains(&ending) {
             return Err(OTHER_FORMAT.to_owned());
         }
         if text.len() > DOTENV_BYTES {
@@ -95,17 +99,10 @@ impl ImportFile {
             );
         }
         let ((document, diagnostics), mut file) = (adotenv::parse(text), Self::default());
-        let is_fault = |code: DiagnosticCode| {
-            code != DiagnosticCode::UnknownEscape
-                && (code.severity() == Severity::Error
-                    || matches!(
-                        code,
-                        DiagnosticCode::InvalidKey
-                            | DiagnosticCode::BareKey
-                            | DiagnosticCode::UnterminatedQuote
-                    ))
-        };
-        if let Some(fault) = diagnostics.into_iter().find(|it| is_fault(it.code())) {
+        let fault = diagnostics
+            .into_iter()
+            .find(|it| dotenv_fault(it.code()).is_some());
+        if let Some(fault) = fault {
             return Err(if name.contains("env") {
                 format!(
                     "line {} is not NAME=value, or lacks a closing quote",
@@ -118,17 +115,14 @@ impl ImportFile {
         for entry in document.entries() {
             file.add(FileKey {
                 name: entry.key().into(),
-                bytes: entry.value().unwrap_or_default().as_bytes().to_vec(),
-                ..FileKey::default()
+                value: SourceValue::plain(entry.value().unwrap_or_default()),
             })?;
         }
-        Some(file)
-            .filter(|it| !it.keys.is_empty())
-            .ok_or_else(|| "it has no keys".to_owned())
+        Ok(file)
     }
 
     fn add(&mut self, key: FileKey) -> Result<(), String> {
-        self.bytes += key.name.len() + key.bytes.len();
+        self.bytes += key.name.len() + key.value.bytes.len();
         if self.bytes > FILE_BYTES as usize || self.keys.len() == FILE_KEYS {
             return Err(TOO_LARGE.to_owned());
         }
@@ -137,16 +131,14 @@ impl ImportFile {
     }
 
     fn add_object(&mut self, object: JsonSlice<'_>) -> Result<(), String> {
-        object.for_each_key("", &mut |name, value, json| {
+        object.for_each_key("", &mut |name, value, _| {
             let Some(value) = value else {
                 self.nulls += 1;
                 return Ok(());
             };
             self.add(FileKey {
                 name: name.into(),
-                bytes: value.into(),
-                is_list: json.text().starts_with('['),
-                ..FileKey::default()
+                value,
             })
         })
     }
@@ -268,22 +260,8 @@ impl ImportFile {
                     key_id::label(&key_id::of(&key))
                 ));
             }
-            let stored = current.get(&key).map(|it| it.content_type.as_str());
-            let content_type = one
-                .content_type
-                .as_deref()
-                .or(stored)
-                .unwrap_or_else(|| one.default_type())
-                .to_owned();
-            wanted.insert(
-                key,
-                PlanValue {
-                    bytes: one.bytes.clone(),
-                    content_type,
-                    revision: 0,
-                    is_temporary: one.is_temporary,
-                },
-            );
+            let value = one.value.clone().into_wanted(current.get(&key));
+            wanted.insert(key, value);
         }
         if wanted.is_empty() {
             return Err(format!(
@@ -296,27 +274,14 @@ impl ImportFile {
 }
 
 impl FileKey {
-    fn default_type(&self) -> &'static str {
-        if self.is_list {
-            "application/json"
-        } else if str::from_utf8(&self.bytes).is_ok() {
-            "text/plain"
-        } else {
-            "application/octet-stream"
-        }
-    }
-
     fn problem(&self, key: &[u8]) -> Option<&'static str> {
-        let is_type = |text: &str| {
-            (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
-                && text.bytes().all(|it| (32..127).contains(&it))
-        };
+        let value = &self.value;
         Some(if key.is_empty() {
             "has an empty name"
-        } else if !self.content_type.as_deref().is_none_or(is_type) {
+        } else if !value.content_type.as_deref().is_none_or(is_content_type) {
             "has a content type that is not valid"
         } else {
-            return names::above_limit(key, self.bytes.len()).filter(|_| !self.is_temporary);
+            return names::above_limit(key, value.bytes.len()).filter(|_| !value.is_temporary);
         })
     }
 }
@@ -330,56 +295,12 @@ fn unused_place(source: &str) -> String {
     }
 }
 
-/// Decodes UTF-8 or UTF-16, with or without a byte order mark.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let wide = |unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        String::from_utf16(&units).ok().filter(|_| rest.is_empty())
-    };
-    let mut text = match bytes {
-        [0xff, 0xfe, ..] | [1..=127, 0, ..] => wide(u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=127, ..] => wide(u16::from_be_bytes)?,
-        _ => str::from_utf8(bytes).ok()?.to_owned(),
-    };
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
-    Some(text)
-}
-
-fn is_among(name: &str, names: &str) -> bool {
-    names.split(' ').any(|it| it == name)
-}
-
-/// Tells an export from a nested object, by the members of the file's first object.
-fn is_export(first: &JsonChildren<'_>, has_more: bool) -> Result<bool, &'static str> {
-    let has_any = |names| first.iter().any(|(name, _)| is_among(name, names));
-    let has_only = |names| first.iter().all(|(name, _)| is_among(name, names));
-    let has_etcd_header = first
-        .iter()
-        .any(|(name, json)| name == "header" && json.text().contains("\"revision\""));
-    let has_key = has_any("key key_base64");
-    if has_key && (has_more || has_any("mod_revision")) {
-        Ok(true)
-    } else if has_more || (has_only("header kvs count more") && (has_etcd_header || has_any("kvs")))
-    {
-        Err(OTHER_FORMAT)
-    } else if has_key && has_only(EXPORT_FIELDS) && has_any("value value_base64") {
-        Err(
-            "it may be an export of one key, or an object with the names key and value. Use the command conclave apply with --format",
-        )
-    } else {
-        Ok(false)
-    }
-}
-
 /// Reads one line of an export.
 fn exported(line: JsonSlice<'_>) -> Result<FileKey, String> {
     let fields = line.members()?;
     if let Some((name, _)) = fields
         .iter()
-        .find(|(name, _)| !is_among(name, EXPORT_FIELDS))
+        .find(|(name, _)| !EXPORT_FIELDS.contains(&name.as_str()))
     {
         return Err(line.at(&format!("an export has no field {name:.100}")));
     }
@@ -390,9 +311,8 @@ fn exported(line: JsonSlice<'_>) -> Result<FileKey, String> {
             .map(|it| it.1)
     };
     // Lines of etcd and Consul look similar, but are in Base64.
-    let has_any = |names| fields.iter().any(|(name, _)| is_among(name, names));
-    let is_own = has_any("key_base64 value_base64 value_bytes content_type origin");
-    if has_any("flags") || (!is_own && has_any("create_revision mod_revision version")) {
+    let has_any = |names: &[&str]| fields.iter().any(|it| names.contains(&it.0.as_str()));
+    if has_any(&["flags"]) || (!has_any(&OWN_FIELDS) && has_any(&REVISION_FIELDS)) {
         return Err(OTHER_FORMAT.to_owned());
     }
     let bytes = |name: &str| match (field(&format!("{name}_base64")), field(name)) {
@@ -408,10 +328,12 @@ fn exported(line: JsonSlice<'_>) -> Result<FileKey, String> {
     };
     Ok(FileKey {
         name: bytes("key")?,
-        bytes: bytes("value")?,
-        content_type: field("content_type").map(JsonSlice::string).transpose()?,
-        is_list: false,
-        is_temporary: field("ttl_ms").is_some()
-            || field("lease").is_some_and(|it| !matches!(it.text(), "0" | "\"0\"")),
+        value: SourceValue {
+            bytes: bytes("value")?,
+            content_type: field("content_type").map(JsonSlice::string).transpose()?,
+            is_list: false,
+            is_temporary: field("ttl_ms").is_some()
+                || field("lease").is_some_and(|it| !matches!(it.text(), "0" | "\"0\"")),
+        },
     })
 }

@@ -5,28 +5,12 @@ use std::fmt;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use clap::ValueEnum;
+use conclave_shared::plan::source::{EXPORT_FIELDS, OWN_FIELDS, REVISION_FIELDS};
 use serde::de::{Error as _, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use crate::cli::client::key_name;
-
-/// The fields of all three formats. Those that [`ExportEntry`] lacks say nothing about the value.
-pub(in crate::cli::client) const FIELDS: [&str; 13] = [
-    "key",
-    "key_base64",
-    "value",
-    "value_base64",
-    "value_bytes",
-    "content_type",
-    "ttl_ms",
-    "lease",
-    "flags",
-    "origin",
-    "create_revision",
-    "mod_revision",
-    "version",
-];
 
 pub(super) const LOST_LEASE: &str = "lose their lease, and do not expire";
 
@@ -60,7 +44,7 @@ pub(super) struct ExportEntry {
     value_base64: Option<String>,
     content_type: Option<String>,
     ttl_ms: Option<u64>,
-    /// The entry's names out of [`FIELDS`].
+    /// The entry's names out of [`EXPORT_FIELDS`].
     fields: Vec<&'static str>,
     warnings: Vec<&'static str>,
 }
@@ -86,17 +70,9 @@ impl ExportEntry {
             let decoded = BASE64_STANDARD.decode(text).map(String::from_utf8);
             matches!(decoded, Ok(Ok(text)) if text.chars().all(|it| it.is_whitespace() || !it.is_control()))
         };
-        let (key, has_revisions) = (
-            &self.key,
-            self.has_any(&["create_revision", "mod_revision", "version"]),
-        );
-        let is_own = self.has_any(&[
-            "key_base64",
-            "value_base64",
-            "value_bytes",
-            "content_type",
-            "origin",
-        ]);
+        let key = &self.key;
+        let has_revisions = self.has_any(&REVISION_FIELDS);
+        let is_own = self.has_any(&OWN_FIELDS);
         if self.has_any(&["flags"]) && (is_own || !is_in_list) {
             Err(format!(
                 "`{key}` has Consul's field `flags`, so its value may be base64; add --from consul if it is, else --from conclave"
@@ -185,7 +161,7 @@ impl<'de> Visitor<'de> for ExportEntry {
     fn visit_map<A: MapAccess<'de>>(mut self, mut fields: A) -> Result<Self, A::Error> {
         let is_set = |json: Box<RawValue>| !matches!(json.get(), "0" | "\"0\"" | "null");
         while let Some(name) = fields.next_key::<String>()? {
-            let known = FIELDS.into_iter().find(|it| *it == name);
+            let known = EXPORT_FIELDS.into_iter().find(|it| *it == name);
             match known {
                 Some(name) if self.has_any(&[name]) => return Err(A::Error::duplicate_field(name)),
                 Some("key") => self.key = fields.next_value()?,

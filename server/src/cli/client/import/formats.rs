@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, BufReader, Read};
 
+use conclave_shared::plan::source::ETCD_FIELDS;
 use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use serde::Deserializer;
@@ -14,8 +15,6 @@ use serde_json::value::RawValue;
 
 use super::entry::{ExportEntry, ExportFormat, ImportedKey, LOST_LEASE};
 
-/// The fields of etcd's listing.
-pub(in crate::cli::client) const ETCD_FIELDS: [&str; 4] = ["header", "kvs", "count", "more"];
 /// The advice for an input that is not JSON at all.
 pub(in crate::cli::client) const USE_APPLY: &str =
     "; `conclave apply` reads YAML, TOML, INI and .env files";

@@ -15,6 +15,7 @@ use base64::prelude::BASE64_STANDARD;
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::limits;
+use conclave_shared::plan::source::is_content_type;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::entry::ImportedKey;
@@ -25,8 +26,8 @@ use super::{CommandResult, data_format, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
-pub(super) use self::entry::{ExportFormat, FIELDS};
-pub(super) use self::formats::{ETCD_FIELDS, USE_APPLY, read_complete, shorten};
+pub(super) use self::entry::ExportFormat;
+pub(super) use self::formats::{USE_APPLY, read_complete, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
@@ -184,11 +185,6 @@ impl ImportPlan<'_> {
         self.end_line()?;
         Ok(self.file.into_inner()?)
     }
-}
-
-pub(super) fn is_content_type(text: &str) -> bool {
-    (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
-        && text.bytes().all(|it| (32..127).contains(&it))
 }
 
 fn no_space(error: &io::Error) -> ToolError {

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use conclave_shared::limits;
+use conclave_shared::plan::source::is_content_type;
 
 use super::error::SourceError;
 use super::{SourceKeys, SourceValue, memory};
-use crate::cli::client::{import, key_name};
+use crate::cli::client::key_name;
 
 /// Largest source file, and most bytes of all names and values. A plan is made in memory.
 pub(super) const SOURCE_BYTES: usize = 512 << 20;
@@ -119,11 +120,7 @@ impl<'a> KeyCollector<'a> {
             "is longer than 4,096 bytes"
         } else if value.bytes.len() > limits::VALUE_BYTES && !value.is_temporary {
             "has a value above the limit of 1 MiB"
-        } else if !value
-            .content_type
-            .as_deref()
-            .is_none_or(import::is_content_type)
-        {
+        } else if !value.content_type.as_deref().is_none_or(is_content_type) {
             "has a content type that is not valid"
         } else if self.keys.contains_key(&key) {
             "is given twice"

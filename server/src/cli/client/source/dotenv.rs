@@ -1,6 +1,7 @@
 //! A `.env` file as a source. Names stay as they are written, and nothing is substituted.
 
-use adotenv::{DiagnosticCode, Severity};
+use adotenv::DiagnosticCode;
+use conclave_shared::plan::source::dotenv_fault;
 
 use super::collector::KeyCollector;
 use super::error::SourceError;
@@ -17,21 +18,14 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
     let (document, diagnostics) = adotenv::parse(text);
     for diagnostic in diagnostics {
         let line = diagnostic.line();
-        let reason = match diagnostic.code() {
-            DiagnosticCode::InvalidKey | DiagnosticCode::BareKey => {
-                "expected NAME=value, with a name of ASCII letters, digits, `_`, `.` and `-`"
-            }
-            DiagnosticCode::UnterminatedQuote => "the closing quote is missing",
-            DiagnosticCode::UnknownEscape => {
-                keys.warn(|| format!("line {line}: in double quotes, \\n, \\r and \\t are escapes; single quotes keep every backslash"));
-                continue;
-            }
-            code if code.severity() == Severity::Error => code.message(),
-            _ => continue,
-        };
-        return Err(SourceError::Syntax(format!(
-            "line {line}: not a valid .env file: {reason}"
-        )));
+        if let Some(reason) = dotenv_fault(diagnostic.code()) {
+            return Err(SourceError::Syntax(format!(
+                "line {line}: not a valid .env file: {reason}"
+            )));
+        }
+        if diagnostic.code() == DiagnosticCode::UnknownEscape {
+            keys.warn(|| format!("line {line}: in double quotes, \\n, \\r and \\t are escapes; single quotes keep every backslash"));
+        }
     }
     for entry in document.entries() {
         let (line, name) = (entry.line(), entry.key());

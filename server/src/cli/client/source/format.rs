@@ -1,14 +1,12 @@
 //! Recognises the format of a source file: by its name, or else by how it starts.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::ValueEnum;
-use serde::Deserialize;
-use serde_json::value::RawValue;
+use conclave_shared::plan::JsonSlice;
+use conclave_shared::plan::source::JsonFormat;
 
 use super::ini_overlap::{self, ENV, INI, NamedReader, TOML};
-use crate::cli::client::import;
 
 /// Endings that say more than any other part of a file's name.
 const ENDINGS: [&str; 9] = [
@@ -105,18 +103,6 @@ impl Reading {
     }
 }
 
-/// The name of an export's field. All other names are empty, so a huge object takes no memory.
-#[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(from = "String")]
-struct FieldName(String);
-
-impl From<String> for FieldName {
-    fn from(name: String) -> Self {
-        let is_known = import::FIELDS.contains(&&*name) || import::ETCD_FIELDS.contains(&&*name);
-        Self(if is_known { name } else { String::new() })
-    }
-}
-
 impl SourceFormat {
     fn of_first_line(text: &str) -> Result<Self, String> {
         let mut lines = (1..)
@@ -157,31 +143,16 @@ impl SourceFormat {
         if text.trim_start().starts_with('[') {
             return Ok(Self::Export);
         }
-        let mut objects =
-            serde_json::Deserializer::from_str(text).into_iter::<BTreeMap<FieldName, &RawValue>>();
-        let Some(Ok(first)) = objects.next() else {
+        let mut documents = JsonSlice::documents(text);
+        let Some(Ok(first)) = documents.next() else {
             // The reader reports the error.
             return Ok(Self::Json);
         };
-        let first: BTreeMap<_, _> = first
-            .into_iter()
-            .map(|(name, json)| (name.0, json))
-            .collect();
-        let has_any = |names: &[&str]| names.iter().any(|name| first.contains_key(*name));
-        let has_only = |names: &[&str]| first.keys().all(|name| names.contains(&name.as_str()));
-        let has_etcd_header = first
-            .get("header")
-            .is_some_and(|it| it.get().contains("\"revision\""));
-        if has_only(&import::ETCD_FIELDS) && (has_etcd_header || has_any(&["kvs"])) {
-            Ok(Self::Etcd)
-        } else if !has_any(&["key", "key_base64"]) {
-            Ok(Self::Json)
-        } else if has_any(&["mod_revision"]) || objects.next().is_some() {
-            Ok(Self::Export)
-        } else if has_only(&import::FIELDS) && has_any(&["value", "value_base64"]) {
-            Err("this may be an export of one key, or an object with the names `key` and `value`; add --format export or --format json".to_owned())
-        } else {
-            Ok(Self::Json)
+        match JsonFormat::of(first, documents.next().is_some()) {
+            JsonFormat::Nested => Ok(Self::Json),
+            JsonFormat::Export => Ok(Self::Export),
+            JsonFormat::EtcdListing => Ok(Self::Etcd),
+            JsonFormat::Ambiguous => Err("this may be an export of one key, or an object with the names `key` and `value`; add --format export or --format json".to_owned()),
         }
     }
 }

@@ -8,18 +8,15 @@ use jsonc_parser::tokens::Token;
 use jsonc_parser::{Scanner, ScannerOptions};
 use serde::de::IgnoredAny;
 
+use super::at_offset;
 use super::collector::KeyCollector;
 use super::error::SourceError;
-use super::{SourceValue, at_offset};
 
 /// Reads the result of [`without_comments`].
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), String> {
     JsonSlice::parse(text)?.for_each_key("", &mut |name, value, json| match value {
-        Some(list) if json.text().starts_with('[') => keys
-            .add(name.as_bytes(), SourceValue::list(list))
-            .map_err(SourceError::into_message),
         Some(value) => keys
-            .add(name.as_bytes(), SourceValue::plain(value))
+            .add(name.as_bytes(), value)
             .map_err(SourceError::into_message),
         None => {
             keys.add_null(|| json.at(&format!("`{name}` is null, and makes no key")));

@@ -23,7 +23,8 @@ use std::path::Path;
 
 use clap::Args;
 use conclave_shared::limits;
-use conclave_shared::plan::{KeySet, PlanValue, is_reserved};
+use conclave_shared::plan::source::SourceValue;
+use conclave_shared::plan::{KeySet, is_reserved};
 use encoding_rs::Encoding;
 use encoding_rs::mem::decode_latin1;
 
@@ -53,41 +54,6 @@ pub(super) struct SourceFlags {
     document: Option<NonZeroUsize>,
 }
 
-#[derive(Debug, Clone, Default)]
-struct SourceValue {
-    bytes: Vec<u8>,
-    /// Only an export of Conclave has types.
-    content_type: Option<String>,
-    is_list: bool,
-    is_temporary: bool,
-}
-
-impl SourceValue {
-    fn plain(bytes: impl Into<Vec<u8>>) -> Self {
-        Self {
-            bytes: bytes.into(),
-            ..Self::default()
-        }
-    }
-
-    fn list(json: String) -> Self {
-        Self {
-            is_list: true,
-            ..Self::plain(json)
-        }
-    }
-
-    fn default_type(&self) -> &'static str {
-        if self.is_list {
-            "application/json"
-        } else if str::from_utf8(&self.bytes).is_ok() {
-            "text/plain"
-        } else {
-            "application/octet-stream"
-        }
-    }
-}
-
 /// A source's values, by their whole names in the target folder.
 #[derive(Debug)]
 pub(super) struct SourceKeys(BTreeMap<Vec<u8>, SourceValue>);
@@ -100,16 +66,7 @@ impl SourceKeys {
     /// Gives each value without a type that of the `current` key, or else a default.
     pub(super) fn into_wanted(self, current: &KeySet) -> KeySet {
         let typed = self.0.into_iter().map(|(key, value)| {
-            let stored = current.get(&key).map(|it| it.content_type.as_str());
-            let content_type = value.content_type.as_deref().or(stored);
-            let value = PlanValue {
-                content_type: content_type
-                    .unwrap_or_else(|| value.default_type())
-                    .to_owned(),
-                bytes: value.bytes,
-                revision: 0,
-                is_temporary: value.is_temporary,
-            };
+            let value = value.into_wanted(current.get(&key));
             (key, value)
         });
         typed.collect()
