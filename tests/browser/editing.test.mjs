@@ -23,6 +23,7 @@ after(async () => {
 });
 
 const by = (testid) => page.getByTestId(testid);
+const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFor();
 
 async function put(target, body, headers = {}) {
   const answer = await fetch(`${node.url}/api/${target}`, { method: 'PUT', body, headers: { 'content-type': 'text/plain', ...headers } });
@@ -47,4 +48,11 @@ test('the items of the More menu stay inside it, and inside the window', async (
     });
     assert.ok(menu.left >= 0 && text.right <= menu.right && menu.right <= page.viewportSize().width, look);
   });
+});
+
+test('the list of shortcuts names the one that saves', async () => {
+  await visit('any');
+  await page.keyboard.press('?');
+  await shows('dialog', /(Ctrl|Cmd)\s*S\s*Save the value/);
+  assert.doesNotMatch(await by('dialog').filter({ hasText: 'Save the value' }).textContent(), /No shortcut changes/);
 });

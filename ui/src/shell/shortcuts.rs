@@ -17,6 +17,7 @@ pub(super) fn Shortcuts(layers: Overlays) -> impl IntoView {
         ("/", "Search this screen"),
         ("j", "Next row of a list"),
         ("k", "Previous row of a list"),
+        (save_keys(), "Save the value that you edit"),
         ("?", "This list"),
         ("Esc", "Close a dialog or menu"),
     ];
@@ -33,7 +34,7 @@ pub(super) fn Shortcuts(layers: Overlays) -> impl IntoView {
             <h2>"Keyboard shortcuts"</h2>
             <div class="shortcuts">{column(others.into())} {column(screens.into())}</div>
             <p class="hint">
-                "No shortcut changes or deletes anything, and single keys do nothing while you type."
+                "Only the shortcut for saving changes data. Single keys do nothing while you type."
             </p>
             <div class="shortcuts-foot">
                 <Check
@@ -59,10 +60,14 @@ pub(super) fn KeyCaps(keys: String) -> impl IntoView {
 
 /// Returns the palette shortcut's label for this platform.
 pub(super) fn palette_keys() -> &'static str {
+    if is_mac() { "Cmd K" } else { "Ctrl K" }
+}
+
+fn save_keys() -> &'static str {
+    if is_mac() { "Cmd S" } else { "Ctrl S" }
+}
+
+fn is_mac() -> bool {
     let agent = window().navigator().user_agent();
-    if agent.is_ok_and(|agent| agent.contains("Mac")) {
-        "Cmd K"
-    } else {
-        "Ctrl K"
-    }
+    agent.is_ok_and(|agent| agent.contains("Mac"))
 }
