@@ -3,7 +3,13 @@
 /** More stops than any screen has. */
 const MOST_STOPS = 300;
 
-/** Presses Tab until a control has the focus. */
+/** Runs in the page: whether the description of the focused control says that Esc comes before Tab. */
+function asksForEscape() {
+  const ids = document.activeElement?.getAttribute('aria-describedby')?.split(' ') ?? [];
+  return ids.some((id) => document.getElementById(id)?.textContent?.includes('Esc and then Tab'));
+}
+
+/** Presses Tab until a control has the focus. An editor in which Tab indents is left as its hint says. */
 export async function tabTo(control) {
   await control.waitFor();
   let key = 'Tab';
@@ -16,6 +22,7 @@ export async function tabTo(control) {
     if (where === 'here') return;
     // A long list draws only the rows near the focus, so a row may be absent until the focus comes near.
     if (where !== 'absent') key = where === 'above' ? 'Shift+Tab' : 'Tab';
+    if (await control.page().evaluate(asksForEscape)) await control.page().keyboard.press('Escape');
     await control.page().keyboard.press(key);
   }
   throw new Error(`Tab does not reach ${control}`);

@@ -6,7 +6,7 @@ mod page;
 mod tasks;
 mod time;
 
-pub(crate) use editing::keep_indentation;
+pub(crate) use editing::{capture_tab, indent_by_key};
 pub(crate) use files::{chosen_file, copy, download, from_base64};
 pub(crate) use page::{base, focus, forget, is_hidden, listen, node_url, store, stored};
 pub(crate) use tasks::{TaskScope, after, every, pause, spawn, spawn_apart, until_visible};

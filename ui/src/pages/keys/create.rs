@@ -9,14 +9,14 @@ use crate::{
         self, LiveResource, Login,
         write::{ApiWrite, WritePhase},
     },
-    browser::{focus, keep_indentation, pause},
+    browser::{capture_tab, focus, indent_by_key, pause},
     model::{
         failure::{ApiError, UserMessage},
         invisible::visible,
         key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
-        value::json,
+        value::{indentation, json},
     },
     parts::{Button, Dialog, Field, Line, MessageLine, Rows, Span, toast},
 };
@@ -77,19 +77,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 <h2>"New key"</h2>
                 <Line class="hint" text=note />
                 <NameField form />
-                <label class="field">
-                    <span class="label">"Value"</span>
-                    <textarea
-                        class="mono"
-                        data-testid="key-value"
-                        rows="5"
-                        spellcheck="false"
-                        autocapitalize="off"
-                        on:keydown=keep_indentation
-                        prop:value=move || value.get()
-                        on:input=move |event| form.value.set(event_target_value(&event))
-                    ></textarea>
-                </label>
+                <ValueField value />
                 <Field
                     label="Expires after (optional)"
                     testid="key-ttl"
@@ -105,6 +93,29 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 </div>
             </form>
         </Dialog>
+    }
+}
+
+#[component]
+fn ValueField(value: RwSignal<String>) -> impl IntoView {
+    view! {
+        <label class="field">
+            <span class="label">"Value"</span>
+            <textarea
+                class="mono"
+                data-testid="key-value"
+                aria-describedby="create-tab-hint"
+                rows="5"
+                spellcheck="false"
+                autocapitalize="off"
+                on:keydown=indent_by_key
+                on:blur=move |event| capture_tab(&event)
+                on:pointerdown=move |event| capture_tab(&event)
+                prop:value=move || value.get()
+                on:input=move |event| value.set(event_target_value(&event))
+            ></textarea>
+        </label>
+        <Line class="hint" id="create-tab-hint" testid="tab-hint" text=move || indentation::hint(&value.read()) />
     }
 }
 

@@ -10,14 +10,14 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, LiveResource, Login, multi},
-    browser::{after, focus, from_base64, keep_indentation},
+    browser::{after, capture_tab, focus, from_base64, indent_by_key},
     model::{
         connection::StreamStatus,
         failure::UserMessage,
         invisible,
         text::size,
         value::{
-            line_ends,
+            indentation, line_ends,
             record::{KeyRecord, RecordStamps},
             secret,
         },
@@ -179,15 +179,19 @@ fn DraftForm(editor: MultiEditor) -> impl IntoView {
             <textarea
                 class="mono"
                 data-testid="multi-editor"
+                aria-describedby="multi-tab-hint"
                 rows="8"
                 spellcheck="false"
                 autocapitalize="off"
-                on:keydown=keep_indentation
+                on:keydown=indent_by_key
+                on:blur=move |event| capture_tab(&event)
+                on:pointerdown=move |event| capture_tab(&event)
                 readonly=move || editor.is_busy.get()
                 prop:value=move || editor.draft().map(|draft| draft.typed).unwrap_or_default()
                 on:input=typed
             ></textarea>
         </label>
+        <Line class="hint" id="multi-tab-hint" testid="tab-hint" text=move || editor.draft().map_or("", |draft| indentation::hint(&draft.typed)) />
         <div class="value-actions">
             <Button class="primary" label="Save" testid="multi-save" off=editor.off on_click=save />
             <Button label="Discard changes" on_click=move || editor.keep(&editor.key.get_value(), None) />

@@ -7,12 +7,12 @@ use leptos::{html, prelude::*};
 
 use super::editors::KeyEditor;
 use crate::{
-    browser::keep_indentation,
+    browser::{capture_tab, indent_by_key},
     model::{
         key_id,
-        value::{highlight::pieces, json::JsonError},
+        value::{highlight::pieces, indentation, json::JsonError},
     },
-    parts::aria,
+    parts::{Line, aria},
 };
 
 /// Largest text that gets colours, bytes.
@@ -41,13 +41,11 @@ pub(super) fn TextArea(
     };
     let is_coloured = Memo::new(move |_| is_json.get() && text.read().len() <= COLOURED_BYTES);
     let colours = move || {
-        let text = text.read();
-        let lines = text.split_inclusive('\n').skip(first.get());
-        let visible: String = lines
-            .take(if is_coloured.get() { LINES } else { 0 })
-            .collect();
-        let piece = |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
-        pieces(&visible).into_iter().map(piece).collect_view()
+        coloured(
+            &text.read(),
+            first.get(),
+            if is_coloured.get() { LINES } else { 0 },
+        )
     };
     Effect::new(move || {
         // Setting the same text again would move the cursor, and end an input method's composition.
@@ -55,6 +53,14 @@ pub(super) fn TextArea(
             field.set_value(&text.read());
         }
     });
+    let is_read_only = move || is_part.get() || work.is_read_only();
+    let hint = move || {
+        if is_read_only() {
+            ""
+        } else {
+            indentation::hint(&text.read())
+        }
+    };
     view! {
         <div
             class="value-text"
@@ -79,17 +85,29 @@ pub(super) fn TextArea(
                 class="value-field mono"
                 data-testid="value-editor"
                 aria-label=format!("Value of {}", key_id::label(&work.key()))
-                aria-describedby="value-fault"
+                aria-describedby="value-fault value-tab-hint"
                 aria-invalid=move || aria(fault.read().is_some())
                 spellcheck="false"
                 autocapitalize="off"
                 autocomplete="off"
                 wrap="off"
-                readonly=move || is_part.get() || work.is_read_only()
+                readonly=is_read_only
                 on:scroll=move |_| scrolled.set(field.get_untracked().map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())))
-                on:keydown=keep_indentation
+                on:keydown=indent_by_key
+                on:blur=move |event| capture_tab(&event)
+                on:pointerdown=move |event| capture_tab(&event)
                 on:input=move |event| work.update(|state| state.typed(&event_target_value(&event)))
             ></textarea>
         </div>
+        <Line class="hint" id="value-tab-hint" testid="tab-hint" text=hint />
     }
+}
+
+/// Colours `count` lines of a text, after the first `skipped`.
+fn coloured(text: &str, skipped: usize, count: usize) -> impl IntoView + use<> {
+    let lines = text.split_inclusive('\n').skip(skipped);
+    let visible: String = lines.take(count).collect();
+    let piece =
+        |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
+    pieces(&visible).into_iter().map(piece).collect_view()
 }
