@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before } from 'node:test';
 import { eachLook, inspect, launch, live, open } from './browser.mjs';
-import { startNode } from './node.mjs';
+import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
 let node;
@@ -25,6 +25,7 @@ after(async () => {
 const by = (testid) => page.getByTestId(testid);
 const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFor();
 const focused = (testid) => by(testid).and(page.locator(':focus')).waitFor();
+const record = (key) => call(node, 'GET', `/api/keys/${key}?format=json`);
 
 async function strike(...keys) {
   for (const key of keys) await page.keyboard.press(key);
@@ -39,6 +40,17 @@ async function visit(key) {
   await page.goto(`${node.url}/ui/keys?key=${key}`);
   await live(page);
   await by('value-editor').waitFor();
+}
+
+async function save(text) {
+  await by('value-editor').fill(text);
+  await by('key-save').click();
+  await page.waitForSelector('[data-testid="value-pane"]:not([data-unsaved])');
+}
+
+async function undo(result = 'Undid the save') {
+  await by('toast-undo').click();
+  await shows('toast', result);
 }
 
 /** Opens the editor of a multi-master key's first value. */
@@ -126,4 +138,58 @@ test('Tab also indents in "New key", which the first Esc leaves open, and in a m
   assert.equal(await by('multi-editor').inputValue(), 'a:\n  ');
   await shows('tab-hint', 'Esc and then Tab');
   await page.getByRole('button', { name: 'Discard changes' }).click();
+});
+
+test('Undo brings back the bytes, the type and the TTL, also from another screen', async () => {
+  await put('keys/undone?ttl=10m', 'one\r\ntwo', { 'content-type': 'application/x-thing' });
+  await visit('undone');
+  await save('wrong');
+  await by('nav-nodes').first().click();
+  await undo();
+  const answer = await fetch(`${node.url}/api/keys/undone`);
+  assert.deepEqual([await answer.text(), answer.headers.get('content-type')], ['one\r\ntwo', 'application/x-thing']);
+  assert.ok((await record('undone')).ttl_ms > 500_000);
+  assert.equal(await by('toast-undo').count(), 0);
+});
+
+test('Undo spares a later write, and can be repeated after a refusal', async () => {
+  await put('keys/raced', 'one');
+  await visit('raced');
+  await save('two');
+  await page.route(/\/api\/keys.*cas=/, (route) => route.fulfill({ status: 404, body: 'no such route' }), { times: 1 });
+  await undo('Undoing the save of raced');
+  await put('keys/raced', 'theirs');
+  await undo('Not undone: raced has changed');
+  assert.equal((await record('raced')).value, 'theirs');
+});
+
+test('Undo removes a key that the save created', async () => {
+  await visit('fresh');
+  await save('first');
+  await undo();
+  await assert.rejects(record('fresh'), /404/);
+  await by('key-new').click();
+  await by('key-name').fill('born');
+  await by('key-create').click();
+  await shows('toast', 'Created born');
+  await undo('Undid the save of born');
+  await assert.rejects(record('born'), /404/);
+});
+
+test('Undo brings back all values of a multi-master key, and spares a later write', async () => {
+  const values = async () => (await call(node, 'GET', '/api/multi/keys/cart?format=json')).values.map(({ value }) => value).toSorted();
+  const merge = async () => {
+    await editMulti('cart');
+    await by('multi-editor').fill('merged');
+    await by('multi-save').click();
+    await eventually('the save', async () => `${await values()}` === 'merged');
+  };
+  for (const fruit of ['apples', 'pears']) await put('multi/keys/cart', fruit, { 'conclave-context': 'none' });
+  await merge();
+  await undo();
+  assert.deepEqual(await values(), ['apples', 'pears']);
+  await merge();
+  await put('multi/keys/cart', 'theirs');
+  await undo('Not undone');
+  assert.deepEqual(await values(), ['theirs']);
 });

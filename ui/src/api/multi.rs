@@ -60,20 +60,19 @@ pub(crate) async fn key(key: &str) -> Result<MultiKey, ApiError> {
 }
 
 /// Replaces the values that `context` names by a value and its content type, or deletes them.
+/// Returns the context that names only the new value.
 pub(crate) async fn write(
     key: &str,
     context: String,
     content: Option<(Vec<u8>, String)>,
-) -> Result<(), ApiError> {
+) -> Result<String, ApiError> {
     let request = match content {
         Some((bytes, content_type)) => FetchRequest::new(Method::PUT, target(key))
             .header("content-type", content_type)
             .body(js_sys::Uint8Array::from(&bytes[..]).into()),
         None => FetchRequest::new(Method::DELETE, target(key)),
     };
-    request
-        .header("conclave-context", context)
-        .send()
-        .await
-        .map(drop)
+    let answer = request.header("conclave-context", context).send().await?;
+    let written = answer.header("conclave-context");
+    Ok(written.unwrap_or_else(|| "none".to_owned()))
 }

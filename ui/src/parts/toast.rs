@@ -1,5 +1,7 @@
 //! Toasts: short-lived messages with the result of an action.
 
+use std::sync::Arc;
+
 use leptos::prelude::*;
 
 use super::{Button, Rows, text::message};
@@ -13,21 +15,32 @@ use crate::{
 const SHOWN_MS: u32 = 6_000;
 /// The same for the result of an action on several keys.
 const UNDO_SHOWN_MS: u32 = 60_000;
+/// The same for a save that can be undone.
+const SAVE_SHOWN_MS: u32 = 20_000;
 /// Maximum number of toasts shown at once.
 const MOST: usize = 4;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// What a click on "Undo" does.
+type UndoAction = Arc<dyn Fn() + Send + Sync>;
+
+#[derive(Clone)]
 struct Toast {
     number: u64,
     text: UserMessage,
     /// The label and target of a link after the text.
     link: Option<(&'static str, String)>,
-    /// The revisions that "Undo" takes back.
-    undo: Vec<u64>,
+    undo: Option<UndoAction>,
+}
+
+/// A toast never changes, so its number identifies it.
+impl PartialEq for Toast {
+    fn eq(&self, other: &Self) -> bool {
+        self.number == other.number
+    }
 }
 
 /// The last toast number used, and the visible toasts.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub(crate) struct Toasts(RwSignal<(u64, Vec<Toast>)>);
 
 impl Toasts {
@@ -41,20 +54,42 @@ impl Toasts {
 
     /// Shows a toast, optionally with the label and target of a link.
     pub(crate) fn show(self, text: impl Into<UserMessage>, link: Option<(&'static str, String)>) {
-        self.add(text.into(), link, Vec::new(), SHOWN_MS);
+        self.add(text.into(), link, None, SHOWN_MS);
     }
 
     /// Shows a toast that offers to take back these revisions, in place of an earlier such toast.
     pub(super) fn show_undo(self, text: String, revisions: Vec<u64>) {
-        self.0.write().1.retain(|toast| toast.undo.is_empty());
-        self.add(text.into(), None, revisions, UNDO_SHOWN_MS);
+        let (plans, has_revisions) = (Plans::from_context(), !revisions.is_empty());
+        let undo: UndoAction = Arc::new(move || plans.open(PlanJob::revisions(revisions.clone())));
+        self.remove_undo();
+        self.add(
+            text.into(),
+            None,
+            has_revisions.then_some(undo),
+            UNDO_SHOWN_MS,
+        );
+    }
+
+    /// Shows a toast that offers to take back a save, in place of an earlier toast with "Undo". A
+    /// click closes the toast and calls `undo`.
+    pub(crate) fn show_saved(self, text: UserMessage, undo: Box<dyn Fn() + Send + Sync>) {
+        let once: UndoAction = Arc::new(move || {
+            self.remove_undo();
+            undo();
+        });
+        self.remove_undo();
+        self.add(text, None, Some(once), SAVE_SHOWN_MS);
+    }
+
+    fn remove_undo(self) {
+        self.0.write().1.retain(|toast| toast.undo.is_none());
     }
 
     fn add(
         self,
         text: UserMessage,
         link: Option<(&'static str, String)>,
-        undo: Vec<u64>,
+        undo: Option<UndoAction>,
         shown_ms: u32,
     ) {
         let number = self.0.read_untracked().0 + 1;
@@ -87,7 +122,7 @@ pub(crate) fn toast(text: impl Into<UserMessage>) {
 
 #[component]
 pub(crate) fn ToastList() -> impl IntoView {
-    let (toasts, plans) = (Toasts::from_context(), Plans::from_context());
+    let toasts = Toasts::from_context();
     let row = move |toast: Memo<Toast>| {
         let Toast {
             number,
@@ -95,9 +130,9 @@ pub(crate) fn ToastList() -> impl IntoView {
             link,
             undo,
         } = toast.get();
-        let undo = (!undo.is_empty()).then(|| {
-            let open = move || plans.open(PlanJob::revisions(undo.clone()));
-            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=open /> }
+        let undo = undo.map(|undo| {
+            let run = move || undo();
+            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=run /> }
         });
         view! {
             <div class="toast" data-testid="toast">

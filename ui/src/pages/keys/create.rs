@@ -3,7 +3,10 @@
 use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 
-use super::{state::Keys, value::forms::FormDrafts};
+use super::{
+    state::Keys,
+    value::{forms::FormDrafts, undo::UndoableSave},
+};
 use crate::{
     api::{
         self, LiveResource, Login,
@@ -248,7 +251,12 @@ impl CreateForm {
             match result {
                 Ok(answer) => {
                     let revision = answer.number("conclave-revision").unwrap_or_default();
-                    toast(format!("Created {name} at revision {}", grouped(revision)));
+                    let done = UndoableSave::Key {
+                        id: key_id::of(name.as_bytes()),
+                        revision,
+                        replaced: None,
+                    };
+                    done.offer(format!("Created {name} at revision {}", grouped(revision)).into());
                     if self.value.get_untracked() == value {
                         self.value.set(String::new());
                     }

@@ -10,7 +10,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, LiveResource, Login, multi},
-    browser::{after, capture_tab, focus, from_base64, indent_by_key},
+    browser::{after, capture_tab, focus, indent_by_key},
     model::{
         connection::StreamStatus,
         failure::UserMessage,
@@ -27,6 +27,7 @@ use crate::{
         forms::{FormDrafts, MultiDraft},
         if_readable,
         questions::{json_warning, warning},
+        undo::{UndoableSave, multi_bytes},
     },
     parts::{Age, Button, Dialog, Line, LoadStatus, ProblemBox, SecretGate, toast},
 };
@@ -113,16 +114,13 @@ fn pane(key: &str, hash: Memo<Option<String>>) -> impl IntoView + use<> {
 
 #[component]
 fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
+    let bytes = multi_bytes(&value);
     let MultiValue {
         value: text,
-        value_base64,
         content_type,
         written_ms,
+        ..
     } = value;
-    let bytes = match (&text, value_base64) {
-        (Some(text), _) => text.clone().into_bytes(),
-        (None, base64) => from_base64(&base64.unwrap_or_default()),
-    };
     let facts = format!("{}, {content_type}, written ", size(bytes.len() as u64));
     let masked = Signal::stored(secret::masked(&editor.key.read_value(), &bytes));
     let content = (bytes, content_type.clone());
@@ -308,20 +306,31 @@ impl MultiEditor {
 
     /// Replaces the values shown by one value, or deletes them.
     fn write(self, content: Option<(Vec<u8>, String)>) {
-        let Some(MultiKey { key, context, .. }) = self.shown.get_untracked() else {
+        let Some(MultiKey {
+            key,
+            context,
+            values,
+        }) = self.shown.get_untracked()
+        else {
             return;
         };
         self.is_busy.set(true);
         self.problem.set(UserMessage::default());
-        let done = if content.is_some() {
-            "Saved."
-        } else {
-            "Deleted."
-        };
+        let saved = content.as_ref().map(|(bytes, _)| bytes.clone());
         self.drafts.scope.spawn(async move {
             match multi::write(&key, context, content).await {
-                Ok(()) => {
-                    toast(done);
+                Ok(context) => {
+                    if let Some(saved) = saved {
+                        let done = UndoableSave::Multi {
+                            key: key.clone(),
+                            context,
+                            saved,
+                            replaced: values,
+                        };
+                        done.offer("Saved.".into());
+                    } else {
+                        toast("Deleted.");
+                    }
                     self.keep(&key, None);
                     self.is_asking.try_set(false);
                     // The next write needs the new context, so the controls stay off until it is read.

@@ -1,8 +1,8 @@
 //! The value pane: one key's value, history and editor.
 //!
-//! `editors` and `forms` keep unsaved state, `reading` follows the key, and `write` changes it. The
-//! components are `facts` (metadata and freshness), `bars` (notices), `editor`, `menu`, `compare`
-//! (conflicts), `history` and `questions` (dialogs).
+//! `editors` and `forms` keep unsaved state, `reading` follows the key, `write` changes it, and
+//! `undo` takes a save back. The components are `facts` (metadata and freshness), `bars` (notices),
+//! `editor`, `menu`, `compare` (conflicts), `history` and `questions` (dialogs).
 
 mod bars;
 mod compare;
@@ -17,6 +17,7 @@ mod menu;
 pub(super) mod questions;
 mod reading;
 mod text_area;
+pub(super) mod undo;
 mod write;
 
 use conclave_shared::api::access::Permission;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use conclave_shared::{ErrorCode, limits};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, menu::FILE_BYTES, questions::PaneQuestion};
+use super::{editors::KeyEditor, menu::FILE_BYTES, questions::PaneQuestion, undo::UndoableSave};
 use crate::{
     api::{
         Live,
@@ -101,7 +101,12 @@ pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
         match run(work, write, "Not saved").await {
             SaveOutcome::Done(answer) => {
                 let record = saved(&answer, bytes, content_type, base.as_deref());
-                toast(format!("Saved as revision {}.", grouped(record.revision)));
+                let done = UndoableSave::Key {
+                    id: work.key(),
+                    revision: record.revision,
+                    replaced: base,
+                };
+                done.offer(format!("Saved as revision {}.", grouped(record.revision)).into());
                 work.update(|state| state.saved(Arc::new(record), Some(&draft)));
                 // Fetch the remaining metadata and any later change.
                 work.read();
@@ -165,7 +170,7 @@ fn saved(
 }
 
 /// Resends the lease or the remaining TTL of `base`: a put without them removes the key's expiry.
-fn keep_expiry(write: ApiWrite, base: Option<&KeyRecord>) -> ApiWrite {
+pub(super) fn keep_expiry(write: ApiWrite, base: Option<&KeyRecord>) -> ApiWrite {
     match base.map(|base| (&base.lease, base.ttl_left_ms(clock()))) {
         Some((Some(lease), _)) => write.query("lease", lease),
         Some((None, Some(left_ms))) => {
