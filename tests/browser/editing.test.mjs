@@ -193,3 +193,41 @@ test('Undo brings back all values of a multi-master key, and spares a later writ
   await undo('Not undone');
   assert.deepEqual(await values(), ['theirs']);
 });
+
+test('broken YAML is stored only after a warning, and other text without one', async () => {
+  const broken = 'name: a\nlimits: [1, 2';
+  await put('keys/settings', 'name: a\nport: 1\n');
+  await visit('settings');
+  await by('value-editor').fill(broken);
+  await by('key-save').click();
+  await shows('dialog', /not valid YAML.*Line \d+, column \d+/);
+  assert.equal((await record('settings')).value, 'name: a\nport: 1\n');
+  await by('confirm').click();
+  await shows('toast', 'Saved as revision');
+  assert.equal((await record('settings')).value, broken);
+  for (const [number, old] of ['Note: call Ada', '[db]\nhost = a', 'name: {{ .Name }}\nport: 1'].entries()) {
+    await put(`keys/text${number}`, old);
+    await visit(`text${number}`);
+    await save(broken);
+  }
+});
+
+test('"New key" and a multi-master key also warn of broken YAML', async () => {
+  await visit('any');
+  await by('key-new').click();
+  await by('key-name').fill('new.yaml');
+  await by('key-value').fill('a: [1');
+  await by('key-create').click();
+  await shows('create-said', 'not valid YAML');
+  await assert.rejects(record('new.yaml'), /404/);
+  await by('key-create').filter({ hasText: 'Create anyway' }).click();
+  await shows('toast', 'Created new.yaml');
+
+  await put('multi/keys/shared', 'a: 1\nb: 2');
+  await editMulti('shared');
+  await by('multi-editor').fill('a: [1');
+  await by('multi-save').click();
+  await shows('dialog', 'not valid YAML');
+  await by('confirm').click();
+  await shows('toast', 'Saved.');
+});

@@ -14,4 +14,5 @@ pub mod merge;
 mod protobuf;
 pub mod record;
 pub mod secret;
+pub mod syntax;
 pub mod versions;

@@ -19,7 +19,7 @@ use crate::{
         key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
-        value::{indentation, json},
+        value::{indentation, json, syntax::SyntaxLoss},
     },
     parts::{Button, Dialog, Field, Line, MessageLine, Rows, Span, toast},
 };
@@ -44,6 +44,8 @@ struct CreateForm {
     message: RwSignal<UserMessage>,
     is_ttl_invalid: RwSignal<bool>,
     is_busy: RwSignal<bool>,
+    /// The value that was last reported as invalid YAML. Submitting it again creates the key.
+    warned: RwSignal<Option<String>>,
 }
 
 #[component]
@@ -66,6 +68,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
         message: RwSignal::default(),
         is_ttl_invalid: RwSignal::default(),
         is_busy: RwSignal::default(),
+        warned: RwSignal::default(),
     };
     form.follow_name();
     let is_off =
@@ -92,7 +95,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 <MessageLine class="danger" id="create-said" testid="create-said" role="status" text=form.message />
                 <div class="dialog-actions">
                     <Button label="Cancel" on_click=move || form.cancel() />
-                    <Button class="primary" testid="key-create" label="Create key" writes=true off=move || is_off().then(String::new) />
+                    <Button class="primary" testid="key-create" label=move || if form.is_warned() { "Create anyway" } else { "Create key" } writes=true off=move || is_off().then(String::new) />
                 </div>
             </form>
         </Dialog>
@@ -161,6 +164,10 @@ impl CreateForm {
     fn name_problem(self) -> Option<String> {
         let name = self.name.read();
         name_problem(&name).or_else(|| Login::of_tab().lacks(Permission::Write(&name)))
+    }
+
+    fn is_warned(self) -> bool {
+        self.warned.get() == Some(self.value.get())
     }
 
     fn follow_name(self) {
@@ -235,6 +242,14 @@ impl CreateForm {
             Some(Err(why)) => return self.message.set(why.into()),
             Some(Ok(seconds)) => write = write.query("ttl", &format!("{seconds}s")),
             None => {}
+        }
+        if !untrack(|| self.is_warned())
+            && let Some(SyntaxLoss::Yaml(fault)) = SyntaxLoss::of(&name, None, Some(&value))
+        {
+            self.warned.set(Some(value));
+            return self
+                .message
+                .set(format!("This is not valid YAML. {fault}").into());
         }
         self.is_busy.set(true);
         self.message.set(UserMessage::default());

@@ -20,13 +20,14 @@ use crate::{
             indentation, line_ends,
             record::{KeyRecord, RecordStamps},
             secret,
+            syntax::SyntaxLoss,
         },
     },
     pages::keys::value::{
         focus::keep_focus,
         forms::{FormDrafts, MultiDraft},
         if_readable,
-        questions::{json_warning, warning},
+        questions::{syntax_warning, warning},
         undo::{UndoableSave, multi_bytes},
     },
     parts::{Age, Button, Dialog, Line, LoadStatus, ProblemBox, SecretGate, toast},
@@ -41,7 +42,7 @@ struct MultiEditor {
     key: StoredValue<String>,
     drafts: FormDrafts,
     shown: RwSignal<Option<MultiKey>>,
-    /// A confirmation is open: of invalid JSON if there is a draft, else of the deletion.
+    /// A confirmation is open: of invalid syntax if there is a draft, else of the deletion.
     is_asking: RwSignal<bool>,
     is_busy: RwSignal<bool>,
     problem: RwSignal<UserMessage>,
@@ -157,7 +158,7 @@ fn ValueCard(editor: MultiEditor, value: MultiValue) -> impl IntoView {
 #[component]
 fn DraftForm(editor: MultiEditor) -> impl IntoView {
     let save = move || {
-        if editor.json_loss().is_some() {
+        if editor.syntax_loss().is_some() {
             editor.is_asking.set(true);
         } else {
             editor.save();
@@ -200,8 +201,8 @@ fn DraftForm(editor: MultiEditor) -> impl IntoView {
 #[component]
 fn MultiQuestion(editor: MultiEditor) -> impl IntoView {
     let close = move || editor.is_asking.set(false);
-    let (label, body) = if let Some(fault) = editor.json_loss() {
-        ("Save anyway", json_warning(fault))
+    let (label, body) = if let Some(fault) = editor.syntax_loss() {
+        ("Save anyway", syntax_warning(fault))
     } else {
         let text = "The values shown are deleted, and multi-master keys have no history.";
         (
@@ -287,14 +288,14 @@ impl MultiEditor {
         });
     }
 
-    fn json_loss(self) -> Option<String> {
+    fn syntax_loss(self) -> Option<SyntaxLoss> {
         let draft = untrack(|| self.draft())?;
-        KeyRecord::new(
+        let old = KeyRecord::new(
             draft.original.into(),
             draft.content_type,
             RecordStamps::default(),
-        )
-        .json_loss(Some(&draft.typed))
+        );
+        SyntaxLoss::of(&draft.seen.key, Some(&old), Some(&draft.typed))
     }
 
     fn save(self) {

@@ -10,7 +10,7 @@ use crate::{
         key_id,
         keys::name::ttl_seconds,
         text::{grouped, size},
-        value::record::KeyRecord,
+        value::{record::KeyRecord, syntax::SyntaxLoss},
     },
     parts::{Button, Dialog, Fact, Field, Line},
 };
@@ -20,9 +20,9 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(super) enum PaneQuestion {
     Delete(Arc<KeyRecord>),
-    InvalidJson {
+    InvalidSyntax {
         over: u64,
-        fault: String,
+        fault: SyntaxLoss,
     },
     Restore {
         revision: u64,
@@ -41,10 +41,10 @@ pub(super) fn dialog(work: KeyEditor, question: PaneQuestion) -> AnyView {
             deletion(&work.key(), &record),
             Box::new(move || write::delete(work, Arc::clone(&record))),
         ),
-        PaneQuestion::InvalidJson { over, fault } => (
+        PaneQuestion::InvalidSyntax { over, fault } => (
             "Save anyway",
             "primary",
-            json_warning(fault),
+            syntax_warning(fault),
             Box::new(move || write::save_unchecked(work, over)),
         ),
         PaneQuestion::Restore {
@@ -88,9 +88,17 @@ pub(in crate::pages::keys) fn warning(
     view! { <h2>{title}</h2> <Line text /> <Line class="quiet" text=note /> }.into_any()
 }
 
-pub(in crate::pages::keys) fn json_warning(fault: String) -> AnyView {
-    let note = "This key held valid JSON. Programs that read it may break.";
-    warning("This is not valid JSON", fault, note)
+pub(in crate::pages::keys) fn syntax_warning(fault: SyntaxLoss) -> AnyView {
+    match fault {
+        SyntaxLoss::Json(text) => {
+            let note = "This key held valid JSON. Programs that read it may break.";
+            warning("This is not valid JSON", text, note)
+        }
+        SyntaxLoss::Yaml(text) => {
+            let note = "Programs that read this key as YAML may break.";
+            warning("This is not valid YAML", text, note)
+        }
+    }
 }
 
 fn deletion(key: &str, record: &KeyRecord) -> AnyView {

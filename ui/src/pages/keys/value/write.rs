@@ -23,6 +23,7 @@ use crate::{
         value::{
             editing::{Deletion, RemoteEdit, SaveState},
             record::{KeyRecord, RecordStamps},
+            syntax::SyntaxLoss,
             versions::restore_warning,
         },
     },
@@ -58,22 +59,21 @@ pub(super) fn save(work: KeyEditor) {
 }
 
 /// Saves the draft if the key is at revision `over`; 0 means that the key must not exist.
-/// Asks first if the key would stop being JSON.
+/// Asks first if the key would stop being JSON or YAML.
 pub(super) fn save_over(work: KeyEditor, over: u64) {
     if untrack(|| Live::from_context().writes_off.read().is_some() || work.is_read_only()) {
         return;
     }
     let fault = work.state.with_untracked(|state| {
+        state.draft.as_ref()?;
         let theirs = state.compared.as_ref().and_then(|it| it.theirs.as_ref());
-        let replaced = theirs.or_else(|| state.opened());
-        replaced
-            .filter(|_| state.draft.is_some())?
-            .json_loss(state.text())
+        let replaced = theirs.or_else(|| state.opened()).cloned();
+        SyntaxLoss::of(&work.key(), replaced.as_deref(), state.text())
     });
     match fault {
         Some(fault) => work
             .question
-            .set(Some(PaneQuestion::InvalidJson { over, fault })),
+            .set(Some(PaneQuestion::InvalidSyntax { over, fault })),
         None => save_unchecked(work, over),
     }
 }
