@@ -4,13 +4,16 @@
 //! caller also reaches the other members directly.
 
 mod divergence;
-mod read_replicas;
+mod problem_words;
+mod problems;
 mod secrets;
 mod settings;
 mod stalled_disks;
 mod two_leaders;
 
 pub use divergence::differing_members;
+pub use problem_words::ProblemKind;
+pub use problems::{HEALING, MemberProblem, member_problems};
 
 use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Role};
 
@@ -56,6 +59,8 @@ pub struct HealthVerdict {
     pub works: String,
     /// The next step; empty if nothing needs to be done.
     pub advice: String,
+    /// One line for each problem of a member, with what the other fields leave out.
+    pub details: Vec<String>,
 }
 
 impl HealthVerdict {
@@ -69,6 +74,7 @@ impl HealthVerdict {
             headline,
             works: String::new(),
             advice: String::new(),
+            details: Vec::new(),
         }
     }
 
@@ -84,6 +90,22 @@ impl HealthVerdict {
     /// statuses that the caller got from other members without that node.
     #[must_use]
     pub fn of(status: &NodeStatus, cluster: &ClusterStatus, direct: &[&NodeStatus]) -> Self {
+        let problems = member_problems(status, cluster);
+        let members = MemberViews { status, cluster };
+        let mut verdict = Self::of_members(members, &problems, direct);
+        verdict.details = problems
+            .iter()
+            .filter_map(|it| verdict.detail(it))
+            .collect();
+        verdict
+    }
+
+    fn of_members(
+        members: MemberViews<'_>,
+        problems: &[MemberProblem],
+        direct: &[&NodeStatus],
+    ) -> Self {
+        let status = members.status;
         let node = &status.node;
         if status.role == Role::Removed {
             let headline = format!("{node} is no longer a member of this cluster.");
@@ -92,7 +114,6 @@ impl HealthVerdict {
                 &format!("Use another node. To add this one again, stop it. {HOW_TO_REJOIN}"),
             );
         }
-        let members = MemberViews { status, cluster };
         if let Some(verdict) = members.two_leaders(direct) {
             return verdict;
         }
@@ -103,10 +124,36 @@ impl HealthVerdict {
                 &format!("The reason: {reason}"),
             );
         }
-        let mut verdict = members.availability(direct);
+        let mut verdict = members.availability(problems, direct);
         members.report_distrust(&mut verdict);
-        members.warn_of_stored_secrets(&mut verdict);
         members.with_divergence(verdict)
+    }
+
+    /// Returns what this verdict does not say yet about a problem.
+    fn detail(&self, problem: &MemberProblem) -> Option<String> {
+        let summary = problem.kind.words(&[&problem.node]).summary;
+        // The verdict on a cluster that takes writes has every summary and all advice.
+        let is_summarised = self.kind == "degraded" && !problem.advice.is_empty();
+        let is_said = self.headline.contains(&problem.cause)
+            || self.kind == "suspended" && problem.kind == ProblemKind::Suspended;
+        if is_said || is_summarised && problem.cause == summary {
+            return None;
+        }
+        // Without a majority, the verdict's own advice says which nodes to start.
+        let is_absence = problem.costs_a_vote && problem.kind <= ProblemKind::Rejoining;
+        if is_summarised {
+            return Some(
+                problem
+                    .cause
+                    .trim_end_matches(&summary)
+                    .trim_end()
+                    .to_owned(),
+            );
+        }
+        if is_absence || self.advice.contains(&problem.advice) {
+            return Some(problem.cause.clone());
+        }
+        Some(format!("{} {}", problem.cause, problem.advice))
     }
 
     fn withdraw_healthy(&mut self) {
@@ -115,15 +162,23 @@ impl HealthVerdict {
         }
     }
 
-    /// Appends a problem that does not stop writes.
+    /// Appends a problem that needs a person, but does not stop writes.
     fn warn(&mut self, label: &str, problem: &str, advice: &str) {
         if self.advice.is_empty() {
             (self.kind, self.tone) = ("degraded", Tone::Warn);
             label.clone_into(&mut self.label);
             "Reads and writes work.".clone_into(&mut self.works);
         }
+        self.withdraw_healthy();
         self.headline = format!("{} {problem}", self.headline).trim().to_owned();
         self.advice = format!("{} {advice}", self.advice).trim().to_owned();
+    }
+
+    /// Appends the members that have one kind of problem.
+    fn warn_of(&mut self, group: &[MemberProblem]) {
+        let names: Vec<&str> = group.iter().map(|it| it.node.as_str()).collect();
+        let words = group[0].kind.words(&names);
+        self.warn(&words.label, &words.summary, &words.advice);
     }
 }
 
@@ -163,16 +218,13 @@ impl<'a> MemberViews<'a> {
     }
 
     fn voters_up(self) -> usize {
-        self.voters() - self.down(true).len()
+        self.names(&|it| it.address.voter && self.is_up(it)).len()
     }
 
-    /// The node's own status, unless it is a read replica, then those of the other voters that responded.
+    /// The statuses of the voters that responded.
     fn statuses(self) -> impl Iterator<Item = &'a NodeStatus> {
-        let voters = self.cluster.members.iter();
-        let voters = voters.filter(|member| member.address.voter);
-        let others = voters.filter_map(|member| member.status.as_ref());
-        let own = std::iter::once(self.status).filter(|it| !it.is_read_replica());
-        own.chain(others.filter(move |it| it.node != self.status.node))
+        let voters = self.cluster.members.iter().filter(|it| it.address.voter);
+        voters.filter_map(move |member| self.status_of(member))
     }
 
     /// The status of a member, if it responded.
@@ -189,12 +241,6 @@ impl<'a> MemberViews<'a> {
         statuses.find(|other| other.node == name && other.role == Role::Leader)
     }
 
-    /// The sorted names of the voters, or learners, that neither the node nor its leader reaches.
-    /// Leaves out read replicas.
-    fn down(self, voters: bool) -> Vec<&'a str> {
-        self.names(&|it| it.address.voter == voters && !it.read_replica && !self.is_up(it))
-    }
-
     /// The sorted names of the members that meet a condition.
     fn names(self, condition: &dyn Fn(&'a MemberStatus) -> bool) -> Vec<&'a str> {
         let mut names: Vec<&str> = Vec::new();
@@ -207,34 +253,35 @@ impl<'a> MemberViews<'a> {
         names
     }
 
+    /// Returns true if the node or its leader reaches the member.
     fn is_up(self, member: &MemberStatus) -> bool {
-        let name = &member.address.node;
+        let address = &member.address;
         let mut followers = self.leader().into_iter().flat_map(|it| &it.followers);
         let is_recent = |age: u64| age <= UNREACHABLE_AFTER_MS;
         member.reachable
-            || *name == self.status.node
-            || followers.any(|it| it.node == *name && it.last_ack_ms.is_some_and(is_recent))
+            || address.id == self.status.id
+            || followers.any(|it| it.is_of(address) && it.last_ack_ms.is_some_and(is_recent))
     }
 
     /// The verdict on which requests the cluster serves.
-    fn availability(self, direct: &[&NodeStatus]) -> HealthVerdict {
+    fn availability(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> HealthVerdict {
         if self.voters_up() < self.majority() {
-            return self.without_majority(direct);
+            return self.without_majority(problems, direct);
         }
         if let Some(verdict) = self.blocked_by_disks() {
             return verdict;
         }
         if !is_cut_off(self.status) {
-            return self.refusal().unwrap_or_else(|| self.working());
+            return self.refusal().unwrap_or_else(|| self.working(problems));
         }
         // A node cannot follow a new leader until its disk has synced the new term.
         if self.status.disk_stalled_ms.is_some() {
-            return self.working();
+            return self.working(problems);
         }
-        self.without_majority(direct)
+        self.without_majority(problems, direct)
     }
 
-    fn without_majority(self, direct: &[&NodeStatus]) -> HealthVerdict {
+    fn without_majority(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> HealthVerdict {
         let (node, all, up) = (&self.status.node, self.voters(), self.voters_up());
         let works = format!("On {node}, only stale reads and multi-master keys work.");
         if let Some(leader) = direct.iter().find(|other| is_confirmed_leader(other)) {
@@ -251,10 +298,45 @@ impl<'a> MemberViews<'a> {
             return HealthVerdict::new("electing", Tone::Warn, "No leader", headline)
                 .advising(&works, advice);
         }
-        let runs = |name: &&str| direct.iter().any(|other| other.node == *name);
-        let (running, stopped): (Vec<&str>, Vec<&str>) =
-            self.down(true).into_iter().partition(runs);
-        let advice = match self.majority().saturating_sub(up + running.len()) {
+        let headline =
+            format!("No majority: {node} reaches {up} of {all} voters. Writes are refused.");
+        HealthVerdict::new("no-quorum", Tone::Danger, "No majority", headline)
+            .advising(&works, &self.way_to_majority(problems, direct))
+    }
+
+    /// The advice for a node that reaches no majority.
+    fn way_to_majority(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> String {
+        let node = &self.status.node;
+        let (mut lost, mut running, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
+        for problem in problems.iter().filter(|it| it.costs_a_vote) {
+            let names = match problem.kind {
+                ProblemKind::LostData | ProblemKind::OtherCluster | ProblemKind::Rejoining => {
+                    &mut lost
+                }
+                ProblemKind::VoterDown | ProblemKind::OtherSecret => {
+                    if direct.iter().any(|other| other.id == problem.id) {
+                        &mut running
+                    } else {
+                        &mut stopped
+                    }
+                }
+                _ => continue,
+            };
+            names.push(problem.node.as_str());
+        }
+        // No start helps, and these nodes cannot heal without a leader.
+        if self.voters() - lost.len() < self.majority() {
+            return format!(
+                "The data of {} is missing or outdated. First check that the right volumes are \
+                 mounted. If the data is gone, stop all nodes, and compare their directories with \
+                 conclave recover --dry-run.",
+                listed(&lost, "and")
+            );
+        }
+        match self
+            .majority()
+            .saturating_sub(self.voters_up() + running.len())
+        {
             0 => format!(
                 "{node} cannot reach {}, although {} running. Check the network between the nodes.",
                 listed(&running, "and"),
@@ -268,18 +350,13 @@ impl<'a> MemberViews<'a> {
                 "{} If the other nodes are running, {node} is cut off from them: check the network.",
                 start(&stopped, needed)
             ),
-        };
-        let headline =
-            format!("No majority: {node} reaches {up} of {all} voters. Writes are refused.");
-        HealthVerdict::new("no-quorum", Tone::Danger, "No majority", headline)
-            .advising(&works, &advice)
+        }
     }
 
     /// The names of the voters whose disk is in one of these states.
     fn disks(self, states: &[DiskState]) -> Vec<&'a str> {
-        let has = |it: &&NodeStatus| it.disk.is_some_and(|disk| states.contains(&disk.state));
-        let statuses = self.statuses().filter(has);
-        statuses.map(|status| status.node.as_str()).collect()
+        let has = |it: &NodeStatus| it.disk.is_some_and(|disk| states.contains(&disk.state));
+        self.names(&|it| it.address.voter && self.status_of(it).is_some_and(has))
     }
 
     /// The verdict on a cluster that has a majority and still takes no writes.
@@ -315,23 +392,28 @@ impl<'a> MemberViews<'a> {
         Some(verdict.advising("Reads, deletes and lock renewals work.", &advice))
     }
 
-    /// The verdict on a cluster that takes writes.
-    fn working(self) -> HealthVerdict {
-        let mut verdict = self.failure_tolerance();
-        self.warn_of_stalled_disks(&mut verdict);
-        let learners = listed(&self.down(false), "and");
-        if !learners.is_empty() {
-            let problem = format!("Learner {learners} is unreachable.");
-            verdict.warn(
-                "Learner down",
-                &problem,
-                &format!("Start or remove {learners}."),
-            );
+    /// The verdict on a cluster that takes writes: first the problems that cost a vote, then how
+    /// many more voters may fail, then the other problems.
+    fn working(self, problems: &[MemberProblem]) -> HealthVerdict {
+        let groups = || {
+            let groups = problems.chunk_by(|one, other| one.kind == other.kind);
+            // `with_divergence` reports members whose data differs.
+            groups.filter(|it| !it[0].advice.is_empty() && it[0].kind != ProblemKind::Diverged)
+        };
+        let costs_a_vote = |group: &&[MemberProblem]| group.iter().any(|it| it.costs_a_vote);
+        let mut verdict = HealthVerdict::new("healthy", Tone::Calm, "", String::new());
+        for group in groups().filter(costs_a_vote) {
+            verdict.warn_of(group);
         }
-        let low = listed(&self.disks(&[DiskState::Low, DiskState::Full]), "and");
-        if !low.is_empty() {
-            let advice = format!("Free disk space on {low}.");
-            verdict.warn("Disk full", &format!("No disk space on {low}."), &advice);
+        self.add_failure_tolerance(problems, &mut verdict);
+        for group in groups().filter(|it| !costs_a_vote(it)) {
+            verdict.warn_of(group);
+        }
+        if problems
+            .iter()
+            .any(|it| it.kind == ProblemKind::DiskStalled)
+        {
+            "Reads and writes work on the other nodes.".clone_into(&mut verdict.works);
         }
         let memory = self.leader().unwrap_or(self.status).memory.as_ref();
         let used = memory.and_then(|it| (it.used_bytes * 100).checked_div(it.capacity_bytes?));
@@ -344,55 +426,48 @@ impl<'a> MemberViews<'a> {
             );
         }
         self.warn_of_settings(&mut verdict);
-        self.report_read_replicas(&mut verdict);
         if self.status.joint {
             verdict.headline += " A membership change is in progress.";
         }
         verdict
     }
 
-    fn failure_tolerance(self) -> HealthVerdict {
-        let (all, down) = (self.voters(), self.down(true));
-        let spare = self.voters_syncing().saturating_sub(self.majority());
+    fn add_failure_tolerance(self, problems: &[MemberProblem], verdict: &mut HealthVerdict) {
+        let is_out = |id| problems.iter().any(|it| it.id == id && it.costs_a_vote);
+        let able = self.names(&|it| it.address.voter && !is_out(it.address.id));
+        let (all, spare) = (self.voters(), able.len().saturating_sub(self.majority()));
         let up = format!("{} of {all} voters up", self.voters_up());
-        let healthy = |tone, label, headline| HealthVerdict::new("healthy", tone, label, headline);
-        if down.is_empty() {
-            return match (self.cluster.members.len(), all, spare) {
-                (1, ..) => healthy(
-                    Tone::Calm,
-                    "Single node",
-                    "Single node: no replicas yet.".into(),
-                ),
-                (_, 1, _) => healthy(
-                    Tone::Calm,
-                    "Single voter",
-                    "Single voter: writes stop if it fails.".into(),
-                ),
-                (.., 0) => healthy(
-                    Tone::Warn,
-                    "No spare voter",
-                    format!("{up}. One failure stops all writes."),
-                ),
-                _ => healthy(
-                    Tone::Calm,
-                    "Healthy",
-                    format!("Healthy: {up}, {spare} may fail."),
-                ),
+        if able.len() < all {
+            verdict.headline += &match spare {
+                _ if able.len() < self.majority() => " Writes may be slow or fail.".to_owned(),
+                0 => " One more failure stops all writes.".to_owned(),
+                _ => format!(" {up}, {spare} more may fail."),
             };
+            return;
         }
-        let names = listed(&down, "and");
-        let (verb, label) = match down.len() {
-            1 => ("is", format!("{names} is down")),
-            count => ("are", format!("{count} nodes down")),
+        let (tone, label, headline) = match (self.cluster.members.len(), all, spare) {
+            (1, ..) => (
+                Tone::Calm,
+                "Single node",
+                "Single node: no replicas yet.".into(),
+            ),
+            (_, 1, _) => (
+                Tone::Calm,
+                "Single voter",
+                "Single voter: writes stop if it fails.".into(),
+            ),
+            (.., 0) => (
+                Tone::Warn,
+                "No spare voter",
+                format!("{up}. One failure stops all writes."),
+            ),
+            _ => (
+                Tone::Calm,
+                "Healthy",
+                format!("Healthy: {up}, {spare} may fail."),
+            ),
         };
-        let problem = match spare {
-            0 => format!("{names} {verb} down. One more failure stops all writes."),
-            _ => format!("{names} {verb} down. {up}, {spare} more may fail."),
-        };
-        let mut verdict = healthy(Tone::Warn, "", String::new());
-        let advice = format!("Start {names}, or check the network.");
-        verdict.warn(&label, &problem, &advice);
-        verdict
+        *verdict = HealthVerdict::new("healthy", tone, label, headline);
     }
 }
 
@@ -414,5 +489,7 @@ fn listed(names: &[&str], last_word: &str) -> String {
     }
 }
 
+#[cfg(test)]
+mod problem_tests;
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@
 mod authors;
 mod changes;
 mod cluster;
+mod cluster_changes;
 mod compatibility;
 mod configuration;
 mod dashboard;

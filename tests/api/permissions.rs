@@ -33,6 +33,7 @@ any GET /api/metrics/series
 any GET /api/status
 any GET /api/info
 any GET /api/cluster
+any GET /api/cluster/changes
 any GET /api/cluster/here
 any GET /api/multi
 any GET /api/requests/{id}

@@ -86,6 +86,8 @@ async function makeCluster(size, flags) {
       for (const peer of other ? [other] : ids.filter((peer) => peer !== id)) links.cut(byId(id).id, byId(peer).id);
       if (!other) alone.add(id);
     },
+    /** Lets only small messages reach a node, so that it falls behind after a large write. */
+    choke: links.choke,
     /** Takes all cuts away. */
     heal() {
       alone.clear();

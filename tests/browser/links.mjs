@@ -6,6 +6,8 @@ import { connect, createServer } from 'node:net';
 
 /** Longest first frame: 4 bytes of length, then a magic word, ids and a name. */
 const FIRST_BYTES = 1_024;
+/** Heartbeats and statuses are smaller than this. */
+const LARGE_BYTES = 16_384;
 
 /** Returns links of nodes with these names; none of these may be a part of another. */
 export function makeLinks(ids) {
@@ -14,6 +16,8 @@ export function makeLinks(ids) {
   /** Pairs that are cut, as `a b`, both ways. */
   const cuts = new Set();
   const isCut = (one, other) => cuts.has(`${one} ${other}`);
+  /** Nodes that get no large messages. */
+  const choked = new Set();
   const update = () => {
     for (const connection of connections) connection.update();
   };
@@ -22,7 +26,7 @@ export function makeLinks(ids) {
     /** Starts the proxy of a node that listens on `target`, and returns the port that others dial. */
     async add(id, port, target) {
       const accept = (socket) => {
-        const connection = carry(socket, id, target, ids, isCut);
+        const connection = carry(socket, id, target, ids, isCut, () => choked.has(id));
         connections.add(connection);
         connection.ended.then(() => connections.delete(connection));
       };
@@ -41,9 +45,14 @@ export function makeLinks(ids) {
       cuts.add(`${one} ${other}`).add(`${other} ${one}`);
       update();
     },
+    /** Holds back each connection to a node from its first large message on. */
+    choke(id) {
+      choked.add(id);
+    },
     /** Takes all cuts away: what was held back flows on. */
     heal() {
       cuts.clear();
+      choked.clear();
       update();
     },
     close() {
@@ -54,13 +63,14 @@ export function makeLinks(ids) {
 }
 
 /** Carries one connection to the node `to`, whoever dialled it. */
-function carry(dialling, to, target, ids, isCut) {
+function carry(dialling, to, target, ids, isCut, isChoked) {
   let from;
   let listening;
   let over;
   const ended = new Promise((resolve) => (over = resolve));
   const sockets = () => [dialling, listening].filter(Boolean);
-  const isHeld = () => isCut(from, to);
+  let hasLarge = false;
+  const isHeld = () => isCut(from, to) || (hasLarge && isChoked());
 
   const end = () => {
     // Node.js never ends when a socket is reset after its end was sent (`EINVAL`, nodejs 20).
@@ -79,7 +89,8 @@ function carry(dialling, to, target, ids, isCut) {
   };
   const join = (source, sink) => {
     source.on('data', (bytes) => {
-      if (!sink.write(bytes)) source.pause();
+      hasLarge ||= isChoked() && source === dialling && bytes.length >= LARGE_BYTES;
+      if (!sink.write(bytes) || isHeld()) source.pause();
     });
     sink.on('drain', () => {
       if (!isHeld()) source.resume();

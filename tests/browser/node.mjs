@@ -65,8 +65,8 @@ export function makeNode(id, ports, flags = []) {
   let ended;
   let output = '';
 
-  const spawnIt = () => {
-    const started = spawn(binary, args, { stdio: ['ignore', 'pipe', 'pipe'] });
+  const spawnIt = (moreFlags = []) => {
+    const started = spawn(binary, [...moreFlags, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
     child = started;
     running.add(started);
     started.stdout.on('data', (chunk) => (output += chunk));
@@ -99,7 +99,7 @@ export function makeNode(id, ports, flags = []) {
       child.kill('SIGKILL');
       await ended;
     },
-    /** Starts it, with the directory and the ports that it has, and does not wait. */
+    /** Starts it, with the directory and the ports that it has and any further flags, and does not wait. */
     spawn: spawnIt,
     /** Starts it, with the directory and the ports that it has, and waits until it is ready. */
     async start() {

@@ -64,7 +64,7 @@ test('a new page ranks earlier changes, adds new ones, and links to folders, wri
 test('the last backup has an age, and a failing one has its cause', async () => {
   await shows(page, 'last-backup', /\d s ago$/);
   renameSync(backups, join(folder, 'moved'));
-  await shows(page, 'backup-problems', /^The backup of node0 is failing: .*backups-/);
+  await shows(page, 'bar-details', /^The backups of node0 are failing: .*backups-/);
 });
 
 test('the window shrinks when the page cannot keep all changes', async () => {

@@ -108,6 +108,19 @@ tests:
         expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveNodeHealed",alertstate="firing"})
         exp_samples: [{labels: '{severity="warning",instance="n"}', value: 1}]
       - {eval_time: 4m, expr: 'ALERTS{alertname="ConclaveNodeHealed",alertstate="firing"}'}
+  - name: multi-master files are closed on one node, and changes stay unsent on another
+    interval: 1m
+    input_series:
+      - {series: 'conclave_multi_closed{instance="closed"}', values: 0 1 1 0}
+      - {series: 'conclave_multi_unsent_age_seconds{instance="office"}', values: 240 300 360 0}
+    promql_expr_test:
+      - {eval_time: 0m, expr: 'ALERTS{alertname=~"ConclaveMulti.*"}'}
+      - eval_time: 2m
+        expr: sum by (alertname, instance) (ALERTS{alertname=~"ConclaveMulti.*",alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="ConclaveMultiClosed",instance="closed"}', value: 1}
+          - {labels: '{alertname="ConclaveMultiUnsent",instance="office"}', value: 1}
+      - {eval_time: 3m, expr: 'ALERTS{alertname=~"ConclaveMulti.*"}'}
   - name: the only cluster goes down, which fires once
     interval: 1m
     input_series:

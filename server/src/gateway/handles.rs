@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use conclave_shared::api::cluster::MemberPlan;
 use conclave_shared::api::multi::MultiSummary;
+use conclave_shared::api::timeline::ClusterTimeline;
 use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 
 use crate::events::{PastKeys, RingEntry};
@@ -49,6 +50,10 @@ impl StatusView {
 
     pub(crate) async fn cluster(&self) -> ClusterStatus {
         self.0.cluster().await
+    }
+
+    pub(crate) fn timeline(&self) -> ClusterTimeline {
+        self.0.timeline()
     }
 
     pub(crate) async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {

@@ -10,7 +10,8 @@ use conclave_shared::ErrorScope::{
     Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, folders, keys, lease, listing, lock, metrics, multi, requests, txn,
+    cluster, compat, events, folders, keys, lease, listing, lock, metrics, multi, requests,
+    timeline, txn,
 };
 use serde_json::Value;
 
@@ -264,6 +265,9 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(Cluster, Needs::Status, "Show all members")
             .cors()
             .returns(200, json::<cluster::ClusterStatus>()),
+        get("/api/cluster/changes", api::cluster::changes)
+            .about(Cluster, Needs::Status, "List leader changes and outages")
+            .returns(200, json::<timeline::ClusterTimeline>()),
         get("/api/cluster/here", api::cluster::here)
             .about(
                 Cluster,

@@ -304,6 +304,12 @@ impl Scrape {
         page.gauge(&MULTI_CONFLICTS, Some(conflicts))?;
         page.gauge(&MULTI_MISSING, Some(missing))?;
         page.gauge(&MULTI_UNSENT, Some(unsent))?;
+        let multi = status.and_then(|it| it.multi.as_ref());
+        page.gauge(&MULTI_UNSENT_AGE, multi.map(|it| seconds(it.unsent_ms)))?;
+        page.gauge(
+            &MULTI_CLOSED,
+            multi.map(|it| u64::from(it.state == "closed")),
+        )?;
         page.counter(&MULTI_COPIES, copies)
     }
 

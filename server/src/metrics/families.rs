@@ -116,6 +116,10 @@ families! {
         "Multi-master changes on other members that this node has not received yet.";
     MULTI_UNSENT = Gauge "conclave_multi_unsent_changes", "",
         "Multi-master changes not yet replicated to any other member.";
+    MULTI_UNSENT_AGE = Gauge "conclave_multi_unsent_age", "seconds",
+        "How long a multi-master change has been on this node only, at least; 0 if there is none.";
+    MULTI_CLOSED = Gauge "conclave_multi_closed", "",
+        "1 if this node refuses multi-master keys, because their files are damaged or cannot be written.";
     MULTI_COPIES = Counter "conclave_multi_copies", "",
         "Full copies of the multi-master keys received from other members.";
     DISK_STATE = Gauge "conclave_disk_state", "",

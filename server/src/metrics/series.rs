@@ -391,6 +391,8 @@ mod tests {
             healed: None,
             raft_leader: None,
             suspended: None,
+            awaiting_data: false,
+            behind: false,
             certificate_error: None,
             exposed: false,
             format: None,

@@ -107,7 +107,8 @@ pub struct MultiOutcome {
 enum FilePhase {
     Starting,
     Open(MultiView),
-    Closed(Arc<str>),
+    /// Holds the error for clients, and its cause alone.
+    Closed(Arc<str>, Arc<str>),
 }
 
 /// Handle to a node's multi-master keys; clones share them.
@@ -154,7 +155,7 @@ impl MultiShared {
         )
         .into();
         tracing::error!("the multi-master keys are unavailable: {text}");
-        self.enter(FilePhase::Closed(text.clone()));
+        self.enter(FilePhase::Closed(text.clone(), why.to_string().into()));
         text
     }
 
@@ -167,7 +168,7 @@ impl MultiShared {
         match &**self.phase.load() {
             FilePhase::Starting => Err(Error::Starting),
             FilePhase::Open(view) => Ok(view.clone()),
-            FilePhase::Closed(why) => Err(Error::Closed(why.clone())),
+            FilePhase::Closed(why, _) => Err(Error::Closed(why.clone())),
         }
     }
 }
@@ -331,14 +332,20 @@ impl Multi {
             Err(Error::Starting) => "starting",
             Err(_) => "closed",
         };
+        let reason = match &**self.0.shown.phase.load() {
+            FilePhase::Closed(_, cause) => Some(cause.to_string()),
+            FilePhase::Starting | FilePhase::Open(_) => None,
+        };
         let known = found.unwrap_or_default();
         MultiSummary {
             state: state.to_owned(),
+            reason,
             keys: known.keys() as u64,
             conflicts: known.conflicts(),
             hash: format!("{:016x}", known.hash()),
             missing: sync_status.missing,
             unsent: sync_status.unsent,
+            unsent_ms: clock::millis(sync_status.unsent_for),
         }
     }
 

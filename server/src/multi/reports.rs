@@ -38,6 +38,8 @@ pub(super) struct Reports {
     /// When the member list was first set. The startup timeouts count from then.
     began: Option<Instant>,
     had_keys: bool,
+    /// A time at which some changes were unsent, and this node's last change in each run then.
+    unsent_since: Option<(Instant, Vec<(u64, u64)>)>,
     pub(super) is_open: bool,
 }
 
@@ -52,6 +54,8 @@ pub struct SyncStatus {
     pub missing: u64,
     /// Number of changes that only this node has.
     pub unsent: u64,
+    /// How long one of those changes has been unsent, at least.
+    pub unsent_for: Duration,
 }
 
 /// The last contact with a member.
@@ -136,6 +140,15 @@ impl Reports {
         if !self.members.is_empty() {
             let lacked = |(run, n): (u64, u64)| n - n.min(most.get(&run).copied().unwrap_or(0));
             sync_status.unsent = state.seen().map(lacked).sum();
+        }
+        // Under steady writes some change is always unsent, so only the earlier ones count.
+        let is_sent = |(run, n): &(u64, u64)| most.get(run).copied().unwrap_or(0) >= *n;
+        let earlier = self.unsent_since.take();
+        if sync_status.unsent > 0 {
+            let earlier = earlier.filter(|(_, seen)| !seen.iter().all(is_sent));
+            let oldest = earlier.unwrap_or_else(|| (now, state.seen().collect()));
+            sync_status.unsent_for = since(oldest.0);
+            self.unsent_since = Some(oldest);
         }
         self.is_open |= self.may_open(state, now);
         sync_status
@@ -228,6 +241,19 @@ mod tests {
         assert!(reports.is_open);
         assert_eq!((sync_status.missing, sync_status.unsent), (6, 0));
         assert_eq!((sync_status.covered, sync_status.members), (0, 2));
+    }
+
+    #[test]
+    fn only_a_change_that_stays_unsent_has_an_age() {
+        let (began, second) = (clock::now(), Duration::from_secs(1));
+        let mut reports = Reports::default();
+        reports.set(members(), &state(7, 0), began);
+        reports.look(&state(7, 1), began);
+        let waited = reports.look(&state(7, 2), began + 70 * second);
+        assert_eq!(waited.unsent_for, 70 * second);
+        reports.record_report(2, &[(7, 2)], true, began + 71 * second);
+        let flowing = reports.look(&state(7, 3), began + 71 * second);
+        assert_eq!((flowing.unsent, flowing.unsent_for), (1, Duration::ZERO));
     }
 
     #[test]

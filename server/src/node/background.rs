@@ -126,7 +126,7 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
         let (was, is) = (before.voters.contains(id), now.voters.contains(id));
         if is && !was {
             tracing::info!(node.id = id, "`{}` is a voter, id {id}", member.name);
-            metrics.mark(MarkKind::Member, format!("{} is a voter", member.name));
+            mark_member(node, member, "is a voter");
         } else if !is && !before.members.contains_key(id) {
             let kind = if node.0.consensus.is_read_replica(*id) {
                 "read replica"
@@ -134,7 +134,7 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
                 "learner"
             };
             tracing::info!(node.id = id, "`{}` is a {kind}, id {id}", member.name);
-            metrics.mark(MarkKind::Member, format!("{} is a {kind}", member.name));
+            mark_member(node, member, &format!("is a {kind}"));
         }
     }
     for (id, member) in before
@@ -147,9 +147,19 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
             "`{}`, id {id}, is no longer a member",
             member.name
         );
-        let text = format!("{} is no longer a member", member.name);
-        metrics.mark(MarkKind::Member, text);
+        if now.members.values().any(|it| it.name == member.name) {
+            mark_member(node, member, "has rejoined under a new id");
+        } else {
+            mark_member(node, member, "is no longer a member");
+        }
     }
+}
+
+/// Records a change of a member on the charts and in the timeline.
+fn mark_member(node: &Node, member: &Member, change: &str) {
+    let text = format!("{} {change}", member.name);
+    node.0.options.metrics.mark(MarkKind::Member, text.clone());
+    node.note_member_change(&member.name, text);
 }
 
 /// The last logged state, so that only changes are logged.

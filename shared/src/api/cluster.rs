@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::error::ErrorCode;
+pub use super::membership::{
+    JoinResult, MemberAction, MemberPlan, NewMember, SnapshotResult, TransferRequest,
+    TransferResult,
+};
 
 /// A node's role in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -68,6 +71,14 @@ pub struct FollowerProgress {
     /// behind is not healthy, and a learner that is behind is not promoted.
     #[serde(default)]
     pub behind: bool,
+}
+
+impl FollowerProgress {
+    /// Returns true if this is the progress of `member`.
+    #[must_use]
+    pub fn is_of(&self, member: &MemberAddress) -> bool {
+        self.id == member.id || self.id == 0 && self.node == member.node
+    }
 }
 
 /// A hash of the replicated state. Nodes with the same `applied_index` have the same hash.
@@ -175,6 +186,12 @@ pub struct NodeStatus {
     /// Why this node serves no data. Null otherwise, and for versions before 0.6.0.
     #[serde(default)]
     pub suspended: Option<String>,
+    /// True until a new member has received the cluster's data. It serves none before that.
+    #[serde(default)]
+    pub awaiting_data: bool,
+    /// True while this node's state is too old for `/readyz`. False for versions before 0.7.0.
+    #[serde(default)]
+    pub behind: bool,
     pub last_log_index: u64,
     pub commit_index: u64,
     pub applied_index: u64,
@@ -338,6 +355,10 @@ pub struct HealingStatus {
     /// The old files have committed writes which the cluster lacks. `conclave recover` reads them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ahead: bool,
+    /// What to do with the old files, with the commands for this node's machine. Absent for
+    /// versions before 0.7.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advice: Option<String>,
 }
 
 /// A node of another cluster that has this node's address in its membership.
@@ -410,34 +431,6 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
 }
 
-/// The requested change to a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-pub enum MemberAction {
-    Remove,
-    Promote,
-}
-
-/// The effect of a membership change on the cluster. With `dry_run`, the change is only previewed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct MemberPlan {
-    pub action: MemberAction,
-    pub node: String,
-    /// Raft id of the member.
-    pub id: u64,
-    pub done: bool,
-    /// Whether the change is allowed without `force`.
-    pub allowed: bool,
-    /// The error code, if the change is not allowed.
-    pub refusal: Option<ErrorCode>,
-    pub before: QuorumStatus,
-    pub after: QuorumStatus,
-    /// A human-readable summary.
-    pub text: String,
-}
-
 /// `GET /api/cluster/here`: a node's name and addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -449,45 +442,4 @@ pub struct NodeInfo {
     pub cluster_id: Option<String>,
     /// What the node is waiting for; null if it is not waiting.
     pub waiting_for: Option<String>,
-}
-
-/// `POST /api/cluster/members`: the name and the `host:port` addresses of the node to add.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct NewMember {
-    pub name: String,
-    pub http: String,
-    pub raft: String,
-}
-
-/// `POST /api/cluster/transfer`. Without `to`, any voter may become the leader.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct TransferRequest {
-    pub to: Option<String>,
-}
-
-/// The leader after a transfer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct TransferResult {
-    pub leader: String,
-}
-
-/// The last log index that a new snapshot covers.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct SnapshotResult {
-    pub snapshot_index: u64,
-}
-
-/// Response to a join. The node is a learner. Unless it is a read replica, it becomes a voter when it
-/// has caught up.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-pub struct JoinResult {
-    /// Raft id of the new member.
-    pub id: u64,
-    pub cluster_id: String,
-    pub leader: String,
 }

@@ -75,6 +75,9 @@ pub struct MultiPeer {
 pub struct MultiSummary {
     /// `open`, `starting` or `closed`.
     pub state: String,
+    /// Why the files are closed. Null otherwise, and for versions before 0.7.0.
+    #[serde(default)]
+    pub reason: Option<String>,
     pub keys: u64,
     /// Number of keys with more than one value.
     pub conflicts: u64,
@@ -84,4 +87,8 @@ pub struct MultiSummary {
     pub missing: u64,
     /// Number of changes that only this node has.
     pub unsent: u64,
+    /// How long a change has been on this node only, at least. 0 if there is none, and for
+    /// versions before 0.7.0.
+    #[serde(default)]
+    pub unsent_ms: u64,
 }

@@ -1,6 +1,6 @@
 //! The verdict on members whose states differ at the same log index.
 
-use super::{HOW_TO_REJOIN, HealthVerdict, MemberViews, Tone, listed};
+use super::{HealthVerdict, MemberViews, ProblemKind, Tone, listed};
 use crate::api::cluster::{ClusterStatus, MemberStatus, NodeStatus};
 
 /// Returns the names of the members whose data may be wrong: those that differ from a majority, or
@@ -39,12 +39,10 @@ impl<'a> MemberViews<'a> {
         let diverged = self.diverged();
         if !diverged.is_empty() {
             let names = listed(&diverged, "and");
-            let headline = format!("The data on {names} differs from the majority's.");
-            return Some(verdict(headline).advising(
+            let words = ProblemKind::Diverged.words(&diverged);
+            return Some(verdict(words.summary).advising(
                 &format!("Requests are served, but answers from {names} may be wrong."),
-                &format!(
-                    "Remove {names} from the cluster, and stop each removed node. {HOW_TO_REJOIN}"
-                ),
+                &words.advice,
             ));
         }
         let differing = self.differing();
@@ -60,9 +58,11 @@ impl<'a> MemberViews<'a> {
     }
 
     fn diverged(self) -> Vec<&'a str> {
-        self.names(&|member| {
-            self.any_status(&|status| status.diverged.contains(&member.address.id))
-        })
+        self.names(&|member| self.has_diverged(member))
+    }
+
+    pub(super) fn has_diverged(self, member: &MemberStatus) -> bool {
+        self.any_status(&|status| status.diverged.contains(&member.address.id))
     }
 
     fn differing(self) -> Vec<&'a str> {

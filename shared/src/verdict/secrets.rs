@@ -1,4 +1,4 @@
-//! The verdict on members that refuse each other's secret, or run with another one than was given.
+//! The verdict on members that refuse each other's secret.
 
 use super::{HealthVerdict, MemberViews, Tone, listed};
 use crate::api::access::SecurityMode;
@@ -13,20 +13,12 @@ const REFUSALS: [&str; 4] = [
     "does not trust the first secret",
 ];
 
-impl MemberViews<'_> {
-    /// Adds the members that run with their stored secret instead of that of `-secret`.
-    pub(super) fn warn_of_stored_secrets(self, verdict: &mut HealthVerdict) {
-        let names = self.reporting(&|it| it.secret_error.is_some());
-        if !names.is_empty() {
-            verdict.withdraw_healthy();
-            verdict.warn(
-                "Stored secret",
-                &format!("The file of -secret was missing or damaged on {names}, so the stored secret is still in force."),
-                &format!("Repair the file, and restart {names}."),
-            );
-        }
-    }
+/// Returns true for a member's `error` that names a secret as the cause.
+pub(super) fn is_refusal(error: &str) -> bool {
+    REFUSALS.iter().any(|it| error.contains(it))
+}
 
+impl MemberViews<'_> {
     /// Puts a refused secret first. It replaces the advice, which would blame the network.
     pub(super) fn report_distrust(self, verdict: &mut HealthVerdict) {
         let Some(problem) = self.distrust().or_else(|| self.refused_handshakes()) else {
@@ -57,8 +49,7 @@ impl MemberViews<'_> {
     }
 
     fn refused_handshakes(self) -> Option<String> {
-        let is_refusal = |error: &String| REFUSALS.iter().any(|it| error.contains(it));
-        let names = self.names(&|member| member.error.as_ref().is_some_and(is_refusal));
+        let names = self.names(&|member| member.error.as_deref().is_some_and(is_refusal));
         let (node, names) = (&self.status.node, listed(&names, "and"));
         (!names.is_empty())
             .then(|| format!("{node} cannot connect to {names}: their secrets differ."))

@@ -43,7 +43,6 @@ impl MemberViews<'_> {
         if groups.len() < 2 {
             return;
         }
-        verdict.withdraw_healthy();
         let problem = format!("The setting {flag} is {}.", groups.join(", but "));
         let advice = format!("Give all nodes the same {flag}, one restart at a time.");
         verdict.warn("Settings differ", &problem, &advice);

@@ -7,7 +7,7 @@ use crate::api::access::SecurityMode;
 use crate::api::cluster::{DiskStatus, MemoryStatus, StateComparison};
 
 /// The status of node `at` in a healthy cluster that `node0` leads.
-fn status(at: u64, voters: u64) -> NodeStatus {
+pub(super) fn status(at: u64, voters: u64) -> NodeStatus {
     let member =
         |n| json!({"node": format!("node{n}"), "id": n, "http": "", "raft": "", "voter": true});
     let status = json!({
@@ -22,10 +22,10 @@ fn status(at: u64, voters: u64) -> NodeStatus {
     serde_json::from_value(status).unwrap()
 }
 
-/// The verdict of the first of `reached`, which reaches only the others in that list.
-fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> HealthVerdict {
+/// The view of the first of `reached`, which reaches only the others in that list.
+pub(super) fn view(reached: &[NodeStatus]) -> ClusterStatus {
     let member = |address: &crate::MemberAddress| {
-        let status = reached.iter().find(|it| it.node == address.node);
+        let status = reached.iter().find(|it| it.id == address.id);
         let mut member = json!(address);
         member["reachable"] = json!(status.is_some());
         member["state"] = json!("ok");
@@ -37,18 +37,18 @@ fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> HealthVerdict {
         "term": 2, "quorum": {"voters": 0, "healthy": 0, "can_lose": 0},
         "members": reached[0].members.iter().rev().map(member).collect::<Vec<_>>(),
     });
-    HealthVerdict::of(
-        &reached[0],
-        &serde_json::from_value(cluster).unwrap(),
-        direct,
-    )
+    serde_json::from_value(cluster).unwrap()
 }
 
-fn first(count: u64, voters: u64) -> Vec<NodeStatus> {
+pub(super) fn verdict(reached: &[NodeStatus], direct: &[&NodeStatus]) -> HealthVerdict {
+    HealthVerdict::of(&reached[0], &view(reached), direct)
+}
+
+pub(super) fn first(count: u64, voters: u64) -> Vec<NodeStatus> {
     (0..count).map(|at| status(at, voters)).collect()
 }
 
-fn leaderless(mut status: NodeStatus) -> NodeStatus {
+pub(super) fn leaderless(mut status: NodeStatus) -> NodeStatus {
     (status.role, status.leader) = (Role::Candidate, None);
     status
 }
@@ -178,11 +178,11 @@ fn a_stalled_disk_counts_as_a_failure() {
     };
     assert_eq!(
         with(first(5, 5), &[1]),
-        "warn: The disk of node1 is stalled."
+        "warn: The disk of node1 is stalled. 5 of 5 voters up, 1 more may fail."
     );
     assert_eq!(
         with(first(4, 5), &[1]),
-        "warn: node4 is down. One more failure stops all writes. The disk of node1 is stalled."
+        "warn: node4 is down. The disk of node1 is stalled. One more failure stops all writes."
     );
     assert_eq!(
         with(first(3, 3), &[0]),
@@ -295,7 +295,9 @@ fn a_stored_secret_in_force_is_named_with_and_without_a_majority() {
     for (up, tone) in [(3, Tone::Warn), (1, Tone::Danger)] {
         let found = verdict(&nodes[..up], &[]);
         assert_eq!(found.tone, tone);
-        assert!(found.headline.contains("damaged on node0"), "{found:?}");
+        let text = format!("{found:?}");
+        assert!(text.contains("start of node0: no such file."), "{text}");
+        assert!(text.contains("Repair the file"), "{text}");
         assert!(!found.headline.contains("Healthy"), "{found:?}");
     }
 }
@@ -330,16 +332,16 @@ fn with_replicas(count: u64) -> Vec<NodeStatus> {
 
 #[test]
 fn a_dead_read_replica_is_reported_and_is_no_danger() {
-    let healthy = "Healthy: 3 of 3 voters up, 1 may fail.";
+    let up = "3 of 3 voters up, 1 may fail.";
     let mut all = with_replicas(5);
     all[4].round_trip_ms = 300;
-    assert_eq!(verdict(&all, &[]).headline, healthy);
-    for (up, problem) in [
+    assert_eq!(verdict(&all, &[]).headline, format!("Healthy: {up}"));
+    for (count, problem) in [
         (4, "Read replica node4 is unreachable."),
         (3, "Read replicas node3 and node4 are unreachable."),
     ] {
-        let verdict = verdict(&all[..up], &[]);
-        assert_eq!(verdict.headline, format!("{healthy} {problem}"));
+        let verdict = verdict(&all[..count], &[]);
+        assert_eq!(verdict.headline, format!("{up} {problem}"));
         assert_eq!(verdict.tone, Tone::Warn);
     }
 }
@@ -360,8 +362,8 @@ fn the_disk_of_a_read_replica_never_stops_writes() {
     assert_eq!(verdict.tone, Tone::Warn);
     assert_eq!(
         verdict.headline,
-        "Healthy: 3 of 3 voters up, 1 may fail. The disk of node3 is stalled. No disk space on \
-         node2. No disk space on node4."
+        "No disk space on node2 and node4. One more failure stops all writes. The disk of node3 \
+         is stalled."
     );
 }
 

@@ -229,7 +229,7 @@ async fn a_dead_read_replica_is_known_as_one_after_all_voters_restart() {
     }
     wait_for("the report", RECOVERED_WITHIN, async || {
         let text = status_text(&cluster, 0).await;
-        let expected = "Healthy: 3 of 3 voters up, 1 may fail. Read replica node3 is unreachable.";
+        let expected = "3 of 3 voters up, 1 may fail. Read replica node3 is unreachable.";
         text.starts_with(expected).then_some(()).ok_or(text)
     })
     .await;

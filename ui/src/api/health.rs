@@ -25,7 +25,7 @@ const PROBE_EVERY_MS: u64 = 1_000;
 /// The health of the cluster as this page sees it. Cheap to copy.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Health {
-    /// `None` until the node has reported its cluster.
+    /// `None` until the node has reported its cluster, or why it serves no data.
     pub(crate) verdict: Memo<Option<HealthVerdict>>,
     /// The page's data is no longer updated: its node is unreachable, cut off or removed.
     pub(crate) is_stale: Memo<bool>,
@@ -67,7 +67,9 @@ impl Health {
             }
         });
         let is_in_doubt = Memo::new(move |_| {
-            times.get().0.is_some() || is_lost(live.connection.get(), live.refused.get())
+            times.get().0.is_some()
+                || is_lost(live.connection.get(), live.refused.get())
+                || live.diagnosis.read().is_some()
         });
         let is_electing = Memo::new(move |_| {
             let is_recent = |since| live.now.get() < since + ELECTION_MS;
@@ -75,7 +77,8 @@ impl Health {
         });
         let health = Self {
             verdict: Memo::new(move |_| {
-                with_view(live, probes, |view| view.verdict().map(as_unreachable))
+                let of_view = || with_view(live, probes, |view| view.verdict());
+                live.diagnosis.get().or_else(of_view).map(as_unreachable)
             }),
             is_stale: Memo::new(move |_| is_in_doubt.get() && !is_electing.get()),
             is_electing,
@@ -152,6 +155,7 @@ fn with_view<T>(live: Live, probes: Probes, read: fn(PageView<'_>) -> Option<T>)
         connection: live.connection.get(),
         is_online: is_local || window().navigator().on_line(),
         refused: live.refused.get(),
+        responds: live.responds.get(),
         probes: &probes.all.read(),
     })
 }

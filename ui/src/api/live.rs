@@ -6,18 +6,25 @@ use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::{access::SecurityMode, events::LeaderChange},
     sse::SseMessage,
+    verdict::HealthVerdict,
 };
 use leptos::prelude::*;
 use web_sys::{AbortController, Event};
 
-use super::{Login, http::FetchRequest, stream};
+use super::{
+    Login,
+    diagnosis::{NodeCondition, ask_node},
+    stream,
+};
 use crate::{
     browser::{TaskScope, every, listen, monotonic_ms, pause, spawn_apart},
     model::{
         connection::StreamStatus,
         live::{
+            late_ticks::LateTicks,
             resume::{Action, Hangup, Inbox, Resume},
             status::{with_leader_change, writes_off},
+            trouble::is_lost,
         },
         news::{Interest, LiveEvent},
     },
@@ -28,6 +35,8 @@ const TICK_MS: u64 = 250;
 /// Time without contact after which the page shows that time, in milliseconds. A heartbeat is due
 /// every second.
 const SILENT_FROM_MS: f64 = 2_000.0;
+/// Pause between two requests for the status while there is no stream, in milliseconds.
+const POLL_PAUSE_MS: f64 = 1_000.0;
 
 /// If the offset between the node's clock and the browser's changes by this much, the node's clock
 /// has jumped. Smaller changes count as network delay.
@@ -51,6 +60,10 @@ pub(crate) struct Live {
     pub(crate) silence: RwSignal<u64>,
     /// HTTP status of the last connection attempt, if its response was not an event stream.
     pub(crate) refused: RwSignal<Option<u16>>,
+    /// The verdict on a node that responds, but serves no data. Such a node has no stream.
+    pub(crate) diagnosis: RwSignal<Option<HealthVerdict>>,
+    /// The node serves data, and has given its status although its stream is lost.
+    pub(super) responds: RwSignal<bool>,
     /// The reason why writes are disabled; `None` while they are enabled.
     pub(crate) writes_off: Memo<Option<String>>,
     /// The revision after which the latest event filter applies. Set whenever a filter is chosen.
@@ -66,6 +79,9 @@ struct LiveInner {
     queue: Vec<LiveEvent>,
     /// The node's wall clock minus this browser's monotonic one, milliseconds.
     clock_ms: f64,
+    ticks: LateTicks,
+    /// When the next request for the status is due; never while one is in flight.
+    poll_due_ms: f64,
     next: u64,
     listeners: BTreeMap<u64, LiveListener>,
     interests: BTreeMap<u64, Interest>,
@@ -95,6 +111,8 @@ impl Live {
             connection: None,
             queue: Vec::new(),
             clock_ms: 0.0,
+            ticks: LateTicks::default(),
+            poll_due_ms: 0.0,
             next: 0,
             listeners: BTreeMap::new(),
             interests: BTreeMap::new(),
@@ -106,6 +124,8 @@ impl Live {
             now: RwSignal::new(0),
             silence: RwSignal::new(0),
             refused: RwSignal::new(None),
+            diagnosis: RwSignal::new(None),
+            responds: RwSignal::new(false),
             writes_off: Memo::new(move |_| {
                 let connection = connection.get();
                 status.with(|status| writes_off(status.as_deref(), connection))
@@ -199,18 +219,57 @@ impl Live {
         });
         // The screen sets its event filter before the stream opens, which avoids a reconnect.
         self.reconsider();
-        spawn_apart(self.fetch_status());
+        // The page need not wait for the first heartbeat.
+        self.poll_status();
     }
 
-    /// Fetches the status once, so the page need not wait for the first heartbeat.
-    async fn fetch_status(self) {
-        let status = FetchRequest::get("/api/status").json::<NodeStatus>().await;
-        if let Ok(status) = status {
-            self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
-            self.act();
-            if self.status.with_untracked(Option::is_none) {
-                self.set_status(status);
+    fn is_stream_lost(self) -> bool {
+        is_lost(
+            self.connection.get_untracked(),
+            self.refused.get_untracked(),
+        )
+    }
+
+    fn poll_status(self) {
+        self.with_inner(|inner| inner.poll_due_ms = f64::INFINITY);
+        spawn_apart(async move {
+            let condition = ask_node().await;
+            self.with_inner(|inner| inner.poll_due_ms = monotonic_ms() + POLL_PAUSE_MS);
+            self.take_condition(condition);
+        });
+    }
+
+    fn take_condition(self, condition: NodeCondition) {
+        let is_serving = matches!(condition, NodeCondition::Serving(_));
+        let diagnosis = match condition {
+            // A late response must not overrule the stream.
+            NodeCondition::Dataless(_) if self.connection.get_untracked() == StreamStatus::Live => {
+                None
             }
+            NodeCondition::Dataless(verdict) => Some(verdict),
+            NodeCondition::Unknown => None,
+            NodeCondition::Serving(status) => {
+                self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
+                self.act();
+                if self.status.with_untracked(Option::is_none) {
+                    self.set_status(*status);
+                }
+                // The stream can open now, so its backoff is skipped.
+                if self.diagnosis.with_untracked(Option::is_some) {
+                    self.retry();
+                }
+                None
+            }
+        };
+        self.diagnose(diagnosis, is_serving && self.is_stream_lost());
+    }
+
+    fn diagnose(self, diagnosis: Option<HealthVerdict>, responds: bool) {
+        if self.diagnosis.with_untracked(|last| *last != diagnosis) {
+            self.diagnosis.set(diagnosis);
+        }
+        if self.responds.get_untracked() != responds {
+            self.responds.set(responds);
         }
     }
 
@@ -253,6 +312,13 @@ impl Live {
 
     fn tick(self) {
         let now = monotonic_ms();
+        if self.with_inner(|inner| inner.ticks.skips(now)) {
+            return;
+        }
+        let needs_status = self.is_stream_lost() || self.diagnosis.with_untracked(Option::is_some);
+        if needs_status && !document().hidden() && self.with_inner(|it| now >= it.poll_due_ms) {
+            self.poll_status();
+        }
         let (silent, clock) = self.with_inner(|inner| {
             inner.resume.tick(now, chance());
             (now - inner.resume.last_contact_ms(), now + inner.clock_ms)
@@ -306,6 +372,7 @@ impl Live {
 
     fn take(self, brought: Inbox) {
         if let Some(heartbeat) = brought.heartbeat {
+            self.diagnose(None, false);
             self.cluster.set(Some(Arc::new(heartbeat.cluster)));
             self.set_status(heartbeat.status);
         }

@@ -5,7 +5,10 @@
 
 use std::sync::Arc;
 
-use conclave_shared::api::cluster::{MemberPlan, TransferRequest, TransferResult};
+use conclave_shared::api::{
+    cluster::{MemberPlan, TransferRequest, TransferResult},
+    timeline::ClusterTimeline,
+};
 use gloo_net::http::Method;
 use serde::Serialize;
 
@@ -124,4 +127,13 @@ fn to(request: FetchRequest, address: Option<&str>) -> FetchRequest {
 
 fn to_json(body: &impl Serialize) -> String {
     serde_json::to_string(body).unwrap_or_default()
+}
+
+/// Reads the changes of leader, quorum and members that the node has seen.
+///
+/// # Errors
+///
+/// If there is no response.
+pub(crate) async fn timeline() -> Result<ClusterTimeline, ApiError> {
+    FetchRequest::get("/api/cluster/changes").json().await
 }

@@ -2,6 +2,7 @@
 
 mod changes;
 pub(crate) mod claims;
+mod diagnosis;
 pub(crate) mod etcd_locks;
 pub(crate) mod folders;
 mod health;

@@ -7,7 +7,7 @@ use conclave_shared::{MemberStatus, NodeStatus, verdict::UNREACHABLE_AFTER_MS};
 use super::{
     nodes::probe::millis,
     seats::{NodeRole, own_seat},
-    text::{age, grouped},
+    text::{age, grouped, size},
 };
 
 /// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
@@ -109,6 +109,28 @@ impl MemberView {
         }
     }
 
+    /// Describes the free space on the member's disk.
+    #[must_use]
+    pub fn disk_text(&self) -> String {
+        match self.current_status().map(|it| it.disk) {
+            Some(Some(disk)) => format!("{} free", size(disk.free_bytes)),
+            Some(None) => "No disk".to_owned(),
+            None => "Unknown".to_owned(),
+        }
+    }
+
+    /// Describes how much more memory the member's keys may take.
+    #[must_use]
+    pub fn memory_text(&self) -> String {
+        let Some(memory) = self.current_status().and_then(|it| it.memory.as_ref()) else {
+            return "Unknown".to_owned();
+        };
+        match memory.capacity_bytes {
+            Some(bytes) => format!("{} free", size(bytes.saturating_sub(memory.used_bytes))),
+            None => format!("{} used, no limit", size(memory.used_bytes)),
+        }
+    }
+
     #[must_use]
     pub fn has_slow_disk(&self) -> bool {
         self.current_status()
@@ -137,7 +159,7 @@ pub(super) fn view_of(
     let own = reported.map(|it| (Arc::new(it.clone()), polled_at));
     let progress = leading.and_then(|leader| {
         let mut followers = leader.followers.iter();
-        followers.find(|follower| follower.node == *node)
+        followers.find(|follower| follower.is_of(&member.address))
     });
     let leader_contact_ms = progress.and_then(|follower| follower.last_ack_ms);
     let recent = |age: Option<u64>| age.is_some_and(|age| age <= UNREACHABLE_AFTER_MS);

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use conclave_shared::{
     ClusterStatus, NodeStatus,
     api::cluster::{MemberStatus, Role},
-    api::metrics::{Mark, MarkKind},
+    api::timeline::ClusterChange,
     verdict::{differing_members, is_cut_off},
 };
 
@@ -117,17 +117,14 @@ impl Topology {
         }
     }
 
-    /// Takes the start of the leader's tenure from the metrics, unless it is already known.
-    pub fn learn(&mut self, marks: &[Mark], oldest: Option<u64>) {
+    /// Takes the start of the leader's tenure from the node's timeline, unless it is already known.
+    pub fn learn(&mut self, changes: &[ClusterChange]) {
         let Some(tenure) = self.tenure.as_mut().filter(|tenure| tenure.at_least) else {
             return;
         };
-        let found = marks.iter().rfind(|mark| mark.kind == MarkKind::Leader);
-        if let Some(mark) = found {
-            tenure.since = mark.time_ms;
-            tenure.at_least = false;
-        } else if let Some(oldest) = oldest {
-            tenure.since = tenure.since.min(oldest);
+        if let Some(change) = changes.iter().rfind(|it| it.term == Some(tenure.term)) {
+            tenure.since = tenure.since.min(change.time_ms);
+            tenure.at_least = change.found_at_start;
         }
     }
 
@@ -227,6 +224,7 @@ pub(crate) mod tests {
     use conclave_shared::api::cluster::{MemberState, QuorumStatus};
 
     use super::*;
+    use crate::model::nodes::timeline::tests::leader_since;
     use crate::model::seats::{NodeRole, tests::status};
 
     /// Builds the cluster status that `node0` reports as leader.
@@ -455,14 +453,9 @@ pub(crate) mod tests {
                 .map(|tenure| (tenure.since, tenure.at_least))
         };
         assert_eq!(tenure(&topology), Some((100_000, true)));
-        topology.learn(&[], Some(40_000));
-        assert_eq!(tenure(&topology), Some((40_000, true)));
-        let mark = Mark {
-            time_ms: 50_000,
-            kind: MarkKind::Leader,
-            text: String::new(),
-        };
-        topology.learn(&[mark], Some(40_000));
+        topology.learn(&[leader_since(60_000, true)]);
+        assert_eq!(tenure(&topology), Some((60_000, true)));
+        topology.learn(&[leader_since(50_000, false)]);
         assert_eq!(tenure(&topology), Some((50_000, false)));
     }
 

@@ -12,7 +12,11 @@ mod overview;
 
 use leptos::prelude::*;
 
-use crate::{api::Login, model::address::Screen, parts::ViewState};
+use crate::{
+    api::{Live, Login},
+    model::address::Screen,
+    parts::{Icon, Title, ViewState},
+};
 
 /// Starts the state that outlives its screen; called once, by the app.
 pub(crate) fn start() {
@@ -24,6 +28,9 @@ pub(crate) fn start() {
 pub(crate) fn page(screen: Screen) -> AnyView {
     ViewState::provide(Some(screen));
     let refusal = Memo::new(move |_| Login::of_tab().read(|token| access::refusal(screen, token)));
+    let live = Live::from_context();
+    let has_no_data =
+        Memo::new(move |_| live.diagnosis.read().is_some() && live.status.read().is_none());
     let content = move || match screen {
         Screen::Overview => overview::OverviewPage().into_any(),
         Screen::Nodes => nodes::NodesPage().into_any(),
@@ -36,10 +43,28 @@ pub(crate) fn page(screen: Screen) -> AnyView {
     };
     let guarded = move || {
         Login::of_tab().narrowings.track();
+        if has_no_data.get() {
+            return no_data(screen);
+        }
         match refusal.get().flatten() {
             None => view! { <access::TokenLimit screen /> {content()} }.into_any(),
             Some(text) => view! { <access::NotAllowed screen text /> }.into_any(),
         }
     };
     guarded.into_any()
+}
+
+/// Stands for every screen of a node that serves no data, so that none shows an empty store.
+fn no_data(screen: Screen) -> AnyView {
+    view! {
+        <div class="screen">
+            <Title text=screen.word() />
+            <div class="empty" data-testid="no-data">
+                <Icon name="nodes" />
+                <h2>"No data from this node"</h2>
+                <p>"This screen opens as soon as the node serves its data."</p>
+            </div>
+        </div>
+    }
+    .into_any()
 }

@@ -18,7 +18,7 @@ use leptos::prelude::*;
 pub(crate) use crash::show_crashes;
 
 use crate::{
-    api::{Claims, Health, Login},
+    api::{Claims, Health, Live, Login},
     browser::{TaskScope, after, base, focus},
     model::address::Screen,
     parts::{PlanPreview, ToastList, UnsavedDrafts, ViewState},
@@ -76,12 +76,17 @@ fn BrandMark() -> impl IntoView {
 fn follow_screen(screen: Memo<Screen>) {
     let (holds, health) = (Claims::from_context().holds(), Health::from_context());
     let UnsavedDrafts(has_drafts) = expect_context();
+    let status = Live::from_context().status;
+    let env = Memo::new(move |_| Some(status.get()?.env.clone()));
     Effect::new(move || {
         let mut title = String::new();
         title += if has_drafts.get() { "● " } else { "" };
         title += if holds.get() { "\u{26bf} " } else { "" };
         if let Some(verdict) = health.verdict.get().filter(|it| it.tone != Tone::Calm) {
             title += &format!("{} · ", verdict.label);
+        }
+        if let Some(env) = env.get() {
+            title += &format!("{env} · ");
         }
         if screen.get() != Screen::Overview {
             title += &format!("{} · ", screen.get().word());

@@ -27,6 +27,7 @@ pub(super) fn StatusLine() -> impl IntoView {
     let role = move || match health.verdict.get().map(|it| it.kind) {
         Some("cut-off") => "cut off".to_owned(),
         Some("lost") => "unreachable".to_owned(),
+        Some(kind @ ("starting" | "suspended")) => kind.to_owned(),
         _ => own_role.get(),
     };
     let own_leader = of(|it| it.known_leader().unwrap_or("none").into());

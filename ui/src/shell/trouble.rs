@@ -32,6 +32,7 @@ fn Panel(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
     let problem = move || {
         let old = match (health.is_stale.get(), health.age_ms.get()) {
             (false, _) => String::new(),
+            _ if live.status.read().is_none() => String::new(),
             (true, Some(ms)) => format!(" The data shown is {} old.", age(ms)),
             (true, None) => " The data shown is of unknown age.".to_owned(),
         };
@@ -61,6 +62,7 @@ fn Panel(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
                     " "
                     <Span testid="bar-advice" text=move || verdict.get().map(|it| it.advice).unwrap_or_default() />
                 </p>
+                <Line class="bar-details" testid="bar-details" text=move || details(verdict.get()) />
                 <Show when=move || health.is_stale.get() && kind() != "removed">
                     <OtherMembers />
                 </Show>
@@ -94,6 +96,13 @@ fn Panel(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
     }
 }
 
+/// Returns the members' problems, one a line.
+fn details(verdict: Option<HealthVerdict>) -> String {
+    // In these cases the node's view of the others says nothing about them.
+    let verdict = verdict.filter(|it| !matches!(it.kind, "cut-off" | "electing" | "removed"));
+    verdict.map(|it| it.details.join("\n")).unwrap_or_default()
+}
+
 /// Another member as this browser finds it.
 #[derive(Clone, PartialEq)]
 struct ProbedMember {
@@ -124,7 +133,10 @@ fn OtherMembers() -> impl IntoView {
                 http: member.http.clone(),
                 is_reached: probe.status().is_some(),
                 has_link: probe.status().is_some() && probes.can_link(node),
-                summary: probe.summary(),
+                summary: match probes.may_ask(&member.http) || probe.status().is_some() {
+                    true => probe.summary(),
+                    false => "not checked: it joined after this page was loaded".to_owned(),
+                },
             })
         };
         probes.all.read().iter().filter_map(probed).collect()

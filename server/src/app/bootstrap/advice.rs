@@ -78,3 +78,37 @@ pub(super) fn for_leftovers(record: &HealingRecord) -> String {
     }
     format!("The old files are in `{shown}`. Once you have checked the disk, run `{delete}`")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_which_the_cluster_lacks_are_not_blamed_on_the_disk() {
+        let mut record = HealingRecord {
+            folder: "/my data/left-1".into(),
+            cluster_id: String::new(),
+            old_id: 1,
+            new_id: 9,
+            reason: String::new(),
+            older_copy: true,
+            ahead: false,
+            time_ms: 0,
+            peers: Vec::new(),
+            was_voter: true,
+        };
+        let text = for_leftovers(&record);
+        assert!(text.contains("checked the disk"), "{text}");
+        assert!(
+            text.contains("--data-dir '/my data' --delete left-1"),
+            "{text}"
+        );
+        record.ahead = true;
+        let text = for_leftovers(&record);
+        assert!(
+            text.contains("recover --data-dir '/my data/left-1'"),
+            "{text}"
+        );
+        assert!(!text.contains("disk"), "{text}");
+    }
+}

@@ -33,7 +33,7 @@ const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Interval between checks whether the old files are still there.
 const LEFTOVER_POLL: Duration = Duration::from_secs(2);
 /// The reason given to peers.
-pub(in crate::app) const HEALING: &str = "it has lost data, and is rejoining as a new member";
+pub(in crate::app) const HEALING: &str = conclave_shared::verdict::HEALING;
 
 /// Why the old id cannot be replaced now.
 #[derive(Debug, thiserror::Error)]
@@ -114,6 +114,7 @@ pub(in crate::app) async fn heal(
         "{reason}. This node does not vote or serve until it has rejoined under a new id"
     );
     parts.presence.elsewhere(HEALING);
+    parts.gateway.set_starting(HEALING);
     let mut deadline = Some(clock::now() + parts.config.join_timeout);
     let mut reported = None;
     loop {
@@ -269,6 +270,7 @@ pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
         let Ok(Some(record)) = latest else {
             return node.set_healed(None);
         };
+        let advice = Some(advice::for_leftovers(&record));
         let (mut reason, folder) = (record.reason, record.folder.display().to_string());
         if record.ahead {
             reason = format!("{reason}. `{folder}` has writes which the cluster lacks");
@@ -279,6 +281,7 @@ pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
             folder,
             time_ms: record.time_ms,
             ahead: record.ahead,
+            advice,
         }));
         runtime::sleep(LEFTOVER_POLL).await;
     }

@@ -1,13 +1,11 @@
 //! `conclave status`: one node's view of its cluster, checked against the other addresses.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::SecurityMode;
-use conclave_shared::api::cluster::HealingStatus;
 use conclave_shared::verdict::{HealthVerdict, Tone};
 use conclave_shared::{ClusterStatus, NodeStatus};
 use futures::StreamExt as _;
@@ -17,8 +15,6 @@ use super::members::print_members;
 use super::terminal::print_line;
 use super::{CommandResult, NO, say};
 use crate::cli::tool::ToolError;
-use crate::storage::delete_command;
-use crate::util::shell::quoted_path;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
 
@@ -90,7 +86,9 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
     } else {
         print_line(&escape_controls(&summary))?;
         print_members(&view)?;
-        print_errors(&view)?;
+        for line in &verdict.details {
+            print_line(&escape_controls(line))?;
+        }
         print_backups(&view)?;
         print_security(&view)?;
     }
@@ -181,54 +179,6 @@ fn refusing_address(
     })
 }
 
-/// Prints why a member is unreachable, has healed, or has not used the file of `-secret`.
-fn print_errors(view: &ClusterStatus) -> Result<(), ToolError> {
-    for member in &view.members {
-        let node = &member.address.node;
-        if let Some(error) = &member.error {
-            let error = ["not sent: ", "no answer: ", "cannot connect: "]
-                .into_iter()
-                .fold(error.as_str(), str::trim_start_matches);
-            print_line(&escape_controls(&format!(
-                "{node} is unreachable: {error}."
-            )))?;
-        }
-        for healed in member.status.iter().flat_map(|it| &it.healed) {
-            print_line(&escape_controls(&healing_text(node, healed)))?;
-        }
-        for error in member.status.iter().flat_map(|it| &it.secret_error) {
-            print_line(&escape_controls(&format!(
-                "At the start of {node}: {error}."
-            )))?;
-        }
-    }
-    Ok(())
-}
-
-fn healing_text(node: &str, healed: &HealingStatus) -> String {
-    let folder = Path::new(&healed.folder);
-    let advice = if healed.ahead {
-        format!(
-            "Keep `{}` until you have saved those writes or given them up. On its machine, \
-             `conclave recover --data-dir {} --out NEW_DIR` makes a separate cluster of them, and \
-             `{}` deletes them",
-            healed.folder,
-            quoted_path(folder),
-            delete_command(folder)
-        )
-    } else {
-        format!(
-            "Check its disk, then delete `{}`: run `{}` on its machine",
-            healed.folder,
-            delete_command(folder)
-        )
-    };
-    format!(
-        "{node} has healed from its peers: {}. {advice}.",
-        healed.reason
-    )
-}
-
 /// Prints the members' progress while the cluster is being secured, or gets a new secret.
 fn print_security(view: &ClusterStatus) -> Result<(), ToolError> {
     let statuses = || view.members.iter().filter_map(|it| it.status.as_ref());
@@ -256,7 +206,7 @@ fn print_security(view: &ClusterStatus) -> Result<(), ToolError> {
     Ok(())
 }
 
-/// Prints the newest scheduled backup and each member's problem, if any member makes backups.
+/// Prints the newest scheduled backup, if any member makes backups.
 fn print_backups(view: &ClusterStatus) -> Result<(), ToolError> {
     let statuses = view.members.iter().filter_map(|it| it.status.as_ref());
     let backups: Vec<_> = statuses
@@ -269,42 +219,5 @@ fn print_backups(view: &ClusterStatus) -> Result<(), ToolError> {
         Some((age, node)) => format!("Last backup: {} ago, by {node}.", rough_duration(age)),
         None if backups.is_empty() => return Ok(()),
         None => "Last backup: none was made or found yet.".to_owned(),
-    }))?;
-    for (node, backup) in backups {
-        print_line(&escape_controls(&match &backup.error {
-            Some(error) => format!("The backups of {node} are failing: {error}."),
-            None if backup.overdue => format!("The backup of {node} is overdue."),
-            None => continue,
-        }))?;
-    }
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn writes_which_the_cluster_lacks_are_not_blamed_on_the_disk() {
-        let mut healed = HealingStatus {
-            old_id: 1,
-            reason: "why".to_owned(),
-            folder: "/my data/left-1".to_owned(),
-            time_ms: 0,
-            ahead: false,
-        };
-        let text = healing_text("n1", &healed);
-        assert!(text.contains("why. Check its disk"), "{text}");
-        assert!(
-            text.contains("--data-dir '/my data' --delete left-1"),
-            "{text}"
-        );
-        healed.ahead = true;
-        let text = healing_text("n1", &healed);
-        assert!(
-            text.contains("recover --data-dir '/my data/left-1'"),
-            "{text}"
-        );
-        assert!(!text.contains("disk"), "{text}");
-    }
+    }))
 }

@@ -28,6 +28,11 @@ pub(crate) async fn cluster(State(edge): State<Edge>) -> Result<Response, Failur
     render::json(StatusCode::OK, &edge.status_view()?.cluster().await)
 }
 
+/// `GET /api/cluster/changes`: the changes of leader, quorum and members that this node has seen.
+pub(crate) async fn changes(State(edge): State<Edge>) -> Result<Response, Failure> {
+    render::json(StatusCode::OK, &edge.status_view()?.timeline())
+}
+
 /// `GET /api/cluster/here`: this node's identity and what it is waiting for, even during startup.
 /// Peers that have only its HTTP address get its Raft address here.
 pub(crate) async fn here(State(edge): State<Edge>) -> Result<Response, Failure> {

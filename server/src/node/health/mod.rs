@@ -7,6 +7,7 @@ pub(super) mod quorum;
 mod replicas;
 mod stalled_followers;
 pub(super) mod status;
+mod timeline;
 mod working_leader;
 
 use std::sync::OnceLock;
@@ -28,6 +29,7 @@ pub(super) struct HealthState {
     attention: Mutex<quorum::QuorumMonitor>,
     replicas: Mutex<replicas::ReplicaComparisons>,
     recent_log: Mutex<lag::RecentLog>,
+    timeline: Mutex<timeline::Timeline>,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
     multi_summary: OnceLock<status::MultiSource>,
     /// Reads the state of the scheduled backups; set once, if the node makes any.
@@ -44,6 +46,7 @@ impl HealthState {
             attention: Mutex::default(),
             replicas: Mutex::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
+            timeline: Mutex::new(timeline::Timeline::new()),
             multi_summary: OnceLock::new(),
             backups: OnceLock::new(),
             etcd_addresses: Mutex::default(),

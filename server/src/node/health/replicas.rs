@@ -183,7 +183,9 @@ impl Node {
 
     /// Returns `None` if the member is unreachable, or too far ahead or behind.
     async fn sample_hash(&self, id: NodeId) -> Option<HashSample> {
-        let status = self.ask_peer(id).await.ok()?;
+        let answer = self.ask_peer(id).await;
+        self.note_member_contact(id, answer.is_ok());
+        let status = answer.ok()?;
         let hash = u64::from_str_radix(&status.state_hash.hash, 16).ok()?;
         let (index, published) = (status.applied_index, self.0.consensus.published());
         runtime::timeout(CATCH_UP_TIMEOUT, published.reached(index))

@@ -87,6 +87,8 @@ impl Node {
             leader: self.working_leader(&facts).map(String::from),
             raft_leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
             suspended: self.suspension(),
+            awaiting_data: !self.has_data(),
+            behind: self.is_still_behind(),
             last_log_index: progress.last_log,
             commit_index: progress.committed,
             applied_index: view.applied_index,
@@ -304,9 +306,9 @@ fn mark_dead(members: &mut [MemberStatus]) {
     let statuses = members.iter().filter_map(|member| member.status.as_ref());
     let followers = statuses.flat_map(|status| &status.followers);
     let dead = followers.filter(|follower| follower.silent_ms > clock::millis(SILENT));
-    let dead: BTreeSet<_> = dead.map(|follower| follower.node.clone()).collect();
+    let dead: Vec<_> = dead.cloned().collect();
     for member in members.iter_mut().filter(|member| !member.reachable) {
-        if dead.contains(&member.address.node) {
+        if dead.iter().any(|follower| follower.is_of(&member.address)) {
             member.state = MemberState::Dead;
         }
     }

@@ -24,11 +24,13 @@ pub enum CallNeeds {
     NewChanges,
 }
 
-/// Wakes the streams when the node loses its leader or falls behind, or recovers. Never returns.
+/// Wakes the streams when the node loses its leader or falls behind, or recovers, and keeps the
+/// timeline current. Never returns.
 pub(in crate::node) async fn follow_leader_contact(node: Node) {
     let (mut had_leader, mut was_behind) = (false, false);
     loop {
         runtime::sleep(CHECK_INTERVAL).await;
+        node.note_leadership();
         let is_behind = node.is_state_behind();
         let leaderless_for = node.leaderless_for();
         let has_leader = leaderless_for.is_none();

@@ -175,7 +175,7 @@ pub fn describe(event: &LiveEvent) -> String {
     match event {
         LiveEvent::Key(event, change) => size_change(*event, change),
         LiveEvent::Lock(change) => lock_words(change),
-        LiveEvent::Member(change) => member_words(change),
+        LiveEvent::Member(change) => rejoined(change).unwrap_or_else(|| member_words(change)),
         LiveEvent::Leader(change) => leader_words(change),
         LiveEvent::Gap { after, oldest } => format!(
             "Changes between revision {} and {} are no longer kept.",
@@ -221,6 +221,13 @@ pub(super) fn member_words(change: &MemberChange) -> String {
         .map(|one| format!("{} {}", one.node, one.change))
         .collect();
     words.join(", ")
+}
+
+/// Describes the removal of an id whose name is still a member's.
+fn rejoined(change: &MemberChange) -> Option<String> {
+    let mut removed = change.changes.iter().filter(|it| it.change == "removed");
+    let replaced = removed.find(|old| change.members.iter().any(|it| it.node == old.node))?;
+    Some(format!("{} rejoined under a new id", replaced.node))
 }
 
 fn leader_words(change: &LeaderChange) -> String {
@@ -283,5 +290,19 @@ pub(super) mod tests {
             ["app/…", "2 keys written", "deploy"]
         );
         assert_eq!(row.target().get("folder"), Some("app/"));
+    }
+
+    #[test]
+    fn a_member_whose_old_id_is_removed_has_rejoined() {
+        let removal_of = |node| {
+            let change = serde_json::json!({
+                "revision": 1, "wall_time_ms": 0,
+                "members": [{"node": "a", "id": 9, "http": "", "raft": "", "voter": true}],
+                "changes": [{"node": node, "id": 2, "change": "removed"}],
+            });
+            describe(&LiveEvent::Member(serde_json::from_value(change).unwrap()))
+        };
+        assert_eq!(removal_of("a"), "a rejoined under a new id");
+        assert_eq!(removal_of("b"), "b removed");
     }
 }

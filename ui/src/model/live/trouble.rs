@@ -31,6 +31,8 @@ pub struct PageView<'a> {
     pub is_online: bool,
     /// HTTP status of the last connection attempt, if it got no event stream.
     pub refused: Option<u16>,
+    /// The node has given its status, although its stream is lost.
+    pub responds: bool,
     pub probes: &'a BTreeMap<String, Probe>,
 }
 
@@ -88,6 +90,12 @@ impl<'a> PageView<'a> {
                 "refused",
                 "No events",
                 format!("{node} returned HTTP {code} without an event stream."),
+                format!("Check the log of {node}, and any proxy in front of it."),
+            ),
+            (true, None) if self.responds => (
+                "refused",
+                "No events",
+                format!("{node} responds, but its event stream does not open."),
                 format!("Check the log of {node}, and any proxy in front of it."),
             ),
             (true, None) => (
@@ -153,6 +161,7 @@ mod tests {
             connection: StreamStatus::Live,
             is_online: true,
             refused: None,
+            responds: false,
             probes: &none,
         };
         let kind = |connection, is_online, refused| {
@@ -171,6 +180,12 @@ mod tests {
         assert_eq!(kind(again, false, None), "no-network");
         assert_eq!(kind(again, true, Some(502)), "refused");
         assert_eq!(kind(again, true, Some(401)), "healthy");
+        let responding = PageView {
+            connection: again,
+            responds: true,
+            ..live
+        };
+        assert_eq!(responding.verdict().unwrap().label, "No events");
 
         let probes = BTreeMap::from([("node1".to_owned(), answered("node1", Role::Leader))]);
         let lost = PageView {

@@ -1,56 +1,19 @@
-//! The warnings below a member's row, and the state of its multi-master keys.
+//! The problems below a member's row, and the state of its multi-master keys.
 
-use conclave_shared::{NodeStatus, verdict::is_cut_off};
-
-use crate::model::{
-    member::MemberView,
-    order::sort,
-    text::{age, count},
+use conclave_shared::{
+    NodeStatus,
+    verdict::{MemberProblem, is_cut_off},
 };
 
-/// Difference of clocks above which a row warns, milliseconds. It exceeds the time of one poll.
-const SKEW_MS: u64 = 2_000;
+use crate::model::text::count;
 
-/// `status` is that of the serving node.
+/// Returns a line with the cause and the next step for each problem in a row. A member that rejoins
+/// has one row for its old and its new id.
 #[must_use]
-pub fn notes(member: &MemberView, all: &[MemberView], status: &NodeStatus) -> String {
-    let mut notes = Vec::new();
-    if all
-        .iter()
-        .filter_map(MemberView::current_status)
-        .any(|it| it.diverged.contains(&member.id))
-    {
-        notes.push("The data differs from the majority's. Replace this node.".to_owned());
-    }
-    let older = status
-        .members
-        .iter()
-        .find(|it| it.node == member.node && it.id < member.id);
-    notes.extend(older.map(|it| format!("About to replace id {}.", it.id)));
-    notes.extend(clock_note(member, all));
-    notes.join(" ")
-}
-
-/// Compares with the median clock, or with the serving node's if there are fewer than three.
-fn clock_note(member: &MemberView, all: &[MemberView]) -> Option<String> {
-    let clock = |it: &MemberView| Some(it.current_status()?.now_ms);
-    let mut clocks: Vec<u64> = all.iter().filter_map(clock).collect();
-    sort(&mut clocks, Ord::cmp);
-    let reference = match clocks.len() {
-        3.. => clocks[clocks.len() / 2],
-        _ => clock(all.iter().find(|it| it.serving)?)?,
-    };
-    let own = clock(member).filter(|own| own.abs_diff(reference) > SKEW_MS)?;
-    let side = if own > reference {
-        "ahead of"
-    } else {
-        "behind"
-    };
-    Some(format!(
-        "The clock of {} is {} {side} the others.",
-        member.node,
-        age(own.abs_diff(reference))
-    ))
+pub fn notes(problems: &[MemberProblem], node: &str) -> String {
+    let own = problems.iter().filter(|it| it.node == node);
+    let line = |it: &MemberProblem| format!("{} {}", it.cause, it.advice).trim_end().to_owned();
+    own.map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// Describes how far a member's multi-master keys have been exchanged with the others.
@@ -70,27 +33,24 @@ pub fn multi(status: &NodeStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
+    use conclave_shared::{Role, verdict::member_problems};
 
     use super::*;
-    use crate::model::{
-        seats::tests::status,
-        topology::{Topology, tests::cluster},
-    };
+    use crate::model::{seats::tests::status, topology::tests::cluster};
 
     #[test]
-    fn the_one_clock_that_differs_is_named() {
-        let (own, mut topology) = (
-            status(conclave_shared::Role::Leader, 3),
-            Topology::default(),
-        );
-        topology.observe(&own, &cluster(&own), own.now_ms);
-        let all = &mut topology.nodes;
-        Arc::make_mut(&mut all[0].status.as_mut().unwrap().0).now_ms += 9_000;
+    fn a_row_has_a_line_for_each_of_its_own_problems() {
+        let own = status(Role::Leader, 3);
+        let mut cluster = cluster(&own);
+        let other = cluster.members[0].status.as_mut().unwrap();
+        other.now_ms += 9_000;
+        other.disk_stalled_ms = Some(6_000);
+        let problems = member_problems(&own, &cluster);
         assert_eq!(
-            notes(&all[0], all, &own),
-            "The clock of node0 is 9.0 s ahead of the others."
+            notes(&problems, "node2"),
+            "The disk of node2 is stalled. Check the volume and the kernel log on node2.\n\
+             The clock of node2 is 9 s ahead of the others."
         );
-        assert_eq!(notes(&all[1], all, &own), "");
+        assert_eq!(notes(&problems, "node1"), "");
     }
 }

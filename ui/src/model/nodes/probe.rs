@@ -37,7 +37,7 @@ impl Probe {
         match self.status().map(|status| (own_seat(status), status)) {
             None if self.was_reached => "no response".to_owned(),
             // The member's address may be reachable only from inside the cluster.
-            None => "not checked from this browser".to_owned(),
+            None => "not reachable from here".to_owned(),
             Some((NodeRole::Leader, status)) => format!("leader of term {}", status.term),
             Some((_, status)) if is_cut_off(status) => "without a majority".to_owned(),
             Some((role, _)) => role.as_str().to_owned(),

@@ -17,25 +17,6 @@ pub fn last_backup(members: &[MemberView], now_ms: u64) -> String {
     }
 }
 
-/// Returns one line for each member whose backups fail or are overdue.
-#[must_use]
-pub fn backup_problems(members: &[MemberView]) -> String {
-    let problem = |member: &MemberView| {
-        let (node, backup) = (&member.node, member.status.as_ref()?.0.backup.as_ref()?);
-        match &backup.error {
-            Some(error) => Some(format!("The backup of {node} is failing: {error}.")),
-            None => backup
-                .overdue
-                .then(|| format!("The backup of {node} is overdue.")),
-        }
-    };
-    members
-        .iter()
-        .filter_map(problem)
-        .collect::<Vec<_>>()
-        .join("\n")
-}
-
 #[cfg(test)]
 mod tests {
     use conclave_shared::{Role, api::backup::BackupStatus};
@@ -47,7 +28,7 @@ mod tests {
     };
 
     #[test]
-    fn the_newest_backup_counts_and_hides_no_problem() {
+    fn the_newest_backup_counts() {
         let (status, mut topology) = (status(Role::Leader, 3), Topology::default());
         let mut cluster = cluster(&status);
         topology.observe(&status, &cluster, 0);
@@ -57,15 +38,10 @@ mod tests {
         for (member, age_ms) in cluster.members.iter_mut().zip([900_000, 10_000]) {
             member.status.as_mut().unwrap().backup = Some(BackupStatus {
                 age_ms: Some(age_ms),
-                overdue: age_ms > 10_000,
                 ..BackupStatus::default()
             });
         }
         topology.observe(&status, &cluster, 0);
         assert_eq!(last_backup(&topology.nodes, 2_000), "12 s ago");
-        assert_eq!(
-            backup_problems(&topology.nodes),
-            "The backup of node2 is overdue."
-        );
     }
 }

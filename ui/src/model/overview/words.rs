@@ -112,6 +112,7 @@ mod tests {
     use conclave_shared::api::cluster::Role;
 
     use super::*;
+    use crate::model::nodes::timeline::tests::leader_since;
     use crate::model::{member::Span, seats::tests::status, topology::tests::cluster};
 
     fn topology(role: Role) -> Topology {
@@ -161,7 +162,7 @@ mod tests {
     fn a_reign_is_as_long_as_is_known() {
         let mut topology = topology(Role::Leader);
         assert_eq!(tenure(&topology, 22_000), "node0 leader for over 12 s");
-        topology.learn(&[], Some(1_000));
+        topology.learn(&[leader_since(1_000, true)]);
         assert_eq!(tenure(&topology, 22_000), "node0 leader for over 21 s");
     }
 

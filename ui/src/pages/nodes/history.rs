@@ -1,39 +1,58 @@
-//! The leader and member changes that the serving node has recorded in its metrics.
+//! The changes of leader, quorum and members that the serving node has seen.
 
-use conclave_shared::api::metrics::{Mark, RANGE_S};
+use conclave_shared::api::timeline::ClusterChange;
 use leptos::prelude::*;
 
 use crate::{
-    api::{Live, LiveResource, metrics},
-    model::{failure::UserMessage, news::LiveEvent},
-    parts::{Age, MessageLine, Span},
+    api::{LiveResource, members},
+    browser::{time_of, zone_of},
+    model::{failure::UserMessage, news::LiveEvent, nodes::timeline::duration_text},
+    parts::{MessageLine, Rows, Span},
 };
 
 /// Polling interval, milliseconds.
-const EVERY_MS: u32 = 5_000;
-/// Maximum number of changes shown.
-const SHOWN: usize = 20;
+const EVERY_MS: u32 = 3_000;
+const LABEL: &str = "Leader changes and outages";
+
+/// Formats a moment to the second: `2026-01-31 12:00:00 UTC+1`.
+fn second_of(moment_ms: u64) -> String {
+    let time = time_of(moment_ms);
+    let second = time.split('.').next().unwrap_or_default();
+    format!("{second} {}", zone_of(moment_ms))
+}
 
 #[component]
 pub(super) fn ClusterChanges() -> impl IntoView {
-    let live = Live::from_context();
-    let series = LiveResource::of(String::new(), async move |_, _| {
-        metrics::series(live, RANGE_S, 60).await
-    })
-    .every(|_| EVERY_MS)
-    .on_events(|event| matches!(event, LiveEvent::Leader(_) | LiveEvent::Member(_)));
-    let marks = Memo::new(move |_| series.look(|it| it.marks.clone()));
-    let note = move || match (series.problem(), series.get()) {
-        (Some(_), _) => series.note(),
-        (None, Some(it)) => format!("What {} has seen in the last 15 minutes.", it.node).into(),
+    let timeline = LiveResource::of(String::new(), async move |_, _| members::timeline().await)
+        .every(|_| EVERY_MS)
+        .on_events(|event| matches!(event, LiveEvent::Leader(_) | LiveEvent::Member(_)));
+    let newest_first =
+        move || timeline.look(|it| it.changes.iter().rev().cloned().collect::<Vec<_>>());
+    let note = move || match (timeline.problem(), timeline.get()) {
+        (Some(_), _) => timeline.note(),
+        (None, Some(it)) => {
+            let since = second_of(it.since_ms);
+            format!("What {} has seen since {since}.", it.node).into()
+        }
         (None, None) => UserMessage::from("Loading…"),
     };
-    let line = |mark: Mark| view! { <li><Span text=mark.text /><span class="hint"><Age moment_ms=mark.time_ms /></span></li> };
+    let line = |change: Memo<ClusterChange>| {
+        let ClusterChange { time_ms, text, .. } = change.get_untracked();
+        view! {
+            <li>
+                <time class="hint">{second_of(time_ms)}</time>
+                <Span text />
+                <Span class="hint" text=move || duration_text(&change.read()) />
+            </li>
+        }
+    };
     view! {
-        <details class="nodes-list nodes-fold">
-            <summary>"Leader and member changes"</summary>
-            <ol data-testid="node-marks">{move || marks.get().into_iter().rev().take(SHOWN).map(line).collect_view()}</ol>
-            <MessageLine class="hint" text=note />
-        </details>
+        <section class="nodes-list" aria-labelledby="nodes-changes">
+            <h2 id="nodes-changes">{LABEL}</h2>
+            <MessageLine class="hint" testid="node-marks-since" text=note />
+            <ol data-testid="node-marks" tabindex="0" aria-label=LABEL>
+                <Rows each=newest_first key=|it| format!("{} {}", it.time_ms, it.text) children=line />
+            </ol>
+        </section>
     }
 }

@@ -1,5 +1,6 @@
 //! The members table.
 
+use conclave_shared::verdict::{MemberProblem, member_problems};
 use leptos::prelude::*;
 
 use super::Nodes;
@@ -11,27 +12,48 @@ use crate::{
 };
 
 const LABEL: &str = "Members of the cluster";
-const HEADINGS: [&str; 6] = ["Node", "Role", "Data", "Disk", "Version", "Dashboard"];
+const HEADINGS: [&str; 7] = [
+    "Node",
+    "Role",
+    "Data",
+    "Disk",
+    "Memory",
+    "Version",
+    "Dashboard",
+];
 
 #[component]
 pub(super) fn NodeTable(nodes: Nodes) -> impl IntoView {
     let is_empty = move || nodes.topology.read().nodes.is_empty();
+    let health = Health::from_context();
+    let problems = Memo::new(move |_| {
+        // During an outage, the serving node's view of the others says nothing about them.
+        let status = nodes.live.status.get().filter(|_| !health.is_stale.get());
+        match (status, nodes.live.cluster.get()) {
+            (Some(status), Some(cluster)) => member_problems(&status, &cluster),
+            _ => Vec::new(),
+        }
+    });
     view! {
         <Line class="waiting" text=move || if is_empty() { "Connecting…" } else { "" } />
         <div class="scroll" tabindex="0" role="region" aria-label=LABEL hidden=is_empty>
             <table class="table nodes-table" aria-label=LABEL>
                 <thead><tr>{HEADINGS.map(|text| view! { <th scope="col">{text}</th> })}</tr></thead>
                 <Rows each=move || nodes.topology.read().nodes.clone() key=|row| row.node.clone() let:row>
-                    <NodeLines nodes row />
+                    <NodeLines nodes row problems />
                 </Rows>
             </table>
         </div>
     }
 }
 
-/// A member's row, and below it any warnings.
+/// A member's row, and below it its problems.
 #[component]
-fn NodeLines(nodes: Nodes, row: Memo<MemberView>) -> impl IntoView {
+fn NodeLines(
+    nodes: Nodes,
+    row: Memo<MemberView>,
+    problems: Memo<Vec<MemberProblem>>,
+) -> impl IntoView {
     let (route, health, name) = (
         ViewState::from_context(),
         Health::from_context(),
@@ -40,13 +62,11 @@ fn NodeLines(nodes: Nodes, row: Memo<MemberView>) -> impl IntoView {
     let cell = move |column: usize, testid: &'static str, text: fn(&MemberView) -> String| {
         view! { <td data-label=HEADINGS[column]><Span testid text=move || text(&row.read()) /></td> }
     };
-    let note = Memo::new(move |_| {
-        // During an outage, the members' clocks were read at different times.
-        let status = nodes.live.status.get().filter(|_| !health.is_stale.get());
-        status
-            .map(|it| notes(&row.read(), &nodes.topology.read().nodes, &it))
-            .unwrap_or_default()
-    });
+    let note = Memo::new(move |_| notes(&problems.read(), &row.read().node));
+    let slow_sync = move || match row.read().has_slow_disk() {
+        true => row.read().sync_text(),
+        false => String::new(),
+    };
     view! {
         <tbody>
             <tr
@@ -65,8 +85,12 @@ fn NodeLines(nodes: Nodes, row: Memo<MemberView>) -> impl IntoView {
                 </th>
                 <td data-label="Role"><Span class="nodes-part" testid="node-part" text=role_label(row, nodes.live.now) /></td>
                 {cell(2, "node-applied", MemberView::lag_text)}
-                {cell(3, "node-disk", MemberView::sync_text)}
-                {cell(4, "node-version", |it| it.status.as_ref().map_or("–".to_owned(), |it| it.0.version.clone()))}
+                <td data-label="Disk">
+                    <Span testid="node-disk" text=move || row.read().disk_text() />
+                    <Span class="nodes-second" text=slow_sync />
+                </td>
+                {cell(4, "node-memory", MemberView::memory_text)}
+                {cell(5, "node-version", |it| it.status.as_ref().map_or("–".to_owned(), |it| it.0.version.clone()))}
                 <td>
                     <a class="nodes-link mono" data-testid="node-dashboard" href=move || member_href(&row.read().http, &route.address.read())>
                         <Icon name="external" /><Span text=move || row.get().http />
@@ -74,7 +98,7 @@ fn NodeLines(nodes: Nodes, row: Memo<MemberView>) -> impl IntoView {
                 </td>
             </tr>
             <tr class="nodes-note" hidden=move || note.read().is_empty()>
-                <td colspan="6"><Icon name="info" /><Span testid="node-note" text=note /></td>
+                <td colspan="7"><Icon name="info" /><Span testid="node-note" text=note /></td>
             </tr>
         </tbody>
     }

@@ -1,11 +1,11 @@
 //! A few metrics of the serving node, as sparklines.
 
-use conclave_shared::api::metrics::{MetricsSeries, RANGE_S, SeriesName};
+use conclave_shared::api::metrics::{MetricsSeries, SeriesName};
 use leptos::prelude::*;
 
 use super::{Card, OverviewState};
 use crate::{
-    api::{Live, LiveResource, metrics},
+    api::{Live, LiveResource, members, metrics},
     browser::pause,
     model::{
         address::{Address, Screen},
@@ -26,9 +26,7 @@ const STEP_S: u32 = 5;
 #[component]
 pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
     let live = Live::from_context();
-    LiveResource::of(String::new(), async move |_, _| {
-        learn_tenure(live, shared).await
-    });
+    LiveResource::of(String::new(), async move |_, _| learn_tenure(shared).await);
     let series = LiveResource::of(String::new(), async move |_, _| {
         first_heartbeat(shared).await;
         metrics::series(live, WINDOW_MS / 1_000, STEP_S.into()).await
@@ -94,15 +92,11 @@ async fn first_heartbeat(shared: OverviewState) {
     }
 }
 
-/// Reads the start of the leader's tenure from the metrics.
-async fn learn_tenure(live: Live, shared: OverviewState) -> Result<(), ApiError> {
+/// Reads the start of the leader's tenure from the node's timeline.
+async fn learn_tenure(shared: OverviewState) -> Result<(), ApiError> {
     first_heartbeat(shared).await;
-    let content = metrics::series(live, RANGE_S, 60).await?;
-    let terms = content.get(SeriesName::Term).unwrap_or_default().iter();
-    let oldest = terms
-        .zip(&content.times)
-        .find_map(|(term, time)| term.map(|_| *time));
-    shared.topology.write().learn(&content.marks, oldest);
+    let timeline = members::timeline().await?;
+    shared.topology.write().learn(&timeline.changes);
     Ok(())
 }
 

@@ -8,10 +8,10 @@ use crate::{
     api::Live,
     model::{
         address::Screen,
-        overview::backups::{backup_problems, last_backup},
+        overview::backups::last_backup,
         text::{count, grouped, size},
     },
-    parts::{Fact, Line, Span, link_to},
+    parts::{Fact, Span, link_to},
 };
 
 #[component]
@@ -67,7 +67,6 @@ pub(super) fn StorageCard(shared: OverviewState) -> impl IntoView {
                 </div>
                 <Fact label="Last backup" class="ov-backup" testid="last-backup" value=move || last_backup(&shared.topology.read().nodes, shared.now.get()) />
             </dl>
-            <Line class="ov-problems" testid="backup-problems" text=move || backup_problems(&shared.topology.read().nodes) />
         </Card>
     }
 }

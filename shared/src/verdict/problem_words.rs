@@ -1,0 +1,180 @@
+//! The kinds of a member's problems, and the sentences for each kind.
+
+use super::{HOW_TO_REJOIN, listed};
+
+/// A kind of problem. The verdict names the kinds in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ProblemKind {
+    Diverged,
+    VoterDown,
+    OtherSecret,
+    OtherCluster,
+    LostData,
+    /// The member's id is dead, and a learner of its name runs.
+    Rejoining,
+    Suspended,
+    DiskStalled,
+    DiskFull,
+    CutOff,
+    Behind,
+    LearnerDown,
+    ReplicaDown,
+    MultiClosed,
+    MultiUnsent,
+    HealedAhead,
+    Healed,
+    StoredSecret,
+    Certificate,
+    BackupFailing,
+    BackupOverdue,
+    StillVoter,
+    AwaitingData,
+    /// The leader reaches the member, but the node whose view this is does not.
+    OneLink,
+    Clock,
+}
+
+/// What the verdict says about all members with one kind of problem.
+#[derive(Debug)]
+pub(super) struct ProblemWords {
+    pub(super) label: String,
+    pub(super) summary: String,
+    /// Empty if no person is needed.
+    pub(super) advice: String,
+}
+
+/// The label, the summary and the advice of each kind. `@` stands for the members' names, `#` for
+/// their number, `[one|several]` for words that depend on it, and `%` for [`HOW_TO_REJOIN`].
+#[rustfmt::skip]
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 25] = [
+    (ProblemKind::Diverged, "Replicas differ",
+        "The data on @ differs from the majority's.",
+        "Remove @ from the cluster, and stop each removed node. %"),
+    (ProblemKind::VoterDown, "[@ is|# nodes] down",
+        "@ [is|are] down.",
+        "Start @, or check the network."),
+    (ProblemKind::OtherSecret, "Secrets differ",
+        "@ [refuses|refuse] connections.",
+        "Give all members the same -secret file."),
+    (ProblemKind::OtherCluster, "Other cluster",
+        "@ [runs|run] in another cluster. A node that is alone there is suspended.",
+        "Check that the right volume is mounted on @. If its data is gone, stop the node. %"),
+    (ProblemKind::LostData, "Healing",
+        "@ [has|have] lost data, and [is|are] rejoining.",
+        "Wait for @ to heal. If this lasts, check the volume and read the log there."),
+    (ProblemKind::Rejoining, "Rejoining",
+        "@ [has|have] rejoined under a new id, and [does|do] not vote yet.",
+        "Wait for @ to catch up. If this lasts, check the free disk space and the log there."),
+    (ProblemKind::Suspended, "Suspended",
+        "@ [is|are] suspended.",
+        "Read the log of @ for the next step."),
+    (ProblemKind::DiskStalled, "Disk stalled",
+        "The [disk|disks] of @ [is|are] stalled.",
+        "Check the volume and the kernel log on @."),
+    (ProblemKind::DiskFull, "Disk full",
+        "No disk space on @.",
+        "Free disk space on @."),
+    (ProblemKind::CutOff, "Member cut off",
+        "@ [is|are] cut off from the leader.",
+        "Check the network between @ and the leader."),
+    (ProblemKind::Behind, "Member behind",
+        "@ [is|are] behind, and [has|have] old data.",
+        "If this lasts, check the disk and the network link of @."),
+    (ProblemKind::LearnerDown, "Learner down",
+        "[Learner|Learners] @ [is|are] unreachable.",
+        "Start or remove @."),
+    (ProblemKind::ReplicaDown, "Replica down",
+        "Read [replica|replicas] @ [is|are] unreachable.",
+        "Start or remove @."),
+    (ProblemKind::MultiClosed, "Multi-master closed",
+        "The multi-master files of @ are closed, so those keys are refused there.",
+        "Check the disk of @. Then stop the node, move the folder `multi` out of its data \
+         directory, and start it."),
+    (ProblemKind::MultiUnsent, "Unsent changes",
+        "@ [has|have] multi-master changes that no other member has received.",
+        "Check the network of @, and keep its folder `multi`."),
+    (ProblemKind::HealedAhead, "Healed",
+        "@ [has|have] healed, and the old files have writes which the cluster lacks.",
+        "Keep the old files of @ until you have saved those writes or given them up."),
+    (ProblemKind::Healed, "Healed",
+        "@ [has|have] healed, and still [has|have] the old files.",
+        "Check the disk of @, then delete the old files, so that it can heal again."),
+    (ProblemKind::StoredSecret, "Stored secret",
+        "The file of -secret was missing or damaged on @, so the stored secret is still in force.",
+        "Repair the file, and restart @."),
+    (ProblemKind::Certificate, "Certificate unused",
+        "The files of -tls-cert are not in use on @.",
+        "Repair the certificate and its key on @."),
+    (ProblemKind::BackupFailing, "Backups failing",
+        "The backups of @ are failing.",
+        "Check the directory of -backup-dir on @."),
+    (ProblemKind::BackupOverdue, "Backup overdue",
+        "The backup of @ is overdue.",
+        "Read the log of @."),
+    (ProblemKind::StillVoter, "Still a voter",
+        "@ [runs|run] with -non-voter, but [is still a voter|are still voters].",
+        "To make @ [a read replica, remove it and stop it|read replicas, remove and stop each]. %"),
+    (ProblemKind::AwaitingData, "",
+        "@ [has|have] not received the cluster's data yet.",
+        ""),
+    (ProblemKind::OneLink, "",
+        "Only the leader reaches @.",
+        ""),
+    (ProblemKind::Clock, "",
+        "The [clock|clocks] of @ [differs|differ] from the others.",
+        ""),
+];
+
+impl ProblemKind {
+    /// Returns the sentences for the members with these names.
+    pub(super) fn words(self, names: &[&str]) -> ProblemWords {
+        let (_, label, summary, advice) = TEMPLATES[self as usize];
+        ProblemWords {
+            label: filled(label, names),
+            summary: filled(summary, names),
+            advice: filled(advice, names),
+        }
+    }
+}
+
+/// Fills a template in one pass, because a name may contain any of its signs.
+fn filled(template: &str, names: &[&str]) -> String {
+    let is_several = names.len() > 1;
+    let mut text = String::new();
+    let mut is_skipping = false;
+    for sign in template.chars() {
+        match sign {
+            '[' => is_skipping = is_several,
+            '|' => is_skipping = !is_several,
+            ']' => is_skipping = false,
+            _ if is_skipping => {}
+            '@' => text += &listed(names, "and"),
+            '#' => text += &names.len().to_string(),
+            '%' => text += HOW_TO_REJOIN,
+            _ => text.push(sign),
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_has_each_kind_at_its_index() {
+        for (index, (kind, ..)) in TEMPLATES.iter().enumerate() {
+            assert_eq!(*kind as usize, index, "{kind:?}");
+        }
+        assert_eq!(ProblemKind::Clock as usize, TEMPLATES.len() - 1);
+    }
+
+    #[test]
+    fn words_follow_the_number_of_names_and_names_stay_as_they_are() {
+        let one = ProblemKind::VoterDown.words(&["[a|#]"]);
+        assert_eq!(one.label, "[a|#] is down");
+        let two = ProblemKind::VoterDown.words(&["a", "b"]);
+        assert_eq!(two.label, "2 nodes down");
+        assert_eq!(two.summary, "a and b are down.");
+    }
+}

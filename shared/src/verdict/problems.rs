@@ -1,0 +1,244 @@
+//! Lists each member's problems. The verdict, `conclave status` and the dashboard all show this list.
+
+use super::{MemberViews, ProblemKind, is_cut_off, secrets};
+use crate::api::cluster::{ClusterStatus, DiskState, HealingStatus, MemberStatus, NodeStatus};
+
+/// The reason that a healing node gives to its peers and clients.
+pub const HEALING: &str = "it has lost data, and is rejoining as a new member";
+/// Parts of a member's `error` if its process runs without its data. Such a member reports no
+/// status, and released nodes give the cause only as text.
+const WITHOUT_DATA: [&str; 3] = [HEALING, "waiting to join a cluster", "has no cluster yet"];
+/// Part of a member's `error` if a node of another cluster has its address.
+const OTHER_CLUSTER: &str = "is a member of cluster";
+/// Time after which unsent multi-master changes are a problem, in milliseconds.
+const UNSENT_LIMIT_MS: u64 = 60_000;
+/// Largest difference of clocks that is not reported, in milliseconds. It exceeds the time of one poll.
+const SKEW_LIMIT_MS: u64 = 2_000;
+
+/// One problem of one member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberProblem {
+    /// Raft id of the member.
+    pub id: u64,
+    pub node: String,
+    pub kind: ProblemKind,
+    /// What is wrong, and why.
+    pub cause: String,
+    /// The next step; empty if no person is needed.
+    pub advice: String,
+    /// True if the member is a voter that cannot help to commit writes.
+    pub costs_a_vote: bool,
+}
+
+/// Returns the problems of all members, by kind and name. `status` is that of the node whose view
+/// `cluster` is.
+#[must_use]
+pub fn member_problems(status: &NodeStatus, cluster: &ClusterStatus) -> Vec<MemberProblem> {
+    let views = MemberViews { status, cluster };
+    let mut problems: Vec<MemberProblem> = Vec::new();
+    for member in &cluster.members {
+        let node = &member.address.node;
+        for (kind, cause) in views.problems_of(member) {
+            let words = kind.words(&[node]);
+            let problem = MemberProblem {
+                id: member.address.id,
+                node: node.clone(),
+                kind,
+                cause: cause.unwrap_or(words.summary),
+                advice: words.advice,
+                costs_a_vote: member.address.voter && views.cannot_commit(member, kind),
+            };
+            let at = problems.partition_point(|it| (it.kind, &it.node) < (kind, node));
+            problems.insert(at, problem);
+        }
+    }
+    problems
+}
+
+/// A kind of problem, and its cause if that says more than the kind's summary.
+type Finding = (ProblemKind, Option<String>);
+
+impl<'a> MemberViews<'a> {
+    fn problems_of(self, member: &'a MemberStatus) -> Vec<Finding> {
+        let mut found = Vec::new();
+        if self.has_diverged(member) {
+            found.push((ProblemKind::Diverged, None));
+        }
+        match self.status_of(member) {
+            None => found.push(self.absence(member)),
+            Some(status) => {
+                found.extend(self.replication_problem(status).map(|kind| (kind, None)));
+                own_problems(status, &mut found);
+                if member.address.voter && status.non_voter {
+                    found.push((ProblemKind::StillVoter, None));
+                }
+                found.extend(self.clock_problem(member));
+            }
+        }
+        found
+    }
+
+    /// Says why a member has given no status.
+    fn absence(self, member: &'a MemberStatus) -> Finding {
+        let node = &member.address.node;
+        let error = member.error.as_deref().map(|error| {
+            let prefixes = ["not sent: ", "no answer: ", "cannot connect: "];
+            prefixes.into_iter().fold(error, str::trim_start_matches)
+        });
+        let has = |part: &str| error.is_some_and(|error| error.contains(part));
+        let cause = error.map(|error| format!("{node} is unreachable: {error}."));
+        // The leader still reaches the member, so only one link is broken.
+        if self.is_up(member) {
+            let own = &self.status.node;
+            let cause = cause.unwrap_or_else(|| format!("{own} gets no status from {node}."));
+            return (ProblemKind::OneLink, Some(cause));
+        }
+        if self.has_successor(member) {
+            return (ProblemKind::Rejoining, None);
+        }
+        let explained = |kind: ProblemKind| {
+            let summary = kind.words(&[node]).summary;
+            (kind, cause.as_ref().map(|it| format!("{it} {summary}")))
+        };
+        if WITHOUT_DATA.into_iter().any(has) {
+            return explained(ProblemKind::LostData);
+        }
+        if error.is_some_and(secrets::is_refusal) {
+            return (ProblemKind::OtherSecret, cause);
+        }
+        if has(OTHER_CLUSTER) {
+            return explained(ProblemKind::OtherCluster);
+        }
+        let kind = match (member.address.voter, member.read_replica) {
+            (true, _) => ProblemKind::VoterDown,
+            (false, true) => ProblemKind::ReplicaDown,
+            (false, false) => ProblemKind::LearnerDown,
+        };
+        // A refusal proves that the machine is reachable.
+        let hint = if has("refused") {
+            ""
+        } else {
+            " It may be cut off, frozen or powered off."
+        };
+        (kind, cause.map(|cause| cause + hint))
+    }
+
+    /// Returns true if a later id of the member's name is up.
+    fn has_successor(self, member: &MemberStatus) -> bool {
+        let old = &member.address;
+        let mut members = self.cluster.members.iter();
+        members.any(|it| it.address.node == old.node && it.address.id > old.id && self.is_up(it))
+    }
+
+    /// Returns the first reason why a member that responds does not follow the log.
+    fn replication_problem(self, status: &NodeStatus) -> Option<ProblemKind> {
+        if status.disk_stalled_ms.is_some() {
+            return Some(ProblemKind::DiskStalled);
+        }
+        if status.awaiting_data {
+            return Some(ProblemKind::AwaitingData);
+        }
+        // Without a leader all members fall behind, and the verdict names that cause.
+        if !status.behind || is_cut_off(self.status) || has_full_disk(status) {
+            return None;
+        }
+        Some(if is_cut_off(status) {
+            ProblemKind::CutOff
+        } else {
+            ProblemKind::Behind
+        })
+    }
+
+    fn cannot_commit(self, member: &'a MemberStatus, kind: ProblemKind) -> bool {
+        match kind {
+            ProblemKind::DiskStalled | ProblemKind::CutOff | ProblemKind::Behind => true,
+            // A follower that is only low on space still takes entries.
+            ProblemKind::DiskFull => self.status_of(member).is_some_and(has_full_disk),
+            ProblemKind::Diverged => false,
+            _ => !self.is_up(member),
+        }
+    }
+
+    /// Compares with the median clock, or with the serving node's if there are fewer than three. All
+    /// clocks come from one poll.
+    fn clock_problem(self, member: &MemberStatus) -> Option<Finding> {
+        let polled = || self.cluster.members.iter().flat_map(|it| &it.status);
+        let mut clocks: Vec<u64> = Vec::new();
+        for status in polled() {
+            let at = clocks.partition_point(|other| *other < status.now_ms);
+            clocks.insert(at, status.now_ms);
+        }
+        let reference = match clocks.len() {
+            3.. => clocks[clocks.len() / 2],
+            _ => polled().find(|it| it.id == self.status.id)?.now_ms,
+        };
+        let own = member.status.as_ref()?.now_ms;
+        if own.abs_diff(reference) <= SKEW_LIMIT_MS {
+            return None;
+        }
+        let side = if own > reference {
+            "ahead of"
+        } else {
+            "behind"
+        };
+        let (node, seconds) = (&member.address.node, own.abs_diff(reference) / 1_000);
+        let cause = format!("The clock of {node} is {seconds} s {side} the others.");
+        Some((ProblemKind::Clock, Some(cause)))
+    }
+}
+
+fn has_full_disk(status: &NodeStatus) -> bool {
+    status.disk.is_some_and(|it| it.state == DiskState::Full)
+}
+
+/// Adds the problems that a member reports of itself.
+fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
+    let node = &status.node;
+    if let Some(reason) = &status.suspended {
+        let cause = format!("{node} is suspended: {reason}.");
+        found.push((ProblemKind::Suspended, Some(cause)));
+    }
+    if status.disk.is_some_and(|it| it.state != DiskState::Ok) {
+        found.push((ProblemKind::DiskFull, None));
+    }
+    if let Some(multi) = &status.multi {
+        if multi.state == "closed" {
+            let cause = |reason| format!("The multi-master files of {node} are closed: {reason}.");
+            found.push((ProblemKind::MultiClosed, multi.reason.as_ref().map(cause)));
+        } else if multi.unsent_ms >= UNSENT_LIMIT_MS {
+            found.push((ProblemKind::MultiUnsent, None));
+        }
+    }
+    found.extend(status.healed.as_ref().map(|it| healing(node, it)));
+    if let Some(error) = &status.secret_error {
+        let cause = format!("At the start of {node}: {error}.");
+        found.push((ProblemKind::StoredSecret, Some(cause)));
+    }
+    if let Some(error) = &status.certificate_error {
+        let cause = format!("{node} does not use the files of -tls-cert: {error}.");
+        found.push((ProblemKind::Certificate, Some(cause)));
+    }
+    if let Some(backup) = &status.backup {
+        if let Some(error) = &backup.error {
+            let cause = format!("The backups of {node} are failing: {error}.");
+            found.push((ProblemKind::BackupFailing, Some(cause)));
+        } else if backup.overdue {
+            found.push((ProblemKind::BackupOverdue, None));
+        }
+    }
+}
+
+fn healing(node: &str, healed: &HealingStatus) -> Finding {
+    let kind = if healed.ahead {
+        ProblemKind::HealedAhead
+    } else {
+        ProblemKind::Healed
+    };
+    let files = match &healed.advice {
+        Some(advice) => advice.clone(),
+        None => format!("The old files are in `{}`", healed.folder),
+    };
+    let reason = &healed.reason;
+    let cause = format!("{node} has healed from its peers: {reason}. {files}.");
+    (kind, Some(cause))
+}

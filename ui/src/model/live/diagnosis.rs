@@ -1,0 +1,79 @@
+//! Explains why a node that responds serves no data, and so has no event stream either.
+
+use conclave_shared::{
+    ClusterStatus, NodeStatus,
+    verdict::{HEALING, HealthVerdict, Tone},
+};
+
+/// What the refusal of a node that is starting has before its reason.
+const STARTING: &str = "this node is starting: ";
+const WORKS: &str = "It serves no keys or locks yet.";
+
+/// Returns the verdict on a node that refuses even its status, with this `detail`.
+#[must_use]
+pub fn of_starting(detail: &str) -> HealthVerdict {
+    let reason = detail.strip_prefix(STARTING).unwrap_or(detail);
+    let label = if reason.contains(HEALING) {
+        "Healing"
+    } else if reason.starts_with("waiting to join") {
+        "Joining"
+    } else {
+        "Starting"
+    };
+    let headline = format!("This node is {}: {reason}.", label.to_lowercase());
+    let advice = "The page goes on by itself. If this lasts, read the node's log.";
+    HealthVerdict::new("starting", Tone::Warn, label, headline).advising(WORKS, advice)
+}
+
+/// Returns true if a node with this status serves data.
+#[must_use]
+pub const fn serves_data(status: &NodeStatus) -> bool {
+    status.suspended.is_none() && !status.awaiting_data
+}
+
+/// Returns the verdict on a node that gives its status, but serves no data.
+#[must_use]
+pub fn of_dataless(status: &NodeStatus, cluster: &ClusterStatus) -> HealthVerdict {
+    let verdict = HealthVerdict::of(status, cluster, &[]);
+    if status.suspended.is_some() {
+        return verdict;
+    }
+    let node = &status.node;
+    let headline = format!("{node} is joining, and has not received the cluster's data yet.");
+    // The cluster's verdict says what keeps the data away, if anything does.
+    let advice = format!("{} {}", verdict.headline, verdict.advice);
+    HealthVerdict::new("starting", Tone::Warn, "Joining", headline).advising(WORKS, advice.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_shared::Role;
+
+    use super::*;
+    use crate::model::{seats::tests::status, topology::tests::cluster};
+
+    #[test]
+    fn a_starting_node_has_its_reason() {
+        for (reason, label) in [
+            ("the node is not up yet", "Starting"),
+            ("waiting to join through a:1", "Joining"),
+            (HEALING, "Healing"),
+        ] {
+            let verdict = of_starting(&format!("{STARTING}{reason}"));
+            let expected = format!("This node is {}: {reason}.", label.to_lowercase());
+            assert_eq!((&*verdict.label, verdict.headline), (label, expected));
+        }
+    }
+
+    #[test]
+    fn a_new_member_is_joining_and_a_suspended_one_says_why() {
+        let mut status = status(Role::Leader, 3);
+        let cluster = cluster(&status);
+        assert!(serves_data(&status));
+        status.awaiting_data = true;
+        assert!(!serves_data(&status));
+        assert_eq!(of_dataless(&status, &cluster).label, "Joining");
+        status.suspended = Some("why".to_owned());
+        assert_eq!(of_dataless(&status, &cluster).advice, "The reason: why");
+    }
+}
