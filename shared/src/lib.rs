@@ -4,6 +4,7 @@
 //! For compatibility, fields may be added, but never renamed or given another meaning. Readers
 //! ignore unknown fields.
 
+pub mod address;
 pub mod api;
 pub mod etag;
 pub mod limits;

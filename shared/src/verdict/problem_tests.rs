@@ -155,3 +155,18 @@ fn recovery_is_named_only_if_a_majority_has_lost_its_data() {
     let advice = with_errors(&alone, &[(1, HEALING), (2, "Connection refused")]).advice;
     assert!(advice.starts_with("Start node2. "), "{advice}");
 }
+
+#[test]
+fn a_loopback_raft_address_is_named_only_beside_others() {
+    let with = |hosts: [&str; 3]| {
+        let mut all = first(3, 3);
+        for (member, host) in all[0].members.iter_mut().zip(hosts) {
+            member.raft = format!("{host}:12000");
+        }
+        verdict(&all, &[])
+    };
+    assert_eq!(with(["localhost", "127.0.0.2", "[::1]"]).label, "Healthy");
+    let found = with(["localhost", "10.0.0.2", "n3"]);
+    assert_eq!(found.tone, Tone::Warn);
+    assert!(found.advice.contains("node0 with a -raddr"), "{found:?}");
+}

@@ -28,6 +28,7 @@ pub enum ProblemKind {
     BackupFailing,
     BackupOverdue,
     StillVoter,
+    LoopbackRaft,
     AwaitingData,
     /// The leader reaches the member, but the node whose view this is does not.
     OneLink,
@@ -46,7 +47,7 @@ pub(super) struct ProblemWords {
 /// The label, the summary and the advice of each kind. `@` stands for the members' names, `#` for
 /// their number, `[one|several]` for words that depend on it, and `%` for [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
-const TEMPLATES: [(ProblemKind, &str, &str, &str); 25] = [
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 26] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
@@ -114,6 +115,9 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 25] = [
     (ProblemKind::StillVoter, "Still a voter",
         "@ [runs|run] with -non-voter, but [is still a voter|are still voters].",
         "To make @ [a read replica, remove it and stop it|read replicas, remove and stop each]. %"),
+    (ProblemKind::LoopbackRaft, "Loopback address",
+        "The Raft address of @ is a loopback address, unlike those of other members.",
+        "Unless a tunnel carries it, restart @ with a -raddr that the other machines can reach."),
     (ProblemKind::AwaitingData, "",
         "@ [has|have] not received the cluster's data yet.",
         ""),

@@ -1,6 +1,7 @@
 //! Lists each member's problems. The verdict, `conclave status` and the dashboard all show this list.
 
 use super::{MemberViews, ProblemKind, is_cut_off, secrets};
+use crate::address::is_loopback;
 use crate::api::cluster::{ClusterStatus, DiskState, HealingStatus, MemberStatus, NodeStatus};
 
 /// The reason that a healing node gives to its peers and clients.
@@ -63,6 +64,10 @@ impl<'a> MemberViews<'a> {
         let mut found = Vec::new();
         if self.has_diverged(member) {
             found.push((ProblemKind::Diverged, None));
+        }
+        let mut members = self.cluster.members.iter();
+        if is_loopback(&member.address.raft) && members.any(|it| !is_loopback(&it.address.raft)) {
+            found.push((ProblemKind::LoopbackRaft, None));
         }
         match self.status_of(member) {
             None => found.push(self.absence(member)),
@@ -154,7 +159,7 @@ impl<'a> MemberViews<'a> {
             ProblemKind::DiskStalled | ProblemKind::CutOff | ProblemKind::Behind => true,
             // A follower that is only low on space still takes entries.
             ProblemKind::DiskFull => self.status_of(member).is_some_and(has_full_disk),
-            ProblemKind::Diverged => false,
+            ProblemKind::Diverged | ProblemKind::LoopbackRaft => false,
             _ => !self.is_up(member),
         }
     }

@@ -3,8 +3,9 @@
 //! The node refuses a listing or stream as a whole if it names more than the token allows. The node
 //! enforces all permissions; the checks here only avoid requests that would be refused.
 
-use std::{fmt, net::Ipv4Addr};
+use std::fmt;
 
+pub use conclave_shared::address::is_loopback;
 use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
 
 use super::{events::filter::KINDS, news::Interest};
@@ -195,16 +196,6 @@ fn decode(text: &str) -> Option<Vec<u8>> {
 #[must_use]
 pub fn is_private(origin: &str) -> bool {
     origin.starts_with("https://") || origin.strip_prefix("http://").is_some_and(is_loopback)
-}
-
-/// Returns true for `localhost` and loopback IP addresses, with or without a port.
-#[must_use]
-pub fn is_loopback(address: &str) -> bool {
-    let host = match address.rsplit_once(':') {
-        Some((host, port)) if port.bytes().all(|digit| digit.is_ascii_digit()) => host,
-        _ => address,
-    };
-    matches!(host, "localhost" | "[::1]") || host.parse().is_ok_and(|ip: Ipv4Addr| ip.is_loopback())
 }
 
 #[cfg(test)]
