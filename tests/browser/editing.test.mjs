@@ -192,6 +192,11 @@ test('Undo brings back all values of a multi-master key, and spares a later writ
   await put('multi/keys/cart', 'theirs');
   await undo('Not undone');
   assert.deepEqual(await values(), ['theirs']);
+  await merge();
+  await put('multi/keys/cart', 'concurrent', { 'conclave-context': 'none' });
+  await by('toast-undo').click();
+  await eventually('the second refusal', async () => (await by('toast').filter({ hasText: 'Not undone' }).count()) > 0 && !(await by('toast-undo').count()));
+  assert.deepEqual(await values(), ['concurrent', 'merged']);
 });
 
 test('broken YAML is stored only after a warning, and other text without one', async () => {

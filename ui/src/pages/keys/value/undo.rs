@@ -69,6 +69,10 @@ impl UndoableSave {
         match result {
             Ok(true) => toast(format!("Undid the save of {name}.")),
             Ok(false) => toast(format!("Not undone: {name} has changed since the save.")),
+            // A second attempt could not tell its own first write from another client's.
+            Err(why) if why.is_unknown() => toast(format!(
+                "The outcome of undoing the save of {name} is unknown. Check the key."
+            )),
             Err(why) => self.offer(
                 why.message()
                     .prefixed(&format!("Undoing the save of {name}: ")),
@@ -103,8 +107,8 @@ async fn undo_key(id: &str, revision: u64, replaced: Option<&KeyRecord>) -> Resu
     }
 }
 
-/// Returns false if the saved value is gone. These keys have no conditions, so a write that follows
-/// this check stays as a concurrent value.
+/// Returns false if reads return a later value. These keys have no conditions, so a write that
+/// follows this check stays as a concurrent value.
 async fn undo_multi(
     key: &str,
     context: &str,
@@ -112,7 +116,13 @@ async fn undo_multi(
     replaced: &[MultiValue],
 ) -> Result<bool, ApiError> {
     let present = multi::key(key).await?.values;
-    if !present.iter().any(|value| multi_bytes(value) == saved) {
+    let present: Vec<Vec<u8>> = present.iter().map(multi_bytes).collect();
+    let Some(newest) = present.first() else {
+        return Ok(false);
+    };
+    // An Undo that has failed halfway has brought back only some of the values.
+    let is_resumed = newest != saved;
+    if is_resumed && !replaced.iter().any(|it| multi_bytes(it) == *newest) {
         return Ok(false);
     }
     if replaced.is_empty() {
@@ -121,7 +131,9 @@ async fn undo_multi(
     // Reads return the value that was written last.
     for value in replaced.iter().rev() {
         let content = (multi_bytes(value), value.content_type.clone());
-        multi::write(key, context.to_owned(), Some(content)).await?;
+        if !(is_resumed && present.contains(&content.0)) {
+            multi::write(key, context.to_owned(), Some(content)).await?;
+        }
     }
     Ok(true)
 }

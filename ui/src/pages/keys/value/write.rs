@@ -317,6 +317,7 @@ pub(super) fn look(work: KeyEditor) {
         let Ok(read) = values::value(&work.key()).await else {
             return;
         };
+        let mut undoable = None;
         work.update(|state| {
             let (bytes, _) = match &state.draft {
                 Some(draft) => draft.content(state.opened()),
@@ -326,11 +327,25 @@ pub(super) fn look(work: KeyEditor) {
             state.saving = SaveState::Idle;
             match read {
                 Ok(record) if draft.is_some() && record.bytes == bytes => {
+                    let replaced = state.opened().cloned();
+                    // After any further write, Undo would skip that one.
+                    if record.version == replaced.as_ref().map_or(0, |it| it.version) + 1 {
+                        undoable = Some((record.revision, replaced));
+                    }
                     state.saved(record, draft.as_ref());
                 }
                 read => state.arrived(read),
             }
         });
+        if let Some((revision, replaced)) = undoable {
+            let text = format!("Saved as revision {}.", grouped(revision));
+            let save = UndoableSave::Key {
+                id: work.key(),
+                revision,
+                replaced,
+            };
+            save.offer(text.into());
+        }
     });
 }
 
