@@ -307,6 +307,9 @@ impl<'a> MemberViews<'a> {
     /// The advice for a node that reaches no majority.
     fn way_to_majority(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> String {
         let node = &self.status.node;
+        if self.voters() == 0 {
+            return format!("{node} has not received the list of members yet. Check its network.");
+        }
         let (mut lost, mut running, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
         for problem in problems.iter().filter(|it| it.costs_a_vote) {
             let names = match problem.kind {

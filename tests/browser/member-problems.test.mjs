@@ -16,6 +16,7 @@ import { artefacts, test } from './test.mjs';
 const NAMED_WITHIN_MS = 15_000;
 /** A healing waits for 10 s of silence, and for a join that the cut link has held up. */
 const HEALED_WITHIN_MS = 45_000;
+/** @type {object} */
 const OPTIONS = { allow: [...FAULTS, /CORS policy|ERR_FAILED/], bypassCSP: true };
 /** The first node has no `-join`, so an empty directory makes it a cluster of its own. */
 const [MEMBER, PEER, LEADER] = ['node0', 'node1', 'node2'];

@@ -81,6 +81,7 @@ async fn contents(node: &TestNode) -> Value {
     if let Some(healed) = status["healed"].as_object_mut() {
         // The directory has another path in each run.
         healed.remove("folder");
+        healed.remove("advice");
     }
     let metrics = node.get("/metrics").await.expect_status(200).text();
     let metric = metrics

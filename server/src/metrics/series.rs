@@ -334,6 +334,17 @@ mod tests {
         }
     }
 
+    fn follower() -> FollowerProgress {
+        FollowerProgress {
+            node: "node1".to_owned(),
+            id: 2,
+            match_index: 95,
+            silent_ms: 0,
+            last_ack_ms: None,
+            behind: false,
+        }
+    }
+
     fn status(keys: u64) -> NodeStatus {
         NodeStatus {
             node: "node0".to_owned(),
@@ -366,14 +377,7 @@ mod tests {
             last_sync_us: None,
             backup: None,
             leader_contact_age_ms: None,
-            followers: vec![FollowerProgress {
-                node: "node1".to_owned(),
-                id: 2,
-                match_index: 95,
-                silent_ms: 0,
-                last_ack_ms: None,
-                behind: false,
-            }],
+            followers: vec![follower()],
             members: [(1, "node0"), (2, "node1")].map(member).into(),
             read_replicas: Vec::new(),
             non_voter: false,

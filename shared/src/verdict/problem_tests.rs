@@ -50,6 +50,11 @@ fn no_verdict_is_healthy_while_a_member_needs_a_person() {
     let cut_off = json!({"behind": true, "leader": null});
     for (fields, kind, costs_a_vote) in [
         (json!({"behind": true}), ProblemKind::Behind, true),
+        (
+            json!({"behind": true, "awaiting_data": true}),
+            ProblemKind::Behind,
+            true,
+        ),
         (cut_off, ProblemKind::CutOff, true),
         (disk("low"), ProblemKind::DiskFull, false),
         (disk("full"), ProblemKind::DiskFull, true),
@@ -91,7 +96,7 @@ fn a_problem_that_needs_no_person_is_only_a_detail() {
             &["The clock of node1 is 9 s ahead of the others."],
         ),
         (
-            json!({"awaiting_data": true, "behind": true}),
+            json!({"awaiting_data": true}),
             &["node1 has not received the cluster's data yet."],
         ),
     ] {
@@ -169,4 +174,13 @@ fn a_loopback_raft_address_is_named_only_beside_others() {
     let found = with(["localhost", "10.0.0.2", "n3"]);
     assert_eq!(found.tone, Tone::Warn);
     assert!(found.advice.contains("node0 with a -raddr"), "{found:?}");
+}
+
+#[test]
+fn a_node_without_a_list_of_members_is_not_told_to_recover() {
+    let advice = verdict(&[leaderless(status(1, 0))], &[]).advice;
+    assert!(
+        advice.starts_with("node1 has not received the list"),
+        "{advice}"
+    );
 }

@@ -9,6 +9,13 @@ pub const HEALING: &str = "it has lost data, and is rejoining as a new member";
 /// Parts of a member's `error` if its process runs without its data. Such a member reports no
 /// status, and released nodes give the cause only as text.
 const WITHOUT_DATA: [&str; 3] = [HEALING, "waiting to join a cluster", "has no cluster yet"];
+/// Parts of a member's `error` if nothing came back from its machine.
+const SILENCE: [&str; 4] = [
+    "no answer within",
+    "timed out",
+    "No route",
+    "is unreachable",
+];
 /// Part of a member's `error` if a node of another cluster has its address.
 const OTHER_CLUSTER: &str = "is a member of cluster";
 /// Time after which unsent multi-master changes are a problem, in milliseconds.
@@ -72,7 +79,10 @@ impl<'a> MemberViews<'a> {
         match self.status_of(member) {
             None => found.push(self.absence(member)),
             Some(status) => {
-                found.extend(self.replication_problem(status).map(|kind| (kind, None)));
+                found.extend(
+                    self.replication_problem(member, status)
+                        .map(|kind| (kind, None)),
+                );
                 own_problems(status, &mut found);
                 if member.address.voter && status.non_voter {
                     found.push((ProblemKind::StillVoter, None));
@@ -119,11 +129,10 @@ impl<'a> MemberViews<'a> {
             (false, true) => ProblemKind::ReplicaDown,
             (false, false) => ProblemKind::LearnerDown,
         };
-        // A refusal proves that the machine is reachable.
-        let hint = if has("refused") {
-            ""
-        } else {
+        let hint = if SILENCE.into_iter().any(has) {
             " It may be cut off, frozen or powered off."
+        } else {
+            ""
         };
         (kind, cause.map(|cause| cause + hint))
     }
@@ -136,11 +145,16 @@ impl<'a> MemberViews<'a> {
     }
 
     /// Returns the first reason why a member that responds does not follow the log.
-    fn replication_problem(self, status: &NodeStatus) -> Option<ProblemKind> {
+    fn replication_problem(
+        self,
+        member: &MemberStatus,
+        status: &NodeStatus,
+    ) -> Option<ProblemKind> {
         if status.disk_stalled_ms.is_some() {
             return Some(ProblemKind::DiskStalled);
         }
-        if status.awaiting_data {
+        // A learner may take long to get its data. A voter is needed meanwhile.
+        if status.awaiting_data && !(member.address.voter && status.behind) {
             return Some(ProblemKind::AwaitingData);
         }
         // Without a leader all members fall behind, and the verdict names that cause.

@@ -82,6 +82,8 @@ struct LiveInner {
     ticks: LateTicks,
     /// When the next request for the status is due; never while one is in flight.
     poll_due_ms: f64,
+    /// The last such request found a node that serves data, while the stream was lost.
+    serves_without_stream: bool,
     next: u64,
     listeners: BTreeMap<u64, LiveListener>,
     interests: BTreeMap<u64, Interest>,
@@ -113,6 +115,7 @@ impl Live {
             clock_ms: 0.0,
             ticks: LateTicks::default(),
             poll_due_ms: 0.0,
+            serves_without_stream: false,
             next: 0,
             listeners: BTreeMap::new(),
             interests: BTreeMap::new(),
@@ -220,7 +223,7 @@ impl Live {
         // The screen sets its event filter before the stream opens, which avoids a reconnect.
         self.reconsider();
         // The page need not wait for the first heartbeat.
-        self.poll_status();
+        self.poll_status(true);
     }
 
     fn is_stream_lost(self) -> bool {
@@ -230,17 +233,22 @@ impl Live {
         )
     }
 
-    fn poll_status(self) {
+    /// `is_first` marks the request that goes with a new stream, at the start or after a log-in.
+    fn poll_status(self, is_first: bool) {
         self.with_inner(|inner| inner.poll_due_ms = f64::INFINITY);
         spawn_apart(async move {
             let condition = ask_node().await;
             self.with_inner(|inner| inner.poll_due_ms = monotonic_ms() + POLL_PAUSE_MS);
-            self.take_condition(condition);
+            self.take_condition(condition, is_first);
         });
     }
 
-    fn take_condition(self, condition: NodeCondition) {
+    fn take_condition(self, condition: NodeCondition, is_first: bool) {
         let is_serving = matches!(condition, NodeCondition::Serving(_));
+        let is_lost = self.is_stream_lost();
+        let was_serving = self.with_inner(|it| {
+            std::mem::replace(&mut it.serves_without_stream, is_serving && is_lost)
+        });
         let diagnosis = match condition {
             // A late response must not overrule the stream.
             NodeCondition::Dataless(_) if self.connection.get_untracked() == StreamStatus::Live => {
@@ -249,19 +257,22 @@ impl Live {
             NodeCondition::Dataless(verdict) => Some(verdict),
             NodeCondition::Unknown => None,
             NodeCondition::Serving(status) => {
-                self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
-                self.act();
+                // Only the page's first data can be older than its stream.
+                if is_first || self.status.with_untracked(Option::is_none) {
+                    self.with_inner(|inner| inner.resume.begin_at(monotonic_ms(), status.revision));
+                    self.act();
+                }
                 if self.status.with_untracked(Option::is_none) {
                     self.set_status(*status);
                 }
                 // The stream can open now, so its backoff is skipped.
-                if self.diagnosis.with_untracked(Option::is_some) {
+                if is_lost && !was_serving {
                     self.retry();
                 }
                 None
             }
         };
-        self.diagnose(diagnosis, is_serving && self.is_stream_lost());
+        self.diagnose(diagnosis, is_serving && is_lost && was_serving);
     }
 
     fn diagnose(self, diagnosis: Option<HealthVerdict>, responds: bool) {
@@ -317,7 +328,7 @@ impl Live {
         }
         let needs_status = self.is_stream_lost() || self.diagnosis.with_untracked(Option::is_some);
         if needs_status && !document().hidden() && self.with_inner(|it| now >= it.poll_due_ms) {
-            self.poll_status();
+            self.poll_status(false);
         }
         let (silent, clock) = self.with_inner(|inner| {
             inner.resume.tick(now, chance());
@@ -372,6 +383,7 @@ impl Live {
 
     fn take(self, brought: Inbox) {
         if let Some(heartbeat) = brought.heartbeat {
+            self.with_inner(|inner| inner.serves_without_stream = false);
             self.diagnose(None, false);
             self.cluster.set(Some(Arc::new(heartbeat.cluster)));
             self.set_status(heartbeat.status);

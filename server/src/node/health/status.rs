@@ -73,7 +73,8 @@ impl Node {
         let facts = self.facts();
         let progress = inner.consensus.progress();
         let view = inner.consensus.published().read(StateStats::of);
-        let leads = self.is_leader(&facts);
+        let contact = (!self.is_leader(&facts)).then(|| self.contact().since_last_contact());
+        let slow_sync = inner.consensus.syncs().slowest_or_running();
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
         let last_sync_us = u64::try_from(inner.consensus.syncs().latest().as_micros());
@@ -102,9 +103,7 @@ impl Node {
             diverged,
             quorum_ack_age_ms: age(inner.consensus.quorum_age()),
             commit_stalled_ms: age(self.commit_stalled_for()),
-            leader_contact_age_ms: age((!leads)
-                .then(|| self.contact().since_last_contact())
-                .flatten()),
+            leader_contact_age_ms: age(contact.flatten()),
             followers: self.follower_progress(&facts),
             members: addresses(&facts),
             read_replicas: self.read_replicas(),
@@ -124,8 +123,7 @@ impl Node {
             multi: inner.health.multi_summary.get().map(|source| source()),
             backup: inner.health.backups.get().map(|source| source()),
             last_sync_us: last_sync_us.ok().filter(|us| *us > 0),
-            slow_sync_ms: age(Some(inner.consensus.syncs().slowest_or_running()))
-                .filter(|ms| *ms > 0),
+            slow_sync_ms: age(Some(slow_sync)).filter(|ms| *ms > 0),
             disk_stalled_ms: age(self.disk_stalled_for()),
             security: Some(self.security_mode()),
             secret_id: inner.options.secret_ids.first().cloned(),

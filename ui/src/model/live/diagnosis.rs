@@ -8,6 +8,7 @@ use conclave_shared::{
 /// What the refusal of a node that is starting has before its reason.
 const STARTING: &str = "this node is starting: ";
 const WORKS: &str = "It serves no keys or locks yet.";
+const ADVICE: &str = "The page goes on by itself. If this lasts, read the node's log.";
 
 /// Returns the verdict on a node that refuses even its status, with this `detail`.
 #[must_use]
@@ -21,8 +22,7 @@ pub fn of_starting(detail: &str) -> HealthVerdict {
         "Starting"
     };
     let headline = format!("This node is {}: {reason}.", label.to_lowercase());
-    let advice = "The page goes on by itself. If this lasts, read the node's log.";
-    HealthVerdict::new("starting", Tone::Warn, label, headline).advising(WORKS, advice)
+    HealthVerdict::new("starting", Tone::Warn, label, headline).advising(WORKS, ADVICE)
 }
 
 /// Returns true if a node with this status serves data.
@@ -40,9 +40,12 @@ pub fn of_dataless(status: &NodeStatus, cluster: &ClusterStatus) -> HealthVerdic
     }
     let node = &status.node;
     let headline = format!("{node} is joining, and has not received the cluster's data yet.");
-    // The cluster's verdict says what keeps the data away, if anything does.
-    let advice = format!("{} {}", verdict.headline, verdict.advice);
-    HealthVerdict::new("starting", Tone::Warn, "Joining", headline).advising(WORKS, advice.trim())
+    let mut joining = HealthVerdict::new("starting", Tone::Warn, "Joining", headline);
+    // The verdict on a known cluster may say what keeps the data away.
+    if !cluster.members.is_empty() && !verdict.advice.is_empty() {
+        joining.details = vec![format!("{} {}", verdict.headline, verdict.advice)];
+    }
+    joining.advising(WORKS, ADVICE)
 }
 
 #[cfg(test)]
