@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 
+use super::loopback;
 use crate::config::Config;
 use crate::formation::{FormRequest, FormationState};
 use crate::gateway::Gateway;
@@ -22,6 +23,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
     let mut since: Option<Instant> = None;
     let mut last = String::new();
+    let mut has_checked_addresses = false;
     loop {
         tokio::time::sleep(PAUSE).await;
         let status = node.status();
@@ -33,6 +35,9 @@ pub(super) async fn watch(node: Node, gateway: Gateway, config: Config) {
         }
         if clock::since(*since.get_or_insert_with(clock::now)) < PATIENCE {
             continue;
+        }
+        if !std::mem::replace(&mut has_checked_addresses, true) {
+            loopback::check_members(&config, &status.members).await;
         }
         let others: Vec<_> = status
             .members

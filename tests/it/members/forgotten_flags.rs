@@ -1,5 +1,5 @@
-//! Nodes whose first start lacked `-join`, so that each formed a cluster alone; and nodes that
-//! start before their machine has a network.
+//! Nodes whose first start lacked `-join`, so that each formed a cluster alone; nodes without
+//! `-raddr`; and nodes that start before their machine has a network.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::bridge::Bridge;
 use conclave_tests::faults::far_host;
 use conclave_tests::report::skipped;
-use conclave_tests::{Cluster, TestNode, wait_for};
+use conclave_tests::{Cluster, Ports, TestNode, wait_for};
 
 /// Timeout for a node to exit.
 const REFUSED_WITHIN: Duration = Duration::from_secs(15);
@@ -78,4 +78,52 @@ async fn a_node_waits_for_the_network_of_its_machine() {
     says(&cluster[0], "for the network").await;
     host.set_online(true);
     cluster[0].wait_ready().await;
+}
+
+#[tokio::test]
+async fn a_forgotten_raddr_is_named_by_both_sides_of_a_formation_and_by_a_refused_join() {
+    if let Some(what) = far_host::missing() {
+        return skipped(&format!("several machines need {what}"));
+    }
+    let bridge = Bridge::create(2);
+    let mut cluster = Cluster::builder().nodes(2).prepare().await;
+    for (node, host) in cluster.nodes_mut().iter_mut().zip(bridge.hosts()) {
+        node.live_on(host);
+    }
+    let (first, second) = (cluster[0].http_address(), cluster[1].http_address());
+    let list = format!("{first},{second}");
+    cluster[0].set_args(["-id", "forgetful", "-haddr", &first, "-cluster", &list]);
+    cluster[1].add_args(["-cluster", &list]);
+    cluster[0].spawn();
+    cluster[1].spawn();
+    let own = ["WARN", "this node has", "localhost:12000", "-raddr"];
+    cluster[0].wait_logs(&own).await;
+    let other = ["WARN", "`forgetful` has", "localhost:12000", "-raddr"];
+    cluster[1].wait_logs(&other).await;
+
+    // Without -id and -raddr, both nodes have the same name, and the join is refused at once.
+    let mut twins = Vec::new();
+    for (index, host) in bridge.hosts().iter().enumerate() {
+        cluster[index].kill();
+        let name = format!("twin{index}");
+        let mut twin = TestNode::new(&name, cluster.folder(), Ports::reserve());
+        twin.live_on(host);
+        twin.set_args(["-haddr".to_owned(), twin.http_address()]);
+        twins.push(twin);
+    }
+    twins[0].start().await;
+    let target = twins[0].http_address();
+    twins[1].add_args(["-join", &target]);
+    twins[1].assert_start_fails(&["refused the join"]).await;
+    twins[1].wait_logs(&own).await;
+}
+
+#[tokio::test]
+async fn a_failed_join_on_one_machine_does_not_blame_raddr() {
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let nobody = format!("localhost:{}", Ports::reserve().http);
+    cluster[0].add_args(["-join", &nobody, "-join-timeout", "1s"]);
+    cluster[0].assert_start_fails(&["could not join"]).await;
+    let log = cluster[0].stderr();
+    assert!(!log.contains("-raddr"), "{log}");
 }

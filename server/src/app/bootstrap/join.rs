@@ -215,6 +215,13 @@ async fn ask_until(
                     let since = unreached.or(unreached_before).unwrap_or_else(clock::now);
                     if !is_unreached || clock::since(since) >= reached_within {
                         let by = target.clone();
+                        let reason = match is_unreached {
+                            true => format!(
+                                "{reason}. Check -raddr: the leader must reach this node at {}",
+                                request.raft
+                            ),
+                            false => reason,
+                        };
                         return Err(NotAdded::Refused { by, code, reason });
                     }
                     unreached = Some(since);
@@ -424,6 +431,8 @@ mod tests {
         let result = member.ask_reached_within(limit, 2 * PAUSE).await;
         let error = result.unwrap_err();
         assert!(error.contains("refused the join: not this time"), "{error}");
+        assert!(error.contains("-raddr"), "{error}");
+        assert!(error.ends_with("localhost:2"), "{error}");
         assert!(!error.starts_with("after 1:"), "{error}");
     }
 

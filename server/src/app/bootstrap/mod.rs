@@ -16,6 +16,7 @@ pub(super) mod presence;
 mod survey;
 mod wrong_cluster;
 
+use super::loopback;
 use super::parts::{NodeParts, group, members_named};
 use super::running::{RunningNode, start};
 use super::second_cluster;
@@ -43,7 +44,9 @@ pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::R
             StartPlan::Join(storage, own) => return join_named(parts, storage, own).await,
             StartPlan::Found(storage, own) => return found(parts, storage, own).await,
             StartPlan::Gather(storage, group, kept, role) => {
-                gather::gather(parts, group, kept, role, storage).await?
+                let gathering = Box::pin(gather::gather(parts, group, kept, role, storage));
+                let listed = members_named(parts.config);
+                loopback::watch(parts, &listed, gathering).await?
             }
             StartPlan::Heal(old, lost) => Box::pin(healing::heal(parts, &old, &lost)).await?,
         };
@@ -70,7 +73,9 @@ async fn join_named(
     parts.gateway.set_starting(waiting);
     parts.presence.joining(config);
     let through = JoinOptions::new(&config.join, config.join_timeout);
-    Ok(invitation::join(parts, &storage, through, own).await?)
+    let joining = Box::pin(invitation::join(parts, &storage, through, own));
+    let started = loopback::watch(parts, &config.join, joining).await?;
+    Ok(started)
 }
 
 async fn found(

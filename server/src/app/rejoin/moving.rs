@@ -11,6 +11,7 @@ use conclave_shared::ReadLevel;
 use crate::app::bootstrap;
 use crate::app::bootstrap::join::JoinOptions;
 use crate::app::http_client::{self, HttpFailure};
+use crate::app::loopback;
 use crate::app::parts::{NodeParts, member};
 use crate::app::running::RunningNode;
 use crate::config::{FormationMode, HostPort};
@@ -101,7 +102,9 @@ async fn change_identity(
         Some(directory) => bootstrap::open(directory, None, parts.metrics).await?,
         None => Storage::in_memory(),
     };
-    match bootstrap::invitation::join(parts, &storage, through, own).await {
+    let joining = Box::pin(bootstrap::invitation::join(parts, &storage, through, own));
+    let joined = loopback::watch(parts, through.targets, joining).await;
+    match joined {
         Ok(started) => Ok(Ok(started)),
         Err(failed) => {
             storage.log.close().await;
