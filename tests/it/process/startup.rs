@@ -335,6 +335,31 @@ async fn the_directory_is_data_and_the_name_when_none_is_given() {
 }
 
 #[tokio::test]
+async fn a_new_default_directory_names_the_earlier_one() {
+    let folder = TempDir::new().expect("a temporary folder");
+    let earlier = folder.path().join("data/localhost_12000");
+    fs::create_dir_all(&earlier).expect("a directory");
+    fs::write(earlier.join("node.json"), "{}").expect("a written file");
+    let ports = Ports::reserve();
+    let (http, raft) = (local(ports.http), local(ports.raft));
+    let nobody = local(Ports::reserve().http);
+    // The taken port ends each start after the warning.
+    let _holder = TcpListener::bind(("127.0.0.1", ports.http)).expect("a free port");
+    for (more, warns) in [
+        (vec![], true),
+        (vec!["-join", nobody.as_str()], false),
+        (vec!["-data-dir", "data/chosen"], false),
+    ] {
+        let mut args = vec!["-haddr", http.as_str(), "-raddr", raft.as_str()];
+        args.extend(more);
+        let exit = run_in(folder.path(), &args, &[], REFUSED_WITHIN).await;
+        exit.assert_refused(&[&ports.http.to_string()]);
+        let has_warned = exit.stderr.contains("-data-dir data/localhost_12000");
+        assert_eq!(has_warned, warns, "{args:?}: {}", exit.stderr);
+    }
+}
+
+#[tokio::test]
 async fn a_damaged_record_names_its_file() {
     let mut cluster = Cluster::single().await;
     for number in 0..200 {
