@@ -386,3 +386,23 @@ async fn a_misspelt_route_is_a_key_with_a_hint() {
             .expect_status(200);
     }
 }
+
+#[tokio::test]
+async fn a_guessed_path_names_the_route_that_works() {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    for (path, meant) in [("/health", "/readyz?"), ("/locks/job", "/api/locks?")] {
+        let answer = node.get(path).await;
+        let hint = answer.expect_header("conclave-hint");
+        assert!(hint.ends_with(meant), "{path}: {hint}");
+    }
+    for (path, advice) in [
+        ("/api/locks/jobs/leader", "%2F"),
+        ("/api/locks/jobs/leader/renew", "%2F"),
+        ("/healthz", "/readyz"),
+    ] {
+        let answer = node.post(path, "{}").await;
+        assert_problem(&answer, 404, "route_not_found");
+        assert!(answer.text().contains(advice), "{answer:?}");
+    }
+}

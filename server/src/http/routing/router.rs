@@ -204,7 +204,7 @@ impl Router {
         let decoded = decode_path(path.strip_prefix('/').unwrap_or(path))?;
         let first = first_segment(&decoded);
         if self.reserved.contains(&first) {
-            let detail = format!("there is no route `{path}`; `GET /` lists all routes");
+            let detail = format!("there is no route `{path}`; {}", typos::advice(path));
             return Err(Failure::new(ErrorCode::RouteNotFound, detail));
         }
         let hint = typos::hint(first, &self.reserved);

@@ -1,11 +1,23 @@
-//! Recognises a path that was probably meant for a route, but is a valid key of the consens API.
+//! Recognises a path that was probably meant for a route, but has none or is a valid key of the
+//! consens API.
 
 use http::{HeaderName, HeaderValue};
 
 pub(super) const HINT: HeaderName = HeaderName::from_static("conclave-hint");
 
-/// Returns a hint when a first segment resembles a reserved one, or is an API version such as
-/// etcd's `v2`.
+/// Returns what to do about a reserved path that has no route.
+pub(super) fn advice(path: &str) -> &'static str {
+    if path.starts_with("/api/locks/") {
+        return "write a `/` in a lock's name as `%2F`, as in `/api/locks/jobs%2Fleader`";
+    }
+    if path == "/healthz" {
+        return "the probes are `/livez` and `/readyz`";
+    }
+    "`GET /` lists all routes"
+}
+
+/// Returns a hint when a first segment resembles a reserved one, lacks `/api`, or is an API version
+/// such as etcd's `v2`.
 pub(super) fn hint(first: &str, reserved: &[&str]) -> Option<HeaderValue> {
     let first = first.to_ascii_lowercase();
     let is_version = first
@@ -17,9 +29,16 @@ pub(super) fn hint(first: &str, reserved: &[&str]) -> Option<HeaderValue> {
         first.len().abs_diff(word.len()) <= 1
             && strsim::osa_distance(&first, word) <= usize::from(word.len() > 2)
     };
-    let meant = match is_version {
-        true => "api/keys",
-        false => reserved.iter().copied().find(is_near)?,
+    let meant = match first.as_str() {
+        _ if is_version => "api/keys",
+        "leases" => "api/leases",
+        "locks" => "api/locks",
+        "txn" => "api/txn",
+        _ => match reserved.iter().copied().find(is_near)? {
+            // This segment is reserved, but has no route.
+            "healthz" => "readyz",
+            near => near,
+        },
     };
     let text = format!(
         "this path is not a route, so the whole path is used as a key; did you mean /{meant}?"
