@@ -240,3 +240,17 @@ async fn transactions_hold_against_locks() {
         .await
         .expect_status(200);
 }
+
+#[tokio::test]
+async fn an_oversized_delete_prefix_is_named_in_the_refusal() {
+    let cluster = Cluster::single().await;
+    let put = |number: u32| json!({"op": "put", "key": format!("jobs/{number}"), "value": ""});
+    let puts: Vec<_> = (0..10_001).map(put).collect();
+    transact(&cluster[0], &json!({"then": puts})).await;
+    let body = json!({"then": [{"op": "delete_prefix", "prefix": "jobs/"}]});
+    let answer = cluster[0].post("/api/txn", &body.to_string()).await;
+    let problem = answer.expect_status(413).json();
+    assert_eq!(problem["count"], 10_001, "{problem}");
+    let detail = problem["detail"].as_str().unwrap_or_default();
+    assert!(detail.contains("`delete_prefix`"), "{problem}");
+}

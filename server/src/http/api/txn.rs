@@ -21,8 +21,8 @@ use crate::http::request::{body, conditions, json};
 use crate::node::{Answer, AnswerMeta};
 use crate::serving::Edge;
 use crate::state::{
-    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Key, KeyCondition, Op, Outcome, Put, Span, TxnCommand,
-    TxnCondition, TxnOp, TxnResult, changed_twice,
+    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Key, KeyCondition, Op, Outcome, Put, Rejection, Span,
+    TxnCommand, TxnCondition, TxnOp, TxnResult, changed_twice,
 };
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
@@ -53,6 +53,9 @@ pub(crate) async fn transact(
         true => edge.try_out(request).await?,
         false => edge.write(request, None).await?,
     };
+    if let Outcome::Rejected(Rejection::TooManyKeys { keys }) = answer.value {
+        return Err(too_many_keys(keys).with_meta(answer.meta));
+    }
     let Answer { value, meta } = render::applied("", answer)?;
     let Outcome::Transaction {
         succeeded,
@@ -84,6 +87,15 @@ pub(crate) async fn transact(
     // The transaction has been applied, so its result is sent even without a share.
     let share = edge.budget().reserve(bytes).await.unwrap_or_default();
     share.render(render).await
+}
+
+/// The limit applies to all prefixes of a transaction together, so the error names none.
+fn too_many_keys(keys: u64) -> Failure {
+    let most = limits::RECURSIVE_DELETE_KEYS;
+    let detail = format!(
+        "the transaction's `delete_prefix` operations match {keys} keys, above the limit of {most}"
+    );
+    Failure::too_large(detail, most).with_count(keys)
 }
 
 fn returned_bytes(result: &TxnResult) -> usize {
