@@ -33,6 +33,11 @@ async fn leases_and_leading_slashes_work_from_a_shell() {
 }
 
 #[tokio::test]
+async fn a_registered_service_outlasts_an_outage_but_no_refusal() {
+    run("commands/registry.sh").await;
+}
+
+#[tokio::test]
 async fn a_folder_configures_nginx_and_is_rolled_back_and_restored() {
     run("commands/nginx-folder.sh").await;
 }
