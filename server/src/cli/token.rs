@@ -10,7 +10,7 @@ use conclave_shared::{ClusterStatus, MemberStatus};
 
 use super::secret;
 use super::secret::CredentialFlags;
-use super::tool::{HOW_TO_LOG_IN, Report, Status, ToolError};
+use super::tool::{Report, Status, ToolError, how_to_log_in};
 use crate::config::values::duration;
 use crate::runtime::clock;
 use crate::security::{Secret, client_name, revocation_key, token_name};
@@ -214,7 +214,7 @@ async fn revoke(
     if !credentials.logs_in() {
         return Err(ToolError::new(
             Status::Usage,
-            format!("revoking needs admin access: {HOW_TO_LOG_IN}"),
+            format!("revoking needs admin access: {}", how_to_log_in()),
         ));
     }
     if let Err(reason) = token_name(name) {

@@ -14,8 +14,18 @@ use crate::runtime::clock;
 use crate::storage::{DirectoryError, StateSummary};
 use crate::util::memory_limit::MemoryLimit;
 
-/// The advice for a tool that was started without credentials.
-pub(super) const HOW_TO_LOG_IN: &str = "add -secret FILE, or -token FILE -cacert FILE";
+/// Returns the advice for a tool that was started without credentials.
+#[expect(clippy::disallowed_methods, reason = "this variable is no flag")]
+pub(super) fn how_to_log_in() -> String {
+    let advice = "add -secret FILE, or -token FILE -cacert FILE";
+    match std::env::var_os("CONCLAVE_TOKEN").is_some_and(|it| !it.is_empty()) {
+        true => format!(
+            "{advice}. CONCLAVE_TOKEN is set, but not used: write the token to a file, and name \
+             that file in CONCLAVE_TOKEN_FILE"
+        ),
+        false => advice.to_owned(),
+    }
+}
 
 /// Exit statuses of failures, as BSD's `sysexits.h` defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +129,7 @@ impl From<conclave_client::Error> for ToolError {
                     format!("the outcome of the request {id} is unknown: {error}")
                 }
                 (Status::Busy, None) => format!("the outcome is unknown: {error}"),
-                (Status::Denied, _) if lacks_login => format!("{error}; {HOW_TO_LOG_IN}"),
+                (Status::Denied, _) if lacks_login => format!("{error}; {}", how_to_log_in()),
                 (Status::Unavailable, _) if error.code().is_none() => {
                     format!("cannot reach the cluster: {error}")
                 }

@@ -64,3 +64,10 @@ ends 79 $holder; is_gone "$(<pid)"; logs hold 'a surrounding lock was lost'
 serve "${as_web[@]}"
 conclave token revoke web >/dev/null
 ends 77 $holder; is_gone "$(<pid)"
+
+# A token in a variable is not used, and the refusal says so without repeating it.
+unset CONCLAVE_SECRET
+exits 77 'add -secret FILE' conclave get a
+if grep -q CONCLAVE_TOKEN out; then fail "a hint for a variable that is not set"; fi
+CONCLAVE_TOKEN=$(<web.token) exits 77 'that file in CONCLAVE_TOKEN_FILE' conclave get a
+if grep -qFf web.token out; then fail "the token was printed"; fi
