@@ -1,19 +1,23 @@
-//! `conclave token`: creates and revokes access tokens.
+//! `conclave token`: creates, shows and revokes access tokens.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use clap::Parser;
 use conclave_client::Conclave;
-use conclave_shared::api::access::{Permission, TokenClaims};
+use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
 use conclave_shared::{ClusterStatus, MemberStatus};
 
+use super::revisions::date;
 use super::secret;
 use super::secret::CredentialFlags;
 use super::tool::{Report, Status, ToolError, how_to_log_in};
 use crate::config::values::duration;
 use crate::runtime::clock;
-use crate::security::{Secret, client_name, revocation_key, token_name};
+use crate::security::{Secret, TokenText, client_name, revocation_key, token_name};
+use crate::util::text::escape_controls;
 
 const TOKEN_HELP: &str = "\
 Permissions (an empty PREFIX matches everything):
@@ -27,12 +31,13 @@ Examples:
   conclave token create jobs write:jobs/ lock:jobs/ -secret node0/secret > token
   conclave token create ci write:ci/ -ttl 1h -secret node0/secret
   conclave token create k8s write:/registry/ write:compact_rev_key -certificate k8s.pem
+  conclave token show token
   conclave token revoke jobs -at n0:11000 -secret node0/secret
 
 Exit codes: 0 done, 64 invalid command line, 65 a file is damaged, 66 no such file,
 69 the node cannot be reached or refuses, 73 the certificate cannot be written, 74 disk error.";
 
-/// Creates or revokes an access token for clients.
+/// Creates, shows or revokes an access token for clients.
 ///
 /// Clients send the token in the header `Authorization: Bearer TOKEN`.
 #[derive(Debug, Parser)]
@@ -62,6 +67,17 @@ pub(super) enum TokenCommand {
             hide_env_values = true
         )]
         secret: PathBuf,
+    },
+    /// Prints a token's name, permissions and expiry. No node is asked, so neither the signature
+    /// nor a revocation is checked.
+    Show {
+        /// The file with the token.
+        #[arg(
+            env = "CONCLAVE_TOKEN_FILE",
+            hide_env_values = true,
+            value_name = "FILE"
+        )]
+        token: PathBuf,
     },
     /// Makes the cluster refuse all tokens and certificates of a name, including those created later.
     Revoke {
@@ -129,6 +145,7 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
                 None => Ok(Report::new(token.expose().to_owned())),
             }
         }
+        TokenCommand::Show { token } => show(token),
         TokenCommand::Revoke {
             name,
             common_name: false,
@@ -145,6 +162,34 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             ..
         } => revoke(credentials, name, at, say).await,
     }
+}
+
+fn show(path: &Path) -> Result<Report, ToolError> {
+    let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
+    let claims = unverified_claims(token.expose()).ok_or_else(|| {
+        let text = format!(
+            "the token in `{}` is damaged, or from a newer version",
+            path.display()
+        );
+        ToolError::new(Status::Data, text)
+    })?;
+    let permissions: Vec<_> = claims.allow.iter().map(ToString::to_string).collect();
+    let expiry = match claims.expires.map(|seconds| seconds.saturating_mul(1_000)) {
+        None => "never".to_owned(),
+        Some(ms) if ms <= clock::wall_ms() => format!("{} (expired)", date(ms)),
+        Some(ms) => date(ms),
+    };
+    Ok(Report::new(format!(
+        "name: {}\npermissions: {}\nexpires: {expiry}",
+        escape_controls(&claims.name),
+        escape_controls(&permissions.join(" "))
+    )))
+}
+
+fn unverified_claims(token: &str) -> Option<TokenClaims> {
+    let (payload, _signature) = token.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
+    let json = BASE64_URL_SAFE_NO_PAD.decode(payload).ok()?;
+    serde_json::from_slice(&json).ok()
 }
 
 /// Reads the secret, and says which one signs if the file has several.

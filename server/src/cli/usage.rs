@@ -52,7 +52,7 @@ Maintenance commands:
   recover                   create a cluster from the data directory of a dead member
   reset                     let a stopped node join as a new member; delete its old files
   format [NUMBER]           print the cluster's data format, or switch to a newer one
-  secret, token             create the cluster's secret; create or revoke an access token
+  secret, token             create the cluster's secret; create, show or revoke an access token
   completion SHELL          print a completion script
 
 conclave COMMAND --help describes a command, conclave --help all flags of a node.

@@ -71,3 +71,13 @@ exits 77 'add -secret FILE' conclave get a
 if grep -q CONCLAVE_TOKEN out; then fail "a hint for a variable that is not set"; fi
 CONCLAVE_TOKEN=$(<web.token) exits 77 'that file in CONCLAVE_TOKEN_FILE' conclave get a
 if grep -qFf web.token out; then fail "the token was printed"; fi
+
+prints 'name: web\npermissions: write:services/ lock:web\nexpires: never' conclave token show web.token
+conclave token create ci status -ttl 1h -secret secret >ci.token
+left=$(($(date -d "$(CONCLAVE_TOKEN_FILE=ci.token conclave token show | sed -n 's/^expires: //p')" +%s) - $(date +%s)))
+((left > 3500 && left <= 3601)) || fail "the token expires in $left s"
+echo "conclave_$(printf '{"name":"old","allow":[],"expires":1}' | base64 -w 0 | tr -d =).x" >old.token
+exits 0 'expires: 1970-01-01T00:00:01Z (expired)' conclave token show old.token
+exits 65 damaged conclave token show <(head -c 30 web.token)
+exits 66 absent conclave token show absent
+exits 64 'name of a file' conclave token show "$(<web.token)"
