@@ -4,7 +4,7 @@
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
 mkdir tmp
-TMPDIR=$PWD/tmp conclave demo >demo.log & demo=$!
+TMPDIR=$PWD/tmp conclave demo --etcd >demo.log & demo=$!
 logs demo 'node2 is the leader'
 grep -q http://localhost:11000/ui/ demo.log
 eval "$(grep -m 1 'kill -9' demo.log)"
@@ -12,6 +12,10 @@ logs demo 'node2 has stopped'
 prints hello conclave get greeting
 eval "$(grep -m 1 'kill -USR1' demo.log)"
 conclave ready -a :11002 --wait 30s
+logs demo 'etcdctl --endpoints localhost:2379,localhost:2380,localhost:2381 '
+for port in 2379 2380 2381; do
+  answers 200 "$(printf hello | base64)" localhost:$port/v3/kv/range -d "{\"key\": \"$(printf greeting | base64)\"}"
+done
 
 prints '-avz a b' conclave lock job -- echo -avz 'a b'
 exits 127 absent conclave lock job -- absent

@@ -9,11 +9,12 @@ use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use clap::Args;
 use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{NodeStatus, Role};
 
 use self::clients::DemoClients;
-use self::node::{DemoNode, free_ports};
+use self::node::{DemoNode, free_etcd_ports, free_ports};
 use self::relay::PeerRelay;
 use super::CommandResult;
 use super::child::{IsolatedProcess, Signal, Signals};
@@ -35,7 +36,14 @@ Keys in this terminal:
   Enter  start stopped nodes again";
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) async fn run() -> CommandResult {
+#[derive(Debug, Clone, Copy, Args)]
+pub(in crate::cli) struct DemoFlags {
+    /// Also serve etcd's API, on the ports 2379 to 2381 if they are free.
+    #[arg(long)]
+    etcd: bool,
+}
+
+pub(super) async fn run(flags: DemoFlags) -> CommandResult {
     let mut signals = Signals::listen()?;
     let folder = tempfile::Builder::new()
         .prefix("conclave-demo-")
@@ -45,10 +53,12 @@ pub(super) async fn run() -> CommandResult {
         super::say(crate::cli::UNOPTIMISED);
     }
     let first = free_ports()?;
+    let first_etcd = flags.etcd.then(free_etcd_ports).transpose()?;
     // Declared after the folder, so that the nodes end before it is removed.
     let mut nodes = [0, 1, 2].map(|n| DemoNode {
         name: format!("node{n}"),
         port: first + n,
+        etcd_port: first_etcd.map(|port| port + n),
         join: (n != FOUNDER).then_some(first + FOUNDER),
         folder: folder.path().join(format!("node{n}")),
         process: None,
@@ -112,6 +122,14 @@ async fn set_up(nodes: &mut [DemoNode; 3], folder: &Path) -> Result<DemoClients,
         folder.display(),
         addresses[0],
     ))?;
+    let etcd_ports = nodes.iter().filter_map(|node| node.etcd_port);
+    let endpoints: Vec<_> = etcd_ports.map(|port| format!("localhost:{port}")).collect();
+    if !endpoints.is_empty() {
+        print_line(&format!(
+            "  etcdctl --endpoints {} get greeting",
+            endpoints.join(",")
+        ))?;
+    }
     Ok(clients)
 }
 

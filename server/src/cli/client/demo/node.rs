@@ -27,6 +27,7 @@ pub(super) struct DemoNode {
     pub(super) name: String,
     /// The HTTP port.
     pub(super) port: u16,
+    pub(super) etcd_port: Option<u16>,
     pub(super) join: Option<u16>,
     pub(super) folder: PathBuf,
     pub(super) process: Option<IsolatedProcess>,
@@ -58,6 +59,12 @@ impl DemoNode {
         );
         if is_in_image() {
             command.args(["-insecure", "-hlisten", &format!("[::]:{}", self.port)]);
+        }
+        if let Some(port) = self.etcd_port {
+            command.args(["-etcd-addr", &format!("localhost:{port}")]);
+            if is_in_image() {
+                command.args(["-etcd-listen", &format!("[::]:{port}")]);
+            }
         }
         let log = File::options().create(true).append(true).open(self.log());
         command
@@ -112,14 +119,22 @@ impl DemoNode {
     }
 }
 
+fn is_free(port: u16) -> bool {
+    let is_used = |host| {
+        TcpListener::bind((host, port)).is_err_and(|it| platform::bind_advice(&it).is_some())
+    };
+    !is_used("127.0.0.1") && !is_used("::1")
+}
+
+/// Returns the first of three free ports for etcd's API.
+pub(super) fn free_etcd_ports() -> Result<u16, ToolError> {
+    let mut firsts = (2_379_u16..2_990).step_by(10);
+    let first = firsts.find(|&first| (first..first + 3).all(is_free));
+    first.ok_or_else(|| ToolError::new(Status::Unavailable, "no free ports between 2379 and 2991"))
+}
+
 /// Returns the first of three free HTTP ports whose Raft ports are free too.
 pub(super) fn free_ports() -> Result<u16, ToolError> {
-    let is_free = |port: u16| {
-        let is_used = |host| {
-            TcpListener::bind((host, port)).is_err_and(|it| platform::bind_advice(&it).is_some())
-        };
-        !is_used("127.0.0.1") && !is_used("::1")
-    };
     let mut firsts = (11_000..11_990).step_by(10);
     let first = firsts.find(|first| {
         (0..3).all(|n| {
