@@ -139,7 +139,7 @@ pub(super) fn move_tool_first(arguments: &mut [OsString]) {
 }
 
 /// Returns the index of the first argument after the leading flags.
-fn command_index(arguments: &[OsString]) -> usize {
+pub(super) fn command_index(arguments: &[OsString]) -> usize {
     let (mut index, mut is_of_client) = (1, false);
     while let Some(name) = arguments.get(index).and_then(flag_name) {
         if !COMMON.contains(&name) && !LEADING.contains(&name) {

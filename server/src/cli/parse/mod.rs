@@ -15,6 +15,7 @@ use super::recover::Recover;
 use super::reset::{self, Reset};
 use super::restore::Restore;
 use super::secret::{SecretCommand, matches_of};
+use super::slips;
 use super::token::TokenCommand;
 use super::usage::{ConfigFlags, OVERVIEW, node_command};
 use crate::config::cli::{Flags, default_directory, node_name, resolve};
@@ -126,7 +127,13 @@ fn node_or_tool(
         arguments.remove(1);
     }
     match command {
-        None => node(&arguments, compat_env, None),
+        None => {
+            let words = arguments.get(parse_client::command_index(&arguments)..);
+            match words.and_then(slips::mistyped_command_with_arguments) {
+                Some(hint) => Err(ConfigError::Usage(hint).into()),
+                None => node(&arguments, compat_env, None),
+            }
+        }
         Some("config") => show(&arguments, compat_env),
         Some("doctor") => doctor(&arguments, compat_env),
         Some(command) => tool(command, &arguments).map(|tool| Invocation::Tool(Box::new(tool))),

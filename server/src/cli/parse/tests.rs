@@ -376,6 +376,9 @@ fn bad_values_name_the_flag() {
         (vec!["-nope"], "nope"),
         (vec!["--nope", "1"], "nope"),
         (vec!["a", "b"], "'b'"),
+        (vec!["set", "a", "b"], "did you mean `conclave put`?"),
+        (vec!["-a", ":1", "rm", "a"], "did you mean `conclave del`?"),
+        (vec!["set", "-nope"], "nope"),
     ] {
         let error = run(&arguments).unwrap_err().to_string();
         assert!(error.contains(word), "{arguments:?}: {error}");
