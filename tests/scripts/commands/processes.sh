@@ -22,6 +22,11 @@ exits 127 absent conclave lock job -- absent
 exits 126 '' conclave lock job -- ./tmp
 exits 64 'three times' conclave lock job --ttl 3s --kill-after 2s -- true
 exits 75 "held by \`demo\`" conclave lock nightly --wait 0 -- true
+# The manual's examples do not wait for the demo's lock.
+for page in README.md docs/{cli,concepts,locks}.md; do
+  example=$(grep -m 1 '^conclave lock ' "$(dirname "$0")/../../../$page")
+  exits 0 '' timeout 20 sh -c "exec $example"
+done
 exits 64 --unguarded conclave lock job -- conclave put --multi a 1
 prints 'a/b c' conclave lock 'a/b c' -- printenv CONCLAVE_LOCK
 # nginx decodes paths when it serves the API under one. The lock must be renewed there too.
