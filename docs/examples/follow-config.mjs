@@ -1,6 +1,7 @@
 // @ts-check
 // Follows a folder of configuration in Conclave: node follow-config.mjs app/
-import { readFileSync } from 'node:fs';
+// Or: import { follow } from './follow-config.mjs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
@@ -32,11 +33,14 @@ async function get(url, query = {}) {
 /** @param {{value?: string, value_base64: string}} record */
 const decode = (record) => record.value ?? Buffer.from(record.value_base64, 'base64');
 
-/** @param {string} node @param {string} prefix @returns {Promise<{cluster: string, revision: number, config: Config}>} */
-async function listFolder(node, prefix) {
+/**
+ * @param {string} node @param {string} prefix @param {string} level
+ * @returns {Promise<{cluster: string, revision: number, config: Config}>}
+ */
+async function listFolder(node, prefix, level) {
   const cluster = JSON.parse(await text(await get(`${node}/api/status`))).cluster_id;
   const config = new Map();
-  const query = { prefix, level: 'consistent' }; // Never older than what another node has sent before.
+  const query = { prefix, level };
   for (;;) {
     const page = JSON.parse(await text(await get(`${node}/api/keys`, query)));
     for (const record of page.keys) config.set(record.key, decode(record));
@@ -61,12 +65,17 @@ async function* events(node, prefix, since) {
 }
 
 /** Yields the revision and the whole folder: at the start, and after each change. @param {string} prefix */
-async function* follow(prefix) {
+export async function* follow(prefix) {
   let state; // Unset to force a new listing.
-  for (let index = 0; ; index = (index + 1) % NODES.length) {
+  let hasResult = false;
+  for (let attempt = 0; ; attempt += 1) {
+    const index = attempt % NODES.length;
     try {
       if (!state) {
-        state = await listFolder(NODES[index], prefix);
+        // Old values are better than none, but a later listing must not go back in time.
+        const level = hasResult || attempt < NODES.length ? 'consistent' : 'stale';
+        state = await listFolder(NODES[index], prefix, level);
+        hasResult = true;
         yield { revision: state.revision, config: new Map(state.config) };
       }
       const changes = []; // Dropped if the stream ends inside a revision.
@@ -76,7 +85,7 @@ async function* follow(prefix) {
           break;
         }
         if (['put', 'delete', 'expire'].includes(event)) changes.push(data);
-        if (id) state.revision = Number(id); // Only the last change of a revision has an id.
+        if (id) state.revision = Number(id); // Only the last change of a revision has its own `id` line.
         if (!id || changes.length === 0) continue;
         for (const { key, record } of changes.splice(0)) {
           if (record) state.config.set(key, decode(record));
@@ -94,8 +103,12 @@ async function* follow(prefix) {
   }
 }
 
-if (process.argv.length !== 3) throw new Error('usage: node follow-config.mjs PREFIX');
-for await (const { revision, config } of follow(process.argv[2])) {
-  const shown = [...config].map(([key, value]) => [key, typeof value === 'string' ? value : [...value]]);
-  console.log(`${revision} ${JSON.stringify(Object.fromEntries(shown))}`); // Use the configuration here.
+// An import runs nothing.
+const script = process.argv[1] ?? '';
+if (existsSync(script) && realpathSync(script) === realpathSync(new URL(import.meta.url))) {
+  if (process.argv.length !== 3) throw new Error('usage: node follow-config.mjs PREFIX');
+  for await (const { revision, config } of follow(process.argv[2])) {
+    const shown = [...config].map(([key, value]) => [key, typeof value === 'string' ? value : [...value]]);
+    console.log(`${revision} ${JSON.stringify(Object.fromEntries(shown))}`); // Use the configuration here.
+  }
 }
