@@ -91,6 +91,30 @@ test('every kind of event reaches an EventSource', async () => {
   await close();
 });
 
+test('a revision is complete when the id of an event equals its revision', async () => {
+  const [node] = nodes;
+  const { page, close } = await plainPage(browser, node);
+  const stream = await listen(page, '/api/events?prefix=whole/&types=put,delete,expire', ALL);
+  await stream.first('hello');
+  for (const value of ['old', 'new']) {
+    // The filter leaves out the last change of the revision.
+    const puts = ['whole/a', 'whole/b', 'without/c'].map((key) => ({ op: 'put', key, value }));
+    await call(node, 'POST', '/api/txn', { then: puts });
+  }
+  await stream.first('put', ({ key, record }) => key === 'whole/b' && record.value === 'new');
+
+  const changes = (await stream.seen()).filter(({ type }) => type === 'put');
+  assert.ok(changes.every(({ id }) => id), 'the browser repeats the last id, so having one means nothing');
+  const draft = new Map();
+  const published = [];
+  for (const { id, data } of changes) {
+    draft.set(data.key, data.record.value);
+    if (id === String(data.revision)) published.push([...draft.values()]);
+  }
+  assert.deepEqual(published, [['old', 'old'], ['new', 'new']]);
+  await close();
+});
+
 test('an EventSource whose node is killed resumes without loss and without repeats', async () => {
   const node = await startNode('alone');
   nodes.push(node);
