@@ -1,19 +1,17 @@
 //! Changes a folder, and checks the recipes that follow it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use conclave_tests::{Request, TestNode, wait_for};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::program::{RecipeLogin, RunningRecipe};
-use super::send_until_ok;
+use super::{CURRENT_WITHIN, send_until_ok};
 
 pub(super) const FOLLOWERS: [&str; 2] = ["follow_config.py", "follow-config.mjs"];
 const PREFIX: &str = "app/ä +/";
-const CURRENT_WITHIN: Duration = Duration::from_secs(15);
-/// More than one page of a listing.
+/// More than one page of the JavaScript recipe's listing.
 const KEYS: usize = 110;
 
 #[derive(Default)]
@@ -36,6 +34,21 @@ impl FollowedFolder {
         })
         .await;
         folder
+    }
+
+    /// Starts another follower in each language, and waits for its first result.
+    pub(super) async fn add_followers(&mut self, login: &RecipeLogin) {
+        let added = FOLLOWERS.map(|name| login.start(name, &[PREFIX]));
+        let deadline = Instant::now() + CURRENT_WITHIN;
+        for follower in &added {
+            let what = format!("{} has a first result", follower.name);
+            wait_for(&what, deadline - Instant::now(), async || {
+                let line = follower.output().pop();
+                line.ok_or_else(|| "no output".to_owned())
+            })
+            .await;
+        }
+        self.followers.extend(added);
     }
 
     /// Returns the address of each follower's latest stream.

@@ -15,7 +15,7 @@ const TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct RecipeElection {
     /// Names both the lock and the key.
-    name: String,
+    pub(super) name: String,
     /// Leads first. The test freezes this candidate, and breaks its lock.
     first: RunningRecipe,
     second: RunningRecipe,
@@ -72,29 +72,6 @@ impl RecipeElection {
         }
     }
 
-    /// Waits for a new write by a leader, and returns its record.
-    pub(super) async fn next_write(&self, node: &TestNode) -> Value {
-        let request = Request::get(&format!("/api/keys?prefix={}", self.name));
-        let before = send_until_ok(node, &request).await["revision"].as_u64();
-        let mut client = node.client();
-        wait_for(
-            &format!("a leader writes {}", self.name),
-            SOON,
-            async || {
-                let page = client
-                    .send(&request)
-                    .await
-                    .map_err(|it| it.to_string())?
-                    .json();
-                let record = &page["keys"][0];
-                (record["mod_revision"].as_u64() > before)
-                    .then(|| record.clone())
-                    .ok_or(page.to_string())
-            },
-        )
-        .await
-    }
-
     pub(super) async fn freeze_holder_until_replaced(&self) {
         let token = wait_leads(&self.first).await;
         self.first.signal(Signal::STOP);
@@ -108,8 +85,8 @@ impl RecipeElection {
     pub(super) async fn break_until_a_write_is_refused(&self, node: &TestNode) {
         // A renewal can reveal the loss before the next write, so one round may not be enough.
         for _ in 0..30 {
-            let token = token_in(&self.next_write(node).await);
-            self.assert_fenced(node).await;
+            let token = token_in(&next_write(node, &self.name).await);
+            assert_fenced(node, &self.name).await;
             let was_refused = self.first.output().concat().contains("write refused");
             if was_refused && leading_token(&self.second) == Some(token) {
                 return;
@@ -126,8 +103,8 @@ impl RecipeElection {
         let token = wait_leads(&self.second).await;
         self.second.signal(Signal::TERM);
         assert!(self.second.wait_exit().await.success());
-        assert!(token_in(&self.next_write(node).await) > token);
-        let events = self.events(node).await;
+        assert!(token_in(&next_write(node, &self.name).await) > token);
+        let events = events(node, &self.name).await;
         let is_release = |event: &Value| event["change"] == "released" && event["token"] == token;
         assert!(events.iter().any(is_release), "{events:?}");
     }
@@ -139,48 +116,64 @@ impl RecipeElection {
         }
         assert_eq!(self.first.exited(), None);
     }
+}
 
-    /// Returns all changes of the lock and the key, the oldest first.
-    async fn events(&self, node: &TestNode) -> Vec<Value> {
-        // The history is local, so the node must catch up first.
-        send_until_ok(node, &Request::get("/api/locks?level=consistent")).await;
-        let target = format!(
-            "/api/history?prefix={}&types=put,lock&limit=1000",
-            self.name
-        );
-        let page = send_until_ok(node, &Request::get(&target)).await;
-        assert!(page["next"].is_null());
-        page["events"]
-            .as_array()
-            .expect("events")
-            .iter()
-            .rev()
-            .cloned()
-            .collect()
-    }
+/// Waits for a new write by a leader, and returns its record.
+pub(super) async fn next_write(node: &TestNode, name: &str) -> Value {
+    let request = Request::get(&format!("/api/keys?prefix={name}"));
+    let before = send_until_ok(node, &request).await["revision"].as_u64();
+    let mut client = node.client();
+    wait_for(&format!("a leader writes {name}"), SOON, async || {
+        let page = client
+            .send(&request)
+            .await
+            .map_err(|it| it.to_string())?
+            .json();
+        let record = &page["keys"][0];
+        (record["mod_revision"].as_u64() > before)
+            .then(|| record.clone())
+            .ok_or(page.to_string())
+    })
+    .await
+}
 
-    /// Checks that each applied write has the token under which the lock was held at its revision.
-    pub(super) async fn assert_fenced(&self, node: &TestNode) {
-        let events = self.events(node).await;
-        let target = format!("/api/keys/{}?history=true&limit=1000", self.name);
-        let history = send_until_ok(node, &Request::get(&target)).await;
-        let versions = history["versions"].as_array().expect("versions");
-        let mut held = None;
-        let mut tokens = BTreeSet::new();
-        for event in events {
-            if event["type"] == "put" {
-                let version = versions
-                    .iter()
-                    .find(|it| it["revision"] == event["revision"]);
-                let token = token_in(&version.expect("a kept version")["record"]);
-                assert_eq!(Some(token), held, "applied with an old token: {event}");
-                tokens.insert(token);
-            } else if event["change"] == "granted" {
-                held = event["token"].as_u64();
-            } else if event["token"].as_u64() == held {
-                held = None;
-            }
+/// Returns all changes of the lock and the key, the oldest first.
+async fn events(node: &TestNode, name: &str) -> Vec<Value> {
+    // The history is local, so the node must catch up first.
+    send_until_ok(node, &Request::get("/api/locks?level=consistent")).await;
+    let target = format!("/api/history?prefix={name}&types=put,lock&limit=1000");
+    let page = send_until_ok(node, &Request::get(&target)).await;
+    assert!(page["next"].is_null());
+    page["events"]
+        .as_array()
+        .expect("events")
+        .iter()
+        .rev()
+        .cloned()
+        .collect()
+}
+
+/// Checks that each applied write has the token under which the lock was held at its revision.
+pub(super) async fn assert_fenced(node: &TestNode, name: &str) {
+    let events = events(node, name).await;
+    let target = format!("/api/keys/{name}?history=true&limit=1000");
+    let history = send_until_ok(node, &Request::get(&target)).await;
+    let versions = history["versions"].as_array().expect("versions");
+    let mut held = None;
+    let mut tokens = BTreeSet::new();
+    for event in events {
+        if event["type"] == "put" {
+            let version = versions
+                .iter()
+                .find(|it| it["revision"] == event["revision"]);
+            let token = token_in(&version.expect("a kept version")["record"]);
+            assert_eq!(Some(token), held, "applied with an old token: {event}");
+            tokens.insert(token);
+        } else if event["change"] == "granted" {
+            held = event["token"].as_u64();
+        } else if event["token"].as_u64() == held {
+            held = None;
         }
-        assert!(tokens.len() > 1, "only one leader wrote: {tokens:?}");
     }
+    assert!(tokens.len() > 1, "only one leader wrote: {tokens:?}");
 }

@@ -1,23 +1,31 @@
-//! The Python and JavaScript recipes of `docs/programs.md`, all at once on a secured cluster.
+//! The Python client and the recipes of `docs/programs.md`, all at once on a secured cluster.
 
 mod config;
 mod election;
 mod program;
+mod services;
 
 use std::process::Command;
 use std::time::Duration;
 
 use conclave_tests::report::skipped;
+use conclave_tests::wait::keep_fault_for;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use futures::future::join_all;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use config::{FOLLOWERS, FollowedFolder};
-use election::{CANDIDATES, RecipeElection};
+use election::{CANDIDATES, RecipeElection, assert_fenced, next_write};
 use program::RecipeLogin;
+use services::{ExampleServices, JOB};
 
 /// Enough for a lock to expire and pass on, on a busy machine.
 const SOON: Duration = Duration::from_secs(60);
+const CURRENT_WITHIN: Duration = Duration::from_secs(15);
+const OUTAGE: Duration = Duration::from_secs(20);
+const PERMISSIONS: &str =
+    "read:app/ read:flags/ write:services/ write:jobs/ lock:jobs/ write:checks/ lock:checks/";
 
 async fn send_until_ok(node: &TestNode, request: &Request) -> Value {
     let mut client = node.client();
@@ -34,10 +42,12 @@ struct RecipeSet {
     folder: FollowedFolder,
     /// Each language leads first in one of them.
     elections: [RecipeElection; 2],
+    services: ExampleServices,
 }
 
 impl RecipeSet {
     async fn start(node: &TestNode, login: &RecipeLogin) -> Self {
+        let services = ExampleServices::start(login);
         let [python, javascript] = CANDIDATES;
         let (folder, one, other) = tokio::join!(
             FollowedFolder::start(node, login),
@@ -47,16 +57,55 @@ impl RecipeSet {
         Self {
             folder,
             elections: [one, other],
+            services,
         }
     }
 
     async fn next_writes(&self, node: &TestNode) -> Vec<Value> {
-        join_all(self.elections.iter().map(|it| it.next_write(node))).await
+        let [one, other] = &self.elections;
+        let names = [one.name.as_str(), other.name.as_str(), JOB];
+        join_all(names.map(|name| next_write(node, name))).await
     }
 
     async fn assert_working(&mut self, node: &TestNode, fault: &str) {
-        self.folder.assert_follows_a_change(node, fault).await;
+        tokio::join!(
+            Box::pin(self.folder.assert_follows_a_change(node, fault)),
+            Box::pin(self.services.assert_current(node)),
+        );
         self.next_writes(node).await;
+    }
+
+    /// Leaves only `survivor` running for a while, and starts further programs meanwhile.
+    async fn assert_outlasts_an_outage(
+        &mut self,
+        cluster: &mut Cluster,
+        survivor: usize,
+        login: &RecipeLogin,
+    ) {
+        let others = [(survivor + 1) % 3, (survivor + 2) % 3];
+        for index in others {
+            cluster[index].kill();
+        }
+        let end = Instant::now() + OUTAGE;
+        self.services.add_instance(login);
+        self.folder.add_followers(login).await;
+        self.services.assert_informed(end).await;
+        keep_fault_for(end - Instant::now()).await;
+        for index in others {
+            cluster[index].start().await;
+        }
+        let node = &cluster[survivor];
+        self.assert_working(node, "an outage").await;
+        self.services.assert_a_lost_lease_is_replaced(node).await;
+    }
+
+    async fn assert_fencing(&mut self, node: &TestNode) {
+        let elections = join_all(self.elections.iter_mut().map(async |election| {
+            election.break_until_a_write_is_refused(node).await;
+            election.assert_sigterm_releases(node).await;
+            assert_fenced(node, &election.name).await;
+        }));
+        tokio::join!(elections, self.services.assert_jobs_are_fenced(node));
     }
 
     /// Returns the nodes to which a follower or an elected leader is connected.
@@ -80,6 +129,13 @@ async fn assert_missing_permissions_end_recipes(login: &RecipeLogin) {
     }
 }
 
+async fn assert_modules_work(login: &RecipeLogin) {
+    let names = ["use_python_client.py", "import_recipes.mjs"];
+    for mut program in names.map(|name| login.start(name, &[])) {
+        assert!(program.wait_exit().await.success(), "{}", program.name);
+    }
+}
+
 #[tokio::test]
 async fn the_recipes_stay_current_and_fenced_under_faults() {
     for interpreter in ["python3", "node"] {
@@ -91,8 +147,9 @@ async fn the_recipes_stay_current_and_fenced_under_faults() {
     let leader = cluster.leader().await;
     // Each fault moves the recipes on to the node that the next fault hits.
     let order = [(leader + 1) % 3, leader, (leader + 2) % 3];
-    let login = RecipeLogin::new(&cluster, &order, "read:app/ write:jobs/ lock:jobs/").await;
+    let login = RecipeLogin::new(&cluster, &order, PERMISSIONS).await;
     assert_missing_permissions_end_recipes(&login).await;
+    assert_modules_work(&login).await;
     let mut recipes = RecipeSet::start(&cluster[leader], &login).await;
     recipes.assert_working(&cluster[leader], "the start").await;
 
@@ -131,15 +188,10 @@ async fn the_recipes_stay_current_and_fenced_under_faults() {
         cluster[index].start().await;
         recipes.assert_working(&cluster[index], "a restart").await;
     }
+    // The last check has read from this node, so its keys are current.
+    Box::pin(recipes.assert_outlasts_an_outage(&mut cluster, order[2], &login)).await;
     recipes.folder.assert_whole_and_ordered();
-
-    let node = &cluster[(killed + 1) % 3];
-    join_all(recipes.elections.iter_mut().map(async |election| {
-        election.break_until_a_write_is_refused(node).await;
-        election.assert_sigterm_releases(node).await;
-        election.assert_fenced(node).await;
-    }))
-    .await;
+    Box::pin(recipes.assert_fencing(&cluster[(killed + 1) % 3])).await;
 
     cluster.nodes_mut().iter_mut().for_each(TestNode::kill);
     join_all(

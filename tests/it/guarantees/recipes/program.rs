@@ -1,4 +1,4 @@
-//! Runs a recipe of `docs/examples`, and reads its output.
+//! Runs a recipe or a program that uses one, and reads its output.
 
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
@@ -8,6 +8,13 @@ use conclave_tests::secured::secret_at;
 use conclave_tests::{Cluster, tools, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::NamedTempFile;
+
+/// The recipes find the Python client by themselves. The other programs expect it to be installed.
+const FOLDERS: [(&str, Option<&str>); 3] = [
+    ("docs/examples", None),
+    ("client/python/examples", Some("client/python")),
+    ("tests/it/guarantees/recipes", Some("client/python")),
+];
 
 /// The environment with which recipes reach a secured cluster.
 pub(super) struct RecipeLogin {
@@ -35,7 +42,11 @@ impl RecipeLogin {
     }
 
     pub(super) fn start(&self, name: &'static str, args: &[&str]) -> RunningRecipe {
-        let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let (folder, modules) = FOLDERS
+            .into_iter()
+            .find(|(folder, _)| root.join(folder).join(name).exists())
+            .expect("a known program");
         let interpreter = if name.ends_with(".py") {
             "python3"
         } else {
@@ -44,9 +55,9 @@ impl RecipeLogin {
         let stdout = file_with("");
         let stderr = file_with("");
         let child = Command::new(interpreter)
-            .arg(examples.join(name))
+            .arg(root.join(folder).join(name))
             .args(args)
-            .env("no_proxy", "*")
+            .envs(modules.map(|path| ("PYTHONPATH", root.join(path))))
             .env("CONCLAVE_ADDR", &self.addresses)
             .env("CONCLAVE_TOKEN_FILE", self.token.path())
             .env("CONCLAVE_CACERT", self.certificate.path())
