@@ -13,6 +13,7 @@ import os
 import re
 import socket
 import ssl
+import sys
 import time
 from base64 import b64decode
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -100,10 +101,11 @@ class Leader:
     lock: str
     token: int = 0
     _until: float = 0
+    _is_lost: bool = False
 
     def is_leading(self) -> bool:
         """Returns whether the lock lasts for at least 40% of its TTL, unless somebody breaks it."""
-        return time.monotonic() < self._until
+        return not self._is_lost and _now() < self._until
 
 
 class Conclave:
@@ -123,6 +125,7 @@ class Conclave:
     ) -> None:
         self._token = token
         self._token_file = token_file or os.getenv("CONCLAVE_TOKEN_FILE")
+        self._file_token = ""
         self._timeout = timeout
         if addresses is None:
             addresses = os.getenv("CONCLAVE_ADDR") or "localhost:11000"
@@ -202,7 +205,8 @@ class Conclave:
         """Applies `then` at one revision if all conditions hold, and else `otherwise`.
 
         The entries and the result are the JSON of `POST /api/txn`. Without `otherwise`, a failed
-        condition raises ConditionFailed.
+        condition raises ConditionFailed. `results` is empty if the response to an earlier attempt
+        was lost; `succeeded` and `revision` are always set.
         """
         body = {"if": [*conditions], "then": [*then]}
         if otherwise is not None:
@@ -244,7 +248,7 @@ class Conclave:
             try:
                 yield leader
             finally:
-                leader._until = 0
+                leader._is_lost = True
 
     @contextmanager
     def register(self, key: str, value: Value, *, ttl: float = 10) -> Iterator[None]:
@@ -325,7 +329,7 @@ class Conclave:
         target, timeout = _target("locks", name=leader.lock), max(0.4 * ttl, 2)
         session, request_id, pause = None, uuid4().hex, 0.0
         while not stop.wait(pause):
-            sent, pause = time.monotonic(), _PAUSE  # The TTL can start long before the response arrives.
+            sent, pause = _now(), _PAUSE  # The TTL can start long before the response arrives.
             # Only the first response names the session, so the first request hardly waits. Its
             # request id keeps a repetition from queueing behind it.
             wait_ms = round(min(ttl * 100, 1000)) if session else 1
@@ -338,7 +342,7 @@ class Conclave:
                 continue
             except Refused as error:
                 if ready.is_set():
-                    leader._until = 0
+                    leader._is_lost = True
                     _log.warning("lost the lock %s: %s", leader.lock, error)
                     return
                 if error.code not in ("lock_held", "lock_lost"):
@@ -351,8 +355,8 @@ class Conclave:
             session, pause = grant["session"], 0
             if leader.is_leading():
                 ready.set()
-                pause = sent + ttl / 5 - time.monotonic()
-        leader._until = 0
+                pause = sent + ttl / 5 - _now()
+        leader._is_lost = True
         if session:
             with suppress(ConclaveError):
                 self._request("DELETE", _target("locks", name=leader.lock, session=session), timeout=_CLEANUP)
@@ -404,7 +408,7 @@ class Conclave:
             return self._request(method, target, body.encode() if isinstance(body, str) else body, headers)
         except LockLost:
             if fence:
-                fence._until = 0
+                fence._is_lost = True
             raise
 
     def _request(
@@ -495,7 +499,14 @@ class Conclave:
 
     def _login(self) -> dict[str, str]:
         """Reads the token's file each time, so that the token can be renewed while the program runs."""
-        token = self._token or (self._token_file and Path(self._token_file).read_text())
+        if self._token_file and not self._token:
+            # The file is empty or missing for a moment while it is replaced.
+            try:
+                self._file_token = Path(self._token_file).read_text().strip() or self._file_token
+            except OSError:
+                if not self._file_token:
+                    raise
+        token = self._token or self._file_token
         return {"Authorization": f"Bearer {token.strip()}"} if token else {}
 
     def _leave(self, index: int) -> None:
@@ -532,6 +543,13 @@ def _background(task: Callable[[Event, Event], None], longest_wait: float = math
     finally:
         stop.set()
         thread.join(2 * _PATIENCE)
+
+
+def _now() -> float:
+    """Returns a time that also advances while the machine is suspended."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.monotonic()
 
 
 def _parse_address(text: str, scheme: str) -> SplitResult:

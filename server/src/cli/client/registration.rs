@@ -157,10 +157,10 @@ impl Registrar {
 
     fn is_final(&self, error: &Error) -> bool {
         match (error.kind(), error.code()) {
-            (ErrorKind::Unavailable | ErrorKind::OutcomeUnknown, _)
-            | (_, Some("lease_gone" | "disk_full" | "memory_full")) => false,
             // In an outage, a read-only node may be the only one that responds.
-            (ErrorKind::Denied, code) if code != Some("read_only") => true,
+            (ErrorKind::Unavailable | ErrorKind::OutcomeUnknown, _)
+            | (_, Some("lease_gone" | "disk_full" | "memory_full" | "read_only")) => false,
+            (ErrorKind::Denied, _) => true,
             // Other refusals of a key that has been accepted before are the cluster's problem.
             _ => is_lock_lost(error) || self.stored.is_none(),
         }
