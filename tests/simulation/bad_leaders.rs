@@ -74,6 +74,28 @@ fn a_slow_leader_is_replaced_while_it_brings_a_voter_up_to_date() {
     }
 }
 
+/// The links are too fast for a pause. A binary search of the lagging logs would take about 10 s.
+#[test]
+fn a_slow_leader_finds_the_end_of_a_lagging_log_in_two_steps() {
+    for one_way in [150, 225, 280].map(Duration::from_millis) {
+        with_cluster(5, async |cluster| {
+            write_entries(cluster, 400).await;
+            (4..=5).for_each(|id| faults::isolate(cluster, id));
+            write_entries(cluster, 30).await;
+            let successor = Some(cluster.member(2).name);
+            cluster.node(1).transfer_leader(successor).await.unwrap();
+            runtime::sleep(ELECTION_TIMEOUT).await;
+            cluster.network.heal();
+            faults::isolate(cluster, 1);
+            cluster.network.delay_links(2, one_way);
+            // The backoff takes up to a second, and each step two or three round trips.
+            runtime::sleep(Duration::from_secs(1) + 14 * one_way).await;
+            let [leader, lagging] = [2, 4].map(|id| cluster.network.process(id).unwrap());
+            assert_eq!(lagging.last_entry(), leader.last_entry(), "{one_way:?}");
+        });
+    }
+}
+
 /// The near voter answers alone in every gap of the lease, which looks like a lost quorum.
 #[test]
 fn a_leader_with_one_near_voter_and_a_slow_quorum_is_replaced() {

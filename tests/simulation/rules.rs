@@ -100,6 +100,10 @@ fn a_default_read_on_the_leader_is_not_older_than_what_a_follower_has_shown() {
 fn appends_to_a_distant_follower_do_not_wait_for_each_other() {
     with_cluster(3, async |cluster| {
         let [leader, follower] = [1, 3].map(|id| cluster.network.process(id).unwrap());
+        // The connection must be open, or its handshake would add a round trip.
+        let first = leader.node.write(WriteRequest::own(Op::Tick)).await;
+        first.unwrap();
+        runtime::sleep(STEP_TIMEOUT).await;
         let one_way = Duration::from_millis(300);
         cluster.network.delay_links(3, one_way);
         for _ in 0..10 {

@@ -6,10 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio_util::codec::Decoder as _;
 
+use super::raft::messages::{decode_append_reply, encode_append_reply};
 use super::wire::{
-    AppendReply, AppendRequest, CallFrame, ControlReply, ControlRequest, FormFrame, FormReply,
-    Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
-    SnapshotReply, codec, decode, encode,
+    AppendRequest, CallFrame, ControlReply, ControlRequest, FormFrame, FormReply, Handshake,
+    HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame, SnapshotReply,
+    codec, decode, encode,
 };
 use crate::raft::encoded::Encoded;
 
@@ -32,7 +33,10 @@ fn every_message(frame: &[u8]) {
     same_again::<ControlRequest>(frame);
     same_again::<ControlReply>(frame);
     same_again::<Encoded<AppendRequest>>(frame);
-    same_again::<Encoded<AppendReply>>(frame);
+    if let Ok(reply) = decode_append_reply(frame) {
+        let again = encode_append_reply(reply.clone()).and_then(|it| decode_append_reply(&it));
+        assert_eq!(again.ok(), Some(reply));
+    }
     same_again::<SnapshotFrame>(frame);
     same_again::<SnapshotReply>(frame);
     same_again::<CallFrame>(frame);

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use futures::stream::{self, SplitStream};
 use futures::{SinkExt, StreamExt};
 
+use super::messages::decode_append_reply;
 use crate::network::dial::progress::{LOOKS, Movement};
-use crate::network::wire::{AppendReply, AppendRequest, Connection, decode, encode};
+use crate::network::wire::{AppendReply, AppendRequest, Connection, encode};
 use crate::node::links::{AppendReplies, AppendSink, PendingAppends};
 use crate::raft::encoded::Encoded;
 use crate::security::socket_of;
@@ -50,8 +51,7 @@ impl ReplyReader {
         loop {
             if let Ok(frame) = tokio::time::timeout(self.stall / LOOKS, self.frames.next()).await {
                 self.movement.record_progress();
-                let reply = frame?.and_then(|frame| decode(&frame));
-                return Some(reply.map(|Encoded::<AppendReply>(reply)| reply));
+                return Some(frame?.and_then(|frame| decode_append_reply(&frame)));
             }
             // An idle connection is healthy, and so is one that is busy with a large request.
             if let Some(since) = self.pending.oldest()
@@ -67,12 +67,13 @@ impl ReplyReader {
 mod tests {
     use futures::channel::mpsc;
     use futures::stream::BoxStream;
+    use openraft::raft::StreamAppendResult;
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
     use crate::network::wire::{framed, receive, send};
     use crate::node::links::{AppendSession, RpcError};
-    use crate::raft::{Entry, LogId, Payload, Vote};
+    use crate::raft::{Entry, LogId, Payload, TypeConfig, Vote};
     use crate::runtime::clock;
     use crate::security::MaybeTls;
 
@@ -123,7 +124,7 @@ mod tests {
         let (mut replies, mut peer) = session(requests, stall).await;
         let arrives = async {
             receive_append(&mut peer).await.unwrap();
-            let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
+            let answer = Encoded::<StreamAppendResult<TypeConfig>>(Ok(Some(log_id(10))));
             send(&mut peer, &answer).await.unwrap();
         };
         assert!(tokio::join!(replies.next(), arrives).0.unwrap().is_ok());
@@ -148,7 +149,7 @@ mod tests {
             let ends = async {
                 receive_append(&mut peer).await.unwrap();
                 if answers {
-                    let answer = Encoded::<AppendReply>(Ok(Some(log_id(10))));
+                    let answer = Encoded::<StreamAppendResult<TypeConfig>>(Ok(Some(log_id(10))));
                     send(&mut peer, &answer).await.unwrap();
                 }
                 drop(peer);

@@ -14,7 +14,7 @@ use futures::Sink;
 use futures::stream::BoxStream;
 use openraft::errors::{NetworkError, RPCError, Unreachable};
 use openraft::raft::{
-    AppendEntriesRequest, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -29,8 +29,9 @@ pub(super) use rules::RaftNetwork;
 
 /// Log entries for a member, or a heartbeat.
 pub type AppendRequest = AppendEntriesRequest<TypeConfig>;
-/// The member's last matching entry, or the reason for its refusal.
-pub type AppendReply = StreamAppendResult<TypeConfig>;
+/// The member's last matching entry, or the reason for its refusal. A conflict has a hint at the end of
+/// the member's log. Without one, the leader searches that log with a new connection for each step.
+pub type AppendReply = AppendResult<TypeConfig>;
 /// The sending half of an append connection.
 pub type AppendSink = Pin<Box<dyn Sink<AppendRequest, Error = io::Error> + Send>>;
 /// The receiving half of an append connection. Replies come in the order of the requests.

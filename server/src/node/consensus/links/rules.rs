@@ -11,8 +11,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendResult, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendError, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 
 use super::append_session::{AppendSession, PendingAppends};
@@ -36,7 +36,7 @@ const REPLICA_PAUSE: Duration = Duration::from_millis(10);
 /// How often a held request checks whether heartbeats have resumed.
 const PAUSE_CHECK: Duration = Duration::from_millis(20);
 
-type CheckedReply = Result<AppendResult<TypeConfig>, RpcError>;
+type CheckedReply = Result<AppendReply, RpcError>;
 
 /// Creates openraft's network clients.
 pub(in crate::node::consensus) struct RaftNetwork<T> {
@@ -159,13 +159,13 @@ impl<L: MemberLink> RaftClient<L> {
     fn check(&self, vote: Vote, reply: AppendReply) -> CheckedReply {
         match &reply {
             Ok(matching) => self.confirmed.note(self.to, vote, *matching),
-            Err(StreamAppendError::Conflict(entry)) => {
-                let checked = self.confirmed.check_missing(self.to, vote, *entry);
+            Err(AppendError::Conflict { log_id, .. }) => {
+                let checked = self.confirmed.check_missing(self.to, vote, *log_id);
                 checked.map_err(unreachable)?;
             }
-            Err(StreamAppendError::HigherVote(_)) => {}
+            Err(AppendError::HigherVote(_)) => {}
         }
-        Ok(reply.map_err(Into::into))
+        Ok(reply)
     }
 }
 
