@@ -108,7 +108,8 @@ function carry(dialling, to, target, ids, isCut, isChoked) {
     if (length < 4) return;
     const bytesNow = Buffer.concat(early);
     const end = 4 + bytesNow.readUInt32BE(0);
-    if (length < Math.min(end, FIRST_BYTES)) return;
+    // A joining node first tries HTTP, which has no such frame.
+    if (end <= FIRST_BYTES && length < end) return;
     dialling.off('data', read);
     dialling.pause();
     const hello = bytesNow.subarray(4, end);

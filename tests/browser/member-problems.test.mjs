@@ -81,13 +81,14 @@ async function allName(t, pattern, isRunning = true) {
     await names('the own page', barOf(page), pattern);
     return page;
   };
-  const [printed, , , page] = await Promise.all([
-    names('conclave status', status, pattern),
+  // For 2 s after a kill, the leader's last contact still counts.
+  const unhealthy = new RegExp(`^(?!.*Healthy).*${pattern.source}`, 's');
+  const [, , , page] = await Promise.all([
+    names('conclave status', status, unhealthy),
     names("the peer's banner", barOf(peerPage), pattern),
     names("the member's row", () => note.textContent({ timeout: 1_000 }), pattern),
     isRunning ? ownPage() : peerPage,
   ]);
-  assert.doesNotMatch(printed, /Healthy/);
   return page;
 }
 
