@@ -449,7 +449,7 @@ test('the screen breaks no rule of accessibility and fits, in either theme', asy
   const check = async (name) => {
     await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
       await noSidewaysScroll(page);
-      await page.waitForFunction(() => document.getAnimations().length === 0);
+      await page.waitForFunction(() => document.getAnimations().every(({ playState }) => playState === 'finished'));
       assert.deepEqual(await axe(page), [], `${name} ${look}`);
     });
   };

@@ -189,6 +189,6 @@ test('suspended, which shows no empty store', async (t) => {
   await eventually('the member is suspended', async () => (await cluster.status(MEMBER)).suspended);
   const page = await allName(t, /node0 (is|runs).* suspended/s);
   await page.getByTestId('no-data').waitFor();
-  assert.doesNotMatch((await page.locator('body').textContent()) ?? '', /unreachable|first key/);
+  assert.doesNotMatch((await page.locator('body').textContent()) ?? '', /unreachable|no contact|first key/);
   await inspect(page, 'member-suspended');
 });

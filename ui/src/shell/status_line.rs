@@ -95,6 +95,7 @@ fn Connection() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let old = move || health.age_ms.get().map(age).unwrap_or_default();
     let word = move || match live.connection.get() {
+        _ if live.diagnosis.read().is_some() => "No events".to_owned(),
         StreamStatus::Live if health.is_stale.get() => format!("Stale {}", old()),
         StreamStatus::Live => "Live".to_owned(),
         StreamStatus::Reconnecting(0) => "Connecting".to_owned(),
@@ -104,6 +105,8 @@ fn Connection() -> impl IntoView {
     };
     let silence = move || match live.silence.get() {
         0 => String::new(),
+        // The node responds, although it has no stream.
+        _ if live.diagnosis.read().is_some() => String::new(),
         silent => format!(
             "no contact for {}",
             age(health.age_ms.get().unwrap_or(silent))
