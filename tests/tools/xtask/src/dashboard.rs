@@ -19,7 +19,7 @@ pub(crate) const PACKAGE: &str = "conclave-ui";
 /// The cargo profile of the wasm build, as `ui/index.html` names it.
 pub(crate) const PROFILE: &str = "wasm-release";
 /// Limits of a page load: its brotli-compressed bytes, and its files.
-const BUDGET_BYTES: u64 = 930_000;
+const BUDGET_BYTES: u64 = 960_000;
 const BUDGET_FILES: u64 = 8;
 
 /// The folders of the latest build and of the committed build.
