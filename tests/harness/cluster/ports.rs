@@ -5,12 +5,15 @@
 //! given `PORT` but no `-raddr`. A node behind a proxy listens on the Raft port plus 5,000.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
 use crate::random::{Random, fresh_seed};
 
 const FIRST: u16 = 11_100;
 const COUNT: u16 = 4_900;
+/// The Raft ports of demos, and of nodes without address flags.
+const DEFAULT_RAFT_PORTS: Range<u16> = 12_000..12_100;
 /// Distance from a node's HTTP port to its Raft port.
 const RAFT_OFFSET: u16 = 10_000;
 /// Distance from a node's HTTP port to the port behind its proxy.
@@ -30,6 +33,29 @@ pub struct Ports {
 }
 
 impl Ports {
+    /// The ports in the document of consens. [`Self::reserve`] never returns them.
+    pub const CONSENS: [Self; 3] = [Self::of(3_000), Self::of(4_000), Self::of(5_000)];
+
+    const fn of(http: u16) -> Self {
+        Self {
+            http,
+            raft: http + RAFT_OFFSET,
+            listen: http + RAFT_OFFSET,
+        }
+    }
+
+    const fn all(self) -> [u16; 3] {
+        [self.http, self.raft, self.behind_proxy().listen]
+    }
+
+    /// Returns the ports at an offset of the pool, unless a test with fixed ports needs one of them.
+    fn in_pool(offset: u16) -> Option<Self> {
+        let http = FIRST + offset;
+        let is_fixed =
+            DEFAULT_RAFT_PORTS.contains(&http) || Self::CONSENS.iter().any(|it| it.raft == http);
+        (!is_fixed).then(|| Self::of(http))
+    }
+
     /// Returns ports that are free now and that no other test gets.
     ///
     /// # Panics
@@ -40,12 +66,11 @@ impl Ports {
         let mut random = Random::new(fresh_seed());
         for _ in 0..10_000 {
             let offset = u16::try_from(random.below(COUNT.into())).unwrap_or(0);
-            let http = FIRST + offset;
-            let raft = http + RAFT_OFFSET;
-            let all = [http, raft, http + LISTEN_OFFSET];
-            if take(http) && all.into_iter().all(is_free) {
-                let listen = raft;
-                return Self { http, raft, listen };
+            if let Some(ports) = Self::in_pool(offset)
+                && take(ports.http)
+                && ports.all().into_iter().all(is_free)
+            {
+                return ports;
             }
         }
         panic!("no free ports between {FIRST} and {}", FIRST + COUNT);
@@ -74,4 +99,18 @@ fn is_free(port: u16) -> bool {
         TcpListener::bind(address).is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
     };
     !in_use((Ipv4Addr::LOCALHOST, port).into()) && !in_use((Ipv6Addr::LOCALHOST, port).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pool_has_no_port_of_consens_or_of_the_demo() {
+        let mut fixed = Ports::CONSENS.map(|it| [it.http, it.raft]).concat();
+        fixed.extend([11_000, 11_002, 12_000, 12_002]);
+        for port in (0..COUNT).filter_map(Ports::in_pool).flat_map(Ports::all) {
+            assert!(!fixed.contains(&port), "{port}");
+        }
+    }
 }

@@ -315,17 +315,11 @@ async fn consens_own_environment_forms_a_cluster_and_join_catches_up() {
 
 #[tokio::test]
 async fn consens_document_as_it_is_written() {
-    let ports = [3_000, 4_000, 5_000].map(|http| Ports {
-        http,
-        raft: http + 10_000,
-        listen: http + 10_000,
-    });
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    if !ports
-        .iter()
-        .all(|ports| is_free(ports.http) && is_free(ports.raft))
-    {
-        return conclave_tests::report::skipped("consens' own ports 3000, 4000 and 5000 are taken");
+    let ports = Ports::CONSENS;
+    for port in ports.iter().flat_map(|it| [it.http, it.raft]) {
+        if TcpListener::bind(("127.0.0.1", port)).is_err() {
+            return conclave_tests::report::skipped(&format!("consens' port {port} is taken"));
+        }
     }
     let mut cluster = Cluster::builder().nodes(3).prepare().await;
     for (index, ports) in ports.into_iter().enumerate() {
