@@ -31,7 +31,7 @@ const SMALL_REPLY_BYTES: usize = 64 << 10;
 pub(super) const REPLY_COPIES: usize = 2;
 /// Largest response; gRPC clients take 2 GiB at most.
 const REPLY_BYTES: usize = 1 << 30;
-/// How often an open stream checks that its token is still valid.
+/// How often an idle stream checks that its token is still valid.
 const RECHECK: Duration = Duration::from_secs(1);
 
 /// Largest message of a stream. Such messages need no share of the budget.
@@ -283,14 +283,21 @@ impl EtcdCall {
         with_leader: CallNeeds,
         replies: impl Stream<Item = Result<EncodedReply, Status>> + Send + 'static,
     ) -> Result<ReplyStream, Status> {
-        let open = Some((replies.boxed(), Box::pin(self.interruption(with_leader)?)));
+        let end = Box::pin(self.interruption(with_leader)?);
+        let open = Some((replies.boxed(), end, self.edge.clone()));
         let guarded = stream::unfold(open, |open| async {
-            let (mut replies, mut end) = open?;
+            let (mut replies, mut end, edge) = open?;
             let reply = tokio::select! {
                 biased;
                 status = &mut end => Err(status),
                 reply = replies.next() => reply?,
             };
+            // A revocation is applied before any later change is read. So a check after the read
+            // keeps all those changes from a revoked token.
+            let reply = edge
+                .authorize(Need::Status)
+                .map_err(Status::from)
+                .and(reply);
             // Clients open a stream again after code 14, but take code 8 as final.
             let reply = reply.map_err(|status| {
                 if StatusCause::of(&status) == Some(StatusCause::Overloaded) {
@@ -299,7 +306,7 @@ impl EtcdCall {
                     status
                 }
             });
-            let open = reply.is_ok().then_some((replies, end));
+            let open = reply.is_ok().then_some((replies, end, edge));
             Some((reply, open))
         });
         Ok(guarded.boxed())
