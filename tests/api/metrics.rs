@@ -83,7 +83,7 @@ async fn every_node_says_its_part_and_how_far_the_others_are() {
     for (index, node) in cluster.nodes().iter().enumerate() {
         let page = scrape(node).await;
         for family in page.families() {
-            let known = ["conclave_", "process_"];
+            let known = ["conclave_", "process_", "etcd_server_has_leader"];
             assert!(known.iter().any(|k| family.starts_with(k)), "{family}");
         }
         let leads = f64::from(u8::from(index == leader));

@@ -236,6 +236,7 @@ impl Scrape {
         page.gauges(&ROLE, "role", roles)?;
         let has_leader = status.map(|status| u64::from(status.leader.is_some()));
         page.gauge(&HAS_LEADER, has_leader)?;
+        page.gauge(&ETCD_HAS_LEADER, has_leader.or(Some(0)))?;
         page.gauge(&TERM, status.map(|status| status.term))?;
         page.gauge(&LAST_LOG, status.map(|status| status.last_log_index))?;
         page.gauge(&COMMITTED, status.map(|status| status.commit_index))?;

@@ -68,6 +68,8 @@ families! {
         "1 for the role that this node has, 0 for the others.";
     HAS_LEADER = Gauge "conclave_raft_has_leader", "",
         "1 when this node has a working leader: one that it reaches and that has a quorum.";
+    ETCD_HAS_LEADER = Gauge "etcd_server_has_leader", "",
+        "As conclave_raft_has_leader, for alerts written for etcd; 0 while the node starts.";
     TERM = Gauge "conclave_raft_term", "",
         "Raft term.";
     LAST_LOG = Gauge "conclave_raft_last_log_index", "",

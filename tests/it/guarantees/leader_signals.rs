@@ -92,6 +92,7 @@ impl MonitoredCluster {
             get("/api/cluster", r#"200 {"leader":"node"#),
             get("/api/info", r#""leader":{"id""#),
             get("/metrics", "\nconclave_raft_has_leader 1"),
+            get("/metrics", "\netcd_server_has_leader 1"),
             get("/metrics", "\nconclave_ready 1"),
             etcd(Request::get("/health"), "status 200"),
             etcd(Request::get("/readyz"), "status 200"),
