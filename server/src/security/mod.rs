@@ -34,5 +34,6 @@ pub use tls::{
     is_secret_mismatch, name_refused_secret, socket_of, starts_with_tls,
 };
 pub use token::{
-    TokenCache, TokenKey, TokenText, VerifiedToken, mentions_token, revocation_key, token_name,
+    TOKEN_NAME_BYTES, TokenCache, TokenKey, TokenText, VerifiedToken, fits_in_token,
+    mentions_token, revocation_key, token_name,
 };

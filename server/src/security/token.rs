@@ -14,7 +14,8 @@ use subtle::ConstantTimeEq as _;
 const MALFORMED: &str =
     "the token is invalid: it is incomplete, or was not made by conclave token create";
 const TOKEN_BYTES: usize = 4 << 10;
-const NAME_BYTES: usize = 32;
+/// Longest name of a token.
+pub const TOKEN_NAME_BYTES: usize = 32;
 const PERMISSIONS: usize = 32;
 /// The token name used by nodes and tools that have the secret. It cannot be revoked, so an
 /// operator is never locked out.
@@ -30,10 +31,18 @@ pub fn token_name(name: &str) -> Result<String, &'static str> {
     if name == ROOT {
         return Err("the name root is reserved for nodes and tools");
     }
-    match (1..=NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed) {
+    match (1..=TOKEN_NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed) {
         true => Ok(name.to_owned()),
         false => Err("a token name must be 1 to 32 characters from a-z 0-9 . - _"),
     }
+}
+
+/// Returns whether claims are within the limits of [`TokenKey::sign`], which no key affects.
+#[must_use]
+pub fn fits_in_token(claims: &TokenClaims) -> bool {
+    TokenKey::derive(&[], std::iter::empty())
+        .sign(claims)
+        .is_ok()
 }
 
 /// Returns the key that marks a token name as revoked. While it exists, all tokens with that name

@@ -92,6 +92,8 @@ async fn a_backup_outlasts_what_happens_to_etcd_meanwhile() {
         reply(&[(3, -1)], &[]),
         reply(&[(3, 999), (4, 5_000)], &[]),
         header(1, FAR_AHEAD + 1),
+        // `AuthStatus` fails.
+        Err((13, "broken")),
     ]);
     let mut served = ServedCluster::single().await;
     let messages = back_up(served.cluster.folder(), &source.await, 0).await;
@@ -99,6 +101,7 @@ async fn a_backup_outlasts_what_happens_to_etcd_meanwhile() {
         "starting over",
         "trying again",
         "written to meanwhile",
+        "cannot check whether etcd has authentication",
         "keys 2, leases 2",
     ] {
         assert!(messages.contains(words), "{messages}");

@@ -89,6 +89,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
             "serving", "gateway", "node", "state", "runtime", "metrics", "security",
         ],
     ),
+    ("etcd/snapshot", &["backup", "gateway", "node"]),
+    ("etcd/source", &["state", "runtime", "security", "util"]),
     ("config", &["raft", "state", "util", "storage", "security"]),
     ("backup", &["config", "node", "multi", "storage", "runtime"]),
     (
@@ -143,6 +145,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("h2", &["etcd"]),
     ("tonic", &["etcd"]),
     ("prost", &["etcd"]),
+    ("tokio_tungstenite", &["etcd/websocket"]),
     ("webpki", &["security"]),
     ("hyper", &["http", "etcd", "app/http_client"]),
     ("hyper_util", &["http", "etcd", "app/http_client"]),
@@ -153,7 +156,7 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("tokio_rustls", &["security"]),
     ("subtle", &["security"]),
     // `events` has a module of its own with this name.
-    ("ring", &["security", "events"]),
+    ("ring", &["security", "etcd/websocket", "events"]),
     ("mdns_sd", &["discovery"]),
     (
         "openraft",

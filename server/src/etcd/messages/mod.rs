@@ -33,4 +33,5 @@ pub(super) mod json_form;
 pub(super) mod keys;
 pub(super) mod leases;
 pub(super) mod locks;
+pub(super) mod users;
 pub(super) mod watch;

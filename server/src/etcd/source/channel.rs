@@ -54,6 +54,11 @@ pub(super) async fn within<T>(
     tokio::time::timeout(limit, call).await.map_err(late)?
 }
 
+/// Returns whether a login was refused because etcd needs none.
+pub(super) fn is_authentication_off(status: &Status) -> bool {
+    status.message().ends_with("authentication is not enabled")
+}
+
 fn broken(error: impl fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
@@ -84,7 +89,7 @@ impl EtcdChannel {
             let request = AuthenticateRequest { name, password };
             channel.token = match channel.call("Auth/Authenticate", &request).await {
                 Ok(AuthenticateResponse { token, .. }) => Some(token),
-                Err(status) if status.message().ends_with("authentication is not enabled") => None,
+                Err(status) if is_authentication_off(&status) => None,
                 Err(status) => return Err(status),
             };
         }

@@ -5,6 +5,8 @@
 
 mod channel;
 mod members;
+mod tokens;
+mod users;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +32,7 @@ pub(crate) use channel::EtcdEndpoint;
 const FIRST_PAGE_KEYS: usize = 64;
 const MAX_PAGE_KEYS: usize = 10_000;
 const PAGE_BYTES: usize = 4 << 20;
-const CONCURRENT_LEASE_READS: usize = 128;
+const CONCURRENT_READS: usize = 128;
 /// How often a compaction may make the read start over.
 const MAX_RESTARTS: usize = 3;
 /// Leaves room below 2^53, up to which JavaScript's numbers are exact.
@@ -100,6 +102,9 @@ pub(crate) async fn read(
              {saved}, and lacks the changes up to {current}. For a move, stop all writers and \
              back up again"
         ));
+    }
+    if let Some(warning) = users::warning(&mut members).await {
+        say(&warning);
     }
     Ok(copy.state)
 }
@@ -200,7 +205,7 @@ impl EtcdCopy {
             keys: false,
         };
         let requests: Vec<_> = self.lease_ids.iter().map(request).collect();
-        for requests in requests.chunks(CONCURRENT_LEASE_READS) {
+        for requests in requests.chunks(CONCURRENT_READS) {
             let responses = members.call_all("Lease/LeaseTimeToLive", requests).await?;
             for (request, response) in requests.iter().zip(&responses) {
                 self.add_lease(LeaseId(request.id.cast_unsigned()), response)?;
