@@ -31,7 +31,8 @@ same "get with a token" 1 "$(as app get --prefix --print-value-only /app/)"
 as other put /other/a private >/dev/null
 refused "no token" "user name is empty" "${ctl[@]}" get /app/a
 refused "a wrong password" "authentication failed" "${ctl[@]}" --user app:wrong get /app/a
-refused "the token of another name" "authentication failed" "${ctl[@]}" --user "ops:${tokens[app]}" get /app/a
+same "any user name" 1 "$("${ctl[@]}" --user "root:${tokens[app]}" get --print-value-only /app/a)"
+denied "the name of a wider token" "${ctl[@]}" --user "ops:${tokens[app]}" get /other/a
 same "put with a certificate" OK "$("${ctl[@]}" "${certificate[@]}" put /registry/probe 1)"
 denied "a certificate beyond its prefix" "${ctl[@]}" "${certificate[@]}" get /app/a
 # It has the names of the real certificate, but not the secret's signature.

@@ -33,6 +33,7 @@ mod killed;
 mod members;
 mod metrics;
 mod names;
+mod padded;
 mod recording;
 mod routes;
 mod secured;

@@ -1,16 +1,21 @@
-//! Scheduled backups: a node saves both key spaces in one file at a fixed interval.
+//! Backups that a node makes of both key spaces: at a fixed interval, or for a client of etcd's API.
+//! `contents` encodes a backup, and `padded` gives it the form that such clients accept.
 //!
 //! `schedule` decides when, `source` refuses data that is old or wrong, and `directory` writes,
 //! verifies and removes files. The backup directory may hang at any call, so only the thread of
 //! `worker` touches it, and only the schedule waits for that thread.
 
+mod contents;
 mod directory;
 mod names;
+mod padded;
 mod schedule;
 mod source;
 mod worker;
 
+pub(crate) use contents::BackupContents;
 pub(crate) use directory::check_writable;
+pub(crate) use padded::{PADDED, PaddedBackup, PaddedReader};
 pub(crate) use schedule::BackupScheduler;
 
 /// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a

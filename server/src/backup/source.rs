@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::ReadLevel;
+use futures::TryStreamExt as _;
 use tokio::sync::mpsc;
 
-use super::BOTH_PARTS;
-use crate::multi::{Multi, MultiState, state_file};
+use super::BackupContents;
+use crate::multi::{Multi, MultiState};
 use crate::node::read::backup::Backup;
 use crate::node::{Node, ReadOptions};
 use crate::runtime;
@@ -39,21 +40,13 @@ pub(super) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiSta
 /// receiver is dropped, because the receiver knows the cause.
 pub(super) async fn send(
     multi: MultiState,
-    mut snapshot: Backup,
+    snapshot: Backup,
     to: mpsc::Sender<Bytes>,
 ) -> io::Result<()> {
-    if multi.keys() > 0 {
-        send_chunk(&to, Bytes::from_static(BOTH_PARTS)).await?;
-        let mut records = state_file::records(multi);
-        while !to.is_closed() {
-            let (record, rest) = runtime::blocking(move || (records.next(), records)).await?;
-            let Some(record) = record else { break };
-            send_chunk(&to, record?.into()).await?;
-            records = rest;
-        }
-    }
+    let multi = multi.into();
+    let mut chunks = BackupContents { multi, snapshot }.chunks();
     while !to.is_closed()
-        && let Some(chunk) = snapshot.next_chunk().await?
+        && let Some(chunk) = chunks.try_next().await?
     {
         send_chunk(&to, chunk).await?;
     }

@@ -12,7 +12,7 @@ use super::new_node::{NewNode, how_to_start, new_member};
 use super::output::Tee;
 use super::revisions;
 use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
-use crate::backup::BOTH_PARTS;
+use crate::backup::{BOTH_PARTS, PADDED, PaddedReader};
 use crate::config::image::is_in_image;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{self, state_file};
@@ -110,7 +110,7 @@ fn read_parts<'a>(
     (path, second_file): (&'a Path, Option<&'a Path>),
     read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
 ) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
-    let mut start = read_start(&mut input, path)?;
+    let start = read_start(&mut input, path)?;
     if start.is_empty() {
         let advice = if path == Path::new("-") && is_in_image() {
             "; `docker run` passes its input on only with -i"
@@ -120,6 +120,23 @@ fn read_parts<'a>(
         let cause = io::Error::new(io::ErrorKind::UnexpectedEof, format!("it is empty{advice}"));
         return Err(unreadable(path, &cause));
     }
+    if start != PADDED {
+        return read_unpadded(start, &mut input, (path, second_file), read_multi);
+    }
+    let mut backup = PaddedReader::new(input).map_err(|error| unreadable(path, &error))?;
+    let start = read_start(&mut backup, path)?;
+    let parts = read_unpadded(start, &mut backup, (path, second_file), read_multi)?;
+    backup.finish().map_err(|error| unreadable(path, &error))?;
+    Ok(parts)
+}
+
+/// As [`read_parts`], for a backup without padding that continues after `start`.
+fn read_unpadded<'a>(
+    mut start: Vec<u8>,
+    mut input: &mut dyn Read,
+    (path, second_file): (&'a Path, Option<&'a Path>),
+    read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
+) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
     let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();

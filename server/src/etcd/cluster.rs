@@ -9,15 +9,15 @@ use super::call::{EncodedReply, EtcdCall, header};
 use super::error;
 use super::messages::cluster::{
     AlarmMember, AlarmRequest, AlarmResponse, AuthStatusResponse, AuthenticateRequest,
-    AuthenticateResponse, CORRUPT, EmptyRequest, EmptyResponse, EtcdMember, MemberListResponse,
-    MoveLeaderRequest, NOSPACE, ResponseHeader, StatusResponse,
+    AuthenticateResponse, CORRUPT, DowngradeInfo, EmptyRequest, EmptyResponse, EtcdMember,
+    MemberListResponse, MoveLeaderRequest, NOSPACE, ResponseHeader, StatusResponse,
 };
 use crate::gateway::Need;
 use crate::node::ServiceError;
 
-/// The version that clients are told: the one that the tests compare with.
-pub(super) const VERSION: &str = "3.5.30";
-pub(super) const CLUSTER_VERSION: &str = "3.5.0";
+/// The reported version. etcd's Go client can refuse a server that is two minor versions older.
+pub(super) const VERSION: &str = "3.6.5";
+pub(super) const CLUSTER_VERSION: &str = "3.6.0";
 /// The values of `action` that list and clear alarms.
 const GET: i32 = 0;
 const DEACTIVATE: i32 = 2;
@@ -72,6 +72,9 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
         ),
         db_size_in_use: status.bytes.max(1),
         is_learner: status.role == Role::Learner,
+        storage_version: CLUSTER_VERSION.to_owned(),
+        db_size_quota: status.memory.and_then(|it| it.capacity_bytes).unwrap_or(0),
+        downgrade_info: Some(DowngradeInfo { enabled: false }),
     })
 }
 
@@ -107,13 +110,6 @@ pub(super) fn defragment(call: &EtcdCall, _request: &EmptyRequest) -> Result<Enc
     call.reply(&EmptyResponse {
         header: present(call)?,
     })
-}
-
-pub(super) fn snapshot(_call: &EtcdCall, _request: &EmptyRequest) -> Result<EncodedReply, Status> {
-    Err(error::own(
-        Code::Unimplemented,
-        "etcd's snapshots are not supported; run `conclave backup --from HOST:PORT --out FILE` with the node's HTTP address",
-    ))
 }
 
 /// As in etcd, only the leader takes this call.
@@ -159,7 +155,8 @@ pub(super) fn auth_status(
     })
 }
 
-/// The user is a token's name, and the password is the token. The response returns the token.
+/// The password is a token, which the response returns. The user name is ignored: the token has a
+/// name, and installers often fix the user to `root`.
 pub(super) fn authenticate(
     call: &EtcdCall,
     request: &AuthenticateRequest,
@@ -172,9 +169,9 @@ pub(super) fn authenticate(
         .filter(|it| !it.ignores_password(&request.password))
         .ok_or_else(open)?;
     client.check_private()?;
-    let is_valid = client.verify(&request.password).is_ok_and(|token| {
-        token.claims.name == request.name && call.edge.check_still_valid(&token).is_ok()
-    });
+    let is_valid = client
+        .verify(&request.password)
+        .is_ok_and(|token| call.edge.check_still_valid(&token).is_ok());
     if !is_valid {
         return Err(error::bad_password());
     }

@@ -4,6 +4,7 @@ use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use rustix::net::sockopt;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -30,6 +32,7 @@ use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream};
 use super::deadline::CallDeadline;
 use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
+use super::websocket::{WebSocketRelay, is_handshake};
 use super::{error, grpc, json};
 use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
 use crate::runtime::clock;
@@ -114,29 +117,60 @@ async fn serve_http1(
     stream: EtcdStream,
     shared: Arc<EtcdConnection>,
     stop: CancellationToken,
-) -> hyper::Result<()> {
+) -> io::Result<()> {
     let options = shared.edge.options();
-    let service = hyper::service::service_fn(|request: Request<Incoming>| {
-        let request =
-            request.map(|body| body.into_data_stream().map_err(error::broken_body).boxed());
-        answer(shared.clone(), request).map(Ok::<_, Infallible>)
+    let upgraded = Mutex::new(None);
+    let service = hyper::service::service_fn(|request| {
+        answer_http1(shared.clone(), request, &upgraded).map(Ok::<_, Infallible>)
     });
-    let connection = http1::Builder::new()
+    let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(IDLE)
         .max_buf_size(2 * options.max_header_bytes)
-        .serve_connection(TokioIo::new(stream), service);
-    let mut connection = std::pin::pin!(connection);
-    match stop.run_until_cancelled(connection.as_mut()).await {
-        Some(ended) => ended,
-        None => {
-            connection.as_mut().graceful_shutdown();
-            shared.closing.cancel();
-            tokio::time::timeout(options.stop_grace, connection)
-                .await
-                .unwrap_or(Ok(()))
-        }
+        .serve_connection(TokioIo::new(stream), service)
+        .with_upgrades();
+    let served = async {
+        let ended = match stop.run_until_cancelled(&mut connection).await {
+            Some(ended) => ended,
+            None => {
+                Pin::new(&mut connection).graceful_shutdown();
+                (&mut connection).await
+            }
+        };
+        ended.map_err(io::Error::other)?;
+        let Some((relay, replies)) = upgraded.lock().take() else {
+            return Ok(());
+        };
+        Box::pin(relay.run(replies)).await.map_err(io::Error::other)
+    };
+    let must_close = async {
+        stop.cancelled().await;
+        shared.closing.cancel();
+        tokio::time::sleep(options.stop_grace).await;
+    };
+    tokio::select! {
+        biased;
+        ended = served => ended,
+        () = must_close => Ok(()),
     }
+}
+
+/// Answers one request. An accepted WebSocket handshake leaves its stream in `upgraded`.
+async fn answer_http1(
+    connection: Arc<EtcdConnection>,
+    request: Request<Incoming>,
+    upgraded: &Mutex<Option<(WebSocketRelay, Body)>>,
+) -> Response<Body> {
+    let mut request =
+        request.map(|body| body.into_data_stream().map_err(error::broken_body).boxed());
+    let relay = is_handshake(&request).then(|| WebSocketRelay::new(&mut request));
+    let mut response = answer(connection, request).await;
+    if let Some(relay) = relay
+        && response.status() == StatusCode::SWITCHING_PROTOCOLS
+    {
+        *upgraded.lock() = Some((relay, std::mem::take(response.body_mut())));
+    }
+    response
 }
 
 /// Performs the TLS handshake, if any, and waits for the first bytes.

@@ -21,7 +21,7 @@ use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, ReplyStream, RequestStream, STREAMED_BYTES};
 use super::error::{self, malformed};
-use super::methods::{MethodHandler, MethodRow};
+use super::methods::{MethodHandler, MethodRow, not_served};
 use crate::serving::SMALL_BYTES;
 
 /// A message begins with a flag for compression, and its length in four bytes.
@@ -68,7 +68,8 @@ pub(super) async fn answer(
     request: Request<RequestStream>,
 ) -> Result<Answered, Status> {
     let (parts, chunks) = request.into_parts();
-    let row = row.ok_or_else(|| error::unsupported(format_args!("{:.100}", parts.uri.path())))?;
+    let path = parts.uri.path();
+    let row = row.ok_or_else(|| not_served(format_args!("{path:.100}"), path))?;
     let has_gzip = match parts.headers.get("grpc-encoding").map(|it| it.as_bytes()) {
         None | Some(b"identity") => false,
         Some(b"gzip") => true,
@@ -78,7 +79,7 @@ pub(super) async fn answer(
     let replies = match row.handler {
         MethodHandler::Stream(handler) => call
             .deadline
-            .limit_stream(handler(&call, messages(chunks, has_gzip))?),
+            .limit_stream(handler(&call, messages(chunks, has_gzip)).await?),
         MethodHandler::Unary(handler) | MethodHandler::Waiting(handler) => {
             let limit = call.edge.options().body_idle_timeout;
             let received = tokio::time::timeout(

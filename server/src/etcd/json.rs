@@ -14,8 +14,8 @@ use tonic::{Code, Status};
 
 use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_BYTES};
 use super::error::StatusCause;
-use super::methods::{MethodHandler, MethodRow};
-use super::{error, probes};
+use super::methods::{MethodHandler, MethodRow, not_served};
+use super::{error, probes, websocket};
 use crate::serving::browser;
 
 /// Largest body: a request in base64, with room for the names of the fields of a long transaction.
@@ -38,18 +38,20 @@ pub(super) async fn answer(
     }
     browser::check(&call.edge, &request)
         .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
+    let is_stream = row.is_some_and(|row| matches!(row.handler, MethodHandler::Stream(_)));
+    let is_websocket = is_stream && websocket::is_handshake(&request);
     let (parts, chunks) = request.into_parts();
     if let Some(response) = probes::answer(&call.edge, &parts) {
         return Ok((response?, None));
     }
     let row = row
-        .filter(|_| parts.method == Method::POST)
+        .filter(|_| parts.method == Method::POST || is_websocket)
         .ok_or_else(|| {
-            error::unsupported(format_args!(
-                "{:.20} {:.100}",
-                parts.method.as_str(),
-                parts.uri.path()
-            ))
+            let path = parts.uri.path();
+            not_served(
+                format_args!("{:.20} {path:.100}", parts.method.as_str()),
+                path,
+            )
         })?;
     match row.handler {
         MethodHandler::Unary(handler) | MethodHandler::Waiting(handler) => {
@@ -71,9 +73,14 @@ pub(super) async fn answer(
             ))
         }
         MethodHandler::Stream(handler) => {
+            let head = if is_websocket {
+                websocket::accept(&call.edge, &parts.headers)?
+            } else {
+                response(StatusCode::OK, Body::empty())
+            };
             call.encoding = MessageEncoding::JsonLines;
             // One frame per message, because some clients parse each HTTP chunk by itself.
-            let replies = handler(&call, objects(chunks))?;
+            let replies = handler(&call, objects(chunks)).await?;
             let frames = call.deadline.limit_stream(replies).map(|reply| {
                 Ok::<_, Status>(Frame::data(match reply {
                     Ok(reply) => reply.share.hold(reply.bytes),
@@ -81,7 +88,7 @@ pub(super) async fn answer(
                 }))
             });
             let body = Body::new(StreamBody::new(frames));
-            Ok((response(StatusCode::OK, body), None))
+            Ok((head.map(|_| body), None))
         }
     }
 }
@@ -153,9 +160,11 @@ pub(super) fn failure(status: &Status) -> Response<Body> {
 }
 
 /// Returns the message that ends a stream after its response has begun.
-fn last_line(status: &Status) -> Bytes {
+pub(super) fn last_line(status: &Status) -> Bytes {
     let http = error::http_status(status.code());
     let error = json!({
+        // etcd 3.6 has `code`, and earlier versions have `grpc_code`.
+        "code": status.code() as i32,
         "grpc_code": status.code() as i32,
         "http_code": http.as_u16(),
         "message": status.message(),

@@ -1,11 +1,11 @@
 //! The table of the calls that are served. Every other call is answered with code 12.
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
-use tonic::Status;
+use futures::future::{BoxFuture, ready};
+use tonic::{Code, Status};
 
 use super::call::{EncodedReply, EtcdCall, ReplyStream, RequestStream};
-use super::{cluster, elections, keys, leases, locks, probes, watch};
+use super::{cluster, elections, error, keys, leases, locks, probes, snapshot, watch};
 use crate::metrics::Method::{self, Other, Read, Write};
 
 /// One call of the API.
@@ -24,7 +24,8 @@ pub(super) enum MethodHandler {
     Unary(fn(EtcdCall, Bytes) -> BoxFuture<'static, Result<EncodedReply, Status>>),
     /// A unary call that may wait for long. It takes the slot of a stream, not that of a call.
     Waiting(fn(EtcdCall, Bytes) -> BoxFuture<'static, Result<EncodedReply, Status>>),
-    Stream(fn(&EtcdCall, RequestStream) -> Result<ReplyStream, Status>),
+    /// The future opens the stream. It must not wait for a request: a WebSocket has none yet.
+    Stream(fn(&EtcdCall, RequestStream) -> BoxFuture<'_, Result<ReplyStream, Status>>),
 }
 
 /// Decodes the request for a handler of one message.
@@ -52,6 +53,13 @@ macro_rules! at_once {
     };
 }
 
+/// For a handler that opens its stream at once.
+macro_rules! stream {
+    ($handler:path) => {
+        MethodHandler::Stream(|call, requests| Box::pin(ready($handler(call, requests))))
+    };
+}
+
 const fn row(
     grpc: &'static str,
     json: &'static [&'static str],
@@ -75,9 +83,9 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("etcdserverpb.KV/Txn", &["kv/txn"], Write, unary!(keys::txn)),
     row("etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Write, unary!(keys::delete_range)),
     row("etcdserverpb.KV/Compact", &["kv/compaction"], Write, unary!(keys::compact)),
-    row("etcdserverpb.Watch/Watch", &["watch"], Read, MethodHandler::Stream(watch::watch)),
+    row("etcdserverpb.Watch/Watch", &["watch"], Read, stream!(watch::watch)),
     row("etcdserverpb.Lease/LeaseGrant", &["lease/grant"], Write, unary!(leases::grant)),
-    row("etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], Write, MethodHandler::Stream(leases::keep_alive)),
+    row("etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], Write, stream!(leases::keep_alive)),
     row("etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], Write, unary!(leases::revoke)),
     row("etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"], Read, unary!(leases::time_to_live)),
     row("etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], Read, unary!(leases::list)),
@@ -87,7 +95,7 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"], Read, at_once!(cluster::defragment)),
     row(AUTHENTICATE, &["auth/authenticate"], Read, at_once!(cluster::authenticate)),
     row("etcdserverpb.Auth/AuthStatus", &["auth/status"], Read, at_once!(cluster::auth_status)),
-    row("etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], Read, at_once!(cluster::snapshot)),
+    row("etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"], Other, MethodHandler::Stream(|call, _| Box::pin(snapshot::snapshot(call)))),
     row("etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"], Write, unary!(cluster::move_leader)),
     row("v3lockpb.Lock/Lock", &["lock/lock"], Other, unary!(locks::lock, Waiting)),
     row("v3lockpb.Lock/Unlock", &["lock/unlock"], Write, unary!(locks::unlock)),
@@ -95,9 +103,9 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("v3electionpb.Election/Proclaim", &["election/proclaim"], Write, unary!(elections::proclaim)),
     row("v3electionpb.Election/Resign", &["election/resign"], Write, unary!(elections::resign)),
     row("v3electionpb.Election/Leader", &["election/leader"], Read, unary!(elections::leader)),
-    row("v3electionpb.Election/Observe", &["election/observe"], Read, MethodHandler::Stream(elections::observe)),
+    row("v3electionpb.Election/Observe", &["election/observe"], Read, stream!(elections::observe)),
     row("grpc.health.v1.Health/Check", &[], Other, at_once!(probes::check)),
-    row("grpc.health.v1.Health/Watch", &[], Other, MethodHandler::Stream(probes::watch)),
+    row("grpc.health.v1.Health/Watch", &[], Other, stream!(probes::watch)),
 ];
 
 impl MethodRow {
@@ -117,4 +125,22 @@ impl MethodRow {
     pub(super) fn needs_token(&self) -> bool {
         self.grpc != AUTHENTICATE && !self.grpc.starts_with("grpc.health.")
     }
+}
+
+/// Returns the error of a call that is not served. `path` is that of gRPC or of JSON.
+pub(super) fn not_served(call: impl std::fmt::Display, path: &str) -> Status {
+    let advice = if MethodRow::of_json(path).is_some() {
+        "; use POST"
+    } else if path.contains(".Cluster/Member") || path.contains("/cluster/member/") {
+        "; start a new member with `conclave -join`, and remove one with `conclave members remove`"
+    } else if path.contains(".Auth/") || path.contains("/auth/") {
+        "; there are no users or roles. Start the nodes with -secret, and create passwords with \
+         `conclave token create`"
+    } else {
+        ""
+    };
+    error::own(
+        Code::Unimplemented,
+        format_args!("{call} is not supported{advice}"),
+    )
 }

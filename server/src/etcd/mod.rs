@@ -23,8 +23,10 @@ mod messages;
 mod methods;
 mod probes;
 mod queue;
+mod snapshot;
 pub(crate) mod source;
 mod steps;
 mod watch;
+mod websocket;
 
 pub use connection::serve;

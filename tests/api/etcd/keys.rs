@@ -164,13 +164,13 @@ async fn input_past_a_limit_is_refused_and_changes_nothing() {
 async fn other_refusals_have_their_own_codes() {
     let served = ServedCluster::single().await;
     let mut client = served.client(0);
-    for call in [
-        "auth/enable",
-        "cluster/member/add",
-        "maintenance/snapshot",
-        "maintenance/hash",
+    for (call, words) in [
+        ("auth/enable", "conclave token create"),
+        ("cluster/member/add", "conclave -join"),
+        ("maintenance/hash", "is not supported"),
     ] {
         assert_eq!(client.send(call, &json!({})).await.status, 501);
+        client.refused(call, &json!({}), (12, words)).await;
     }
     client
         .refused(
@@ -248,14 +248,16 @@ async fn json_is_read_as_clients_write_it() {
     let body =
         r#"{"key":"YS8=\n","rangeEnd":"YTA=","limit":"1","sortOrder":2,"sort_target":"MOD"}"#;
     assert_eq!(post("/v3/kv/range", body).await["kvs"][0]["value"], "+/8=");
-    assert_eq!(
-        post("/v3/maintenance/status", "").await["version"],
-        "3.5.30"
-    );
+    let status = post("/v3/maintenance/status", "").await;
+    assert_eq!(status["version"], "3.6.5");
+    assert_eq!(status["storageVersion"], "3.6.0");
+    assert_eq!(status["downgradeInfo"], json!({}));
+    let capacity = &served.cluster[0].status().await["memory"]["capacity_bytes"];
+    assert_eq!(status["dbSizeQuota"], capacity.to_string());
     let version = client.send(&Request::get("/version")).await.unwrap().json();
     assert_eq!(
         version,
-        json!({"etcdserver": "3.5.30", "etcdcluster": "3.5.0"})
+        json!({"etcdserver": "3.6.5", "etcdcluster": "3.6.0"})
     );
 }
 

@@ -10,7 +10,9 @@ mod operators;
 mod revocations;
 mod scripted_source;
 mod security;
+mod snapshots;
 mod streams;
+mod websocket;
 mod wire;
 
 use conclave_tests::etcd::JsonClient;

@@ -146,10 +146,6 @@ async fn only_the_leader_moves_leadership_and_only_to_a_voter() {
         served.client(0).ok("auth/status", &json!({})).await["enabled"],
         Value::Null
     );
-    served
-        .client(0)
-        .refused("maintenance/snapshot", &json!({}), (12, "conclave backup"))
-        .await;
 }
 
 #[tokio::test]

@@ -58,15 +58,16 @@ async fn every_call_but_the_login_needs_a_token() {
     );
     served
         .client(0)
-        .refused("auth/authenticate", &login("other"), wrong)
+        .refused(
+            "auth/authenticate",
+            &json!({"name": "jobs", "password": "x"}),
+            wrong,
+        )
         .await;
-    assert_eq!(
-        served
-            .client(0)
-            .ok("auth/authenticate", &login("jobs"))
-            .await["token"],
-        password
-    );
+    for name in ["jobs", "root", "App_1"] {
+        let answer = served.client(0).ok("auth/authenticate", &login(name)).await;
+        assert_eq!(answer["token"], password);
+    }
     put(
         &mut served
             .client(0)
@@ -186,6 +187,29 @@ async fn a_revocation_ends_streams_and_later_calls() {
     assert_eq!(stream.next().await["error"]["grpc_code"], 16);
     jobs.refused("kv/range", &below("jobs/"), (16, "invalid auth token"))
         .await;
+}
+
+#[tokio::test]
+async fn no_stream_gets_a_change_that_follows_its_revocation() {
+    let served = secured().await;
+    let mut admin = client(&served, "boss admin");
+    let leaked = client(&served, "leaked read:db/");
+    put(&mut admin, "db/password", "old").await;
+    let mut streams = Vec::new();
+    for (call, request) in [
+        ("watch", json!({"create_request": below("db/")})),
+        ("election/observe", json!({"name": base64("db")})),
+    ] {
+        let mut stream = leaked.stream(call, &[request]).await;
+        assert!(stream.next().await["header"].is_object());
+        streams.push(stream);
+    }
+    put(&mut admin, "conclave/revoked/leaked", "").await;
+    put(&mut admin, "db/password", "new").await;
+    for mut stream in streams {
+        let next = stream.next().await;
+        assert_eq!(next["error"]["grpc_code"], 16, "{next}");
+    }
 }
 
 #[tokio::test]

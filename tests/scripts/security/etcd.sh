@@ -23,6 +23,10 @@ for version in --http1.1 --http2; do
   exits 0 revision curl --silent --fail $version --cert app.pem "$url/kv/put" -d "$(put /app/1)"
 done
 answers 403 'permission denied' --http1.1 --cert app.pem "$url/kv/put" -d "$(put /other)"
+# A browser shows its certificate for the pages of any site.
+page=(--http1.1 --cert app.pem -H 'Origin: https://other.example')
+answers 403 other.example "${page[@]}" "$url/kv/put" -d "$(put /app/1)"
+answers 403 other.example "${page[@]}" "$url/watch" -H 'Connection: Upgrade' -H 'Upgrade: websocket'
 answers 400 'user name is empty' --http1.1 "$url/kv/put" -d "$(put /app/1)"
 answers 400 'user name is empty' --http1.1 --cert a/certificate "$url/kv/put" -d "$(put /app/1)"
 answers 403 'use https://' -H "Authorization: $token" "http://$IP:2379/v3/kv/put" -d "$(put /app/1)"

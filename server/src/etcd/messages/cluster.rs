@@ -1,5 +1,6 @@
 //! The header of all responses, and messages of the services `Cluster`, `Maintenance` and `Auth`.
 
+use bytes::Bytes;
 use serde::Serializer;
 
 /// The values of the enum `AlarmType`.
@@ -65,6 +66,21 @@ responses! {
         db_size_in_use: u64 = (uint64, tag = 9),
         #[serde(rename = "isLearner")]
         is_learner: bool = (bool, tag = 10),
+        #[serde(rename = "storageVersion")]
+        storage_version: String = (string, tag = 11),
+        #[serde(rename = "dbSizeQuota")]
+        db_size_quota: u64 = (uint64, tag = 12),
+        #[serde(rename = "downgradeInfo")]
+        downgrade_info: Option<DowngradeInfo> = (message, optional, tag = 13),
+    }
+    DowngradeInfo {
+        enabled: bool = (bool, tag = 1),
+    }
+    SnapshotResponse {
+        header: Option<ResponseHeader> = (message, optional, tag = 1),
+        remaining_bytes: u64 = (uint64, tag = 2),
+        blob: Bytes = (bytes = "bytes", tag = 3),
+        version: String = (string, tag = 4),
     }
     AlarmResponse {
         header: Option<ResponseHeader> = (message, optional, tag = 1),

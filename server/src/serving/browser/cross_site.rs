@@ -4,7 +4,7 @@
 //! `Sec-Fetch-Site` (Fetch Metadata) and `Origin` (RFC 6454); other clients send neither.
 
 use conclave_shared::ErrorCode;
-use http::header::ORIGIN;
+use http::header::{AUTHORIZATION, ORIGIN};
 use http::{HeaderMap, HeaderValue, Method};
 
 use super::origin;
@@ -26,10 +26,12 @@ pub(crate) fn check(
 }
 
 /// Refuses a request from another site, whatever its method. Also used for the GET requests that
-/// acquire a lock or build a backup.
+/// acquire a lock, build a backup or open a WebSocket.
 pub(crate) fn check_claim(edge: &Edge, headers: &HeaderMap) -> Result<(), RequestRefusal> {
-    // A browser never adds a token by itself, so the page that sent one is authorised.
-    if edge.token().is_some() {
+    // A browser never adds a token by itself, so the page that sent one is authorised. It does
+    // add a client certificate by itself.
+    let has_token_header = headers.contains_key(AUTHORIZATION) || headers.contains_key("token");
+    if edge.token().is_some() && has_token_header {
         return Ok(());
     }
     match headers.get("sec-fetch-site").map(HeaderValue::as_bytes) {

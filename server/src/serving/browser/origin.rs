@@ -13,7 +13,9 @@ const OWN_MACHINE: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 pub(crate) fn is_from_a_browser(headers: &HeaderMap) -> bool {
     let is_telling = |name: &HeaderName| {
         let name = name.as_str();
-        name.starts_with("sec-") || matches!(name, "referer" | "origin" | "accept-language")
+        // Every WebSocket client sends `Sec-WebSocket-*`. A browser adds `Origin`.
+        (name.starts_with("sec-") && !name.starts_with("sec-websocket-"))
+            || matches!(name, "referer" | "origin" | "accept-language")
     };
     let agent = headers.get(USER_AGENT).map(HeaderValue::as_bytes);
     headers.keys().any(is_telling) || agent.is_some_and(|name| name.starts_with(b"Mozilla/"))

@@ -1,0 +1,50 @@
+//! Both key spaces of a running node, in the stream format of `conclave backup`.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+
+use super::{BOTH_PARTS, PaddedBackup};
+use crate::multi::{MultiState, state_file};
+use crate::node::read::backup::Backup;
+use crate::runtime;
+
+/// Each part counts as a running backup until it is sent or dropped.
+pub(crate) struct BackupContents {
+    pub(crate) multi: Arc<MultiState>,
+    pub(crate) snapshot: Backup,
+}
+
+/// Encodes what precedes the snapshot: nothing, unless there are multi-master keys. Each step blocks.
+fn multi_part(multi: &MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send + use<> {
+    let part = std::iter::once(Ok(BOTH_PARTS.to_vec())).chain(state_file::records(multi.clone()));
+    (multi.keys() > 0).then_some(part).into_iter().flatten()
+}
+
+impl BackupContents {
+    /// Returns the encoded backup. The reader must stop at the first error.
+    pub(super) fn chunks(self) -> BoxStream<'static, io::Result<Bytes>> {
+        let start = (multi_part(&self.multi), self.multi);
+        let multi = stream::try_unfold(start, |(mut records, state)| async move {
+            let (record, records) = runtime::blocking(move || (records.next(), records)).await?;
+            io::Result::Ok(record.transpose()?.map(|it| (it.into(), (records, state))))
+        });
+        let snapshot = stream::try_unfold(self.snapshot, |mut snapshot| async move {
+            Ok(snapshot.next_chunk().await?.map(|chunk| (chunk, snapshot)))
+        });
+        multi.chain(snapshot).boxed()
+    }
+
+    /// Returns the padded form. It begins with its length, so the multi-master keys are encoded twice.
+    pub(crate) async fn padded(self) -> io::Result<PaddedBackup> {
+        let multi = self.multi.clone();
+        let multi_bytes = runtime::blocking(move || {
+            let lengths = multi_part(&multi).map(|record| Ok(record?.len() as u64));
+            lengths.sum::<io::Result<u64>>()
+        });
+        let bytes = multi_bytes.await?? + self.snapshot.bytes();
+        Ok(PaddedBackup::new(self.chunks(), bytes))
+    }
+}
