@@ -39,8 +39,8 @@ const GO_CLIENT: &str = "golang-etcd-server-dev";
 const GOPATH: &str = "/usr/share/gocode";
 /// Patroni runs as another user, who may be unable to read a Python in a home folder.
 const SYSTEM_PYTHON: &str = "/usr/bin/python3";
-/// What every scenario needs.
-const BASICS: [&str; 5] = ["curl", "etcdctl", "ip", "jq", "openssl"];
+/// What the scenarios of CI need.
+const BASICS: [&str; 6] = ["curl", "etcd", "etcdctl", "ip", "jq", "openssl"];
 const LIMIT: Duration = Duration::from_secs(900);
 /// The limit in `cargo xtask test`, where a hang must not use up the time of later steps.
 const STEP_LIMIT: Duration = Duration::from_secs(180);
@@ -62,10 +62,11 @@ enum ClientProgram {
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 20] = [
+const SCENARIOS: [(&str, ClientProgram); 21] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
+    (PASSWORDS_MOVE, ClientProgram::Etcdctl),
     ("check-perf", ClientProgram::Etcdctl),
     ("kubeadm", ClientProgram::Kubernetes),
     ("kubernetes", ClientProgram::Kubernetes),
@@ -85,12 +86,13 @@ const SCENARIOS: [(&str, ClientProgram); 20] = [
     ("rolling-restarts", ClientProgram::GoClient),
 ];
 const MOVE: &str = "kubernetes-move";
+const PASSWORDS_MOVE: &str = "passwords-move";
 /// Runs only when it is named, because it needs an idle machine.
 const MEASUREMENT: &str = "kubernetes-scale";
 /// These start programs as other users.
 const NEED_ROOT: [&str; 2] = ["kubernetes-faults", "patroni"];
 /// etcd has neither Conclave's tokens nor its backups.
-const CONCLAVE_ONLY: [&str; 2] = ["secured", MOVE];
+const CONCLAVE_ONLY: [&str; 3] = ["secured", MOVE, PASSWORDS_MOVE];
 
 /// Runs the etcdctl scenarios against the dev server. They mostly wait, so they run at once.
 ///
@@ -106,7 +108,7 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
         }
         runner.install(ClientProgram::Etcdctl)?;
         let (runner, server) = (&runner, &StoreProgram::Conclave(workspace.test_server()));
-        let scenarios = select(&["etcdctl".to_owned()])?;
+        let scenarios = select(&["etcdctl", PASSWORDS_MOVE].map(str::to_owned))?;
         thread::scope(|scope| {
             let start = |(name, _)| scope.spawn(move || runner.run(name, server));
             let running: Vec<_> = scenarios.into_iter().map(start).collect();
@@ -151,11 +153,10 @@ pub(crate) fn run_named(
     for program in programs {
         runner.install(program)?;
     }
-    if scenarios.iter().any(|(name, _)| *name == MOVE) {
-        let old = match etcd {
-            Some(given) => path::absolute(given)?,
-            None => tools::ensure_conda(workspace, OLD_ETCD)?.join("etcd"),
-        };
+    if let Some(given) = etcd {
+        runner.variables.push(("OLD_ETCD", path::absolute(given)?));
+    } else if scenarios.iter().any(|(name, _)| *name == MOVE) {
+        let old = tools::ensure_conda(workspace, OLD_ETCD)?.join("etcd");
         runner.variables.push(("OLD_ETCD", old));
     }
     let mut report = StepReport::default();

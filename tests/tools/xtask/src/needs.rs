@@ -18,8 +18,9 @@ pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
-const NEEDS: [(&str, &str, &[&str]); 24] = [
+const NEEDS: [(&str, &str, &[&str]); 25] = [
     ("curl", "curl", &["test", "faults", "clients", "openapi"]),
+    ("etcd", "etcd-server", &["clients"]),
     ("etcdctl", "etcd-client", &["clients"]),
     (
         "ip",
