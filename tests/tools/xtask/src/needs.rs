@@ -19,7 +19,11 @@ const FAKETIME: &str = "libfaketime";
 
 /// Each need with its Debian package, and the steps that use it.
 const NEEDS: [(&str, &str, &[&str]); 25] = [
-    ("curl", "curl", &["test", "faults", "clients", "openapi"]),
+    (
+        "curl",
+        "curl",
+        &["test", "faults", "clients", "browser", "openapi"],
+    ),
     ("etcd", "etcd-server", &["clients"]),
     ("etcdctl", "etcd-client", &["clients"]),
     (
@@ -39,7 +43,7 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
     ("haproxy", "haproxy", &["faults"]),
     ("jq", "jq", &["faults", "clients"]),
     ("mkfs.ext4", "e2fsprogs", &["faults"]),
-    ("nginx", "nginx-light", &["faults"]),
+    ("nginx", "nginx-light", &["faults", "browser"]),
     ("openssl", "openssl", &["faults", "clients"]),
     ("pgrep", "procps", &["faults"]),
     ("rsync", "rsync", &["faults"]),
