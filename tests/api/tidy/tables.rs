@@ -195,6 +195,14 @@ pub(super) const FORBIDDEN: &[(&str, &[&str])] = &[(
         "UNIX_EPOCH",
         "HashMap",
         "HashSet",
+        "platform",
+        "fs",
+        "io",
+        "net",
+        "env",
+        "os",
+        "process",
+        "thread",
     ],
 )];
 
