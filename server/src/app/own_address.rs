@@ -10,7 +10,8 @@ use crate::storage::DataDirectory;
 /// The wait of a node that can also run on `localhost`. A new interface needs up to 1 s to count as connected.
 const SHORT_WAIT: Duration = Duration::from_secs(3);
 
-/// Derives the addresses if the settings allow it.
+/// Chooses the addresses to advertise, for a node that looks for peers and listens on all interfaces
+/// without `-haddr` or `-raddr`. Waits for the network if the machine has no address yet.
 ///
 /// # Errors
 ///

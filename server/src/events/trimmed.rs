@@ -9,9 +9,9 @@ use crate::runtime::clock;
 
 /// A client that has just listed can follow from that revision for this long, even with the
 /// smallest history.
-const GRACE: Duration = Duration::from_secs(3);
+const FLOOR_DELAY: Duration = Duration::from_secs(3);
 
-/// The archive's floor, delayed by [`GRACE`].
+/// The archive's floor, delayed by [`FLOOR_DELAY`].
 #[derive(Debug, Default)]
 pub(super) struct DelayedFloor {
     floor: u64,
@@ -23,7 +23,7 @@ impl DelayedFloor {
     pub(super) fn raise(&mut self, floor: u64, now: Instant) {
         let present = self.at(now);
         if floor > self.pending.back().map_or(present, |(_, last)| *last) {
-            self.pending.push_back((now + GRACE, floor));
+            self.pending.push_back((now + FLOOR_DELAY, floor));
         }
     }
 

@@ -26,8 +26,8 @@ use crate::runtime::{self, clock};
 use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time beyond `-join-timeout` while a leader is only waiting out the old id's silence.
-const SILENCE_ALLOWANCE: Duration = SILENT.saturating_mul(2);
+/// Time beyond `-join-timeout` while the leader waits to be sure that the old id is unreachable.
+const EXTRA_JOIN_TIME: Duration = SILENT.saturating_mul(2);
 /// Minimum time for one join, which must not fail only because `-join-timeout` is short.
 const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Interval between checks whether the old files are still there.
@@ -140,7 +140,7 @@ pub(in crate::app) async fn heal(
             return Err(marks::end_copy(parts, old, findings).await);
         }
         let allowance = if obstacle.is_passing() {
-            SILENCE_ALLOWANCE
+            EXTRA_JOIN_TIME
         } else {
             Duration::ZERO
         };

@@ -25,7 +25,8 @@ pub(in crate::app) enum StartPlan {
 }
 
 impl StartPlan {
-    /// Returns true if the start may still fail because of the node's own data.
+    /// Returns true if the node must still recover its stored state, or heal damaged files. Both can
+    /// fail, so the node reports readiness to systemd only afterwards.
     pub(in crate::app) const fn depends_on_data(&self) -> bool {
         match self {
             Self::Resume(..) => true,

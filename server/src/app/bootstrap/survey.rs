@@ -251,6 +251,9 @@ fn identity_lost(path: &Path, error: &DirectoryError) -> Survey {
     Survey::new(DirectoryState::IdentityLost, refusal)
 }
 
+/// Surveys the directory of a removed node. Its state is `NeverAdded` if the node was only invited,
+/// and `Removed` otherwise.
+///
 /// No quorum depends on a removed node that was only ever invited: it never saw itself in a committed
 /// membership, and no membership in its log makes it a voter.
 async fn removed(

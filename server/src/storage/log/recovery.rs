@@ -100,8 +100,10 @@ pub(super) fn recover(folder: &LogFolder, check: LogCheck<'_>) -> io::Result<Rec
     log.without_torn_end(folder, &bytes)
 }
 
-/// Shortens a closed file to `kept`. A power cut during a cut in place can leave zeros within the old
-/// length. They look like damage, unless the file was allocated.
+/// Shortens a closed file to `kept`, by replacing it with a copy if possible.
+///
+/// If the power fails while a file is truncated in place, the file can keep its length and end in
+/// zeros. The next start takes those zeros for damage, unless the file was preallocated.
 fn cut(folder: &LogFolder, start: u64, kept: &[u8]) -> io::Result<()> {
     let Err(error) = folder.replace(start, kept) else {
         return Ok(());

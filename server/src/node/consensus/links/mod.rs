@@ -93,7 +93,7 @@ pub trait MemberLink: Send + Sync + 'static {
 
     /// Opens a connection for log entries. Its replies must yield an error if it stalls while
     /// `pending` has a request.
-    fn connect_appends(
+    fn open_append_connection(
         &mut self,
         pending: PendingAppends,
         limit: Duration,

@@ -110,7 +110,10 @@ impl<L: MemberLink> RaftClient<L> {
         let pending = PendingAppends::default();
         let input = self.paced(stream::iter([first]).chain(input), pending.clone());
         let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
-        let connection = self.link.connect_appends(pending.clone(), limit).await;
+        let connection = self
+            .link
+            .open_append_connection(pending.clone(), limit)
+            .await;
         let (sink, replies) = connection.map_err(unreachable)?;
         let replies = AppendSession::new(input, sink, replies, pending).into_replies();
         Ok(replies
