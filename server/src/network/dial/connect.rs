@@ -23,7 +23,7 @@ use crate::security::{MaybeTls, is_secret_mismatch, name_refused_secret};
 /// Maximum concurrent connection attempts per member.
 const ATTEMPTS: usize = 6;
 /// Time limit for all attempts together; the next caller then starts over.
-const DIAL: Duration = Duration::from_secs(10);
+pub(in crate::network) const DIAL: Duration = Duration::from_secs(10);
 /// How long a new connection stays open if no caller takes it.
 const KEPT: Duration = Duration::from_secs(2);
 /// Pause after a member could not be reached.

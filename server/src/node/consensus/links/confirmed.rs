@@ -27,6 +27,11 @@ impl ConfirmedEntries {
         }
     }
 
+    /// Returns whether the member has acknowledged `entry`, or a later one, to this leader.
+    pub(super) fn includes(&self, member: NodeId, vote: Vote, entry: LogId) -> bool {
+        self.check_missing(member, vote, entry).is_err()
+    }
+
     /// Validates a member's reply that it lacks `entry`.
     ///
     /// # Errors

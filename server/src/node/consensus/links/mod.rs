@@ -93,10 +93,12 @@ pub trait MemberLink: Send + Sync + 'static {
 
     /// Opens a connection for log entries. Its replies must yield an error if it stalls while
     /// `pending` has a request.
+    ///
+    /// Waits until dialling succeeds or fails, which the transport must limit. With a shorter wait, the
+    /// first attempt would always fail on a slow link, and only that attempt uses a conflict's hint.
     fn open_append_connection(
         &mut self,
         pending: PendingAppends,
-        limit: Duration,
     ) -> impl Future<Output = io::Result<(AppendSink, AppendReplies)>> + Send;
 
     /// Sends a snapshot. `limit` applies to connecting and to a stall, not to the whole transfer.

@@ -14,6 +14,7 @@ use openraft::raft::{
     AppendError, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
     VoteResponse,
 };
+use openraft::rt::WatchReceiver as _;
 
 use super::append_session::{AppendSession, PendingAppends};
 use super::confirmed::ConfirmedEntries;
@@ -70,6 +71,7 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for RaftNetwork<T> {
             consensus: consensus.clone(),
             confirmed: self.confirmed.clone(),
             is_for_heartbeats: false,
+            is_session_unanswered: false,
         }
     }
 
@@ -89,6 +91,8 @@ pub(in crate::node::consensus) struct RaftClient<L> {
     confirmed: ConfirmedEntries,
     /// openraft sends both heartbeats and entries through `stream_append`, but with separate clients.
     is_for_heartbeats: bool,
+    /// The latest attempt to send entries has had no reply.
+    is_session_unanswered: bool,
 }
 
 impl<L: MemberLink> RaftClient<L> {
@@ -96,7 +100,6 @@ impl<L: MemberLink> RaftClient<L> {
     async fn replicate(
         &mut self,
         mut input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
-        limit: Duration,
     ) -> Result<BoxStream<'_, CheckedReply>, RpcError> {
         let Some(first) = input.next().await else {
             return Ok(stream::empty().boxed());
@@ -106,18 +109,67 @@ impl<L: MemberLink> RaftClient<L> {
             let reason = "learners wait for this term's first commit";
             return Err(unreachable(io::Error::other(reason)));
         }
+
+        // openraft tries the likely end of a member's log only once. After a failed attempt it
+        // searches the whole log, with a connection and a full request for each step.
+        let has_failed = std::mem::replace(&mut self.is_session_unanswered, true);
+        let is_searching = start.is_some_and(|it| !self.confirmed.includes(self.to, vote, it));
+        // A member with a full disk takes no entries, and its reply would end openraft's backoff.
+        if has_failed
+            && is_searching
+            && self.consensus.has_room(self.to)
+            && let Some(refusal @ Err(_)) = self.ask_for_log_end(&first).await?
+        {
+            self.is_session_unanswered = false;
+            return Ok(stream::iter([self.check(vote, refusal)]).boxed());
+        }
+
+        let replies = self
+            .open_session(stream::iter([first]).chain(input))
+            .await?;
+        let checked = replies.map(move |reply| {
+            let reply = reply?;
+            self.is_session_unanswered = false;
+            self.check_progress(vote, start, reply)
+        });
+        Ok(checked.boxed())
+    }
+
+    /// Sends an empty request that follows the leader's last entry. A member without that entry
+    /// reports a conflict, whose hint tells openraft where to continue.
+    async fn ask_for_log_end(
+        &mut self,
+        probe: &AppendRequest,
+    ) -> Result<Option<AppendReply>, RpcError> {
+        // The metrics may be older or newer than this leadership. An entry of its term is certainly in
+        // this leader's log, so the member cannot discard a matching entry because of it.
+        let last = self.consensus.raft.data_metrics().borrow_watched().last_log;
+        if last.is_none_or(|entry| entry.leader_id.term != probe.vote.leader_id.term) {
+            return Ok(None);
+        }
+        let request = AppendRequest {
+            vote: probe.vote,
+            prev_log_id: last,
+            entries: Vec::new(),
+            leader_commit: probe.leader_commit,
+        };
+        let mut replies = self.open_session(stream::iter([request])).await?;
+        replies.next().await.transpose()
+    }
+
+    /// Opens a connection, which sends `input` while its replies are polled.
+    async fn open_session(
+        &mut self,
+        input: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    ) -> Result<BoxStream<'static, Result<AppendReply, RpcError>>, RpcError> {
         let consensus = self.consensus.clone();
         let pending = PendingAppends::default();
-        let input = self.paced(stream::iter([first]).chain(input), pending.clone());
+        let input = self.paced(input, pending.clone());
         let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
-        let connection = self
-            .link
-            .open_append_connection(pending.clone(), limit)
-            .await;
+        let connection = self.link.open_append_connection(pending.clone()).await;
         let (sink, replies) = connection.map_err(unreachable)?;
-        let replies = AppendSession::new(input, sink, replies, pending).into_replies();
-        Ok(replies
-            .map(move |reply| self.check_progress(vote, start, reply?))
+        Ok(AppendSession::new(input, sink, replies, pending)
+            .into_replies()
             .boxed())
     }
 
@@ -201,7 +253,7 @@ impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
         if self.is_for_heartbeats {
             return stream_append_sequential(self, input, option);
         }
-        Box::pin(self.replicate(input, option.soft_ttl()))
+        Box::pin(self.replicate(input))
     }
 
     async fn vote(
