@@ -3,7 +3,7 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt, stream};
 use openraft::OptionalSend;
@@ -22,7 +22,7 @@ use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken,
 use crate::mutants::{self, Mutant};
 use crate::node::Consensus;
 use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::{Snapshot, SnapshotFile};
 
 /// Longest wait for the reply to a heartbeat, in leases. openraft accepts a late reply, and sends no
@@ -36,6 +36,9 @@ const REPLICA_BURST: usize = 16;
 const REPLICA_PAUSE: Duration = Duration::from_millis(10);
 /// How often a held request checks whether heartbeats have resumed.
 const PAUSE_CHECK: Duration = Duration::from_millis(20);
+/// Least time between two requests for the end of a member's log. Each reply resets openraft's backoff,
+/// so a member that takes only empty requests, as with a full disk, would get entries without a pause.
+const LOG_END_INTERVAL: Duration = Duration::from_secs(1);
 
 type CheckedReply = Result<AppendReply, RpcError>;
 
@@ -72,6 +75,7 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for RaftNetwork<T> {
             confirmed: self.confirmed.clone(),
             is_for_heartbeats: false,
             is_session_unanswered: false,
+            log_end_answered: None,
         }
     }
 
@@ -93,6 +97,8 @@ pub(in crate::node::consensus) struct RaftClient<L> {
     is_for_heartbeats: bool,
     /// The latest attempt to send entries has had no reply.
     is_session_unanswered: bool,
+    /// When the member last answered [`Self::ask_for_log_end`].
+    log_end_answered: Option<Instant>,
 }
 
 impl<L: MemberLink> RaftClient<L> {
@@ -114,10 +120,8 @@ impl<L: MemberLink> RaftClient<L> {
         // searches the whole log, with a connection and a full request for each step.
         let has_failed = std::mem::replace(&mut self.is_session_unanswered, true);
         let is_searching = start.is_some_and(|it| !self.confirmed.includes(self.to, vote, it));
-        // A member with a full disk takes no entries, and its reply would end openraft's backoff.
         if has_failed
             && is_searching
-            && self.consensus.has_room(self.to)
             && let Some(refusal @ Err(_)) = self.ask_for_log_end(&first).await?
         {
             self.is_session_unanswered = false;
@@ -141,6 +145,10 @@ impl<L: MemberLink> RaftClient<L> {
         &mut self,
         probe: &AppendRequest,
     ) -> Result<Option<AppendReply>, RpcError> {
+        if let Some(answered) = self.log_end_answered {
+            runtime::sleep(LOG_END_INTERVAL.saturating_sub(clock::since(answered))).await;
+        }
+
         // The metrics may be older or newer than this leadership. An entry of its term is certainly in
         // this leader's log, so the member cannot discard a matching entry because of it.
         let last = self.consensus.raft.data_metrics().borrow_watched().last_log;
@@ -154,7 +162,9 @@ impl<L: MemberLink> RaftClient<L> {
             leader_commit: probe.leader_commit,
         };
         let mut replies = self.open_session(stream::iter([request])).await?;
-        replies.next().await.transpose()
+        let reply = replies.next().await.transpose()?;
+        self.log_end_answered = Some(clock::now());
+        Ok(reply)
     }
 
     /// Opens a connection, which sends `input` while its replies are polled.
