@@ -8,6 +8,7 @@ pub mod address;
 pub mod api;
 pub mod etag;
 pub mod limits;
+pub mod majority;
 pub mod plan;
 pub mod read_level;
 pub mod sse;

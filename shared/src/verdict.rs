@@ -214,7 +214,7 @@ impl<'a> MemberViews<'a> {
     }
 
     fn majority(self) -> usize {
-        self.voters() / 2 + 1
+        crate::majority::size(self.voters())
     }
 
     fn voters_up(self) -> usize {

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_shared::majority;
 use futures::future::join_all;
 
 use super::loopback;
@@ -66,7 +67,8 @@ fn describe(voters: usize, away: &[String], is_joint: bool) -> String {
     let needed = if is_joint {
         "an unfinished membership change needs majorities of both the old and the new voters".into()
     } else {
-        let (reachable, majority) = (voters - away.len(), voters / 2 + 1);
+        let reachable = voters - away.len();
+        let majority = majority::size(voters);
         format!("{reachable} of {voters} voters are reachable, {majority} are needed")
     };
     format!("{needed}; waiting for {}", away.join("; "))

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::ReadLevel;
+use conclave_shared::majority;
 use futures::TryStreamExt as _;
 use tokio::sync::mpsc;
 
@@ -30,7 +31,8 @@ pub(super) async fn check_current(node: &Node) -> Result<(), String> {
 /// Returns the multi-master keys, with every change that the reachable members have reported.
 pub(super) async fn current_multi(node: &Node, multi: &Multi) -> Result<MultiState, String> {
     let voters = node.status().members.iter().filter(|it| it.voter).count();
-    runtime::timeout(CATCH_UP, multi.caught_up(voters / 2))
+    let others = majority::size(voters) - 1;
+    runtime::timeout(CATCH_UP, multi.caught_up(others))
         .await
         .map_err(|_elapsed| "the node's multi-master keys are not up to date; check its connections to the other members")?
         .map_err(|error| format!("cannot read the multi-master keys: {error}"))

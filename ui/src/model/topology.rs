@@ -251,11 +251,7 @@ pub(crate) mod tests {
         ClusterStatus {
             leader: status.leader.clone(),
             term: status.term,
-            quorum: QuorumStatus {
-                voters,
-                healthy: voters,
-                can_lose: (voters - 1) / 2,
-            },
+            quorum: QuorumStatus::new(voters, voters),
             members: status.members.iter().map(member).collect(),
         }
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use conclave_shared::api::cluster::QuorumStatus;
+use conclave_shared::majority;
 
 use super::stalled_followers::StallDetector;
 use crate::node::Node;
@@ -203,10 +204,7 @@ impl Node {
     /// commit at once.
     pub(in crate::node) fn can_commit(&self, voters: &[NodeId]) -> bool {
         let me = self.0.consensus.id();
-        let able = voters
-            .iter()
-            .filter(|id| **id == me || self.is_caught_up(**id));
-        has_majority(&quorum(voters.len() as u64, able.count() as u64))
+        majority::meets(voters, |id| id == me || self.is_caught_up(id))
     }
 
     /// Returns whether a voter is reachable and not behind.
@@ -220,47 +218,13 @@ impl Node {
     /// Returns the quorum status of `voters`, based on this leader's view of their health.
     pub(in crate::node) fn tally(&self, voters: &[NodeId]) -> QuorumStatus {
         let healthy = voters.iter().filter(|id| self.is_healthy(**id)).count() as u64;
-        quorum(voters.len() as u64, healthy)
+        QuorumStatus::new(voters.len() as u64, healthy)
     }
-}
-
-/// Computes the failure tolerance of a set of voters.
-pub(in crate::node) const fn quorum(voters: u64, healthy: u64) -> QuorumStatus {
-    QuorumStatus {
-        voters,
-        healthy,
-        can_lose: healthy.saturating_sub(voters / 2 + 1),
-    }
-}
-
-/// Returns whether there are enough healthy voters for anything to be committed.
-pub(in crate::node) const fn has_majority(quorum: &QuorumStatus) -> bool {
-    quorum.healthy > quorum.voters / 2
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_even_number_of_voters_can_lose_no_more_than_one_fewer() {
-        for (voters, healthy, can_lose, majority) in [
-            (1, 1, 0, true),
-            (2, 2, 0, true),
-            (2, 1, 0, false),
-            (3, 3, 1, true),
-            (3, 2, 0, true),
-            (4, 4, 1, true),
-            (4, 2, 0, false),
-            (5, 4, 1, true),
-            (5, 2, 0, false),
-            (7, 7, 3, true),
-        ] {
-            let seen = quorum(voters, healthy);
-            assert_eq!(seen.can_lose, can_lose, "{voters} {healthy}");
-            assert_eq!(has_majority(&seen), majority, "{voters} {healthy}");
-        }
-    }
 
     #[test]
     fn a_leader_that_was_cut_off_or_frozen_begins_to_count_anew() {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_shared::api::cluster::StateComparison;
+use conclave_shared::majority;
 
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
@@ -64,7 +65,7 @@ impl ReplicaComparisons {
     /// Returns the members that differ from a majority of `voters`; `own` is this node.
     fn diverged(&self, own: NodeId, voters: &[NodeId]) -> Vec<NodeId> {
         let of_voters = || voters.iter().filter_map(|id| self.samples.get(id));
-        let majority = voters.len() / 2 + 1;
+        let majority = majority::size(voters.len());
         let mut diverged = Vec::new();
         for (id, sample) in self.samples.iter().filter(|(_, it)| !it.is_equal()) {
             // An agreement from before the difference does not show which side has changed.

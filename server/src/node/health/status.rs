@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::backup::BackupStatus;
-use conclave_shared::api::cluster::{FollowerProgress, MemberState, StateHash};
+use conclave_shared::api::cluster::{FollowerProgress, MemberState, QuorumStatus, StateHash};
 use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 use serde::de::DeserializeOwned;
 
-use super::quorum::{SILENT, quorum};
+use super::quorum::SILENT;
 use crate::node::consensus::Facts;
 use crate::node::{Node, NodeStamp, PeerReply, PeerRequest};
 use crate::raft::{Member, NodeId};
@@ -208,7 +208,7 @@ impl Node {
         ClusterStatus {
             leader: self.working_leader(&facts).map(String::from),
             term: facts.term,
-            quorum: quorum(voters, healthy),
+            quorum: QuorumStatus::new(voters, healthy),
             members,
         }
     }

@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use conclave_shared::MarkKind;
+use conclave_shared::majority;
 
 use super::fitness::LOG_TARGET;
 use crate::node::Node;
@@ -80,12 +81,11 @@ impl Node {
             .iter()
             .filter(|follower| facts.voters.contains(&follower.id))
             .map(|follower| follower.match_index);
-        let mut matched: Vec<_> = matched.chain([progress.last_log]).collect();
-        matched.sort_unstable_by(|one, other| other.cmp(one));
+        let matched = matched.chain([progress.last_log]).collect();
         let log = LeadersLog {
             term: facts.term,
             committed: progress.committed,
-            on_majority: matched.get(facts.voters.len() / 2).copied().unwrap_or(0),
+            on_majority: majority::highest_index(facts.voters.len(), matched),
         };
         (log, progress.last_log)
     }

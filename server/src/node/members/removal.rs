@@ -9,7 +9,6 @@ use conclave_shared::{ReadLevel, limits};
 use super::add::unexpected;
 use super::read_replicas::never_votes;
 use crate::node::consensus::{Facts, Swap};
-use crate::node::health::quorum::has_majority;
 use crate::node::{
     ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
 };
@@ -173,7 +172,7 @@ impl Node {
                 conflict("a previous leader's membership change is still in progress")
             }
             // The change would stay in the log and take effect at an unpredictable time.
-            None | Some(ServiceError::WouldLoseQuorum(_)) if !has_majority(&before) => {
+            None | Some(ServiceError::WouldLoseQuorum(_)) if !before.has_majority() => {
                 conflict("no majority of the voters is healthy: restore a majority first")
             }
             refusal => refusal,
@@ -214,7 +213,7 @@ impl Node {
             return Some(ServiceError::LastVoter(text));
         }
         let (voters, healthy) = (after.voters, after.healthy);
-        if !has_majority(after) {
+        if !after.has_majority() {
             return Some(ServiceError::WouldLoseQuorum(format!(
                 "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing \
                  could be written until more are; `force=true` removes it anyway"
@@ -296,7 +295,7 @@ fn in_words(
             voters, healthy, ..
         } = quorum;
         let outlook = match quorum.can_lose {
-            _ if !has_majority(quorum) => "no quorum".to_owned(),
+            _ if !quorum.has_majority() => "no quorum".to_owned(),
             0 => "can lose none".to_owned(),
             n => format!("can lose {n}"),
         };
@@ -315,7 +314,6 @@ fn in_words(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::health::quorum::quorum;
     use crate::raft::Member;
 
     fn member(id: NodeId, name: &str) -> (NodeId, Member) {
@@ -373,14 +371,24 @@ mod tests {
 
     #[test]
     fn the_words_say_both_sides_and_warn_of_even_numbers() {
-        let text = in_words(MemberAction::Remove, "n2", &quorum(3, 3), &quorum(2, 2));
+        let text = in_words(
+            MemberAction::Remove,
+            "n2",
+            &QuorumStatus::new(3, 3),
+            &QuorumStatus::new(2, 2),
+        );
         assert_eq!(
             text,
             "removing `n2`: before, 3 of 3 voters healthy, can lose 1; after, 2 of 2 voters \
              healthy, can lose none; an even number of voters tolerates no more failures than the \
              odd number below it"
         );
-        let text = in_words(MemberAction::Remove, "n2", &quorum(3, 2), &quorum(2, 1));
+        let text = in_words(
+            MemberAction::Remove,
+            "n2",
+            &QuorumStatus::new(3, 2),
+            &QuorumStatus::new(2, 1),
+        );
         assert!(
             text.contains("after, 1 of 2 voters healthy, no quorum"),
             "{text}"

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use conclave_shared::majority;
 use conclave_shared::{MarkKind, limits};
 
 use crate::node::Node;
@@ -148,7 +149,7 @@ impl Node {
     /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
     /// voter would then be one more node that must not fail.
     fn spends_the_margin(&self, facts: &Facts, voters: &[NodeId]) -> bool {
-        let needs_more = voters.len() / 2 > facts.voters.len() / 2;
+        let needs_more = majority::size(voters.len()) > majority::size(facts.voters.len());
         needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
     }
 

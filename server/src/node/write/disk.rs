@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use conclave_shared::majority;
 use parking_lot::RwLock;
 
 use crate::node::consensus::Facts;
-use crate::node::health::quorum::{has_majority, quorum};
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 
@@ -62,9 +62,7 @@ impl Node {
 
     /// Returns whether a majority of voters has disk space for new entries.
     pub(in crate::node) fn quorum_has_room(&self, facts: &Facts) -> bool {
-        let consensus = &self.0.consensus;
-        let able = facts.voters.iter().filter(|id| consensus.has_room(**id));
-        has_majority(&quorum(facts.voters.len() as u64, able.count() as u64))
+        majority::meets(&facts.voters, |id| self.0.consensus.has_room(id))
     }
 }
 

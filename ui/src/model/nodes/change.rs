@@ -87,7 +87,7 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
     } else {
         "voters up"
     };
-    if *healthy < voters / 2 + 1 {
+    if !quorum.has_majority() {
         return format!("{healthy} of {voters} {up}: no majority");
     }
     match can_lose {

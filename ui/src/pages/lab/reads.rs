@@ -61,14 +61,14 @@ impl Lab {
             cells: [Cell::Asking, Cell::Asking, Cell::Asking],
         };
         self.lines.set(members.into_iter().map(line).collect());
-        let rounds = ReadRounds {
+        let reads = KeyReads {
             lab: self,
             latest: StoredValue::new(self.lines.get_untracked()),
             waiting: StoredValue::default(),
             is_gathering: StoredValue::new(false),
         };
         let resource = LiveResource::<()>::of(key, async move |key, _| {
-            rounds.read(key).await;
+            reads.read(key).await;
             Ok(())
         });
         self.loader.set_value(Some(*resource.every(|_| ROUND_MS)));
@@ -123,7 +123,7 @@ impl Lab {
 
 /// The reads of one key. Each cell has one request in flight, and keeps its answer until the next.
 #[derive(Clone, Copy)]
-struct ReadRounds {
+struct KeyReads {
     lab: Lab,
     latest: StoredValue<Vec<MemberReads>>,
     /// The row and the column of each cell with a request in flight.
@@ -131,7 +131,7 @@ struct ReadRounds {
     is_gathering: StoredValue<bool>,
 }
 
-impl ReadRounds {
+impl KeyReads {
     /// Reads all cells that are not still waiting. A slow cell does not hold up the next round.
     async fn read(self, key: &str) {
         let (began_ms, mut asked) = (monotonic_ms(), Vec::new());

@@ -28,7 +28,7 @@ pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
     let live = Live::from_context();
     LiveResource::of(String::new(), async move |_, _| learn_tenure(shared).await);
     let series = LiveResource::of(String::new(), async move |_, _| {
-        first_heartbeat(shared).await;
+        wait_for_first_heartbeat(shared).await;
         metrics::series(live, WINDOW_MS / 1_000, STEP_S.into()).await
     })
     .every(|_| STEP_S * 1_000);
@@ -86,7 +86,7 @@ pub(super) fn FiguresCard(shared: OverviewState) -> impl IntoView {
 }
 
 /// Waits for the first heartbeat, which names the leader and the serving node.
-async fn first_heartbeat(shared: OverviewState) {
+async fn wait_for_first_heartbeat(shared: OverviewState) {
     while shared.topology.read_untracked().last_contact == 0 {
         pause(100).await;
     }
@@ -94,7 +94,7 @@ async fn first_heartbeat(shared: OverviewState) {
 
 /// Reads the start of the leader's tenure from the node's timeline.
 async fn learn_tenure(shared: OverviewState) -> Result<(), ApiError> {
-    first_heartbeat(shared).await;
+    wait_for_first_heartbeat(shared).await;
     let timeline = members::timeline().await?;
     shared.topology.write().learn(&timeline.changes);
     Ok(())
