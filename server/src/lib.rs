@@ -44,7 +44,6 @@ pub mod http;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]
 pub mod multi;
-pub mod mutants;
 #[cfg(not(feature = "simulation"))]
 pub mod network;
 pub mod node;

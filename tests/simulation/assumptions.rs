@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use conclave_server::mutants::{self, Mutant};
 use conclave_server::raft::{Entry, LogId, NodeId, Payload, RaftOptions, TypeConfig, Vote};
 use conclave_server::runtime;
 use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
@@ -52,17 +51,6 @@ pub(crate) fn with_round_trip<T>(
     };
     let (result, panics) = panics::during(|| virtual_time::run(0, run));
     assert_eq!(panics, [""; 0]);
-    result
-}
-
-/// Runs `script` on three nodes that have a planted defect.
-pub(crate) fn with_defect<T>(
-    defect: Option<Mutant>,
-    script: impl AsyncFnOnce(&SimCluster) -> T,
-) -> T {
-    mutants::choose(defect);
-    let result = with_cluster(3, script);
-    mutants::choose(None);
     result
 }
 

@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
-use conclave_server::mutants::Mutant;
 use conclave_server::node::{ReadOptions, WriteRequest};
 use conclave_server::runtime;
 use conclave_server::state::{Key, Op};
 use conclave_shared::ReadLevel;
 
-use crate::assumptions::{
-    ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_defect, with_round_trip,
-};
+use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_round_trip};
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::{faults, liveness};
@@ -34,7 +31,7 @@ fn a_leader_with_slow_links_goes_on_or_is_replaced() {
         with_cluster(3, async |cluster| {
             assert!(
                 serves_with_slow_leader(cluster, round_trip_ms).await,
-                "{round_trip_ms} ms"
+                "no service at {round_trip_ms} ms"
             );
             assert!(
                 round_trip_ms > 500 || cluster.term() == 1,
@@ -42,8 +39,6 @@ fn a_leader_with_slow_links_goes_on_or_is_replaced() {
             );
         });
     }
-    let script = async |cluster: &SimCluster| serves_with_slow_leader(cluster, 1_000).await;
-    assert!(!with_defect(Some(Mutant::LateQuorumIgnored), script));
 }
 
 async fn write_entries(cluster: &SimCluster, count: usize) {
@@ -134,9 +129,10 @@ fn a_leader_sends_no_entries_while_its_heartbeats_are_paused() {
         assert!(has_caught_up());
         is_early
     };
-    assert!(!with_defect(None, catches_up_during_pause));
-    let defect = Some(Mutant::AppendsDuringPause);
-    assert!(with_defect(defect, catches_up_during_pause));
+    assert!(
+        !with_cluster(3, catches_up_during_pause),
+        "entries were sent during the pause"
+    );
 }
 
 #[test]
@@ -162,18 +158,17 @@ fn a_follower_waits_for_a_slow_leader_with_a_longer_round_trip_setting() {
 
 #[test]
 fn a_leader_with_a_hung_disk_makes_way_even_if_it_misses_a_follower() {
-    for (condition, defect) in [
-        (DiskCondition::Hung, Mutant::StalledSyncIgnored),
-        (DiskCondition::ReadHung, Mutant::QueuedWorkUntimed),
-        (DiskCondition::ApplyHung, Mutant::StalledApplyIgnored),
+    for condition in [
+        DiskCondition::Hung,
+        DiskCondition::ReadHung,
+        DiskCondition::ApplyHung,
     ] {
         let resumes = async |cluster: &SimCluster| {
             faults::leave_one_link(cluster, 1);
             cluster.set_disks(&[1], condition);
             liveness::writes_resume(cluster, &[2], RESUMED_WITHIN).await
         };
-        assert!(with_defect(None, resumes), "{condition:?}");
-        assert!(!with_defect(Some(defect), resumes), "{defect:?}");
+        assert!(with_cluster(3, resumes), "no write with {condition:?}");
     }
 }
 

@@ -12,7 +12,7 @@ use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, Regis
 use crate::{lease_checks, lock_checks, watch_checks};
 
 /// The violation of a read whose value is older than a value that was seen before.
-pub(crate) const OLD_REGISTER: &str = "a register went back";
+const OLD_REGISTER: &str = "a register went back";
 
 /// Checks the clients' records against the final states and the committed log. Returns the
 /// violations.

@@ -10,9 +10,8 @@ use conclave_server::state::{Change, Key, LEASE_FORMAT, LeaseId, Lifetime, Op, S
 use crate::leasers::{LEASED, LeaseNotes, LeaseRecord};
 use crate::ledger::CommitHistory;
 
-/// The violations that the mutants of leases cause.
-pub(crate) const ENDED_EARLY: &str = "a lease ended early";
-pub(crate) const OUTLIVED: &str = "a key outlived its lease";
+const ENDED_EARLY: &str = "a lease ended early";
+const OUTLIVED: &str = "a key outlived its lease";
 
 /// Log time counts whole milliseconds, so a deadline can be up to this much early.
 const ROUNDING: Duration = Duration::from_millis(1);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use conclave_server::mutants::Mutant;
 use conclave_server::node::{
     ChangeRequest, MemberRef, ReadOptions, ServiceError, VotingMode, WriteRequest,
 };
@@ -12,7 +11,7 @@ use conclave_server::state::{KeyCondition, Op};
 use conclave_shared::api::cluster::MemberAction;
 use conclave_shared::{ReadLevel, limits};
 
-use crate::assumptions::{ELECTION_TIMEOUT, with_cluster, with_defect};
+use crate::assumptions::{ELECTION_TIMEOUT, with_cluster};
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::faults;
@@ -164,9 +163,10 @@ fn a_slow_read_replica_extends_no_timeout_and_keeps_no_log() {
         assert_eq!(replica.last_entry(), leader.last_entry());
         has_purged_ahead
     };
-    assert!(with_defect(None, purges_ahead_of_replica));
-    let defect = Some(Mutant::LogKeptForSlowMember);
-    assert!(!with_defect(defect, purges_ahead_of_replica));
+    assert!(
+        with_cluster(3, purges_ahead_of_replica),
+        "the log was kept for the replica"
+    );
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! `consistent` reads by term reports. Each script returns whether a read has missed a visible write,
-//! which must happen with its planted defect and not without.
+//! `consistent` reads by term reports. Each script returns whether a read has missed a visible write.
+//!
+//! The leader's lease also prevents most of these stale reads. `cargo xtask mutants` removes that check,
+//! to show that the other rules need no clock.
 
 use std::time::Duration;
 
-use conclave_server::mutants::Mutant;
 use conclave_server::node::{ReadOptions, WriteRequest};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime::{self, clock};
@@ -11,7 +12,7 @@ use conclave_server::state::{Key, KeyCondition};
 use conclave_shared::ReadLevel;
 use futures::future::join_all;
 
-use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_defect};
+use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster};
 use crate::cluster::{SimCluster, member_with_id};
 use crate::disk::DiskCondition;
 use crate::workload::put;
@@ -74,21 +75,16 @@ async fn add_learner(cluster: &SimCluster, id: NodeId) {
     runtime::sleep(5 * STEP_TIMEOUT).await;
 }
 
-/// The run without the defect ignores the leader's lease, so that no clock protects the read.
-fn assert_stale_only_with(defect: Mutant, script: impl AsyncFn(&SimCluster) -> bool + Copy) {
-    let run = |defect| {
-        with_defect(Some(defect), async |cluster| {
-            warm_up(cluster).await;
-            script(cluster).await
-        })
-    };
-    assert!(!run(Mutant::IndexWithoutLease), "a read was stale");
-    assert!(run(defect), "{defect:?} caused no stale read");
+fn assert_never_stale(script: impl AsyncFn(&SimCluster) -> bool) {
+    with_cluster(3, async |cluster| {
+        warm_up(cluster).await;
+        assert!(!script(cluster).await, "a read was stale");
+    });
 }
 
 #[test]
 fn the_report_of_a_former_leader_alone_is_no_quorum() {
-    assert_stale_only_with(Mutant::LeaderReportSuffices, async |cluster| {
+    assert_never_stale(async |cluster| {
         partition(cluster, &[1]);
         write_in_later_term(cluster).await;
         is_stale(cluster, 1).await
@@ -97,7 +93,7 @@ fn the_report_of_a_former_leader_alone_is_no_quorum() {
 
 #[test]
 fn a_voter_in_a_later_term_does_not_count() {
-    assert_stale_only_with(Mutant::LaterTermCounts, async |cluster| {
+    assert_never_stale(async |cluster| {
         partition(cluster, &[1]);
         write_in_later_term(cluster).await;
         cluster.network.pass_term_requests(1, 2);
@@ -107,7 +103,7 @@ fn a_voter_in_a_later_term_does_not_count() {
 
 #[test]
 fn a_learner_does_not_count() {
-    assert_stale_only_with(Mutant::LearnerCounts, async |cluster| {
+    assert_never_stale(async |cluster| {
         cluster.stop_background_tasks(1);
         add_learner(cluster, 4).await;
         warm_up(cluster).await;
@@ -119,7 +115,7 @@ fn a_learner_does_not_count() {
 
 #[test]
 fn two_of_formerly_three_voters_are_no_quorum_of_five() {
-    assert_stale_only_with(Mutant::ReadersMembershipDecides, async |cluster| {
+    assert_never_stale(async |cluster| {
         cluster.stop_background_tasks(1);
         add_learner(cluster, 4).await;
         add_learner(cluster, 5).await;
@@ -144,7 +140,7 @@ fn two_of_formerly_three_voters_are_no_quorum_of_five() {
 
 #[test]
 fn a_restarted_voter_reports_its_stored_term() {
-    assert_stale_only_with(Mutant::TermForgottenAtRestart, async |cluster| {
+    assert_never_stale(async |cluster| {
         partition(cluster, &[1]);
         write_in_later_term(cluster).await;
         let follower = if cluster.leader() == Some(2) { 3 } else { 2 };
@@ -158,7 +154,7 @@ fn a_restarted_voter_reports_its_stored_term() {
 
 #[test]
 fn a_new_leader_gives_no_index_before_its_first_commit() {
-    assert_stale_only_with(Mutant::IndexBeforeFirstCommit, async |cluster| {
+    assert_never_stale(async |cluster| {
         write_key(cluster, 1).await;
         // No follower learns of the commit, and the next leader's first entry is lost.
         partition(cluster, &[1]);
@@ -171,7 +167,7 @@ fn a_new_leader_gives_no_index_before_its_first_commit() {
 
 #[test]
 fn the_index_covers_what_a_follower_has_applied_before_the_leader() {
-    assert_stale_only_with(Mutant::AppliedIndexReported, async |cluster| {
+    assert_never_stale(async |cluster| {
         cluster.set_disks(&[1], DiskCondition::ApplyHung);
         let unanswered =
             runtime::timeout(STEP_TIMEOUT, cluster.node(1).write(write_request())).await;
@@ -183,7 +179,7 @@ fn the_index_covers_what_a_follower_has_applied_before_the_leader() {
 
 #[test]
 fn a_read_does_not_join_a_running_round() {
-    assert_stale_only_with(Mutant::ReadJoinsRunningRound, async |cluster| {
+    assert_never_stale(async |cluster| {
         cluster.network.delay_links(3, Duration::from_millis(40));
         let second_read = async {
             // The leader has just reported its index to the first read.
@@ -211,8 +207,7 @@ fn a_rolled_back_voter_does_not_confirm_a_former_leader() {
         runtime::sleep(ELECTION_TIMEOUT).await;
         is_stale(cluster, 1).await
     };
-    assert!(!with_defect(None, script));
-    assert!(with_defect(Some(Mutant::IndexWithoutLease), script));
+    assert!(!with_cluster(3, script), "a read was stale");
 }
 
 /// Starts an operation every 7 ms, and returns the longest time that one took.

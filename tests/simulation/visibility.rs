@@ -11,8 +11,8 @@ use conclave_shared::ReadLevel;
 
 /// The violations that these checks report.
 pub(crate) const OLD_DEFAULT_READ: &str = "a `default` read went back";
-pub(crate) const OLD_CONSISTENT_READ: &str = "a `consistent` read went back";
-pub(crate) const WRONG_AGE: &str = "a state was older than its reported age";
+const OLD_CONSISTENT_READ: &str = "a `consistent` read went back";
+const WRONG_AGE: &str = "a state was older than its reported age";
 
 #[derive(Debug, Default)]
 pub(crate) struct Visibility {

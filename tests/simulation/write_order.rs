@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use conclave_server::mutants::Mutant;
 use conclave_server::node::{BatchPace, ServiceError, WriteRequest};
 use conclave_server::runtime::{self, clock};
 use conclave_server::state::{KeyCondition, LeaseAccess, LeaseId, Op};
@@ -10,7 +9,7 @@ use conclave_shared::api::access::REVOCATION_KEYS;
 use futures::FutureExt;
 use futures::future::join_all;
 
-use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster, with_defect};
+use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, with_cluster};
 use crate::cluster::SimCluster;
 use crate::workload::put;
 use crate::{faults, virtual_time};
@@ -43,8 +42,10 @@ fn a_prefix_delete_sees_a_queued_revocation_whose_client_has_left() {
         }
         false
     };
-    assert!(!with_defect(None, ends_revocation));
-    assert!(with_defect(Some(Mutant::TickOvertakes), ends_revocation));
+    assert!(
+        !with_cluster(3, ends_revocation),
+        "a revocation was deleted"
+    );
 }
 
 #[test]
@@ -91,10 +92,10 @@ fn renewals_are_committed_soon_while_bulk_writes_are_refused() {
         );
         renewed
     };
-    assert_eq!(with_defect(None, renews_in_time), [true; 3]);
     assert_eq!(
-        with_defect(Some(Mutant::RenewalsWait), renews_in_time),
-        [false; 3]
+        with_cluster(3, renews_in_time),
+        [true; 3],
+        "a renewal was late"
     );
 }
 

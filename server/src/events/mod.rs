@@ -32,7 +32,6 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, Semaphore};
 
-use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::HISTORY_WAIT;
 use crate::runtime::{self, clock};
 use crate::state::{ChangeSet, Record};
@@ -187,9 +186,6 @@ impl Events {
             let mut ring = self.0.ring.write();
             let mut watches = self.0.watches.lock();
             for set in changes {
-                if mutants::is(Mutant::EventBeforeCommit) && set.revision <= ring.last() {
-                    continue;
-                }
                 watches.match_set(&set);
                 ring.push(now, Arc::new(RingEntry::new(set)));
             }

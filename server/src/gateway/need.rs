@@ -5,7 +5,6 @@ use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
 
 use super::GatewayError;
 use crate::events::{ChangeKind, Filter};
-use crate::mutants::{self, Mutant};
 use crate::node::WriteRequest;
 use crate::state::{Batch, Key, Op, Release, Span, Step, TxnCommand, TxnCondition, TxnOp};
 
@@ -253,13 +252,6 @@ impl<'a> PermissionCheck<'a> {
     }
 
     fn require(&self, needed: Permission<&'a str>) -> PermissionResult<'a> {
-        let ignores_prefix = mutants::is(Mutant::NoPrefixCheck)
-            && matches!(
-                (&self.claims.allow[..], needed),
-                ([Permission::Write(_), ..], Permission::Write(_))
-            );
-        (ignores_prefix || self.claims.allows(needed))
-            .then_some(())
-            .ok_or(needed)
+        self.claims.allows(needed).then_some(()).ok_or(needed)
     }
 }

@@ -17,7 +17,6 @@ use crate::gateway::{Caller, GatewayError};
 use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
-use crate::mutants::{self, Mutant};
 use crate::security::{NodeSecurity, TokenCache, mentions_token};
 use crate::serving::{Edge, OpenClient};
 
@@ -121,9 +120,7 @@ impl SecuredClient {
         loop {
             tokio::time::sleep(RECHECK).await;
             let token = self.token.lock().last();
-            if token.is_some_and(|token| edge.check_still_valid(&token).is_err())
-                && !mutants::is(Mutant::StreamOutlivesToken)
-            {
+            if token.is_some_and(|token| edge.check_still_valid(&token).is_err()) {
                 return;
             }
         }

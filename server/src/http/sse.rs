@@ -23,7 +23,6 @@ use super::request::params::number;
 use super::waiting::WaitPolicy;
 use crate::events::{Rendering, RingEntry, Selection};
 use crate::gateway::Need;
-use crate::mutants::{self, Mutant};
 use crate::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use crate::serving::{BudgetShare, Edge, RequestBudget};
 use crate::state::{Change, ChangeSet};
@@ -154,8 +153,7 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
             };
             // Check the token before each chunk. A revocation is applied before later changes reach
             // watchers, so a revoked token never receives those changes.
-            let is_allowed =
-                edge.authorize(Need::Status).is_ok() || mutants::is(Mutant::StreamOutlivesToken);
+            let is_allowed = edge.authorize(Need::Status).is_ok();
             is_allowed.then_some((piece, (draining, edge, writer)))
         },
     ))

@@ -21,6 +21,16 @@ pub struct MultiView {
     pub run: Option<u64>,
 }
 
+impl MultiView {
+    /// Returns the id of this process's next change. The run id is drawn at the first write, and never
+    /// read from disk: a node that has lost data would then reuse change ids (invariant 22).
+    pub(super) fn next_change_id(&mut self, random: impl FnOnce() -> u64) -> ChangeId {
+        let run = *self.run.get_or_insert_with(random);
+        let n = self.state.last(run) + 1;
+        ChangeId { run, n }
+    }
+}
+
 /// Applies changes to a view, and bounds its buffer of recent changes.
 #[derive(Debug, Clone)]
 pub(super) struct ViewWriter {

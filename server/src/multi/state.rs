@@ -20,7 +20,6 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::mutants::{self, Mutant};
 use crate::state::{ContentType, TextKey, decode_shared, footprint};
 
 /// Limit on a key's concurrent values, checked for client writes. Replicated changes may exceed it.
@@ -123,16 +122,6 @@ pub struct MultiState {
     footprint: u64,
     conflicts: u64,
     hash: u64,
-}
-
-/// Returns the run id for a node that has just started. It is never read from disk, because a node
-/// that has lost data would then reuse change ids.
-#[must_use]
-pub fn new_run(state: &MultiState, random: u64) -> u64 {
-    match mutants::is(Mutant::RunFromDisk) {
-        true => state.seen().last().map_or(random, |(run, _)| run),
-        false => random,
-    }
 }
 
 fn covers(seen: &OrdMap<u64, u64>, name: ChangeId) -> bool {
@@ -298,7 +287,7 @@ impl MultiState {
             return Err(ChangeGap(change.name));
         }
         for name in &change.replaces {
-            if !covers(&self.seen, *name) && !mutants::is(Mutant::NoEarly) {
+            if !covers(&self.seen, *name) {
                 self.early.insert(*name);
             }
         }
@@ -321,10 +310,7 @@ impl MultiState {
     /// Merges a full copy of another member's state.
     pub fn merge(&mut self, copy: StateCopy) {
         let seen: OrdMap<u64, u64> = copy.seen.into_iter().collect();
-        let early: OrdSet<ChangeId> = match mutants::is(Mutant::CopyWithoutEarly) {
-            true => OrdSet::new(),
-            false => copy.early.into_iter().collect(),
-        };
+        let early: OrdSet<ChangeId> = copy.early.into_iter().collect();
         let is_gone = |value: &Sibling| {
             !copy.names.contains(&value.name)
                 && (covers(&seen, value.name) || early.contains(&value.name))
@@ -351,11 +337,6 @@ impl MultiState {
         for (run, n) in seen {
             let last = self.last(run);
             self.seen.insert(run, last.max(n));
-        }
-        if mutants::is(Mutant::EndedRunForgotten) {
-            let live = self.live.values().flat_map(|values| values.iter());
-            let runs = live.map(|value| (value.name.run, self.last(value.name.run)));
-            self.seen = runs.collect();
         }
         let all = self.early.clone().union(early);
         self.early = all

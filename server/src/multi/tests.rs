@@ -12,8 +12,7 @@ use bytes::Bytes;
 
 use super::exchange::{Frames, NextBatch, Outbox, SyncMessage};
 use super::recent::ViewWriter;
-use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy, new_run};
-use crate::mutants::{self, Mutant};
+use super::state::{ChangeId, Content, MultiChange, MultiState, MultiWrite, StateCopy};
 use crate::runtime::clock;
 use crate::state::{TextKey, shared};
 use crate::util::testing::{Xorshift, by_tier, rounds};
@@ -172,15 +171,11 @@ impl MultiSim {
     fn write(&mut self, at: usize, key: &str, context: Option<Vec<ChangeId>>, value: Option<u64>) {
         let node = &mut self.nodes[at];
         let view = &mut node.keeper.view;
-        let run = *view.run.get_or_insert_with(|| {
+        let name = view.next_change_id(|| {
             self.runs += 1;
             // Scramble run ids, so that they do not sort by start order.
-            new_run(&view.state, self.runs.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+            self.runs.wrapping_mul(0x9e37_79b9_7f4a_7c15)
         });
-        let name = ChangeId {
-            run,
-            n: view.state.last(run) + 1,
-        };
         let content = value.map(|value| Content {
             bytes: Bytes::from(value.to_string()),
             content_type: shared("text/plain"),
@@ -416,22 +411,6 @@ fn settle(world: &mut MultiSim) {
         }
     }
     panic!("the nodes do not become equal");
-}
-
-#[test]
-fn broken_rules_are_noticed() {
-    for mutant in [
-        Mutant::NoEarly,
-        Mutant::CopyWithoutEarly,
-        Mutant::RunFromDisk,
-        Mutant::EndedRunForgotten,
-    ] {
-        mutants::choose(Some(mutant));
-        let is_noticed = (0..200)
-            .any(|seed| std::panic::catch_unwind(|| play(seed, seed % 4 >= 2, 6 * 70)).is_err());
-        mutants::choose(None);
-        assert!(is_noticed, "{mutant:?}");
-    }
 }
 
 #[test]

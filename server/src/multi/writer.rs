@@ -14,9 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::files::{Files, is_disk_full};
 use super::recent::ViewWriter;
-use super::state::{ChangeId, MultiChange, MultiWrite, StateCopy, distinct, new_run};
+use super::state::{MultiChange, MultiWrite, StateCopy, distinct};
 use super::{Error, MultiOutcome, MultiShared};
-use crate::mutants::{self, Mutant};
 use crate::runtime::{self, clock};
 use crate::storage::Reservation;
 
@@ -186,9 +185,6 @@ impl MultiWriter {
                 Job::Merge(received, done) => copy = Some((received, done)),
             }
         }
-        if mutants::is(Mutant::MultiAckBeforeSync) {
-            answer(std::mem::take(&mut answers));
-        }
         match self.append(&changes) {
             Ok(()) if changes.is_empty() => {}
             Ok(()) => self.shown.show(self.keeper.view.clone()),
@@ -221,13 +217,7 @@ impl MultiWriter {
     /// Converts a client's write into a change.
     fn change(&mut self, write: &MultiWrite) -> Result<(Arc<MultiChange>, MultiOutcome), Error> {
         let view = &mut self.keeper.view;
-        let run = view
-            .run
-            .get_or_insert_with(|| new_run(&view.state, runtime::random()));
-        let name = ChangeId {
-            run: *run,
-            n: view.state.last(*run) + 1,
-        };
+        let name = view.next_change_id(runtime::random);
         let had_value = !view.state.values(&write.key).is_empty();
         let change = view.state.change(name, write.clone(), clock::wall_ms())?;
         let change = Arc::new(change);

@@ -8,7 +8,6 @@ use conclave_shared::{ReadLevel, limits};
 use super::consensus::{Facts, Leader};
 use super::members::add::unexpected;
 use super::{Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
-use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
 use crate::runtime;
 use crate::state::{
@@ -185,7 +184,7 @@ impl Node {
         let obstacles =
             futures::future::join_all(others.map(|id| self.obstacle(facts, *id, format))).await;
         let obstacles: Vec<_> = obstacles.into_iter().flatten().collect();
-        if obstacles.is_empty() || mutants::is(Mutant::FormatGateSkipped) {
+        if obstacles.is_empty() {
             Ok(())
         } else if format == LEASE_FORMAT {
             Err(ServiceError::MembersTooOld(obstacles.join(", ")))

@@ -7,7 +7,6 @@ use imbl::{OrdMap, OrdSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Expiry, Key, KeyCondition, Labels, LeaseId, Lifetime, Put, Record, Span};
-use crate::mutants::{self, Mutant};
 
 /// Estimated memory of a key's entry in the index of leases, bytes.
 const LEASED_KEY_BYTES: u64 = 64;
@@ -98,8 +97,6 @@ impl KeySpace {
         match slot.record.expiry {
             Expiry::Never => {}
             Expiry::At(at) => drop(self.deadlines.insert((at, key.clone()))),
-            Expiry::Lease(_)
-                if slot.record.version > 1 && mutants::is(Mutant::KeyOutlivesLease) => {}
             Expiry::Lease(id) => {
                 self.leased.insert((id, key.clone()));
                 *self.leased_counts.entry(id).or_insert(0) += 1;

@@ -14,7 +14,6 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::shared_queue::SharedQueue;
 use super::{Command, Op, Outcome, Rejection, RequestId, StoredOutcome};
-use crate::mutants::{self, Mutant};
 
 /// Number of ids retained regardless of age.
 const KEPT: usize = 100_000;
@@ -65,9 +64,6 @@ pub struct Requests {
 impl Requests {
     /// Returns the outcome for a command that must not be applied, such as a retry.
     pub(super) fn refuse(&self, command: &Command) -> Option<Outcome> {
-        if mutants::is(Mutant::DedupeOff) {
-            return None;
-        }
         match self.get(&command.request_id) {
             Some(known) if known.settled == StoredOutcome::Withdrawn => {
                 Some(known.settled.replay())

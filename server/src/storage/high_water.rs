@@ -1,18 +1,7 @@
 //! Asserts that the state's applied index, log time and fencing tokens never fall (invariants 1, 7
 //! and 18). Only builds with debug assertions check this, so it never stops a released node.
 
-use crate::mutants::{self, Mutant};
 use crate::state::{Change, ChangeSet, LockChangeKind, State};
-
-/// Deliberate defects that can make a number fall, and that other checks must find.
-const EXEMPT_MUTANTS: &[Mutant] = &[
-    Mutant::AckBeforeSync,
-    Mutant::VoteUnsynced,
-    Mutant::LocalClock,
-    Mutant::TokenPerLock,
-    Mutant::AppliedApart,
-    Mutant::IdReused,
-];
 
 /// The highest numbers that one state machine has had.
 #[derive(Debug, Default)]
@@ -64,7 +53,7 @@ impl HighWaterMarks {
 
 fn raise(what: &str, mark: &mut u64, value: u64) {
     debug_assert!(
-        value >= *mark || EXEMPT_MUTANTS.iter().copied().any(mutants::is),
+        value >= *mark,
         "the state's {what} fell from {mark} to {value}"
     );
     *mark = value;
@@ -132,12 +121,5 @@ mod tests {
     #[should_panic(expected = "fencing token fell from 5 to 4")]
     fn a_grant_must_not_lower_the_token() {
         grant_tokens([5, 4]);
-    }
-
-    #[test]
-    fn a_deliberate_defect_is_left_to_its_own_check() {
-        mutants::choose(Some(Mutant::TokenPerLock));
-        install_over_fives(6, 5, 4);
-        mutants::choose(None);
     }
 }

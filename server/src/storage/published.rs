@@ -157,27 +157,6 @@ impl PublishedState {
         self.voters.load_full()
     }
 
-    /// Injected defect: publishes a command's changes to watchers before it is committed. See
-    /// [`crate::mutants::Mutant::EventBeforeCommit`].
-    #[cfg(feature = "mutants")]
-    pub fn announce(&self, command: &crate::state::Command) {
-        use crate::state::{self, ChangeSet};
-
-        let (mut state, mut requests) = self.freeze();
-        let before = self.position().applied_index;
-        let applied = state::apply(&mut state, &mut requests, before + 1, command);
-        let set = ChangeSet {
-            revision: before + 1,
-            log_time_ms: state.log_time_ms(),
-            wall_time_ms: command.wall_time_ms,
-            origin: command.origin.clone(),
-            client: command.client.clone(),
-            changes: applied.changes,
-        };
-        let sets = Vec::from_iter(Some(set).filter(|set| !set.changes.is_empty()));
-        self.events.publish(sets, before);
-    }
-
     pub(super) fn freeze(&self) -> (State, Requests) {
         let live = self.live.read();
         (live.view.state.clone(), live.requests.clone())

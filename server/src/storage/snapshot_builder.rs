@@ -8,9 +8,8 @@ use openraft::RaftSnapshotBuilder;
 use super::start_cost::StartPoint;
 use super::{IncomingSnapshot, PublishedState, Snapshot, SnapshotFile, Snapshots, Wal};
 use crate::events::Tail;
-use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::HISTORY_WAIT;
-use crate::raft::{LogId, SnapshotMeta, TypeConfig};
+use crate::raft::{SnapshotMeta, TypeConfig};
 use crate::runtime;
 use crate::state::{Requests, State};
 
@@ -45,9 +44,8 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         let archived = self.published.events.archived(self.tail.floor);
         let (Ok(()) | Err(runtime::Elapsed)) = runtime::timeout(HISTORY_WAIT, archived).await;
         sync_before_snapshot(self.wal.take()).await?;
-        let mut meta = self.meta.clone();
+        let meta = self.meta.clone();
         let (state, requests) = std::mem::take(&mut self.frozen);
-        let published = self.published.clone();
         let tail = std::mem::take(&mut self.tail);
         let incoming = self.incoming.take();
         let (snapshots, events) = (self.snapshots.clone(), self.published.events.clone());
@@ -55,10 +53,6 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             // After the snapshot the log may be purged, and history could no longer be rebuilt from
             // it.
             events.sync_archive();
-            if mutants::is(Mutant::AppliedApart) {
-                let now = published.position();
-                meta.last_log_id = Some(LogId::new_term_index(now.applied_term, now.applied_index));
-            }
             let incoming = incoming.map_or_else(|| snapshots.begin(), Ok)?;
             let snapshot = snapshots.build(incoming, &meta, &state, &requests, &tail)?;
             Ok::<_, io::Error>(Snapshot { meta, snapshot })

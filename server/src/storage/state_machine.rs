@@ -21,7 +21,6 @@ use super::snapshot_file::{Contents, SnapshotFile};
 use super::{DiskSpace, LogStore, Snapshot, Snapshots, Wal, encoded_size};
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
-use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
 use crate::runtime::{self, clock};
 use crate::state::{self, Change, ChangeSet, Op, Outcome, PreparedCommand, Requests, State};
@@ -53,9 +52,6 @@ pub struct StateMachine {
     disk: DiskSpace,
     metrics: Metrics,
     high_water: HighWaterMarks,
-    /// Injected defect: added to the applied index that the view reports.
-    #[cfg(feature = "simulation")]
-    ahead: u64,
 }
 
 impl StateMachine {
@@ -72,8 +68,6 @@ impl StateMachine {
             disk: DiskSpace::default(),
             metrics: Metrics::default(),
             high_water: HighWaterMarks::default(),
-            #[cfg(feature = "simulation")]
-            ahead: 0,
         }
     }
 
@@ -99,12 +93,6 @@ impl StateMachine {
     pub fn on_disk(mut self, disk: DiskSpace) -> Self {
         self.disk = disk;
         self
-    }
-
-    /// Makes the view overstate its applied index by one, to test that the simulation detects this.
-    #[cfg(feature = "simulation")]
-    pub fn run_ahead(&mut self) {
-        self.ahead = 1;
     }
 
     /// Returns the state that is shared with readers.
@@ -235,10 +223,7 @@ impl StateMachine {
         let state = &mut live.view.state;
         let outcome = match entry.payload {
             EntryPayload::Blank => Outcome::Nothing,
-            EntryPayload::Normal(mut command) => {
-                if mutants::is(Mutant::LocalClock) {
-                    Arc::make_mut(&mut command).log_time_ms = clock::wall_ms();
-                }
+            EntryPayload::Normal(command) => {
                 let applied = match prepared {
                     Some(prepared) => prepared.apply(state, &mut live.requests, index, &command),
                     None => state::apply(state, &mut live.requests, index, &command),
@@ -274,11 +259,8 @@ impl StateMachine {
 
     /// Updates the view's metadata to the last applied entry.
     fn stamp(&self, live: &mut PublishedData) {
-        let applied_index = self.applied.map_or(0, |id| id.index());
-        #[cfg(feature = "simulation")]
-        let applied_index = applied_index + self.ahead;
         live.meta.last_log_id = self.applied;
-        live.view.applied_index = applied_index;
+        live.view.applied_index = self.applied.map_or(0, |id| id.index());
         live.view.applied_term = self.applied.map_or(0, |id| id.leader_id.term);
         live.view.oldest_outcome = live.requests.oldest();
     }

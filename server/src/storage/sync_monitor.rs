@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::mutants::{self, Mutant};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_ALLOWANCE, MAX_DISK_STALL, MIN_DISK_STALL};
 use crate::runtime::clock;
@@ -152,9 +151,7 @@ impl SyncMonitor {
     /// Only the one worker of the log's queue may call this.
     #[must_use]
     pub fn queued_work(&self) -> QueuedWork<'_> {
-        if !mutants::is(Mutant::QueuedWorkUntimed) {
-            self.0.times.lock().blocked_since = Some(clock::now());
-        }
+        self.0.times.lock().blocked_since = Some(clock::now());
         QueuedWork(self)
     }
 

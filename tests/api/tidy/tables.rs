@@ -3,8 +3,6 @@
 /// Modules of `server/src` and the modules each may import with `crate::`. A
 /// file may have its own entry; the longest match wins.
 pub(super) const MODULES: &[(&str, &[&str])] = &[
-    // Deliberate defects for mutation testing. Not part of the node, so any module may use it.
-    ("mutants", &[]),
     ("state", &[]),
     ("util", &[]),
     // The calls of the operating system, which any module may use.

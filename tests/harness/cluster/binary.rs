@@ -25,8 +25,7 @@ pub fn conclave() -> &'static Path {
 }
 
 /// Returns a command for `binary` (default: the binary under test), optionally on another host. Of
-/// the server's environment variables, only `CONCLAVE_LOG*`, `CONCLAVE_MUTANT` and
-/// `CONCLAVE_TEST_PORTABLE` are inherited.
+/// the server's environment variables, only `CONCLAVE_LOG*` and `CONCLAVE_TEST_PORTABLE` are inherited.
 pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     let binary = binary.unwrap_or_else(|| conclave());
     let mut command = match host {
@@ -37,9 +36,7 @@ pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         let is_of_consens = matches!(text.as_ref(), "CLUSTER" | "PORT" | "JOIN");
-        let is_kept = text.starts_with("CONCLAVE_LOG")
-            || text == "CONCLAVE_MUTANT"
-            || text == settings::PORTABLE;
+        let is_kept = text.starts_with("CONCLAVE_LOG") || text == settings::PORTABLE;
         if (text.starts_with("CONCLAVE_") && !is_kept) || is_of_consens {
             command.env_remove(name);
         }

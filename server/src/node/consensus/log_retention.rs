@@ -6,7 +6,6 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use super::Consensus;
-use crate::mutants::{self, Mutant};
 
 /// Lowest threshold for starting a snapshot by entry count.
 const LEAST_ENTRIES: u64 = 250_000;
@@ -77,7 +76,6 @@ impl Consensus {
     /// Returns true if a member that has the log up to `matched` must continue with a snapshot.
     pub(super) fn is_beyond_retention(&self, matched: u64) -> bool {
         matched < self.retention_limit.load(Ordering::Relaxed)
-            && !mutants::is(Mutant::LogKeptForSlowMember)
     }
 }
 

@@ -11,7 +11,6 @@ use openraft::storage::RaftLogStorage;
 
 use super::links::{RaftNetwork, Transport};
 use super::{Consensus, Facts, FullDisks, RoundTrips, VotingModes};
-use crate::mutants::{self, Mutant};
 use crate::raft::timeouts::Timeouts;
 use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
@@ -113,10 +112,7 @@ async fn outlast_lease(
 ) -> io::Result<()> {
     let lease = setup.options.lease();
     let left = lease.saturating_sub(clock::since(setup.began));
-    if !left.is_zero()
-        && may_be_bound(log, published, setup.id).await?
-        && !mutants::is(Mutant::RestartForgetsLease)
-    {
+    if !left.is_zero() && may_be_bound(log, published, setup.id).await? {
         tracing::info!("delaying Raft for {left:.0?}: a leader lease may still be running");
         runtime::sleep(left).await;
     }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::Consensus;
-use crate::mutants::{self, Mutant};
 use crate::raft::{NodeId, TypeConfig};
 
 /// A node's term. Unlike the reply to a heartbeat, it promises nothing about later votes.
@@ -33,7 +32,7 @@ impl TermReport {
         let leader = state
             .local_committed()
             .filter(|_| state.server_state == ServerState::Leader)
-            .filter(|id| id.leader_id.term == term || mutants::is(Mutant::IndexBeforeFirstCommit))
+            .filter(|id| id.leader_id.term == term)
             .map(|id| LeaderReport {
                 committed: id.index(),
                 voters: membership.get_joint_config().clone(),
@@ -52,15 +51,6 @@ impl Consensus {
             .raft
             .external_request(|state| drop(sender.send(TermReport::of(state))));
         queued.await.ok()?;
-        let mut report = receiver.await.ok()?;
-        if mutants::is(Mutant::TermForgottenAtRestart) {
-            report.term = self.syncs.vote_term();
-        }
-        if mutants::is(Mutant::AppliedIndexReported)
-            && let Some(leader) = &mut report.leader
-        {
-            leader.committed = self.published.position().applied_index;
-        }
-        Some(report)
+        receiver.await.ok()
     }
 }

@@ -8,7 +8,6 @@ use super::pause::{LeaderPause, PauseMoment, PauseReason, Succession};
 use super::quorum_rounds::QuorumWatch;
 use super::stalled_apply::ApplyWatch;
 use super::stalled_commits::CommitWatch;
-use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
@@ -37,8 +36,8 @@ pub(in crate::node) struct Fitness {
 impl Fitness {
     /// Returns the reasons for a pause that hold now, the most serious first.
     fn reasons(&self, now: Instant) -> impl Iterator<Item = PauseReason> + use<> {
-        let is_lost = self.quorum.is_lost() && !mutants::is(Mutant::NeverSilent);
-        let is_late = self.quorum.is_late() && !mutants::is(Mutant::LateQuorumIgnored);
+        let is_lost = self.quorum.is_lost();
+        let is_late = self.quorum.is_late();
         let is_stalled = self.commits.stalled_for(now).is_some();
         let reasons = [
             self.is_disk_stalled.then_some(PauseReason::StalledDisk),
@@ -173,11 +172,9 @@ impl Node {
     /// Checks whether this leader can sync and apply, and logs the start of a stall.
     fn sample_disk(&self, fitness: &mut Fitness, now: Instant) {
         let syncs = self.0.consensus.syncs();
-        let sync = syncs
-            .stalled_for()
-            .filter(|_| !mutants::is(Mutant::StalledSyncIgnored));
+        let sync = syncs.stalled_for();
         let apply = fitness.apply.stalled_for(syncs.last_slow_end(), now);
-        let stalled = sync.or(apply.filter(|_| !mutants::is(Mutant::StalledApplyIgnored)));
+        let stalled = sync.or(apply);
         let was_stalled = std::mem::replace(&mut fitness.is_disk_stalled, stalled.is_some());
         if let Some(time) = stalled.filter(|_| !was_stalled) {
             let work = if sync.is_some() { "sync" } else { "apply" };

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use conclave_shared::{ReadLevel, limits};
 
-use crate::mutants::{self, Mutant};
 use crate::node::consensus::{Facts, Leader, ProposeError};
 use crate::node::health::quorum::SILENT;
 use crate::node::{
@@ -207,8 +206,9 @@ impl Node {
                     });
                 }
                 this.check_joining(&joining)?;
-                let had = this.facts().member_named(&name).map(|(id, _)| id);
-                let id = match joining.id.or(had.filter(|_| mutants::is(Mutant::IdReused))) {
+                // A node without an id never gets the id of an earlier member with its name. It has
+                // lost that member's votes and entries (invariant 10).
+                let id = match joining.id {
                     Some(id) => id,
                     None => this.allocate_id(&name).await?,
                 };

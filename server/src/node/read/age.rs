@@ -6,7 +6,6 @@ use conclave_shared::{ReadLevel, Role};
 use smol_str::SmolStr;
 
 use super::staleness::Contact;
-use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::{AnswerMeta, Node, Timing};
 use crate::runtime::clock;
@@ -46,9 +45,7 @@ impl Node {
             let (value, position) = (read(view), view.position());
             let led = round
                 .filter(|(term, _)| *term == position.applied_term)
-                .filter(|_| {
-                    position.applied_index >= announced || mutants::is(Mutant::AgeBehindFollowers)
-                })
+                .filter(|_| position.applied_index >= announced)
                 .map(|(_, age)| age + clock::since(asked));
             DatedRead {
                 value,

@@ -11,7 +11,6 @@ use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 
 use super::rounds::Rounds;
-use crate::mutants::{self, Mutant};
 use crate::node::consensus::Facts;
 use crate::node::pace::BatchPace;
 use crate::node::{Node, NodeInner, PeerReply, PeerRequest, ServiceError, TermReport};
@@ -71,7 +70,7 @@ impl Node {
         let mut report = self.0.consensus.term_report().await?;
         report.leader.take_if(|_| {
             let has_lease = self.lease_holds(&self.facts(), report.term);
-            !(has_lease || mutants::ignores_lease_of_reports()) || self.check_not_silent().is_err()
+            !has_lease || self.check_not_silent().is_err()
         });
         Some(report)
     }
@@ -117,9 +116,6 @@ impl Node {
             let Some(of_leader) = &mut of_leader else {
                 continue;
             };
-            if mutants::is(Mutant::ReadersMembershipDecides) {
-                of_leader.voters = vec![facts.voters.iter().copied().collect()];
-            }
             if has_quorum(&of_leader.voters, &terms, facts.term) {
                 return Some(of_leader.committed);
             }
@@ -140,17 +136,8 @@ fn nodes_to_ask(facts: &Facts, reader_and_leader: [NodeId; 2]) -> BTreeSet<NodeI
 
 /// Returns whether a majority of each set of voters has reported exactly `term`.
 fn has_quorum(voters: &[BTreeSet<NodeId>], terms: &BTreeMap<NodeId, u64>, term: u64) -> bool {
-    let agrees = |reported: u64| {
-        reported == term
-            || (reported > term && mutants::is(Mutant::LaterTermCounts))
-            || (reported < term && mutants::is(Mutant::TermForgottenAtRestart))
-    };
-    voters.iter().all(|voters| {
-        let agreeing = terms.iter().filter(|(id, reported)| {
-            (voters.contains(id) || mutants::is(Mutant::LearnerCounts)) && agrees(**reported)
-        });
-        2 * agreeing.count() > voters.len() || mutants::is(Mutant::LeaderReportSuffices)
-    })
+    let agreeing = terms.iter().filter(|(_, reported)| **reported == term);
+    majority::is_quorum(voters, &agreeing.map(|(id, _)| *id).collect())
 }
 
 #[cfg(test)]

@@ -28,7 +28,6 @@ use smol_str::SmolStr;
 use super::{Node, ServiceError};
 use crate::events::{Events, Filter, MissingChanges, Selection, Subscription, WokenWatches};
 use crate::metrics::WatcherGauge;
-use crate::mutants::{self, Mutant};
 use crate::raft::ClusterId;
 use crate::runtime::{self, BackgroundTurn, clock};
 use crate::state::StateView;
@@ -203,10 +202,7 @@ impl Node {
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();
         let leader = self.working_leader(&facts);
-        let mut sent_upto = request.since.unwrap_or_else(|| events.applied());
-        if mutants::is(Mutant::ResumeOffByOne) && request.since.is_some() {
-            sent_upto += 1;
-        }
+        let sent_upto = request.since.unwrap_or_else(|| events.applied());
         let hello = WatchStart {
             node: self.0.name.clone(),
             cluster: self.0.options.cluster,
@@ -370,9 +366,6 @@ impl Watch {
                         return Ok(WatchEvent::Changes(selection));
                     }
                     runtime::yield_now().await;
-                }
-                Err(MissingChanges::Gone { .. }) if mutants::is(Mutant::SilentLag) => {
-                    self.subscription.advance(self.events.applied());
                 }
                 Err(MissingChanges::Gone { oldest }) => return Ok(self.lag(oldest)),
                 Err(error) => return Err(ServiceError::Internal(error.to_string())),

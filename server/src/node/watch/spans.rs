@@ -20,7 +20,6 @@ use crate::events::{
     ChangeKind, ChangeSearch, Events, Filter, MissingChanges, Subscription, WokenWatches,
 };
 use crate::metrics::WatcherGauge;
-use crate::mutants::{self, Mutant};
 use crate::node::{Node, ServiceError};
 use crate::runtime::{self, clock};
 use crate::state::{Change, Span};
@@ -293,11 +292,6 @@ impl SpanStream {
 
     /// Returns the next message. Call [`Self::changed`] after `None`.
     pub fn next_event(&mut self) -> Option<SpanEvent> {
-        if mutants::is(Mutant::EarlyProgress)
-            && let Some(revision) = self.progress_requests.pop_front()
-        {
-            return Some(SpanEvent::Progress { id: None, revision });
-        }
         let mut may_begin = true;
         loop {
             if self.round.is_empty() && self.due.is_empty() {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::window::{WindowShare, WindowWaiter, WriteWindow};
-use crate::mutants::{self, Mutant};
 use crate::node::{Node, ServiceError};
 use crate::runtime;
 use crate::state::Op;
@@ -59,7 +58,7 @@ impl Default for WriteLimits {
 }
 
 pub(super) fn is_large(op: &Op) -> bool {
-    op.bytes() > SMALL_BYTES || mutants::is(Mutant::RenewalsWait)
+    op.bytes() > SMALL_BYTES
 }
 
 impl Node {
@@ -68,7 +67,7 @@ impl Node {
         &self,
         op: &Op,
     ) -> Result<Option<MemoryPermit>, ServiceError> {
-        if op.is_renewal() && !mutants::is(Mutant::RenewalsWait) {
+        if op.is_renewal() {
             return Ok(None);
         }
         let kib = (op.bytes() >> 10) + 1;

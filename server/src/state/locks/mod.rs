@@ -17,7 +17,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::change::{Change, ClaimChange, LockChangeKind};
 use super::{Guard, LockName, Outcome, Rejection, Release, SessionId};
-use crate::mutants::{self, Mutant};
 
 pub use lock::{Claim, HolderInfo, Lock};
 
@@ -87,7 +86,7 @@ impl Locks {
             since_ms: moment.now_ms,
         };
         let Some(lock) = self.locks.get_mut(name) else {
-            let token = token_after(0, moment.index);
+            let token = moment.fencing_token();
             moment.note(name, LockChangeKind::Granted, &claim, Some(token), 0);
             self.restore(
                 name,
@@ -219,11 +218,9 @@ impl Locks {
                 self.end_holder(moment, name, LockChangeKind::Broken);
             }
             Release::Claim { session, token } => {
-                let is_anybody = mutants::is(Mutant::ReleaseByAnybody);
-                let is_holder = is_anybody
-                    || session.is_none_or(|session| session == lock.holder.session)
-                        && token.is_none_or(|token| token == lock.token)
-                        && (session.is_some() || token.is_some());
+                let is_holder = session.is_none_or(|session| session == lock.holder.session)
+                    && token.is_none_or(|token| token == lock.token)
+                    && (session.is_some() || token.is_some());
                 if is_holder {
                     self.end_holder(moment, name, LockChangeKind::Released);
                 } else {
@@ -298,7 +295,7 @@ impl Locks {
         self.ledger.strike(name, &next, None);
         next.deadline_ms = moment.now_ms + next.ttl_ms;
         next.since_ms = moment.now_ms;
-        let token = token_after(lock.token, moment.index);
+        let token = moment.fencing_token();
         let left = lock.waiters.len();
         self.ledger.enter(name, &next, Some(token));
         moment.note(name, LockChangeKind::Granted, &next, Some(token), left);
@@ -419,14 +416,12 @@ impl LockContext<'_> {
         let change = ClaimChange::new(lock, kind, claim, token, waiters);
         self.changes.push(Change::Lock(change));
     }
-}
 
-/// Returns the fencing token for a grant at `index`. `last` is the lock's previous token.
-fn token_after(last: u64, index: u64) -> u64 {
-    if mutants::is(Mutant::TokenPerLock) {
-        return last + 1;
+    /// Returns the fencing token of a grant: its log index (invariant 18). A counter per lock would
+    /// begin again, because a free lock is deleted.
+    const fn fencing_token(&self) -> u64 {
+        self.index
     }
-    index
 }
 
 fn granted(session: SessionId, token: u64, ttl_ms: u64) -> Outcome {

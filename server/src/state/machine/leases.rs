@@ -6,7 +6,6 @@ use std::sync::Arc;
 use conclave_shared::limits;
 
 use super::ApplyContext;
-use crate::mutants::{self, Mutant};
 use crate::state::{
     Change, Key, Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases, Outcome, Put,
     Record, Rejection, State,
@@ -35,10 +34,7 @@ impl State {
     }
 
     pub(super) fn renew_leases(&mut self, leases: &[LeaseAccess]) -> Outcome {
-        let renew = |access: &LeaseAccess| match self.leases.get(access.id) {
-            Some(lease) if mutants::is(Mutant::RenewalIgnored) => Ok(lease.ttl_ms),
-            _ => self.leases.renew(access, self.log_time_ms),
-        };
+        let renew = |access: &LeaseAccess| self.leases.renew(access, self.log_time_ms);
         Outcome::LeasesRenewed {
             ttls_ms: leases.iter().map(renew).collect(),
         }

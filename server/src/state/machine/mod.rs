@@ -281,8 +281,6 @@ impl State {
             .with_prefix(prefix)
             .map(|(key, _)| key.clone())
             .collect();
-        #[cfg(feature = "mutants")]
-        let keys = crate::mutants::disordered(keys);
         for key in &keys {
             self.delete(step, key);
         }

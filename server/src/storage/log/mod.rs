@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::{io, thread};
 
-use futures::FutureExt as _;
 use openraft::storage::IOFlushed;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
@@ -34,7 +33,6 @@ use tokio::sync::{oneshot, watch};
 use super::SyncMonitor;
 use super::log_facts::{LogBounds, encoded_size, must_sync_vote};
 use crate::metrics::Metrics;
-use crate::mutants::{self, Mutant};
 use crate::raft::{Entry, LogId, TypeConfig, Vote};
 use crate::runtime;
 use files::LogFolder;
@@ -196,10 +194,8 @@ impl Wal {
             return Ok(());
         }
         let _no_room = self.monitor().syncing_vote(vote.leader_id.term);
-        match mutants::is(Mutant::VoteUnsynced) {
-            true => self.sync().now_or_never().unwrap_or(Ok(())),
-            false => self.sync().await,
-        }
+        // A vote that a crash erases could be given again, to another candidate (invariant 3).
+        self.sync().await
     }
 
     /// Queues the commit index, unless it is that of a snapshot beyond the log's end.
@@ -221,13 +217,10 @@ impl Wal {
             .map(|entry| encoded_size(&entry.payload))
             .collect();
         let unsynced = self.monitor().hold(sizes.iter().sum());
-        let mut waiter: SyncWaiter = Box::new(move |result| {
+        let waiter: SyncWaiter = Box::new(move |result| {
             drop(unsynced);
             done.io_completed(result);
         });
-        if mutants::is(Mutant::AckBeforeSync) {
-            std::mem::replace(&mut waiter, Box::new(drop))(Ok(()));
-        }
         let records = entries
             .into_iter()
             .map(|it| LogRecord::Entry(it.log_id, it.payload));

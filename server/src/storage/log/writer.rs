@@ -15,7 +15,6 @@ use super::index::EntryIndex;
 use super::record::{LogRecord, MARK_BYTES, MarkSalt, SyncMark};
 use super::recovery::{self, FileUsage, LogCheck};
 use super::summary::LogSummary;
-use crate::mutants::{self, Mutant};
 use crate::runtime::clock;
 use crate::storage::SyncMonitor;
 
@@ -132,8 +131,7 @@ impl LogWriter {
 
     /// Appends a mark to `header`, which will be written after the synced records. A mark needs a vote.
     fn put_mark(&mut self, header: &mut Vec<u8>) -> io::Result<()> {
-        let is_missing = mutants::is(Mutant::MarkMissing) && self.last.salt.is_some();
-        let Some(vote) = self.summary.vote.filter(|_| !is_missing) else {
+        let Some(vote) = self.summary.vote else {
             return Ok(());
         };
         let mark = SyncMark {

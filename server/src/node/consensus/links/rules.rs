@@ -19,7 +19,6 @@ use openraft::rt::WatchReceiver as _;
 use super::append_session::{AppendSession, PendingAppends};
 use super::confirmed::ConfirmedEntries;
 use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
-use crate::mutants::{self, Mutant};
 use crate::node::Consensus;
 use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
 use crate::runtime::{self, clock};
@@ -196,7 +195,7 @@ impl<L: MemberLink> RaftClient<L> {
                 runtime::sleep(REPLICA_PAUSE).await;
             }
             let request = input.next().await?;
-            while consensus.has_paused_heartbeats() && !mutants::is(Mutant::AppendsDuringPause) {
+            while consensus.has_paused_heartbeats() {
                 runtime::sleep(PAUSE_CHECK).await;
             }
             Some((request, (input, pending, consensus)))

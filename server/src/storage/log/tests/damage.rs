@@ -1,7 +1,6 @@
 //! Damage before a mark is refused, with the file's name, and the files stay unchanged.
 
 use super::*;
-use crate::mutants::{self, Mutant};
 use crate::storage::cut_marker;
 use crate::storage::log::files::{FILE_BYTES, SECTOR_BYTES};
 use crate::storage::log::record::{self, MARK_BYTES, SyncMark};
@@ -64,12 +63,10 @@ fn every_flipped_bit_before_a_mark_is_refused() {
 }
 
 #[test]
-fn every_zeroed_sector_before_a_mark_is_refused_unless_the_marks_are_missing() {
-    let count =
-        || idle_and_closed(17, 700).map(|it| unnoticed(&it, SECTOR_BYTES, |sector| sector.fill(0)));
-    assert_eq!(count(), [0, 0]);
-    mutants::choose(Some(Mutant::MarkMissing));
-    assert!(count()[0] > 0);
+fn every_zeroed_sector_before_a_mark_is_refused() {
+    let counts =
+        idle_and_closed(17, 700).map(|it| unnoticed(&it, SECTOR_BYTES, |sector| sector.fill(0)));
+    assert_eq!(counts, [0, 0], "zeroed sectors went unnoticed");
 }
 
 #[test]
