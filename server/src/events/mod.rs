@@ -186,6 +186,10 @@ impl Events {
             let mut ring = self.0.ring.write();
             let mut watches = self.0.watches.lock();
             for set in changes {
+                debug_assert!(
+                    set.revision > ring.last(),
+                    "invariant 17: a revision is published out of order"
+                );
                 watches.match_set(&set);
                 ring.push(now, Arc::new(RingEntry::new(set)));
             }

@@ -37,6 +37,13 @@ impl Swap {
         voters.extend(self.promoted);
         voters
     }
+
+    /// Returns whether each member has the role in `facts` that this change assumes.
+    fn is_planned_on(&self, facts: &Facts) -> bool {
+        let mut learners = self.learners_gone.iter().chain(&self.promoted);
+        learners.all(|id| facts.learners().any(|(learner, _)| learner == *id))
+            && self.voters_gone.iter().all(|id| facts.voters.contains(id))
+    }
 }
 
 impl Facts {
@@ -86,6 +93,10 @@ impl Consensus {
 
     /// Promotes a learner and removes other members in a single change.
     pub(in crate::node) async fn swap(&self, on: &Facts, swap: Swap) -> Result<(), ProposeError> {
+        debug_assert!(
+            swap.is_planned_on(on),
+            "invariant 19: {swap:?} does not fit {on:?}"
+        );
         let changes = vec![
             ChangeMembers::AddVoterIds(swap.promoted.into_iter().collect()),
             ChangeMembers::RemoveVoters(swap.voters_gone),

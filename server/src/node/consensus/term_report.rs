@@ -27,17 +27,32 @@ pub struct LeaderReport {
 
 impl TermReport {
     fn of(state: &RaftState<TypeConfig>) -> Self {
-        let term = state.vote_ref().leader_id.term;
+        Self {
+            // Raft reads its vote from the log at a start, so a restart forgets no granted vote.
+            term: state.vote_ref().leader_id.term,
+            leader: LeaderReport::of(state),
+        }
+    }
+}
+
+impl LeaderReport {
+    fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
+        if state.server_state != ServerState::Leader {
+            return None;
+        }
+
+        // The applied index would not do: a follower may have applied more, and shown it.
+        let committed = state.local_committed()?;
+
+        // Before its first commit, a leader's index may be behind the last leader's (Raft §8).
+        if committed.leader_id.term != state.vote_ref().leader_id.term {
+            return None;
+        }
         let membership = state.membership_state.effective().membership();
-        let leader = state
-            .local_committed()
-            .filter(|_| state.server_state == ServerState::Leader)
-            .filter(|id| id.leader_id.term == term)
-            .map(|id| LeaderReport {
-                committed: id.index(),
-                voters: membership.get_joint_config().clone(),
-            });
-        Self { term, leader }
+        Some(Self {
+            committed: committed.index(),
+            voters: membership.get_joint_config().clone(),
+        })
     }
 }
 

@@ -229,7 +229,13 @@ impl Node {
             let proposal = self.own_proposal(Op::AllocateNode { name: name.into() });
             match self.propose(proposal, None).await?.value {
                 Outcome::NodeAllocated { id } if id <= limits::VOTERS as u64 => {}
-                Outcome::NodeAllocated { id } => return Ok(id),
+                Outcome::NodeAllocated { id } => {
+                    debug_assert!(
+                        !self.facts().members.contains_key(&id),
+                        "invariant 10: a member already has the id {id}"
+                    );
+                    return Ok(id);
+                }
                 outcome => {
                     return Err(ServiceError::Internal(format!(
                         "unexpected outcome of a node id allocation: {outcome:?}"

@@ -161,21 +161,15 @@ impl Node {
         }
         let before = self.tally(&facts.voters);
         let after = self.tally(&swap.voters_after(facts));
-        let conflict = |text: &str| Some(ServiceError::MembershipConflict(text.to_owned()));
         let refusal = match request.action {
             MemberAction::Remove if is_voter => self.removal_refused(facts, id, &after),
             MemberAction::Remove => None,
             MemberAction::Promote => self.promotion_refused(facts, id),
         };
+        // `force` overrides `WouldLoseQuorum`, so that refusal must not hide a conflict.
         let refusal = match refusal {
-            None | Some(ServiceError::WouldLoseQuorum(_)) if facts.joint => {
-                conflict("a previous leader's membership change is still in progress")
-            }
-            // The change would stay in the log and take effect at an unpredictable time.
-            None | Some(ServiceError::WouldLoseQuorum(_)) if !before.has_majority() => {
-                conflict("no majority of the voters is healthy: restore a majority first")
-            }
-            refusal => refusal,
+            None | Some(ServiceError::WouldLoseQuorum(_)) => conflict(facts, &before).or(refusal),
+            Some(_) => refusal,
         };
         let text = match &refusal {
             Some(refusal) if swap.promoted.is_some() && self.0.consensus.is_read_replica(id) => {
@@ -243,6 +237,22 @@ impl Node {
             (!self.is_caught_up(id)).then_some(ServiceError::MembershipConflict(text))
         })
     }
+}
+
+/// Returns why no membership change may begin now.
+fn conflict(facts: &Facts, quorum: &QuorumStatus) -> Option<ServiceError> {
+    // Quorums are sure to overlap only between one membership and the next.
+    if facts.joint {
+        let text = "a previous leader's membership change is still in progress";
+        return Some(ServiceError::MembershipConflict(text.to_owned()));
+    }
+
+    // The change would stay in the log and take effect at an unpredictable time.
+    if !quorum.has_majority() {
+        let text = "no majority of the voters is healthy: restore a majority first";
+        return Some(ServiceError::MembershipConflict(text.to_owned()));
+    }
+    None
 }
 
 /// Returns why a member cannot become a voter, regardless of its replication progress.

@@ -139,11 +139,24 @@ impl Node {
     fn promotion_of(&self, facts: &Facts, id: NodeId) -> Option<Swap> {
         let swap = facts.promotion(id);
         let voters = swap.voters_after(facts);
-        let me = self.0.consensus.id();
-        let fits = voters.len() <= limits::VOTERS && voters.contains(&me);
-        let sides = [&facts.voters, &voters];
-        let agreed = sides.iter().all(|voters| self.can_commit(voters));
-        (fits && agreed && !self.spends_the_margin(facts, &voters)).then_some(swap)
+        if voters.len() > limits::VOTERS {
+            return None;
+        }
+
+        // A leader never removes itself: it hands over first.
+        if !voters.contains(&self.0.consensus.id()) {
+            return None;
+        }
+        if !self.can_commit_change(facts, &voters) || self.spends_the_margin(facts, &voters) {
+            return None;
+        }
+        Some(swap)
+    }
+
+    /// Returns whether a change to `voters` would commit at once. Its joint configuration needs both
+    /// majorities, and would otherwise stop all writes until a missing voter returns.
+    fn can_commit_change(&self, facts: &Facts, voters: &[NodeId]) -> bool {
+        self.can_commit(&facts.voters) && self.can_commit(voters)
     }
 
     /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
@@ -176,13 +189,12 @@ impl Node {
                 ..Swap::default()
             },
         };
-        // Without a majority the change would stay uncommitted until the dead member returns.
-        let sides = [facts.voters.clone(), swap.voters_after(facts)];
-        if !sides.iter().all(|voters| self.can_commit(voters)) {
+        if !self.can_commit_change(facts, &swap.voters_after(facts)) {
             return None;
         }
         for id in swap.voters_gone.iter().chain(&swap.learners_gone) {
-            let (name, silence) = (facts.name_of(*id), self.silence(*id));
+            let name = facts.name_of(*id);
+            let silence = self.silence(*id);
             let successor = swap.promoted.map(|id| facts.name_of(id));
             match successor {
                 Some(successor) => tracing::warn!(

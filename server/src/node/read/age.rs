@@ -6,7 +6,7 @@ use conclave_shared::{ReadLevel, Role};
 use smol_str::SmolStr;
 
 use super::staleness::Contact;
-use crate::node::consensus::Facts;
+use crate::node::consensus::{Facts, QuorumRound};
 use crate::node::{AnswerMeta, Node, Timing};
 use crate::runtime::clock;
 use crate::state::{Position, StateView};
@@ -35,22 +35,27 @@ impl Node {
         // state was current. Read the clock before both, so that any pause in between adds to the
         // age.
         let asked = clock::now();
-        let leads = self.0.consensus.last_known_role() == Role::Leader;
-        let round = leads.then(|| self.0.consensus.quorum()).flatten();
+        let round = match self.0.consensus.last_known_role() {
+            Role::Leader => self.0.consensus.last_quorum_round(),
+            _ => None,
+        };
         let announced = self.0.consensus.announced_commit();
         let published = self.0.consensus.published();
         // The state stays locked until its age is known. Otherwise a reader of a newer state could
         // advance the bound in between, and this older state would get the newer state's age.
         published.read(|view| {
-            let (value, position) = (read(view), view.position());
-            let led = round
-                .filter(|(term, _)| *term == position.applied_term)
-                .filter(|_| position.applied_index >= announced)
-                .map(|(_, age)| age + clock::since(asked));
+            let value = read(view);
+            let position = view.position();
+            let age = match round {
+                Some(round) if was_current_at(round, position, announced) => {
+                    Some(round.age + clock::since(asked))
+                }
+                _ => self.contact().age(position.applied_index),
+            };
             DatedRead {
                 value,
                 position,
-                age: led.or_else(|| self.contact().age(position.applied_index)),
+                age,
             }
         })
     }
@@ -92,4 +97,15 @@ impl Node {
             timing: Timing::default(),
         }
     }
+}
+
+/// Returns whether a leader's state has all that a client could see when `round` began (invariant 15).
+const fn was_current_at(round: QuorumRound, state: Position, announced_commit: u64) -> bool {
+    // A state of another term may lack entries that another leader has committed.
+    if state.applied_term != round.term {
+        return false;
+    }
+
+    // Followers may have applied and shown entries before the leader (invariant 25).
+    state.applied_index >= announced_commit
 }

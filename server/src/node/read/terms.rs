@@ -1,7 +1,11 @@
 //! A `consistent` read in one round trip: the reading node itself asks a quorum for their terms.
-//! `docs/internals/round-trips.md` says why that is linearizable.
+//!
+//! The leader adds its commit index and its membership to its report. A successor needs the votes of
+//! a quorum, which shares a voter with any other quorum. So if a quorum still reports the leader's
+//! term, no successor existed when the read arrived, and the index covers every visible write.
+//! This needs no clock, as long as no voter forgets a vote.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
 
@@ -12,6 +16,7 @@ use parking_lot::Mutex;
 
 use super::rounds::Rounds;
 use crate::node::consensus::Facts;
+use crate::node::consensus::term_report::LeaderReport;
 use crate::node::pace::BatchPace;
 use crate::node::{Node, NodeInner, PeerReply, PeerRequest, ServiceError, TermReport};
 use crate::raft::NodeId;
@@ -64,15 +69,24 @@ impl Node {
             .ok_or_else(|| self.no_leader("Raft has stopped, or waits for the disk"))
     }
 
-    /// A leader gives an index only while its heartbeats succeed. Unlike a term request,
-    /// they detect a voter that was rolled back to a disk snapshot, and so may have forgotten a vote.
     async fn own_term(&self) -> Option<TermReport> {
         let mut report = self.0.consensus.term_report().await?;
-        report.leader.take_if(|_| {
-            let has_lease = self.lease_holds(&self.facts(), report.term);
-            !has_lease || self.check_not_silent().is_err()
-        });
+        if report.leader.is_some() && !self.may_report_index(report.term) {
+            report.leader = None;
+        }
         Some(report)
+    }
+
+    /// Returns whether this leader may give readers its commit index.
+    fn may_report_index(&self, term: u64) -> bool {
+        // A voter that was rolled back to a disk snapshot may have forgotten a vote. Heartbeats
+        // detect such a voter, and term requests do not.
+        if !self.lease_holds(&self.facts(), term) {
+            return false;
+        }
+
+        // A paused leader is making way for a successor.
+        !self.0.consensus.has_paused_heartbeats()
     }
 
     async fn term_of(&self, id: NodeId, limit: Duration) -> Option<TermReport> {
@@ -96,68 +110,122 @@ impl Node {
         index
     }
 
-    /// Returns the leader's commit index, once a quorum has reported the leader's term. This node's
-    /// membership may be outdated, so it only decides whom to ask.
+    /// Returns the leader's commit index, once a quorum has reported the leader's term.
     async fn collect_terms(&self, limit: Duration) -> Option<u64> {
+        if self.is_removed() {
+            return None;
+        }
         let facts = self.0.consensus.facts();
-        let leader = facts.leader.as_ref().filter(|_| !self.is_removed())?.id;
+        let leader = facts.leader.as_ref()?.id;
         let mut reports: FuturesUnordered<_> =
             nodes_to_ask(&facts, [self.0.consensus.id(), leader])
                 .into_iter()
                 .map(|id| async move { (id, self.term_of(id, limit).await) })
                 .collect();
-        let mut terms = BTreeMap::new();
-        let mut of_leader = None;
+        let mut tally = TermTally::new(leader, facts.term);
         while let Some((id, report)) = reports.next().await {
-            terms.extend(report.as_ref().map(|it| (id, it.term)));
-            if id == leader {
-                of_leader = Some(report.filter(|it| it.term == facts.term)?.leader?);
+            if let Some(report) = report {
+                tally.count(id, report);
             }
-            let Some(of_leader) = &mut of_leader else {
-                continue;
-            };
-            if has_quorum(&of_leader.voters, &terms, facts.term) {
-                return Some(of_leader.committed);
+
+            // No later report can replace the leader's index.
+            if id == leader && tally.leader_report.is_none() {
+                return None;
+            }
+            if let Some(index) = tally.read_index() {
+                return Some(index);
             }
         }
         None
     }
 }
 
-/// Returns the reader and the leader, and all other voters unless these two are a majority.
+/// The reports of one round.
+struct TermTally {
+    leader: NodeId,
+    term: u64,
+    /// The nodes that have reported `term`.
+    agreeing: BTreeSet<NodeId>,
+    leader_report: Option<LeaderReport>,
+}
+
+impl TermTally {
+    const fn new(leader: NodeId, term: u64) -> Self {
+        Self {
+            leader,
+            term,
+            agreeing: BTreeSet::new(),
+            leader_report: None,
+        }
+    }
+
+    fn count(&mut self, id: NodeId, report: TermReport) {
+        // Only the leader's term counts. A voter in a later term may have elected a successor, and
+        // a voter in an earlier term may have lost its vote for one.
+        if report.term != self.term {
+            return;
+        }
+        self.agreeing.insert(id);
+        if id == self.leader {
+            self.leader_report = report.leader;
+        }
+    }
+
+    fn read_index(&self) -> Option<u64> {
+        let leader = self.leader_report.as_ref()?;
+
+        // The leader's membership decides, because this node's may be outdated.
+        if !majority::is_quorum(&leader.voters, &self.agreeing) {
+            return None;
+        }
+        Some(leader.committed)
+    }
+}
+
+/// Returns the reader and the leader, and all other voters unless these two are a majority. With an
+/// outdated membership, too few may be asked, and the round fails.
 fn nodes_to_ask(facts: &Facts, reader_and_leader: [NodeId; 2]) -> BTreeSet<NodeId> {
     let mut ids = BTreeSet::from(reader_and_leader);
-    let votes = ids.iter().filter(|id| facts.voters.contains(id)).count();
-    if facts.joint || 2 * votes <= facts.voters.len() {
+    if facts.joint || !majority::meets(&facts.voters, |id| ids.contains(&id)) {
         ids.extend(&facts.voters);
     }
     ids
-}
-
-/// Returns whether a majority of each set of voters has reported exactly `term`.
-fn has_quorum(voters: &[BTreeSet<NodeId>], terms: &BTreeMap<NodeId, u64>, term: u64) -> bool {
-    let agreeing = terms.iter().filter(|(_, reported)| **reported == term);
-    majority::is_quorum(voters, &agreeing.map(|(id, _)| *id).collect())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Returns whether these terms of other nodes confirm node 1 as the leader of term 7.
+    fn confirm(voters: &[BTreeSet<NodeId>], terms: &[(NodeId, u64)]) -> bool {
+        let mut tally = TermTally::new(1, 7);
+        for &(id, term) in terms {
+            tally.count(id, TermReport { term, leader: None });
+        }
+        assert_eq!(tally.read_index(), None);
+        let leader = Some(LeaderReport {
+            committed: 40,
+            voters: voters.to_vec(),
+        });
+        tally.count(1, TermReport { term: 7, leader });
+        tally.read_index() == Some(40)
+    }
+
     #[test]
     fn a_joint_configuration_needs_both_majorities() {
         let joint = [BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2, 4])];
-        let agree =
-            |ids: &[NodeId]| has_quorum(&joint, &ids.iter().map(|id| (*id, 7)).collect(), 7);
-        assert!(agree(&[1, 2]) && agree(&[1, 3, 4]));
-        assert!(!agree(&[1, 3]) && !agree(&[1, 4]) && !agree(&[1, 3, 5]));
+        assert!(confirm(&joint, &[(2, 7)]));
+        assert!(confirm(&joint, &[(3, 7), (4, 7)]));
+        assert!(!confirm(&joint, &[(3, 7)]));
+        assert!(!confirm(&joint, &[(4, 7)]));
+        assert!(!confirm(&joint, &[(3, 7), (5, 7)]));
     }
 
     #[test]
     fn half_of_the_voters_are_no_quorum() {
-        let terms = BTreeMap::from([(1, 7), (2, 7), (3, 6), (4, 8)]);
-        assert!(!has_quorum(&[BTreeSet::from([1, 2, 3, 4])], &terms, 7));
-        assert!(has_quorum(&[BTreeSet::from([1, 2, 3])], &terms, 7));
+        let terms = [(2, 7), (3, 6), (4, 8)];
+        assert!(!confirm(&[BTreeSet::from([1, 2, 3, 4])], &terms));
+        assert!(confirm(&[BTreeSet::from([1, 2, 3])], &terms));
     }
 
     #[test]
