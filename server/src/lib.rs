@@ -14,7 +14,7 @@
 //!                  storage/state_machine        apply a batch, publish the view, answer
 //!                          │ calls       └ changes ─► events/ ─► watchers, history/
 //!                          ▼
-//!                  state/                       PURE: apply(index, &Command) -> Applied
+//!                  crate conclave-state         PURE: apply(index, &Command) -> Applied
 //! ```
 //!
 //! `docs/architecture.md` has the code map and the numbered invariants.
@@ -54,6 +54,7 @@ pub mod runtime;
 pub mod security;
 #[cfg(not(feature = "simulation"))]
 pub mod serving;
-pub mod state;
 pub mod storage;
 pub mod util;
+
+pub use conclave_state as state;

@@ -55,9 +55,13 @@ impl SourceFile {
         }
     }
 
-    /// Returns the path below `server/src` without the extension, such as `node/error`.
+    /// Returns the path below `server/src` without the extension, such as `node/error`. The crate of
+    /// the state machine counts as `state`.
     fn server_module(&self) -> Option<String> {
-        let inside = self.path.strip_prefix("server/src").ok()?;
+        let inside = match self.path.strip_prefix("server/state/src") {
+            Ok(inside) => Path::new("state").join(inside),
+            Err(_) => self.path.strip_prefix("server/src").ok()?.to_owned(),
+        };
         let inside = inside.with_extension("");
         let is_test = inside.iter().any(|part| part == "tests");
         (self.is_rust() && !is_test).then(|| inside.to_string_lossy().into_owned())
@@ -275,6 +279,14 @@ fn the_state_machine_is_the_same_function_on_every_node() {
         }
     }
     assert_none(&violations);
+}
+
+#[test]
+fn the_state_machine_uses_no_other_crate_of_ours_than_shared() {
+    let manifest = include_str!("../../server/state/Cargo.toml");
+    let is_ours = |line: &&str| line.starts_with("conclave-") || line.contains("path =");
+    let ours = Vec::from_iter(manifest.lines().filter(is_ours));
+    assert_eq!(ours, ["conclave-shared.workspace = true"]);
 }
 
 #[test]

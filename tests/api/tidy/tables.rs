@@ -179,6 +179,8 @@ pub(super) const OWNED_CRATES: &[(&str, &[&str])] = &[
     ("tracing_appender", &["app/logging"]),
     ("anyhow", &["app", "cli/mod", "cli/node_process"]),
     ("conclave_client", &["cli"]),
+    // Modules name it `crate::state`, so that the table above applies.
+    ("conclave_state", &[]),
 ];
 
 /// Names that a module must never use: what would make its results differ between nodes.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::SessionId;
+use crate::SessionId;
 
 /// A session that holds or waits for a lock. All times are in log time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -125,18 +125,18 @@ fn count_folder(state: &impl KeySource, folder: &str, budget: &mut u64) -> ListE
 mod tests {
 
     use super::*;
-    use crate::state::State;
+    use crate::State;
 
     fn state(keys: &[&str]) -> State {
         let mut state = State::restore(1, 0, 0);
         for key in keys {
             let record = Record {
                 value: (*b"0123456789").into(),
-                labels: crate::state::Labels::shared("text/plain", "n"),
+                labels: crate::Labels::shared("text/plain", "n"),
                 create_revision: 1,
                 mod_revision: 1,
                 version: 1,
-                expiry: crate::state::Expiry::Never,
+                expiry: crate::Expiry::Never,
             };
             state.restore_key(&Key::try_from(*key).unwrap(), Arc::new(record));
         }

@@ -425,7 +425,7 @@ impl fmt::Display for Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::InvalidKey;
+    use crate::InvalidKey;
 
     #[test]
     fn keys_have_1_to_1024_bytes() {

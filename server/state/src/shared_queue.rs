@@ -68,20 +68,25 @@ impl<T> Index<usize> for SharedQueue<T> {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
     use super::*;
-    use crate::util::testing::Xorshift;
 
     #[test]
     fn the_queue_and_its_clones_behave_like_a_plain_queue() {
-        let (mut shared, mut plain, mut random) =
-            (SharedQueue::default(), VecDeque::new(), Xorshift::new(1));
+        let (mut shared, mut plain, mut random) = (
+            SharedQueue::default(),
+            VecDeque::new(),
+            StdRng::seed_from_u64(1),
+        );
         for round in 0..100 {
             let before = (shared.clone(), plain.clone());
-            for item in 0..random.below(3 * BLOCK_ITEMS) {
+            for item in 0..random.random_range(0..3 * BLOCK_ITEMS) {
                 shared.push_back((round, item));
                 plain.push_back((round, item));
             }
-            for _ in 0..random.below(4 * BLOCK_ITEMS) {
+            for _ in 0..random.random_range(0..4 * BLOCK_ITEMS) {
                 assert_eq!(shared.front().copied(), plain.pop_front());
                 shared.pop_front();
             }

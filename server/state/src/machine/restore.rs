@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::state::locks::LockContext;
-use crate::state::{Change, Key, Lease, LeaseId, Lock, LockName, Record, State};
+use crate::locks::LockContext;
+use crate::{Change, Key, Lease, LeaseId, Lock, LockName, Record, State};
 
 impl State {
     /// Returns an empty state with a snapshot's revision, log time and wall time.

@@ -38,7 +38,7 @@ pub fn shared(text: &str) -> Arc<str> {
 }
 
 /// Deserializes a string and interns it with [`shared`]. For `#[serde(deserialize_with)]`.
-pub(crate) fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
+pub fn decode<'de, D: Deserializer<'de>>(from: D) -> Result<Arc<str>, D::Error> {
     from.deserialize_str(TextVisitor)
 }
 

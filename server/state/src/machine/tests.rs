@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::*;
-use crate::state::{LockName, RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
+use crate::{LockName, RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::try_from(text).unwrap()
@@ -34,7 +34,7 @@ fn item(k: &str, value: &str) -> Put {
         key: key(k),
         value: Bytes::copy_from_slice(value.as_bytes()),
         content_type: "text/plain".into(),
-        lifetime: crate::state::Lifetime::Forever,
+        lifetime: crate::Lifetime::Forever,
     }
 }
 

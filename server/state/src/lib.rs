@@ -49,9 +49,7 @@ pub use requests::{Requests, SettledRequest};
 pub use source::KeySource;
 pub use span::Span;
 pub use stored_outcome::StoredOutcome;
-#[cfg(not(feature = "simulation"))]
-pub(crate) use texts::decode as decode_shared;
-pub use texts::shared;
+pub use texts::{decode as decode_shared, shared};
 pub use transaction::{TxnCommand, TxnCondition, TxnOp, TxnResult};
 pub use view::{Position, StateView};
 

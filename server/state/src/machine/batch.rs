@@ -6,8 +6,8 @@ use std::sync::Arc;
 use conclave_shared::limits;
 
 use super::ApplyContext;
-use crate::state::batch::PathStep;
-use crate::state::{
+use crate::batch::PathStep;
+use crate::{
     Allowance, BINARY_FORMAT, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime,
     Op, Operand, Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span,
     State, StepResult,

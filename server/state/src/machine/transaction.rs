@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use conclave_shared::limits;
 
 use super::{ApplyContext, holds};
-use crate::state::{
-    Key, Outcome, Put, Rejection, State, TxnCommand, TxnCondition, TxnOp, TxnResult,
-};
+use crate::{Key, Outcome, Put, Rejection, State, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 impl State {
     pub(super) fn transact(

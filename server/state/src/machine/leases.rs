@@ -6,7 +6,7 @@ use std::sync::Arc;
 use conclave_shared::limits;
 
 use super::ApplyContext;
-use crate::state::{
+use crate::{
     Change, Key, Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases, Outcome, Put,
     Record, Rejection, State,
 };

@@ -259,7 +259,7 @@ fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{Key, KeyCondition, Put, State, apply};
+    use crate::{Key, KeyCondition, Put, State, apply};
 
     struct RequestMachine {
         state: State,
@@ -302,7 +302,7 @@ mod tests {
                 key: Key::try_from("k").unwrap(),
                 value: bytes::Bytes::copy_from_slice(value.as_bytes()),
                 content_type: "text/plain".into(),
-                lifetime: crate::state::Lifetime::Forever,
+                lifetime: crate::Lifetime::Forever,
             },
             condition,
             return_previous: false,

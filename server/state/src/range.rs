@@ -112,11 +112,8 @@ impl RangeQuery {
         }
     }
 
-    pub(crate) fn run(
-        &self,
-        state: &State,
-        left: &mut Allowance,
-    ) -> Result<RangeResult, BatchLimit> {
+    /// Reads the range from `state`, or fails once it exceeds the allowance.
+    pub fn run(&self, state: &State, left: &mut Allowance) -> Result<RangeResult, BatchLimit> {
         let limit = self.limit.map_or(usize::MAX, |limit| limit as usize);
         let is_sorted = self.order == SortField::Key && !self.is_descending;
         let wanted = match self.detail {
