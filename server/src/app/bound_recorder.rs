@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::sync::oneshot;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -42,7 +43,7 @@ impl BoundRecorder {
             has_failed: false,
         };
         let (finish, finished) = oneshot::channel();
-        let task = AbortOnDropHandle::new(tokio::spawn(writer.run(finished)));
+        let task = AbortOnDropHandle::new(tokio::spawn(writer.run(finished).boxed()));
         Self { finish, task }
     }
 

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -40,7 +41,10 @@ impl EtcdPort {
         for listener in listeners {
             let serve =
                 crate::etcd::serve(listener, edge.clone(), clients.clone(), port.stop.clone());
-            tasks.spawn_on(port.listeners.track_future(serve), clients.accepting());
+            tasks.spawn_on(
+                port.listeners.track_future(serve).boxed(),
+                clients.accepting(),
+            );
         }
         port.listeners.close();
         port

@@ -9,6 +9,7 @@ use std::io::Write as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -59,7 +60,7 @@ impl ServiceManager {
                 node: node.clone(),
                 status: String::new(),
             };
-            AbortOnDropHandle::new(tokio::spawn(notifier.run(stop.clone())))
+            AbortOnDropHandle::new(tokio::spawn(notifier.run(stop.clone()).boxed()))
         });
         Self { node, _task: task }
     }

@@ -22,6 +22,7 @@ use crate::gateway::{Need, ReadNeed};
 use crate::metrics::SlowClient;
 use crate::node::watch::CallNeeds;
 use crate::node::{Answer, NodeStamp, WriteRequest};
+use crate::runtime;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 use crate::state::{Op, Outcome};
 
@@ -206,9 +207,7 @@ impl EtcdCall {
         };
         match bytes <= SMALL_REPLY_BYTES {
             true => encode(),
-            false => tokio::task::spawn_blocking(encode)
-                .await
-                .map_err(error::internal)?,
+            false => runtime::blocking(encode).await.map_err(error::internal)?,
         }
     }
 

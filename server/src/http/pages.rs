@@ -5,6 +5,7 @@ use bytes::Bytes;
 use http::response::Parts;
 
 use super::error::Failure;
+use crate::runtime;
 use crate::serving::{BudgetShare, PageTurn};
 
 impl BudgetShare {
@@ -34,7 +35,7 @@ async fn rendered<T: Send + 'static>(
     render: impl Render,
     held: T,
 ) -> Result<(Parts, Bytes, T), Failure> {
-    let rendered = tokio::task::spawn_blocking(move || (render(), held)).await;
+    let rendered = runtime::blocking(move || (render(), held)).await;
     let (response, held) = rendered.map_err(|error| Failure::internal(&error))?;
     let (parts, body) = response?.into_parts();
     let body = axum::body::to_bytes(body, usize::MAX).await;

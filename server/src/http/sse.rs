@@ -24,6 +24,7 @@ use super::waiting::WaitPolicy;
 use crate::events::{Rendering, RingEntry, Selection};
 use crate::gateway::Need;
 use crate::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
+use crate::runtime;
 use crate::serving::{BudgetShare, Edge, RequestBudget};
 use crate::state::{Change, ChangeSet};
 
@@ -350,7 +351,7 @@ async fn run_rendering<S: EventFormat, T: Send + 'static>(
         return Some(make(shape));
     }
     let (turn, shape) = (RENDER_TURNS.acquire().await, shape.clone());
-    let made = tokio::task::spawn_blocking(move || {
+    let made = runtime::blocking(move || {
         let _turn = turn;
         make(&shape)
     });

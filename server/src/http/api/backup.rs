@@ -14,6 +14,7 @@ use crate::http::request::params::Params;
 use crate::multi::state_file;
 use crate::node::Answer;
 use crate::node::read::backup::Backup;
+use crate::runtime;
 use crate::serving::Edge;
 use crate::serving::browser::cross_site;
 
@@ -58,7 +59,7 @@ pub(crate) async fn download_multi(
     let permit = edge.multi_backup().await?;
     let records = (state_file::records((*permit).clone()), permit);
     let body = stream::try_unfold(records, |(mut records, permit)| async move {
-        let next = tokio::task::spawn_blocking(move || (records.next(), records));
+        let next = runtime::blocking(move || (records.next(), records));
         let (record, records) = next.await?;
         Ok::<_, std::io::Error>(
             record

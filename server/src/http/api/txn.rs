@@ -19,6 +19,7 @@ use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, json};
 use crate::node::{Answer, AnswerMeta};
+use crate::runtime;
 use crate::serving::Edge;
 use crate::state::{
     BINARY_FORMAT, BINARY_FORMAT_ADVICE, Key, KeyCondition, Op, Outcome, Put, Rejection, Span,
@@ -127,7 +128,7 @@ async fn checked(edge: &Edge, body: Bytes) -> Result<TxnCommand, Failure> {
     let (in_older_format, transaction) = if is_short {
         parse()?
     } else {
-        tokio::task::spawn_blocking(parse)
+        runtime::blocking(parse)
             .await
             .map_err(|error| Failure::internal(&error))??
     };

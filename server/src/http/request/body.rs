@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 use super::{content_encoding, json};
 use crate::http::error::Failure;
 use crate::metrics::SlowClient;
+use crate::runtime;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 
 /// Limits concurrent decompression. A small body can expand to megabytes.
@@ -41,7 +42,7 @@ pub(crate) async fn read(
         None => budget.reserve(limits::BODY_BYTES).await?,
     };
     let turn = DECODERS.acquire().await;
-    let decoded = tokio::task::spawn_blocking(move || {
+    let decoded = runtime::blocking(move || {
         let _turn = turn;
         let decoded = content_encoding::decode(&layers, bytes)?;
         share.shrink_to(decoded.len());

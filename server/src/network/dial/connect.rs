@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
@@ -120,7 +121,7 @@ impl Dialler {
             );
             Dial {
                 outcome,
-                _task: AbortOnDropHandle::new(tokio::spawn(work)),
+                _task: AbortOnDropHandle::new(tokio::spawn(work.boxed())),
             }
         });
         dial.outcome.clone()

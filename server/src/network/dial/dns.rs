@@ -73,7 +73,7 @@ pub async fn connect(address: &str) -> io::Result<TcpStream> {
     });
     // Another node may have taken over the cached address. The next connection uses the new lookup.
     let address = address.to_owned();
-    tokio::spawn(async move { drop(look_up(&address).await) });
+    tokio::spawn(async move { drop(look_up(&address).await) }.boxed());
     Ok(stream)
 }
 

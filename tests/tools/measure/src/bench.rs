@@ -87,7 +87,7 @@ fn existing(path: &str) -> io::Result<PathBuf> {
 ///
 /// When a build, install or measurement fails, or the report cannot be written.
 pub(crate) fn measure(workspace: &Workspace, flags: &BenchFlags) -> Result<()> {
-    let mut build = workspace.cargo(&["build", "--locked", "--release"]);
+    let mut build = workspace.cargo(&["build", "--locked", "--release", "--workspace"]);
     build.args(["--bin", "conclave", "--bin", "conclave-bench"]);
     run(build)?;
     let mut text = format!(

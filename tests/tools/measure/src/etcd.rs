@@ -3,7 +3,7 @@
 use anyhow::{Result, bail};
 use xtask::{
     debian,
-    process::{run_reading, which},
+    process::{run, run_reading, which},
     workspace::Workspace,
 };
 
@@ -21,9 +21,11 @@ pub(crate) fn judge(workspace: &Workspace) -> Result<()> {
     if which("etcd").is_none() {
         debian::install_without_services(workspace, "etcd-server")?;
     }
-    let mut cargo = workspace.cargo(&["test", "--locked", "--package", "conclave-tests"]);
+    run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
+    let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
         .args(["--test", "it", "--", TESTS, "--nocapture"])
+        .env("CONCLAVE_BIN", workspace.dev_server())
         .env(xtask::suites::TIER, "full");
     let mut results = 0;
     run_reading(cargo, |line| {

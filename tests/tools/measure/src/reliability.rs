@@ -50,6 +50,7 @@ pub(crate) fn measure(workspace: &Workspace, RunOptions { rows }: &RunOptions) -
         "build",
         "--release",
         "--locked",
+        "--workspace",
         "--bin",
         "conclave",
         "--bin",
@@ -79,7 +80,10 @@ impl CampaignLine {
     }
 
     fn command(&self, workspace: &Workspace) -> Command {
-        let (server, mut command) = (workspace.release_server(), workspace.cargo(&["test"]));
+        let (server, mut command) = (
+            workspace.release_server(),
+            workspace.optimised_cargo(&["test"]),
+        );
         match self.name {
             "stalled" => {
                 command = workspace.command(server.with_file_name(self.test));

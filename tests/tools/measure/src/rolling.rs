@@ -31,8 +31,8 @@ const RESULT: &str = "measured: rolling restart from the earlier server";
 pub(crate) fn from_commit(workspace: &Workspace, commit: &str) -> Result<()> {
     let server = server_of(workspace, commit)?;
     // Build first: compiling during the tests would look like a cluster pause.
-    run(workspace.cargo(&["build", "--locked", "--bin", "conclave"]))?;
-    let mut cargo = workspace.cargo(&["test", "--locked"]);
+    run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
+    let mut cargo = workspace.optimised_cargo(&["test", "--locked"]);
     cargo
         .args(["--test", "it", "--", "--nocapture"])
         .args(TESTS)

@@ -98,7 +98,7 @@ fn build(workspace: &Workspace) -> Result<()> {
     if env::var_os(dashboard::EMBEDDED).is_none() {
         dashboard::build(workspace)?;
     }
-    let mut cargo = workspace.cargo(&["build", "--locked", "--bin", "conclave"]);
+    let mut cargo = workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]);
     if env::var_os(dashboard::EMBEDDED).is_none() {
         cargo.env(dashboard::EMBEDDED, workspace.root().join(dashboard::BUILT));
     }

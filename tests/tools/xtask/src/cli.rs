@@ -120,9 +120,16 @@ impl DevelopmentTask {
                     ["run", "--", rest @ ..] | ["run", rest @ ..] => ("conclave", rest.to_vec()),
                     ["measure", rest @ ..] | rest => ("conclave-measure", rest.to_vec()),
                 };
-                let mut cargo = workspace.cargo(&["run", "--locked", "--bin", program, "--"]);
-                cargo.args(rest);
-                Err(process::become_it(&mut cargo))
+                // `--package` would select other features, and so compile the dependencies again.
+                process::run(workspace.cargo(&[
+                    "build",
+                    "--locked",
+                    "--workspace",
+                    "--bin",
+                    program,
+                ]))?;
+                let mut command = workspace.command(workspace.target().join("debug").join(program));
+                Err(process::become_it(command.args(rest)))
             }
         }
         .map(|()| true)

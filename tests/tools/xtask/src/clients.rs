@@ -201,7 +201,7 @@ fn server(workspace: &Workspace) -> Result<PathBuf> {
     if let Some(given) = env::var_os("CONCLAVE_BIN") {
         return path::absolute(given).context("CONCLAVE_BIN");
     }
-    run(workspace.cargo(&["build", "--locked", "--bin", "conclave"]))?;
+    run(workspace.optimised_cargo(&["build", "--locked", "--bin", "conclave"]))?;
     Ok(workspace.dev_server())
 }
 

@@ -89,8 +89,6 @@ fn check_dashboard(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_kept(workspace).map(|()| Tally::PASS)
 }
 
-pub const OPTIMISED_SERVER: &str = "profile.dev.package.conclave-server.opt-level=1";
-
 /// Cargo arguments that select the test programs that start nodes. `--tests` leaves out `it`.
 const WITH_NODES: [&str; 2] = ["--test", "*"];
 
@@ -150,12 +148,12 @@ pub(crate) fn tests(workspace: &Workspace, profile: &str) -> Result<Command> {
     Ok(nextest)
 }
 
-/// Makes a `cargo test` command select the simulation. It reuses the dependencies of the other tests,
+/// Makes an optimised `cargo test` command select the simulation. It reuses the dependencies of the other tests,
 /// except for tokio and the crates that use it. The tested server thus has the tokio that is shipped.
 pub fn select_simulation(workspace: &Workspace, cargo: &mut Command) {
     let wrapper = workspace.root().join("tests/tools/xtask/seeded-tokio.sh");
     cargo
-        .args(["--config", OPTIMISED_SERVER, "--locked", "--workspace"])
+        .args(["--locked", "--workspace"])
         .args(["--features", "conclave-server/simulation"])
         .args(["--example", "simulation"])
         // Cargo does not see the wrapper's flag. A profile setting keeps this build of tokio apart

@@ -7,20 +7,17 @@ use std::process::Command;
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::dashboard;
-use crate::gates::OPTIMISED_SERVER;
 use crate::process::read_lines;
 use crate::workspace::Workspace;
 
 /// Returns a cargo command that compiles and lints. All steps that compile the same crates must use
 /// it, because cargo recompiles when the compiler wrapper changes.
 pub(crate) fn linting_cargo(workspace: &Workspace, arguments: &[&str]) -> Command {
-    let mut cargo = workspace.cargo(arguments);
+    let mut cargo = workspace.optimised_cargo(arguments);
     let driver = Path::new(cargo.get_program()).with_file_name("clippy-driver");
     let wrapper = workspace.root().join("tests/tools/xtask/compile.sh");
     cargo.env("RUSTC_WORKSPACE_WRAPPER", wrapper);
     cargo.env("CONCLAVE_CLIPPY_DRIVER", driver);
-    // Unoptimised nodes would take most of the tests' processor time. Debug assertions stay on.
-    cargo.args(["--config", OPTIMISED_SERVER]);
     // Normally set by `cargo clippy`; without this variable the driver does not lint.
     cargo.env("CLIPPY_ARGS", "");
     // The committed dashboard is the one that users get.

@@ -93,6 +93,13 @@ impl Workspace {
         command
     }
 
+    /// As [`Self::cargo`], and optimises the server and the crates that its requests use.
+    pub fn optimised_cargo(&self, arguments: &[&str]) -> Command {
+        let mut command = self.cargo(arguments);
+        command.args(["--config", ".cargo/optimised.toml"]);
+        command
+    }
+
     /// Returns a package's version from `Cargo.lock`.
     ///
     /// # Errors

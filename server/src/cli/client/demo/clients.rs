@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::{Conclave, Held, Result};
+use futures::FutureExt as _;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
@@ -91,11 +92,11 @@ impl DemoClients {
             .await?;
         let mut tasks = JoinSet::new();
         for worker in ["worker-1", "worker-2"] {
-            tasks.spawn(take_turns(client(worker)?, worker));
+            tasks.spawn(take_turns(client(worker)?, worker).boxed());
         }
-        tasks.spawn(stay_registered(client("web-1")?));
+        tasks.spawn(stay_registered(client("web-1")?).boxed());
         let next_order = Arc::<Notify>::default();
-        tasks.spawn(count_orders(client("shop")?, next_order.clone()));
+        tasks.spawn(count_orders(client("shop")?, next_order.clone()).boxed());
         Ok(Self {
             next_order,
             _lock: lock,

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::Ipv4Addr;
 
+use futures::FutureExt as _;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -54,7 +55,7 @@ impl RelayRoute {
         let mut connections = JoinSet::new();
         loop {
             match listener.accept().await {
-                Ok((caller, _)) => drop(connections.spawn(self.clone().carry(caller))),
+                Ok((caller, _)) => drop(connections.spawn(self.clone().carry(caller).boxed())),
                 Err(_) => tokio::time::sleep(CHECK_INTERVAL).await,
             }
             while connections.try_join_next().is_some() {}

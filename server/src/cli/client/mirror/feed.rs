@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_client::{Conclave, ErrorCause, Update, Watch};
 use conclave_shared::NodeStatus;
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::watch::{Receiver, Ref, Sender, channel};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
@@ -102,7 +102,7 @@ impl FolderFeed {
         let watch = cluster.watch(&folder).with_state().with_progress();
         let watch = watch.wait_for_cluster().on_outage(notices.on_outage());
         let (sender, state) = channel(MirroredFolder::default());
-        let task = tokio::spawn(follow(cluster.clone(), folder, watch, sender));
+        let task = tokio::spawn(follow(cluster.clone(), folder, watch, sender).boxed());
         Self { state, task }
     }
 

@@ -9,6 +9,7 @@ mod rollback_input;
 mod usage;
 
 use crate::http::error::Failure;
+use crate::runtime;
 
 pub(crate) use diff::diff;
 pub(crate) use rollback::roll_back;
@@ -18,6 +19,6 @@ pub(crate) use usage::usage;
 async fn off_connection<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Failure> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = runtime::blocking(work).await;
     done.map_err(|error| Failure::internal(&error))
 }

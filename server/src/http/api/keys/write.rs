@@ -15,6 +15,7 @@ use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::Params;
 use crate::http::request::{body, conditions, form};
 use crate::node::{ReadOptions, RevisionList};
+use crate::runtime;
 use crate::serving::Edge;
 use crate::state::{Key, Op, Outcome, Put, TextKey, listing};
 
@@ -189,7 +190,7 @@ async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<R
     let (view, text) = (answer.value, prefix.to_string());
     let revision = view.state.revision();
     // Counting scans the whole prefix: keep it off the connection thread.
-    let counted = tokio::task::spawn_blocking(move || listing::count(&view.state, &text)).await;
+    let counted = runtime::blocking(move || listing::count(&view.state, &text)).await;
     let count = counted.map_err(|error| Failure::internal(&error))?;
     let limit = Some(limits::RECURSIVE_DELETE_KEYS);
     let deleted = PrefixDeleted {
