@@ -1,6 +1,6 @@
-//! Quick tests of the real binary, and checks of the repository's conventions. `cargo test` runs
-//! them, so they need neither root nor other programs. A test that takes more than 5 s belongs in
-//! `tests/it`. To run one topic: `cargo test --test api -- locks::`.
+//! Quick tests of the real binary. `cargo test` runs them, so they need neither root nor other
+//! programs. A test that takes more than 5 s belongs in `tests/it`. To run one topic:
+//! `cargo test --test api -- locks::`.
 
 #![cfg(target_os = "linux")]
 
@@ -35,7 +35,6 @@ mod request_log;
 mod requests;
 mod reset_command;
 mod scheduled_backups;
-mod tidy;
 mod tools;
 mod transactions;
 mod watch;

@@ -8,8 +8,8 @@ use conclave_tests::cluster::usage::peak_resident_bytes;
 use conclave_tests::cluster::{RECOVERED_WITHIN, TestNode};
 use conclave_tests::http::Client;
 use conclave_tests::load::marks::{self, Marks};
-use conclave_tests::report::{left_out, measured};
-use conclave_tests::settings::{self, rounds, seed};
+use conclave_tests::report::measured;
+use conclave_tests::settings::{rounds, seed};
 use conclave_tests::{Cluster, Random, Request, Writers, wait_closely_for, wait_for};
 
 const VALUE_BYTES: usize = 256 << 10;
@@ -39,17 +39,8 @@ async fn a_large_snapshot_arrives_whole_or_not_at_all() {
     kill_during_transfers(rounds(80, 2_000), rounds(2, 20)).await;
 }
 
-#[tokio::test]
-async fn two_hundred_kills_leave_no_partial_snapshot() {
-    if !settings::is_full() {
-        return left_out("cargo xtask reliability");
-    }
-    let met = kill_during_transfers(80, 200).await;
-    assert!(met.under_way >= 100, "too few kills interrupted a transfer");
-}
-
 /// Kills the receiver and the sender of a snapshot with `large` values, in turns.
-async fn kill_during_transfers(large: usize, kills: usize) -> KillCounts {
+pub(crate) async fn kill_during_transfers(large: usize, kills: usize) -> KillCounts {
     let mut random = Random::new(seed());
     let mut cluster = Cluster::builder().args(&FLAGS).start().await;
     load(&cluster, large).await;

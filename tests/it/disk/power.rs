@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::node::READY_WITHIN;
 use conclave_tests::faults::loop_disk;
-use conclave_tests::faults::native::{LATE_SYNC, NO_SYNC, NativeProgram};
+use conclave_tests::faults::native::{NO_SYNC, NativeProgram};
 use conclave_tests::faults::power::{Cut, Neighbour, PowerSwitch};
 use conclave_tests::load::multi_values::{self, MultiValues};
 use conclave_tests::load::writers::{WriteLog, Writers};
-use conclave_tests::report::{left_out, measured, skipped};
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::settings::{self, by_tier, rounds};
 use conclave_tests::{Cluster, Random, TestNode, wait_for};
 
@@ -200,24 +200,9 @@ async fn a_power_cut_finds_a_server_that_does_not_sync() {
     measured(&format!("power cuts of nodes that do not sync: {found}"));
 }
 
-#[tokio::test]
-async fn power_cuts_find_acknowledgements_before_the_sync() {
-    // A cut must come within 20 ms of an acknowledgement, which takes minutes on a busy machine.
-    if by_tier(true, false) {
-        return left_out("cargo xtask long");
-    }
-    if let Some(what) = loop_disk::missing() {
-        return skipped(&format!("power cuts with late syncs need {what}"));
-    }
-    let found = found_by_cuts(&LATE_SYNC, 40).await;
-    measured(&format!(
-        "power cuts of nodes that sync up to 20 ms late: {found}"
-    ));
-}
-
 /// Runs all nodes with a library that breaks syncs and cuts their power up to
 /// `most` times. Returns the damage found.
-async fn found_by_cuts(library: &NativeProgram, most: usize) -> String {
+pub(crate) async fn found_by_cuts(library: &NativeProgram, most: usize) -> String {
     let mut cluster = Cluster::builder().disks(DISK_MIB).start().await;
     let switch = PowerSwitch::new(cluster.folder());
     let library = library.compile(cluster.folder());

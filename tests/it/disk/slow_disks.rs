@@ -2,9 +2,8 @@
 //! are reported as skipped.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use conclave_client::Conclave;
 use conclave_tests::cluster::run::run_node;
 use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::faults::native::has_compiler;
@@ -13,7 +12,7 @@ use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 
-const SYNC: Duration = Duration::from_secs(2);
+pub(crate) const SYNC: Duration = Duration::from_secs(2);
 /// Allows for a start, which syncs several files, and for split votes.
 const ELECTED_WITHIN: Duration = Duration::from_secs(90);
 
@@ -59,28 +58,6 @@ async fn a_leader_is_elected_after_a_kill_and_at_a_cold_start() {
         .get("/api/keys/after-kill")
         .await
         .expect_status(200);
-}
-
-#[tokio::test]
-async fn the_client_crate_writes_and_keeps_its_lock() {
-    let Some((cluster, disks)) = start(Cluster::builder()).await else {
-        return;
-    };
-    let client = Conclave::builder(&cluster.addresses().join(","));
-    let client = client.timeout(RECOVERED_WITHIN).build().unwrap();
-    let held = client.lock("a").ttl(12 * SYNC).acquire().await.unwrap();
-    disks.iter().for_each(|disk| disk.slow_down(SYNC));
-    // A renewal takes longer than the second after which the next node is tried.
-    let first_end = Instant::now() + held.time_left();
-    wait_for("a renewal", 12 * SYNC, async || {
-        let left = held.time_left();
-        assert!(left > 4 * SYNC, "`conclave lock` would stop its command");
-        (Instant::now() + left > first_end + SYNC)
-            .then_some(())
-            .ok_or(format!("{left:?}"))
-    })
-    .await;
-    held.put("a", "1").send().await.unwrap();
 }
 
 #[tokio::test]

@@ -1,27 +1,17 @@
-//! Runs Conclave's test clients, faults and checkers against etcd, to validate the harness.
-//!
-//! The checkers must accept etcd's linearizable operations and detect its stale serializable reads.
-//! A violation at `consistent` is a bug in the harness or a known etcd bug; read the counterexample
-//! to tell which. `cargo xtask etcd` installs etcd and runs this test.
+//! A campaign with watchers, for etcd and for Conclave's etcd API.
 
-use std::path::Path;
 use std::time::Duration;
 
-use conclave_tests::campaign::{Campaign, System, find_stale_read};
-use conclave_tests::etcd::{
-    self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
-};
+use conclave_tests::campaign::{Campaign, System};
+use conclave_tests::etcd::{self, EtcdCluster};
 use conclave_tests::faults::plan::Class;
 use conclave_tests::linearizability::{self, SearchLimits};
-use conclave_tests::report::{left_out, measured};
-use conclave_tests::settings::{is_full, seed};
+use conclave_tests::settings::seed;
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 
-/// Required response rate. Allows for etcd's elections, which block clients for 1 to 2 s each.
-const ANSWERS_A_SECOND: u64 = 400;
 /// Required response rate while every change is also sent to all watchers.
-pub(super) const WATCHED_ANSWERS_A_SECOND: u64 = 150;
+pub(crate) const WATCHED_ANSWERS_A_SECOND: u64 = 150;
 /// Required number of watch reconnections per minute.
 const RESUMES_A_MINUTE: u64 = 200;
 /// Extra time after the faults for the watchers to reach the required number of reconnections.
@@ -33,63 +23,12 @@ const KINDS: [Class; 4] = [
     Class::PauseOther,
 ];
 
-#[tokio::test]
-async fn etcd_is_judged_as_its_documents_say() {
-    let binary = match etcd::binary() {
-        Some(binary) if is_full() => binary,
-        _ => return left_out("cargo xtask etcd"),
-    };
-    let seconds = 60;
-    let seed = seed();
-    consistent_reads_and_writes_are_linearizable(&binary, seconds, seed).await;
-    serializable_reads_are_found_not_linearizable(&binary, seed).await;
-    watches_that_resume_anywhere_lose_nothing(&binary, seconds.div_ceil(2), seed).await;
-    random_calls_get_the_same_answers_from_conclave(&binary, seed).await;
-}
-
-async fn random_calls_get_the_same_answers_from_conclave(binary: &Path, seed: u64) {
-    const CALLS: usize = 10_000;
-    let (etcd, served) = (
-        EtcdCluster::start(binary).await,
-        ServedCluster::single().await,
-    );
-    let leader = &etcd.all_addresses()[etcd.leader().await];
-    let mut theirs = RankedClient::new(JsonClient::new(leader)).await;
-    let mut ours = RankedClient::new(served.client(0)).await;
-    let mut calls = RandomCalls::new(seed);
-    for number in 0..CALLS {
-        let (name, body) = calls.next(theirs.present());
-        let (answer, expected) = (ours.call(name, &body).await, theirs.call(name, &body).await);
-        assert_eq!(answer, expected, "call {number}: {name} {body}");
-    }
-    measured(&format!(
-        "etcd: {CALLS} random calls with {} revisions got Conclave's answers",
-        ours.present()
-    ));
-}
-
-fn campaign(seconds: u64, answers_a_second: u64, seed: u64) -> Campaign {
+pub(crate) fn campaign(seconds: u64, answers_a_second: u64, seed: u64) -> Campaign {
     let answers = usize::try_from(answers_a_second * seconds).expect("a small number");
     Campaign::new(seed)
         .kinds(&KINDS)
         .length(Duration::from_secs(seconds))
         .answers(answers)
-}
-
-async fn consistent_reads_and_writes_are_linearizable(binary: &Path, seconds: u64, seed: u64) {
-    let mut etcd = EtcdCluster::start(binary).await;
-    let campaign = campaign(seconds, ANSWERS_A_SECOND, seed);
-    let record = campaign.run(&mut etcd).await;
-    let checked = linearizability::check(&record.history, SearchLimits::default());
-    measured(&format!("etcd: {record}; {checked}"));
-    checked.assert_linearizable();
-    record.assert_covered();
-}
-
-async fn serializable_reads_are_found_not_linearizable(binary: &Path, seed: u64) {
-    let mut etcd = EtcdCluster::start(binary).await;
-    let (record, found) = find_stale_read(&mut etcd, seed).await;
-    measured(&format!("etcd: {record}; {found}"));
 }
 
 /// Returns each watcher's subscription and disconnect behaviour. A campaign's
@@ -109,15 +48,8 @@ fn plans(seed: u64) -> Vec<WatcherPlan> {
     WatcherPlan::each(asked, 0, seed)
 }
 
-async fn watches_that_resume_anywhere_lose_nothing(binary: &Path, seconds: u64, seed: u64) {
-    let mut etcd = EtcdCluster::start(binary).await;
-    let campaign = campaign(seconds, WATCHED_ANSWERS_A_SECOND, seed);
-    let summary = judge_with_watchers(&mut etcd, campaign, seconds, seed).await;
-    measured(&format!("etcd: {summary}"));
-}
-
 /// Runs a campaign beside watchers, applies both checkers, and returns a summary.
-pub(super) async fn judge_with_watchers(
+pub(crate) async fn judge_with_watchers(
     etcd: &mut impl System,
     campaign: Campaign,
     seconds: u64,

@@ -188,5 +188,5 @@ async fn five_nodes_answer_everything_with_two_of_them_dead() {
         "{deaths} times two of five nodes dead, the leader one of them: all of {answers} operations \
          answered well, 0 of {acknowledged} acknowledged writes lost; writes paused: {pauses}"
     ));
-    super::gaps::assert_brief(&pauses);
+    crate::alone::gaps::assert_brief(&pauses);
 }

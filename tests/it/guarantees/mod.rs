@@ -1,15 +1,12 @@
 //! The guarantees of reads, writes, locks and watches under faults.
 
-mod chaos;
 mod client_crate;
 mod client_leases;
-mod clock_jumps;
-mod etcd;
+pub(crate) mod etcd;
 mod etcd_api;
 mod failures;
-mod gaps;
 mod increments;
-mod isolation;
+pub(crate) mod isolation;
 mod kills;
 mod leader_signals;
 mod linearizable;
@@ -26,4 +23,4 @@ mod trimmed_history;
 mod ttl;
 mod unread_follower;
 mod watch_faults;
-mod watch_gaps;
+pub(crate) mod watch_gaps;

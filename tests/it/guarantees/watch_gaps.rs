@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 use conclave_tests::load::watched_writes::WatchedWrites;
 use conclave_tests::report::measured;
 use conclave_tests::settings::{rounds, seed};
-use conclave_tests::sse::{EventStream, Subscription};
+use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{
     Break, Message, ReferenceLog, Watcher, WatcherEntry, WatcherLog, WatcherPlan, WriteIntent,
     check,
 };
-use conclave_tests::{Cluster, Request, TestNode, wait_for};
+use conclave_tests::{Cluster, TestNode, wait_for};
 
 const WRITERS: usize = 4;
 const PACE: Duration = Duration::from_millis(20);
 /// Large enough that the history soon exceeds what a node keeps in memory.
-const VALUE_BYTES: usize = 48 << 10;
+pub(crate) const VALUE_BYTES: usize = 48 << 10;
 /// Flags for early log compaction.
 const SHORT_LOG: [&str; 4] = ["-snapshot-log-bytes", "2000000", "-snapshot-log-keep", "10"];
 /// Number of large writes between two faults. Exceeds the retained history.
@@ -220,7 +220,7 @@ fn is_whole(log: &WatcherLog) -> bool {
         }) == 0
 }
 
-async fn written(writers: &WatchedWrites, more: u64) {
+pub(crate) async fn written(writers: &WatchedWrites, more: u64) {
     let goal = writers.acknowledged() + more;
     wait_for(
         "acknowledged writes",
@@ -231,35 +231,4 @@ async fn written(writers: &WatchedWrites, more: u64) {
         },
     )
     .await;
-}
-
-#[tokio::test]
-async fn a_watcher_that_does_not_read_for_half_a_minute_is_closed() {
-    /// Enough writes to fill every buffer between node and client.
-    const WRITES: usize = 2_000;
-    let cluster = Cluster::single().await;
-    let node = &cluster[0];
-    let request = Subscription::all().request();
-    let mut stream = EventStream::expect_open(&node.http_address(), &request).await;
-    stream.expect("hello", Duration::from_secs(5)).await;
-    let mut client = node.client();
-    let value = "v".repeat(VALUE_BYTES);
-    for _ in 0..WRITES {
-        let written = client
-            .send(&Request::put("/api/keys/k", value.as_bytes()))
-            .await;
-        written.expect("an answer");
-    }
-    wait_for(
-        "no watcher is left",
-        Duration::from_secs(45),
-        async || match node.status_number("watchers").await {
-            0 => Ok(()),
-            watchers => Err(watchers.to_string()),
-        },
-    )
-    .await;
-    let ended = stream.ended_within(Duration::from_secs(30)).await;
-    let (events, end) = ended.expect("the end of the stream");
-    assert!(events.len() < WRITES, "{} events, then {end}", events.len());
 }

@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, report, wait_for};
+use conclave_tests::{Client, Cluster, Ports, Request, TestNode, Writers, wait_for};
 use serde_json::Value;
 
 /// Timeout for a node to detect its own removal.
 const LEARNT_WITHIN: Duration = Duration::from_secs(15);
-/// Longest write pause that a membership or leader change may cause.
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// Milliseconds without contact after which a leader has closed its connections to a member.
 const SILENT_MS: u64 = 4_000;
 const SILENT_WITHIN: Duration = Duration::from_secs(20);
@@ -19,12 +17,12 @@ const SILENT_WITHIN: Duration = Duration::from_secs(20);
 const REFUSED_WITHIN: Duration = Duration::from_secs(20);
 
 /// Returns the request path for a member.
-fn member(node: &TestNode, query: &str) -> String {
+pub(crate) fn member(node: &TestNode, query: &str) -> String {
     format!("/api/cluster/members/{}{query}", node.name())
 }
 
 /// Waits until a node reports that it was removed.
-async fn wait_removed(node: &TestNode) {
+pub(crate) async fn wait_removed(node: &TestNode) {
     let what = format!("{} knows that it was removed", node.name());
     wait_for(&what, LEARNT_WITHIN, async || {
         let status = node.try_status().await?;
@@ -165,51 +163,6 @@ async fn a_node_that_was_removed_while_it_was_down_learns_it_at_its_start() {
     .await;
     cluster[gone].kill();
     assert_refused_as_removed(&mut cluster[gone]).await;
-}
-
-#[tokio::test]
-async fn a_leader_that_is_removed_or_leaves_hands_over_first() {
-    let mut cluster = Cluster::builder().nodes(4).alone().start().await;
-    for round in 0..2 {
-        let old = cluster.leader().await;
-        let others = cluster.followers().await;
-        let writers = Writers::start(&cluster.addresses_of(&others), 4);
-        writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
-        if round == 0 {
-            let target = member(&cluster[old], "");
-            let plan = cluster[others[0]]
-                .delete(&target)
-                .await
-                .expect_status(200)
-                .json();
-            assert_eq!(plan["after"]["voters"], 3, "{plan}");
-        } else {
-            let left = cluster[old]
-                .post("/cluster/leave", "")
-                .await
-                .expect_status(200)
-                .json();
-            assert_eq!(
-                (&left["Status"], &left["Error"]),
-                (&"ok".into(), &"".into()),
-                "{left}"
-            );
-            assert_eq!(left["Data"]["node"], cluster[old].name(), "{left}");
-            assert_eq!(cluster[old].status().await["role"], "removed");
-        }
-        writers.wait_acknowledged(100, RECOVERED_WITHIN).await;
-        let log = writers.stop().await;
-        let pause = log.longest_pause();
-        report::measured(&format!(
-            "a leader goes, round {round}: writes pause for {pause:?}"
-        ));
-        assert!(pause < LONGEST_PAUSE, "writes paused for {pause:?}");
-        wait_removed(&cluster[old]).await;
-        cluster[old].kill();
-        cluster.wait_voters(3 - round).await;
-        log.assert_kept(&cluster[others[0]], "consistent").await;
-    }
-    cluster.assert_converged().await;
 }
 
 #[tokio::test]

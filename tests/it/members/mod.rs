@@ -1,7 +1,7 @@
 //! Forming a cluster, and changing its members and its leader.
 
 mod behind;
-mod changes;
+pub(crate) mod changes;
 mod copies;
 mod copies_churn;
 mod discovery;
@@ -14,7 +14,7 @@ mod joins_cut_off;
 mod member_list;
 mod members_churn;
 mod members_wrong;
-mod moved_addresses;
+pub(crate) mod moved_addresses;
 mod moving;
 mod old_leaders;
 mod older_copies;

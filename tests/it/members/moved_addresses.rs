@@ -12,7 +12,7 @@ const GO_ON_WITHIN: Duration = Duration::from_secs(25);
 const LISTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// Stops some of three nodes, starts them with the ports that `moved` gives them, and writes.
-async fn go_on_after_moving(moved: impl FnOnce(&[Ports]) -> Vec<(usize, Ports)>) {
+pub(crate) async fn go_on_after_moving(moved: impl FnOnce(&[Ports]) -> Vec<(usize, Ports)>) {
     let mut cluster = Cluster::start().await;
     let kept = cluster[0].put("/api/keys/kept", "1").await;
     kept.expect_status(201);
@@ -48,11 +48,6 @@ async fn go_on_after_moving(moved: impl FnOnce(&[Ports]) -> Vec<(usize, Ports)>)
     })
     .await;
     cluster.assert_converged().await;
-}
-
-#[tokio::test]
-async fn two_of_three_nodes_move() {
-    go_on_after_moving(|_| (1..3).map(|node| (node, Ports::reserve())).collect()).await;
 }
 
 #[tokio::test]

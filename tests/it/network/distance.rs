@@ -7,7 +7,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::go_on::wait_written;
 
 /// Forms a cluster with the given round-trip time and writes through each node.
-async fn form_and_write(round_trip: Duration, flags: &[&str]) {
+pub(crate) async fn form_and_write(round_trip: Duration, flags: &[&str]) {
     let mut cluster = Cluster::builder().args(flags).links().prepare().await;
     let links = cluster.links();
     let nodes = cluster.nodes().len();
@@ -34,11 +34,6 @@ async fn form_and_write(round_trip: Duration, flags: &[&str]) {
     let now = cluster[leader].status_number("term").await;
     assert_eq!(now, term, "the latency caused an election");
     cluster.assert_converged().await;
-}
-
-#[tokio::test]
-async fn nodes_50_ms_apart_form_a_cluster_and_write() {
-    form_and_write(Duration::from_millis(50), &[]).await;
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Kills `dead` voters, cuts all but one of the leader's links, and writes
 /// through a node that the leader cannot reach.
-async fn write_without(voters: usize, dead: usize) {
+pub(crate) async fn write_without(voters: usize, dead: usize) {
     let mut cluster = Cluster::builder().nodes(voters).links().start().await;
     let leader = cluster.leader().await;
     let mut followers = cluster.followers().await;
@@ -36,9 +36,4 @@ async fn write_without(voters: usize, dead: usize) {
 #[tokio::test]
 async fn four_voters_replace_a_leader_with_one_link() {
     write_without(4, 0).await;
-}
-
-#[tokio::test]
-async fn five_voters_of_which_one_is_dead_replace_a_leader_with_one_link() {
-    write_without(5, 1).await;
 }

@@ -53,11 +53,6 @@ async fn binary_and_long_keys_work_from_a_shell() {
 }
 
 #[tokio::test]
-async fn commands_work_while_a_node_restarts_all_the_time() {
-    run("commands/restarts.sh").await;
-}
-
-#[tokio::test]
 async fn commands_work_with_a_token_while_a_node_restarts_all_the_time() {
     run("commands/restarts.sh secured").await;
 }

@@ -12,7 +12,7 @@ const PYTHON: &str = "/usr/bin/python3";
 
 /// Runs a script as process 1 of new namespaces, so that no node outlives it. The test is skipped
 /// if the shell command `probe` fails there.
-async fn follow(script: &str, namespaces: &str, probe: &str) {
+pub(crate) async fn follow(script: &str, namespaces: &str, probe: &str) {
     let isolated = || {
         let mut command = Command::new("timeout");
         command.args([
@@ -79,12 +79,6 @@ async fn the_tutorial_shows_what_its_commands_print() {
 async fn the_compose_file_forms_a_secured_cluster_that_backs_itself_up() {
     let probe = format!("type docker-compose && {PYTHON} -c 'import yaml'");
     follow("compose.py", "-np", &probe).await;
-}
-
-#[tokio::test]
-async fn three_machines_change_their_secret_and_survive_the_loss_of_all_disks() {
-    let probe = "type dpkg prometheus rsync systemd-sysusers";
-    follow("three_machines.py", "-np", probe).await;
 }
 
 async fn check_addresses(scenarios: &[&str]) {

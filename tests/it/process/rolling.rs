@@ -23,7 +23,7 @@ use conclave_tests::secured::{TestSecret, secret_at};
 use conclave_tests::{Cluster, Random, Request, TestNode, Writers, settings, wait_for};
 
 const NODES: usize = 3;
-pub(super) const CLIENTS: usize = 3;
+pub(crate) const CLIENTS: usize = 3;
 /// Writes that must be acknowledged after each restart, allowing for those in flight.
 const BETWEEN: u64 = 20 + CLIENTS as u64;
 /// A refusal contains one of these: the directory format or the peer protocol differs.
@@ -73,25 +73,25 @@ impl fmt::Display for Downgrade {
     }
 }
 
-pub(super) async fn stop(node: &mut TestNode) {
+pub(crate) async fn stop(node: &mut TestNode) {
     let status = node.stop().await;
     assert_eq!(status.code(), Some(0), "{}", node.log_tail());
 }
 
-pub(super) async fn restart(cluster: &mut Cluster, node: usize, binary: Option<&Path>) {
+pub(crate) async fn restart(cluster: &mut Cluster, node: usize, binary: Option<&Path>) {
     stop(&mut cluster[node]).await;
     cluster[node].set_binary(binary);
     cluster[node].start().await;
 }
 
 /// Waits until all nodes are voters, agree on a leader, and accept writes.
-pub(super) async fn settle(cluster: &Cluster, writers: &Writers) {
+pub(crate) async fn settle(cluster: &Cluster, writers: &Writers) {
     cluster.wait_voters(NODES).await;
     writers.wait_acknowledged(BETWEEN, RECOVERED_WITHIN).await;
 }
 
 /// Makes `target` the leader. On a busy machine, another voter may win the election first.
-pub(super) async fn transfer(cluster: &Cluster, target: usize) {
+pub(crate) async fn transfer(cluster: &Cluster, target: usize) {
     let name = cluster[target].name();
     let body = format!(r#"{{"to": "{name}"}}"#);
     wait_for("the transfer", RECOVERED_WITHIN, async || {
@@ -333,7 +333,7 @@ async fn a_rolling_restart_loses_nothing() {
     let earlier = settings::earlier_binary();
     let earlier = earlier.as_deref();
     if let Some(server) = earlier {
-        super::mixed_versions::each_version_leads(server).await;
+        crate::long::mixed_versions::each_version_leads(server).await;
         securing_works_beside_open_nodes(server).await;
         versions_found_a_cluster(server).await;
         versions_discover_each_other(server).await;

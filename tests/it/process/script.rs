@@ -34,11 +34,11 @@ async fn succeeds(namespaces: &str, probe: &str) -> bool {
 }
 
 /// Runs a script, given by its path below `tests/scripts/` and its arguments.
-pub(super) async fn run(script: &str) {
+pub(crate) async fn run(script: &str) {
     run_with("-rn", script).await;
 }
 
-pub(super) async fn run_with(namespaces: &str, script: &str) {
+pub(crate) async fn run_with(namespaces: &str, script: &str) {
     let probe = "ip link set lo up && type curl openssl jq pgrep script /usr/sbin/nginx && ls /usr/lib/*/faketime";
     if !succeeds(namespaces, probe).await {
         return skipped(&format!(

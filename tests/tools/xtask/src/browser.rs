@@ -20,9 +20,9 @@ use crate::{
 /// Number of test files run concurrently. Each has its own browser and up to three nodes.
 /// A file often waits for timers, so two files leave two cores partly idle.
 const FILES_AT_ONCE: usize = 3;
-/// Files with time limits of a second or less. They run last and one at a time, because other
-/// browsers make a page several times slower.
-const TIMED_FILES: [&str; 2] = ["keys.test.mjs", "walk.test.mjs"];
+/// The folder of the files with time limits of a second or less. They run last and one at a time,
+/// because other browsers make a page several times slower.
+const ALONE: &str = "alone/";
 /// Timeout per test and per file, in milliseconds, so that a hang cannot block CI.
 const TIMEOUT: &str = "--test-timeout=600000";
 /// Lines of Node's list of failures that are repeated at the end of the output.
@@ -125,6 +125,8 @@ fn run_tests(
     configure: impl Fn(&mut Command),
 ) -> Result<Tally> {
     let mut files = test_files(&folder(workspace))?;
+    let alone = test_files(&folder(workspace).join(ALONE))?;
+    files.extend(alone.iter().map(|file| format!("{ALONE}{file}")));
     files.retain(|file| names.is_empty() || names.iter().any(|name| file.contains(name.as_str())));
     if files.is_empty() {
         bail!(
@@ -132,9 +134,8 @@ fn run_tests(
             names.join(" or ")
         );
     }
-    let (timed, others): (Vec<_>, Vec<_>) = files
-        .into_iter()
-        .partition(|file| TIMED_FILES.contains(&file.as_str()));
+    let (timed, others): (Vec<_>, Vec<_>) =
+        files.into_iter().partition(|file| file.starts_with(ALONE));
     let mut tally = Tally::default();
     for (files, at_once) in [(others, at_once), (timed, 1)] {
         if !files.is_empty() {

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use super::{assert_none, sources};
 
-const DOCKERFILE: &str = include_str!("../../../Dockerfile");
-const CONTAINERFILE: &str = include_str!("../../../packaging/Containerfile");
-const DOCKERIGNORE: &str = include_str!("../../../.dockerignore");
-const WORKSPACE: &str = include_str!("../../../Cargo.toml");
+const DOCKERFILE: &str = include_str!("../../Dockerfile");
+const CONTAINERFILE: &str = include_str!("../../packaging/Containerfile");
+const DOCKERIGNORE: &str = include_str!("../../.dockerignore");
+const WORKSPACE: &str = include_str!("../../Cargo.toml");
 /// The folder of the Dockerfile's first stage that is the Containerfile's build context.
 const IMAGE_FILES: &str = "/src/target/package/image/";
 

@@ -49,7 +49,7 @@ async fn both_versions_find_what_either_has_written() {
         if is_killed {
             node.kill();
         } else {
-            super::rolling::stop(node).await;
+            crate::process::rolling::stop(node).await;
         }
         node.set_binary(binary);
         node.start().await;

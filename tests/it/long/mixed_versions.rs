@@ -13,7 +13,7 @@ use conclave_tests::wait::observe_for;
 use conclave_tests::{Cluster, TestNode, Writers, settings, wait_for};
 use futures::future::join_all;
 
-use super::rolling::{CLIENTS, settle, transfer};
+use crate::process::rolling::{CLIENTS, settle, transfer};
 
 /// Freezes and restarts of each node as the leader.
 const ROUNDS: usize = 2;
@@ -197,7 +197,7 @@ async fn versions_before_0_6_0_never_promote_a_read_replica() {
     cluster.assert_converged().await;
 }
 
-pub(super) async fn each_version_leads(earlier: &Path) {
+pub(crate) async fn each_version_leads(earlier: &Path) {
     for (first, others) in [(Some(earlier), None), (None, Some(earlier))] {
         let mut cluster = start(Cluster::builder(), first, others).await;
         freeze_and_restart_leaders(&mut cluster).await;

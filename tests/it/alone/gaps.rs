@@ -41,7 +41,7 @@ async fn writes_pause_only_briefly_when_the_leader_is_killed() {
 }
 
 /// Checks the pauses of a campaign at full length, which has the machine alone.
-pub(super) fn assert_brief(pauses: &Spread) {
+pub(crate) fn assert_brief(pauses: &Spread) {
     let is_brief = pauses.percentile(50) <= Duration::from_secs(1)
         && pauses.percentile(99) <= PAUSE
         && pauses.longest() <= Duration::from_secs(5);

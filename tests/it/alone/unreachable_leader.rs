@@ -11,7 +11,7 @@ use conclave_tests::report::measured;
 /// Timeout for writes to succeed through the followers again.
 const GO_ON_WITHIN: Duration = Duration::from_secs(5);
 
-async fn write_through_followers(cluster: Cluster, dials: DialRule) {
+pub(crate) async fn write_through_followers(cluster: Cluster, dials: DialRule) {
     let leader = cluster.leader().await;
     let followers = cluster.followers().await;
     for &follower in &followers {
@@ -41,12 +41,6 @@ async fn write_through_followers(cluster: Cluster, dials: DialRule) {
 async fn writes_through_followers_go_on_when_the_leader_drops_their_connections() {
     let cluster = Cluster::builder().links().alone().start().await;
     write_through_followers(cluster, DialRule::Dropped).await;
-}
-
-#[tokio::test]
-async fn writes_through_followers_go_on_when_the_leader_refuses_their_connections() {
-    let cluster = Cluster::builder().links().alone().start().await;
-    write_through_followers(cluster, DialRule::Refused).await;
 }
 
 /// On slow disks, a new leader's first heartbeats are answered long before its first commit.

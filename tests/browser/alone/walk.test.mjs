@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { after, before } from 'node:test';
-import { FAULTS, launch, live, open, readBar } from './browser.mjs';
-import { startCluster } from './cluster.mjs';
-import { eventually } from './node.mjs';
-import { test } from './test.mjs';
-import { timeAppearance } from './timing.mjs';
+import { FAULTS, launch, live, open, readBar } from '../browser.mjs';
+import { startCluster } from '../cluster.mjs';
+import { eventually } from '../node.mjs';
+import { test } from '../test.mjs';
+import { timeAppearance } from '../timing.mjs';
 
 const WRITES = 500;
 const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];

@@ -2,9 +2,9 @@
 // tests of its own.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { axe, eachLook, launch, live, longTasks, noSidewaysScroll, open } from './browser.mjs';
-import { call, startNode } from './node.mjs';
-import { IS_LONG, test } from './test.mjs';
+import { axe, eachLook, launch, live, longTasks, noSidewaysScroll, open } from '../browser.mjs';
+import { call, startNode } from '../node.mjs';
+import { IS_LONG, test } from '../test.mjs';
 
 const THOUSANDS = IS_LONG ? 100 : 20;
 const MANY = THOUSANDS * 1_000;

@@ -1,8 +1,10 @@
 //! Repository conventions that the compiler cannot check. A violation names the file, the line and
 //! the rule.
 //!
-//! `tidy/tables.rs` lists the allowed dependencies of each `server/src` module. Add a new
+//! `tables.rs` lists the allowed dependencies of each `server/src` module. Add a new
 //! dependency there first. Test modules are exempt.
+
+#![cfg(target_os = "linux")]
 
 use std::fmt::Write as _;
 use std::fs;
@@ -221,7 +223,7 @@ fn modules_of_the_server_use_only_what_the_table_allows() {
         let top = first_word(&module);
         let lines = MODULES.iter().filter(|(name, _)| is_within(&module, name));
         let Some((_, allowed)) = lines.max_by_key(|(name, _)| name.len()) else {
-            let rule = format!("module `{top}` is missing from tests/api/tidy/tables.rs");
+            let rule = format!("module `{top}` is missing from tests/tidy/tables.rs");
             violations.push(source.violation(1, rule));
             continue;
         };

@@ -1,0 +1,18 @@
+//! Tests that CI leaves out: `cargo xtask long`. Some need an earlier server, etcd, or minutes of faults.
+//! The others vary a quicker test, mostly in a file of the same name.
+
+mod alone;
+mod commands;
+mod distance;
+mod etcd;
+mod format_switch;
+mod history_upgrade;
+mod large_snapshots;
+mod manual;
+pub(crate) mod mixed_versions;
+mod moved_addresses;
+mod one_link;
+mod power;
+mod slow_disks;
+mod stalled_requests;
+mod stalled_watchers;
