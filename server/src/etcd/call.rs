@@ -221,7 +221,7 @@ impl EtcdCall {
             Answer {
                 value: Outcome::Rejected(rejection),
                 ..
-            } => Err(rejection.into()),
+            } => Err(error::rejected(rejection)),
             answer => Ok(answer),
         }
     }

@@ -182,7 +182,7 @@ impl From<ServiceError> for Status {
             ServiceError::DiskFull | ServiceError::MemoryFull { .. } => {
                 known(Code::ResourceExhausted, "mvcc: database space exceeded")
             }
-            ServiceError::Lease(refusal) => refusal.into(),
+            ServiceError::Lease(refusal) => lease_refused(refusal),
             ServiceError::MembersTooOld(_) => own(Code::Unavailable, error),
             ServiceError::TooManyStreams { .. } => own(Code::ResourceExhausted, error),
             ServiceError::ReadOnly => own(Code::PermissionDenied, error),
@@ -192,48 +192,42 @@ impl From<ServiceError> for Status {
     }
 }
 
-impl From<LeaseRefusal> for Status {
-    fn from(refusal: LeaseRefusal) -> Self {
-        match refusal {
-            LeaseRefusal::Gone(_) => known(Code::NotFound, "requested lease not found"),
-            LeaseRefusal::Exists(_) => known(Code::FailedPrecondition, "lease already exists"),
-            LeaseRefusal::NotOwner(_) => denied(),
-            LeaseRefusal::TooManyLeases | LeaseRefusal::TooManyKeys(_) => {
-                own(Code::InvalidArgument, refusal)
-            }
+pub(super) fn lease_refused(refusal: LeaseRefusal) -> Status {
+    match refusal {
+        LeaseRefusal::Gone(_) => known(Code::NotFound, "requested lease not found"),
+        LeaseRefusal::Exists(_) => known(Code::FailedPrecondition, "lease already exists"),
+        LeaseRefusal::NotOwner(_) => denied(),
+        LeaseRefusal::TooManyLeases | LeaseRefusal::TooManyKeys(_) => {
+            own(Code::InvalidArgument, refusal)
         }
     }
 }
 
-impl From<Rejection> for Status {
-    fn from(rejection: Rejection) -> Self {
-        match rejection {
-            Rejection::KeyNotFound => invalid("key not found"),
-            Rejection::Lease(refusal) => refusal.into(),
-            Rejection::BatchTooLarge(limit) => own(Code::InvalidArgument, limit),
-            Rejection::Compacted => known(
-                Code::OutOfRange,
-                "mvcc: required revision has been compacted",
-            ),
-            Rejection::FutureRevision => known(
-                Code::OutOfRange,
-                "mvcc: required revision is a future revision",
-            ),
-            // Only the kind is logged: a rejection can contain a client's data.
-            other => internal(format_args!(
-                "unexpected rejection {:?}",
-                std::mem::discriminant(&other)
-            )),
-        }
+pub(super) fn rejected(rejection: Rejection) -> Status {
+    match rejection {
+        Rejection::KeyNotFound => invalid("key not found"),
+        Rejection::Lease(refusal) => lease_refused(refusal),
+        Rejection::BatchTooLarge(limit) => own(Code::InvalidArgument, limit),
+        Rejection::Compacted => known(
+            Code::OutOfRange,
+            "mvcc: required revision has been compacted",
+        ),
+        Rejection::FutureRevision => known(
+            Code::OutOfRange,
+            "mvcc: required revision is a future revision",
+        ),
+        // Only the kind is logged: a rejection can contain a client's data.
+        other => internal(format_args!(
+            "unexpected rejection {:?}",
+            std::mem::discriminant(&other)
+        )),
     }
 }
 
-impl From<InvalidBatch> for Status {
-    fn from(error: InvalidBatch) -> Self {
-        match error {
-            InvalidBatch::TooManySteps => invalid("too many operations in txn request"),
-            InvalidBatch::KeyChangedTwice => invalid("duplicate key given in txn request"),
-            InvalidBatch::WritesAndReadsHistory => own(Code::InvalidArgument, error),
-        }
+pub(super) fn invalid_batch(error: InvalidBatch) -> Status {
+    match error {
+        InvalidBatch::TooManySteps => invalid("too many operations in txn request"),
+        InvalidBatch::KeyChangedTwice => invalid("duplicate key given in txn request"),
+        InvalidBatch::WritesAndReadsHistory => own(Code::InvalidArgument, error),
     }
 }

@@ -125,7 +125,7 @@ async fn run<T: Message + Serialize>(
     is_serializable: bool,
     respond: impl FnOnce(StepResults) -> T + Send + 'static,
 ) -> Result<EncodedReply, Status> {
-    let batch = Batch::new(steps)?;
+    let batch = Batch::new(steps).map_err(error::invalid_batch)?;
     if batch.is_long() && !Box::pin(call.edge.status_view()?.has_format(BINARY_FORMAT)).await? {
         return Err(error::invalid(&format!(
             "too many operations in txn request: a longer transaction {BINARY_FORMAT_ADVICE}"
@@ -167,7 +167,7 @@ async fn run<T: Message + Serialize>(
 
 /// Runs the steps of a lock or an election, which return few records. Reads are consistent.
 pub(super) async fn execute(call: &EtcdCall, steps: Vec<Step>) -> Result<BatchOutcome, Status> {
-    let batch = Batch::new(steps)?;
+    let batch = Batch::new(steps).map_err(error::invalid_batch)?;
     let (outcome, _term) = if batch.may_write() {
         write(call, batch).await?
     } else {
@@ -221,7 +221,7 @@ async fn read(
             Code::InvalidArgument,
             "the ranges of this long transaction cover too many keys; read them in several requests",
         )),
-        Err(rejection) => Err(rejection.into()),
+        Err(rejection) => Err(error::rejected(rejection)),
     }
 }
 

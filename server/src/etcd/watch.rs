@@ -161,7 +161,9 @@ impl EtcdWatch {
         request: &WatchCreateRequest,
     ) -> Result<Result<(i64, u64), String>, Status> {
         if request.start_revision < 0 {
-            return Ok(Err(Status::from(Rejection::Compacted).message().to_owned()));
+            return Ok(Err(error::rejected(Rejection::Compacted)
+                .message()
+                .to_owned()));
         }
         let span = steps::span(&request.key, &request.range_end);
         if matches!(&span, Span::Range { start, end: Some(end) } if end <= start) {
