@@ -186,8 +186,9 @@ impl Events {
             let mut ring = self.0.ring.write();
             let mut watches = self.0.watches.lock();
             for set in changes {
+                // Only the founding membership has revision 0.
                 debug_assert!(
-                    set.revision > ring.last(),
+                    set.revision > ring.last() || ring.last() == 0,
                     "invariant 17: a revision is published out of order"
                 );
                 watches.match_set(&set);

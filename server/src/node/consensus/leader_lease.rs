@@ -2,6 +2,7 @@
 //!
 //! A voter that answers a heartbeat elects no other leader for one *lease*. So a heartbeat round that
 //! a quorum has answered proves that no successor existed when it began, and for one lease after that.
+//! Only a leadership transfer ends a lease early, which `lease_holds` in `read/mod.rs` checks.
 //! The leader's state is then current on two conditions:
 //!
 //! 1. The leader has committed an entry of its term. Before that, its commit index may be behind
@@ -97,7 +98,8 @@ impl Consensus {
 
         // A sole voter is a quorum, so it needs no heartbeat replies.
         let mut voter_sets = server.membership_config.get_joint_config().iter();
-        let is_sole_voter = voter_sets.all(|voters| voters.iter().eq([&self.id]));
+        let is_sole_voter =
+            voter_sets.len() > 0 && voter_sets.all(|voters| voters.iter().eq([&self.id]));
         let age = match is_sole_voter {
             true => Duration::ZERO,
             false => openraft::Instant::elapsed(&*round_began?),

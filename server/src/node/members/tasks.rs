@@ -143,7 +143,7 @@ impl Node {
             return None;
         }
 
-        // A leader never removes itself: it hands over first.
+        // The promotion would remove this leader, as an older member with the same name.
         if !voters.contains(&self.0.consensus.id()) {
             return None;
         }

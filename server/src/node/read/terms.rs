@@ -3,7 +3,8 @@
 //! The leader adds its commit index and its membership to its report. A successor needs the votes of
 //! a quorum, which shares a voter with any other quorum. So if a quorum still reports the leader's
 //! term, no successor existed when the read arrived, and the index covers every visible write.
-//! This needs no clock, as long as no voter forgets a vote.
+//! This needs no clock, as long as no voter forgets a vote. `docs/internals/round-trips.md` says why
+//! quorums also overlap while the membership changes.
 
 use std::collections::BTreeSet;
 use std::sync::Weak;
