@@ -26,7 +26,9 @@ enum Measurement {
     Chart,
     /// Run the campaigns of docs/reliability.md at full length.
     Reliability(reliability::RunOptions),
-    /// Check that the tests catch deliberate defects of the server.
+    /// Check that the tests catch each defect in tests/tools/mutants.
+    ///
+    /// An interrupted run resumes, as long as the code is unchanged.
     Mutants {
         /// Mutants such as M1 [default: all].
         ids: Vec<String>,
@@ -48,7 +50,7 @@ fn main() -> Result<ExitCode> {
         Measurement::Bench(flags) => bench::measure(&workspace, &flags).map(|()| true),
         Measurement::Chart => chart::write(&workspace).map(|()| true),
         Measurement::Reliability(options) => reliability::measure(&workspace, &options),
-        Measurement::Mutants { ids, report } => mutants::hunt(&workspace, &ids, report.as_deref()),
+        Measurement::Mutants { ids, report } => mutants::check(&workspace, &ids, report.as_deref()),
         Measurement::Rolling { commit } => rolling::from_commit(&workspace, &commit).map(|()| true),
         Measurement::Etcd => etcd::judge(&workspace).map(|()| true),
     }?;

@@ -45,6 +45,11 @@ impl Workspace {
         })
     }
 
+    /// Describes a copy of the repository, and its target directory.
+    pub const fn of_copy(root: PathBuf, target: PathBuf) -> Self {
+        Self { root, target }
+    }
+
     /// Returns the repository's root.
     pub fn root(&self) -> &Path {
         &self.root

@@ -1,203 +1,195 @@
 //! Mutation testing: checks that the tests detect deliberate defects in the server.
 //!
-//! A mutant is caught when its check fails in time with the expected message, and passes on the
-//! same binary without the defect. A check that misses the defect is retried until the time limit.
+//! Every named test must first pass without a defect. Then each patch is applied in turn. A mutant is
+//! caught when its tests fail in time, with the expected messages. Each success is stored under a hash
+//! of the code, so an interrupted run resumes.
 
-mod table;
+mod patch;
+mod tree;
 
 use std::{
-    collections::BTreeMap,
-    fmt::Write as _,
-    fs,
+    fs::{self, File},
+    hash::{DefaultHasher, Hash, Hasher},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use xtask::{
-    gates::OPTIMISED_SERVER,
-    process::{ExitKind, run, run_within},
+    needs,
+    process::{ExitKind, run_within},
     workspace::Workspace,
 };
 
 use crate::machine;
+use patch::{Detection, FOLDER, Mutant, Suite, TestSelection};
+use tree::TreeCopy;
 
-pub(crate) use table::MUTANTS;
-use table::MutantSpec;
-
-/// Environment variable that selects the defect in a server built with mutants.
-const CHOICE: &str = "CONCLAVE_MUTANT";
-/// Timeout for a control run without a mutant.
-const CONTROL: Duration = Duration::from_secs(600);
+/// Time limit of a test that must pass.
+const PASS_LIMIT: Duration = Duration::from_secs(600);
 
 /// Runs the mutants named in `ids`, or all, prints what caught them, and writes that to `report`.
 /// Returns true when all are caught.
 ///
 /// # Errors
 ///
-/// When there is no such mutant, something cannot be built, or the report cannot be written.
-pub(crate) fn hunt(workspace: &Workspace, ids: &[String], report: Option<&Path>) -> Result<bool> {
-    if let Some(unknown) = ids
-        .iter()
-        .find(|id| MUTANTS.iter().all(|mutant| mutant.id != **id))
-    {
-        bail!(
-            "unknown mutant `{unknown}`: tests/tools/measure/src/mutants/table.rs lists all {}",
-            MUTANTS.len()
+/// When there is no such mutant, a test fails without a defect, or a file cannot be written.
+pub(crate) fn check(workspace: &Workspace, ids: &[String], report: Option<&Path>) -> Result<bool> {
+    let mut mutants = Mutant::all(workspace.root())?;
+    for id in ids {
+        ensure!(
+            mutants.iter().any(|it| it.id == *id),
+            "unknown mutant `{id}`: name a patch of {FOLDER} like M5"
         );
     }
-    let range = Range::build(workspace)?;
-    let wanted = |mutant: &&MutantSpec| ids.is_empty() || ids.iter().any(|id| id == mutant.id);
-    let mutants: Vec<_> = MUTANTS.iter().filter(wanted).collect();
-    let mut table =
-        String::from("| | what is wrong | caught by | seconds | |\n|---|---|---|---|---|\n");
-    let (mut controls, mut caught) = (BTreeMap::new(), 0);
+    mutants.retain(|it| ids.is_empty() || ids.contains(&it.id));
+    needs::install(workspace, |step| step == "faults");
+    let run = MutationRun::begin(workspace)?;
     for mutant in &mutants {
-        println!("\n==> {}: {}", mutant.id, mutant.what);
-        let (verdict, took) = range.judge(mutant, &mut controls)?;
-        caught += usize::from(verdict == MutantVerdict::Caught);
-        let seconds = took.as_secs_f64();
-        let row = format!(
-            "| {} | {} | `{}` | {seconds:.1} of {} | {} |",
-            mutant.id,
-            mutant.what,
-            mutant.check,
-            mutant.budget,
-            verdict.shown()
-        );
-        println!("    {row}");
-        writeln!(table, "{row}").context("a row")?;
+        run.check_without_defect(mutant)?;
     }
-    let end = format!("{caught} of {} caught", mutants.len());
-    println!("\n{table}\n{end}");
+
+    let mut table = String::from("| | what is wrong | caught by |\n|---|---|---|\n");
+    let mut caught = 0;
+    for mutant in &mutants {
+        println!("\n==> {}: {}", mutant.id, mutant.breaks);
+        let result = run.once(mutant, || run.check_with_defect(mutant));
+        caught += usize::from(result.is_ok());
+        let result = result.unwrap_or_else(|error| format!("NOT CAUGHT: {error:#}"));
+        println!("    {result}");
+        table += &format!("| {} | {} | {result} |\n", mutant.id, mutant.breaks);
+    }
+    table += &format!("\n{caught} of {} caught\n", mutants.len());
+    print!("\n{table}");
     if let Some(report) = report {
-        let origin = machine::describe(workspace);
-        let text = format!("# Mutants\n\n{origin}\n{table}\n{end}\n");
+        let text = format!("# Mutants\n\n{}\n{table}", machine::describe(workspace));
         fs::write(report, text).with_context(|| report.display().to_string())?;
     }
     Ok(caught == mutants.len())
 }
 
-/// The outcome of testing a mutant.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum MutantVerdict {
-    Caught,
-    /// The check passed.
-    Missed,
-    /// The check failed without the expected message.
-    OtherWords,
-    Late,
-    /// This machine cannot run the check.
-    Skipped,
-    /// The check fails without the mutant too.
-    Broken,
+struct MutationRun {
+    tree: TreeCopy,
+    code_hash: u64,
+    folder: PathBuf,
+    /// Keeps a second run from patching the same copy.
+    _lock: File,
 }
 
-impl MutantVerdict {
-    const fn shown(self) -> &'static str {
-        match self {
-            Self::Caught => "caught",
-            Self::Missed => "MISSED",
-            Self::OtherWords => "FAILED OTHERWISE",
-            Self::Late => "NOT IN TIME",
-            Self::Skipped => "SKIPPED",
-            Self::Broken => "FAILS WITHOUT IT",
+impl MutationRun {
+    fn begin(workspace: &Workspace) -> Result<Self> {
+        let folder = workspace.target().join("mutants");
+        for name in ["logs", "results"] {
+            fs::create_dir_all(folder.join(name)).context("creating the mutants' folder")?;
         }
-    }
-}
-
-/// The server built with mutants, and the directories for the checks' output.
-struct Range<'a> {
-    workspace: &'a Workspace,
-    server: PathBuf,
-    logs: PathBuf,
-    /// Holds the node files of a failed test, until the next test runs.
-    scratch: PathBuf,
-}
-
-impl<'a> Range<'a> {
-    /// Builds the tests and a separate server with mutants enabled.
-    fn build(workspace: &'a Workspace) -> Result<Self> {
-        let target = workspace.target().join("mutants");
-        let mut cargo = workspace.cargo(&["build", "--locked", "--bin", "conclave"]);
-        cargo.args([
-            "--features",
-            "conclave-server/mutants",
-            "--config",
-            OPTIMISED_SERVER,
-        ]);
-        run(cargo)?;
-        let logs = target.join("logs");
-        fs::create_dir_all(&logs).context("creating a folder for the logs")?;
-        // Moved, so that nobody takes it for the usual build.
-        let server = target.join("conclave");
-        fs::copy(workspace.dev_server(), &server).context("copying the server")?;
-        fs::remove_file(workspace.dev_server()).context("moving the server")?;
-        run(workspace.cargo(&["test", "--locked", "--test", "*", "--no-run"]))?;
+        let lock = File::create(folder.join("lock"))?;
+        lock.try_lock()
+            .context("another run of the mutants uses this target directory")?;
+        let tree = TreeCopy::new(workspace, &folder)?;
         Ok(Self {
-            workspace,
-            server,
-            logs,
-            scratch: target.join("tmp"),
+            code_hash: tree.code_hash(),
+            tree,
+            folder,
+            _lock: lock,
         })
     }
 
-    /// Runs a check with the mutant, then without it unless `controls` has a cached result.
-    fn judge(
-        &self,
-        mutant: &MutantSpec,
-        controls: &mut BTreeMap<&'static str, MutantVerdict>,
-    ) -> Result<(MutantVerdict, Duration)> {
+    /// Runs a step, unless it has already succeeded for this code and key.
+    fn once(&self, key: impl Hash, step: impl FnOnce() -> Result<String>) -> Result<String> {
+        let mut hasher = DefaultHasher::new();
+        (self.code_hash, key).hash(&mut hasher);
+        let path = self
+            .folder
+            .join(format!("results/{:016x}", hasher.finish()));
+        if let Ok(result) = fs::read_to_string(&path) {
+            return Ok(result);
+        }
+        let result = step()?;
+        fs::write(&path, &result).context("storing a result")?;
+        Ok(result)
+    }
+
+    fn check_without_defect(&self, mutant: &Mutant) -> Result<()> {
+        for Detection { test, .. } in &mutant.detections {
+            let log_name = format!("{}-without", mutant.id);
+            self.once(test, || {
+                self.expect_pass(test, &log_name).map(|()| String::new())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns which tests have caught the mutant, and how fast.
+    fn check_with_defect(&self, mutant: &Mutant) -> Result<String> {
+        self.tree.plant(mutant)?;
+        let mut results = Vec::new();
+        for detection in &mutant.detections {
+            let seconds = self.expect_failure(detection, &mutant.id)?.as_secs_f64();
+            results.push(format!("`{}` in {seconds:.1} s", detection.test.arguments));
+        }
+        for test in &mutant.unaffected {
+            self.expect_pass(test, &format!("{}-unaffected", mutant.id))?;
+        }
+        Ok(results.join(", and "))
+    }
+
+    fn expect_pass(&self, test: &TestSelection, log_name: &str) -> Result<()> {
+        self.tree.build(test.suite)?;
+        let (ended, _) = self.run_test(test, log_name, PASS_LIMIT)?;
+        ensure!(
+            matches!(ended, ExitKind::Well),
+            "`{}` must pass: see the log {log_name}",
+            test.arguments
+        );
+        Ok(())
+    }
+
+    fn expect_failure(&self, detection: &Detection, log_name: &str) -> Result<Duration> {
+        let Detection {
+            test,
+            failure,
+            limit,
+        } = detection;
+        let name = &test.arguments;
+        self.tree.build(test.suite)?;
         let began = Instant::now();
-        let budget = Duration::from_secs(mutant.budget);
-        let mut verdict = MutantVerdict::Missed;
-        while verdict == MutantVerdict::Missed && began.elapsed() < budget {
-            let left = budget.saturating_sub(began.elapsed());
-            verdict = self.run(mutant, mutant.id, left)?;
+        loop {
+            let left = limit.saturating_sub(began.elapsed());
+            let (ended, output) = self.run_test(test, log_name, left)?;
+            match ended {
+                ExitKind::Badly if output.contains(failure) => return Ok(began.elapsed()),
+                ExitKind::Badly => bail!("`{name}` failed without `{failure}`"),
+                ExitKind::Late => bail!("`{name}` did not fail within {limit:?}"),
+                // Faults of real processes hit the right moment only by chance.
+                ExitKind::Well if matches!(test.suite, Suite::Api | Suite::It) => {}
+                ExitKind::Well => bail!("`{name}` passed"),
+            }
         }
-        let took = began.elapsed();
-        if verdict != MutantVerdict::Caught {
-            return Ok((verdict, took));
-        }
-        let control = match controls.get(mutant.check) {
-            Some(known) => *known,
-            None => self.run(mutant, "", CONTROL)?,
-        };
-        controls.insert(mutant.check, control);
-        Ok(match control {
-            MutantVerdict::Missed => (MutantVerdict::Caught, took),
-            _ => (MutantVerdict::Broken, took),
-        })
     }
 
-    /// Runs a mutant's check once, with the defect selected by `choice`, if any.
-    fn run(&self, mutant: &MutantSpec, choice: &str, limit: Duration) -> Result<MutantVerdict> {
-        let mut cargo = self.workspace.cargo(&["test", "--locked"]);
-        xtask::suites::draw_seeds(&mut cargo);
-        cargo
-            .args(["--test", "api", "--test", "it", "--", "--exact"])
-            .args([mutant.check, "--nocapture"])
-            .env("CONCLAVE_BIN", &self.server)
-            .env("TMPDIR", &self.scratch)
-            .env(CHOICE, choice);
-        let with = if choice.is_empty() { "without" } else { "with" };
-        let log = self.logs.join(format!("{}-{with}.log", mutant.id));
-        fs::create_dir_all(&self.scratch).context("creating a folder for the nodes")?;
+    /// Runs a compiled test once, and returns how it ended and its output.
+    fn run_test(
+        &self,
+        test: &TestSelection,
+        log_name: &str,
+        limit: Duration,
+    ) -> Result<(ExitKind, String)> {
+        let log = self
+            .folder
+            .join(format!("logs/{log_name}-{:?}.log", test.suite));
+        // A failed test leaves its nodes' files.
+        let scratch = tempfile::tempdir_in(&self.folder)?;
+        let mut cargo = self.tree.test(test);
+        cargo.env("TMPDIR", scratch.path());
         let ended = run_within(cargo, &log, limit)?;
-        // Removal may fail if a killed test left disks mounted.
-        drop(fs::remove_dir_all(&self.scratch));
-        let said = fs::read(&log).context("a check's log")?;
-        let said = String::from_utf8_lossy(&said);
-        let has_run = said.contains("running 1 test");
-        Ok(match ended {
-            ExitKind::Late => MutantVerdict::Late,
-            ExitKind::Well if !has_run => bail!("no test `{}`", mutant.check),
-            ExitKind::Well if said.lines().any(|line| line.starts_with("skipped: ")) => {
-                MutantVerdict::Skipped
-            }
-            ExitKind::Well => MutantVerdict::Missed,
-            ExitKind::Badly if has_run && said.contains(mutant.words) => MutantVerdict::Caught,
-            ExitKind::Badly => MutantVerdict::OtherWords,
-        })
+        let output = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
+        if let Some(notice) = output.lines().find(|it| it.starts_with("skipped: ")) {
+            bail!("{notice}");
+        }
+        let has_tests = |line: &str| line.starts_with("running ") && line != "running 0 tests";
+        if matches!(ended, ExitKind::Well) && !output.lines().any(has_tests) {
+            bail!("no test is named `{}`", test.arguments);
+        }
+        Ok((ended, output))
     }
 }
