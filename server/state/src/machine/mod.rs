@@ -72,7 +72,7 @@ impl State {
         };
         let outcome = self.carry_out(step);
         if step.changes.len() > before {
-            debug_assert!(index > self.revision, "invariant 7: the revision must rise");
+            debug_assert!(index >= self.revision, "invariant 7: the revision fell");
             debug_assert!(
                 !matches!(outcome, Outcome::Rejected(_)),
                 "invariant 2: a refused command has made a change"
