@@ -100,9 +100,10 @@ impl Consensus {
         let mut voter_sets = server.membership_config.get_joint_config().iter();
         let is_sole_voter =
             voter_sets.len() > 0 && voter_sets.all(|voters| voters.iter().eq([&self.id]));
-        let age = match is_sole_voter {
-            true => Duration::ZERO,
-            false => openraft::Instant::elapsed(&*round_began?),
+        let age = if is_sole_voter {
+            Duration::ZERO
+        } else {
+            openraft::Instant::elapsed(&*round_began?)
         };
         Some(QuorumRound { term, age })
     }
