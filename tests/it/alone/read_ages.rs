@@ -7,7 +7,7 @@ use conclave_tests::campaign::Nemesis;
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::faults::plan::{Class, Schedule};
 use conclave_tests::http::assert_is_problem;
-use conclave_tests::load::observers::{Observers, age_of, violations};
+use conclave_tests::load::observers::{ObservationKind::StaleRead, Observers, age_of, violations};
 use conclave_tests::report::measured;
 use conclave_tests::spread::Spread;
 use conclave_tests::wait::before_retry;

@@ -24,12 +24,12 @@ const MORE_KILLS: usize = 12;
 
 /// Counts of the kills and of what they interrupted.
 #[derive(Default)]
-struct KillCounts {
+pub(crate) struct KillCounts {
     /// Kills of the receiver and of the sender.
     receivers: usize,
     senders: usize,
     /// Kills of either kind that left a partial snapshot on the receiver's disk.
-    under_way: usize,
+    pub(crate) under_way: usize,
     /// Number of receiver responses checked.
     looks: usize,
 }

@@ -6,7 +6,6 @@ use conclave_tests::campaign::{Campaign, System};
 use conclave_tests::etcd::{self, EtcdCluster};
 use conclave_tests::faults::plan::Class;
 use conclave_tests::linearizability::{self, SearchLimits};
-use conclave_tests::settings::seed;
 use conclave_tests::sse::Subscription;
 use conclave_tests::watch::{Break, Watcher, WatcherPlan, WriteIntent, check};
 

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use conclave_tests::campaign::find_stale_read;
+use conclave_tests::campaign::{System, find_stale_read};
 use conclave_tests::etcd::{
     self, EtcdCluster, JsonClient, RandomCalls, RankedClient, ServedCluster,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::{Cluster, Request, wait_for};
 
-use crate::guarantees::watch_gaps::{VALUE_BYTES, written};
+use crate::guarantees::watch_gaps::VALUE_BYTES;
 
 #[tokio::test]
 async fn a_watcher_that_does_not_read_for_half_a_minute_is_closed() {

@@ -6,7 +6,6 @@ use conclave_client::Conclave;
 use conclave_tests::report::measured;
 use conclave_tests::settings::by_tier;
 use conclave_tests::{Cluster, wait_closely_for};
-use futures::StreamExt as _;
 
 const PART_KEYS: usize = 10_000;
 
