@@ -76,7 +76,7 @@ async fn add_learner(cluster: &SimCluster, id: NodeId) {
 }
 
 fn assert_never_stale(script: impl AsyncFn(&SimCluster) -> bool) {
-    with_cluster(3, async |cluster| {
+    with_cluster(3, async move |cluster| {
         warm_up(cluster).await;
         assert!(!script(cluster).await, "a read was stale");
     });
