@@ -12,6 +12,8 @@ use super::subject::{PAGE_KEYS, Subject, VALUE_BYTES};
 
 /// Each quiet SSE stream sends one progress message in this time. They count as cost of the puts.
 const PUT_SECONDS: u64 = 5;
+/// The time of a single delete varies widely, so a row is the mean of this many.
+const DELETE_ROUNDS: u32 = 5;
 
 fn names(folder: &str, count: usize, ending: &str) -> Vec<String> {
     (0..count)
@@ -109,25 +111,44 @@ async fn shared_streams(subject: &Subject, names: &[String]) -> Vec<(FleetStream
     vec![(FleetStream::Grpc(Box::new(stream)), names.len())]
 }
 
+/// Returns the mean cost of deleting `keys` at once, until all watches have their event.
+async fn delete_cost(
+    subject: &Subject,
+    keys: &[String],
+    mut streams: Vec<(FleetStream, usize)>,
+) -> f64 {
+    let mut total = 0.0;
+    for round in 0..DELETE_ROUNDS {
+        if round > 0 {
+            subject.grpc.load(keys, 100, VALUE_BYTES).await;
+            read_one_event_per_watch(&mut streams).await;
+        }
+        let delete = async || {
+            subject.delete("w/").await;
+            read_one_event_per_watch(&mut streams).await;
+        };
+        total += subject.cost(0, delete).await;
+    }
+    total / f64::from(DELETE_ROUNDS)
+}
+
+async fn read_one_event_per_watch(streams: &mut [(FleetStream, usize)]) {
+    for (stream, watches) in streams {
+        stream.revisions(*watches).await;
+    }
+}
+
 pub(super) async fn watches(subject: &Subject, scale: usize) -> Costs {
     let put = async || {
         subject
             .cost(PUT_SECONDS, async || subject.put().await)
             .await
     };
-    let delete = async |mut streams: Vec<(FleetStream, usize)>| {
-        let delete = async || {
-            subject.delete("w/").await;
-            for (stream, watches) in &mut streams {
-                stream.revisions(*watches).await;
-            }
-        };
-        subject.cost(0, delete).await
-    };
     let (keys, folders) = (
         names("w/", 1_000 * scale, "/k"),
         names("w/", 1_000 * scale, "/"),
     );
+    let delete = async |streams| delete_cost(subject, &keys, streams).await;
     let mut costs = vec![("a put, no watch", put().await)];
     for (names, put_row, delete_row) in [
         (
