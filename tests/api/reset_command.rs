@@ -176,12 +176,9 @@ async fn only_a_left_folder_of_the_directory_is_deleted() {
         fs::create_dir_all(root.path().join(folder)).expect("a folder");
         write(&root.path().join(folder).join("file"), "precious");
     }
-    symlink(root.path().join("other"), data.join("left-3")).expect("a link");
     write(&data.join("left-4"), "a file");
     let before = contents(root.path());
-    for wrong in "raft . .. left- left-x left-3 left-3/ left-4 left-1/.. other/left-1 left-3/left-1"
-        .split(' ')
-    {
+    for wrong in "raft . .. left- left-x left-4 left-1/.. other/left-1".split(' ') {
         let refused = reset(&data, &["--delete", wrong], 64).await;
         refused.assert_refused(&["not a `left-N` folder"]);
     }
@@ -191,6 +188,23 @@ async fn only_a_left_folder_of_the_directory_is_deleted() {
     reset(&data, &["--delete", "left-1"], 0).await;
     reset(&data, &["--delete", "./data/left-2"], 0).await;
     assert_eq!(contents(root.path()).len(), before.len() - 2);
+}
+
+#[tokio::test]
+async fn a_link_named_like_a_left_folder_is_not_deleted() {
+    let root = TempDir::new().expect("a temporary folder");
+    let (data, other) = (root.path().join("data"), root.path().join("other"));
+    for folder in [data.join("left-1"), data.join("raft"), other.join("left-1")] {
+        fs::create_dir_all(&folder).expect("a folder");
+        write(&folder.join("file"), "precious");
+    }
+    symlink(&other, data.join("left-3")).expect("a link");
+    let before = contents(root.path());
+    for wrong in ["left-3", "left-3/", "left-3/left-1"] {
+        let refused = reset(&data, &["--delete", wrong], 64).await;
+        refused.assert_refused(&["not a `left-N` folder"]);
+    }
+    assert_eq!(contents(root.path()), before);
 }
 
 #[tokio::test]
