@@ -14,7 +14,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: verify
-      image: conclave:0.7.0
+      image: conclave:0.8.0
       args: [restore, --in, "-", --dry-run]
       stdin: true
       stdinOnce: true
