@@ -10,14 +10,16 @@ use conclave_shared::api::cluster::MemberPlan;
 use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
 use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
-use crate::node::locks::ClaimRequest;
+use crate::node::locks::{ClaimRequest, NamedOwner};
 use crate::node::read::backup::Backup;
 use crate::node::watch::{Watch, WatchRequest};
 use crate::node::{
     Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
     WriteRequest,
 };
-use crate::state::{LeaseAccess, LeaseId, LockName, Op, Outcome, RequestId, SettledRequest};
+use crate::state::{
+    LeaseAccess, LeaseId, LockName, Op, Outcome, Rejection, RequestId, SettledRequest,
+};
 
 /// Pause between attempts to reach a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -133,6 +135,16 @@ impl Gateway {
     ) -> Result<Answer<SettledRequest>, GatewayError> {
         let node = self.node_for_write(Need::AnyWrite).await?;
         Ok(node.settle(id, routing).await?)
+    }
+
+    /// Returns the refusal of a request that names another owner than its session has.
+    pub(crate) async fn check_owner(
+        &self,
+        named: &NamedOwner,
+        routing: Routing,
+    ) -> Result<Option<Answer<Rejection>>, GatewayError> {
+        let node = self.node_for_write(Need::Lock(&named.lock)).await?;
+        Ok(node.check_owner(named, routing).await?)
     }
 
     /// Requests a lock. `frame` has the request's id, client label and guard.

@@ -17,6 +17,7 @@ pub struct AcquireLock {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
     /// The session from an earlier request. Pass it to keep its queue position or fencing token.
+    /// If `owner` is given and is not that session's, the answer is `lock_lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
 }
@@ -43,6 +44,9 @@ pub struct LockGrant {
 #[serde(deny_unknown_fields)]
 pub struct RenewLock {
     pub session: String,
+    /// If this is given and is not the session's owner, the answer is `lock_lost`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 /// Response to a release.

@@ -21,11 +21,13 @@ use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path, number};
 use crate::http::waiting;
-use crate::node::locks::ClaimRequest;
-use crate::node::{Answer, WriteRequest};
+use crate::node::locks::{ClaimRequest, NamedOwner};
+use crate::node::{Answer, Routing, WriteRequest};
 use crate::serving::Edge;
 use crate::serving::browser::origin::is_from_a_browser;
-use crate::state::{Guard, Lock, LockName, Op, Outcome, Rejection, Release, SessionId, StateView};
+use crate::state::{
+    Guard, Key, Lock, LockName, Op, Outcome, Rejection, Release, SessionId, StateView,
+};
 
 const LOCKS: &str = "/api/locks/";
 const RENEW: &str = "/renew";
@@ -177,6 +179,16 @@ pub(crate) async fn acquire(
     let mut request = frame.request(Op::Tick);
     request.client = edge.given_label(request.client);
     let claim = claim(lock.clone(), &input, request.client.as_deref())?;
+    if let Some(session) = claim.session {
+        check_owner(
+            &edge,
+            &lock,
+            session,
+            input.owner.as_deref(),
+            request.routing,
+        )
+        .await?;
+    }
     drop(input);
     // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
     let answer = edge.acquire(claim, request).await?;
@@ -224,6 +236,31 @@ pub(super) fn checked_owner(owner: Option<&str>) -> Result<Arc<str>, Failure> {
     }
 }
 
+/// Fails with `lock_lost` if the body names an owner, and the session has another. A default owner is
+/// not compared, because it changes with the token and the client's label.
+async fn check_owner(
+    edge: &Edge,
+    lock: &LockName,
+    session: SessionId,
+    owner: Option<&str>,
+    routing: Routing,
+) -> Result<(), Failure> {
+    if owner.is_none() {
+        return Ok(());
+    }
+    let named = NamedOwner {
+        lock: lock.clone(),
+        session,
+        owner: checked_owner(owner)?,
+    };
+    match Box::pin(edge.check_owner(&named, routing)).await? {
+        Some(Answer { value, meta }) => {
+            Err(render::rejected(&Key::bound(lock.as_bytes()), value, meta))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Responds with the grant, or with an error that names the holder.
 fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure> {
     let Answer { value, meta } = render::applied(lock, answer)?;
@@ -253,7 +290,7 @@ fn granted(lock: &LockName, answer: Answer<Outcome>) -> Result<Response, Failure
     }
 }
 
-/// `POST /api/locks/{name}/renew {"session"}`.
+/// `POST /api/locks/{name}/renew {"session", "owner"}`.
 pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
     let (Parts { uri, headers, .. }, body) = request.into_parts();
     let mut params = Params::parse(uri.query())?;
@@ -262,11 +299,20 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
     params.finish()?;
     edge.refuse_early(Need::Lock(&lock))?;
     let input: RenewLock = body::read_json(&edge, &headers, body).await?;
-    let op = Op::RenewLock {
+    let session = session(&input.session)?;
+    let request = frame.request(Op::RenewLock {
         lock: lock.clone(),
-        session: session(&input.session)?,
-    };
-    let answer = edge.write(frame.request(op), None).await?;
+        session,
+    });
+    check_owner(
+        &edge,
+        &lock,
+        session,
+        input.owner.as_deref(),
+        request.routing,
+    )
+    .await?;
+    let answer = edge.write(request, None).await?;
     granted(&lock, answer)
 }
 

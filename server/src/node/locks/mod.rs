@@ -6,6 +6,7 @@
 //! as it may have expired.
 
 mod hold;
+mod owner;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use crate::runtime::{self, clock};
 use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
 
 pub use hold::Hold;
+pub use owner::NamedOwner;
 
 /// Longest interval between renewal checks.
 const IDLE: Duration = Duration::from_secs(1);
