@@ -1,5 +1,5 @@
 //! Configuration reload: keeps a copy of the text keys below `config/`, and prints it after each
-//! change.
+//! change. It never prints a part of a transaction.
 //!
 //! `cargo run -p conclave-client --example config_reload -- localhost:11000`
 
@@ -14,8 +14,9 @@ async fn main() -> Result<()> {
     let addresses = std::env::args()
         .nth(1)
         .unwrap_or("localhost:11000".to_owned());
-    let mut updates = Conclave::new(&addresses)?.watch("config/").with_state();
-    let mut config = BTreeMap::new();
+    let watch = Conclave::new(&addresses)?.watch("config/");
+    let mut updates = watch.with_state().with_progress().wait_for_cluster();
+    let (mut config, mut printed) = (BTreeMap::new(), None);
     while let Some(update) = updates.next().await {
         match update? {
             Update::Reset(state) => {
@@ -30,9 +31,13 @@ async fn main() -> Result<()> {
                 Some(record) => drop(config.insert(record.key, record.value)),
                 None => drop(config.remove(&change.key)),
             },
-            _ => continue,
+            // Only here are all changes of a revision in the copy.
+            Update::Progress(_) if printed.as_ref() != Some(&config) => {
+                println!("{config:?}");
+                printed = Some(config.clone());
+            }
+            _ => {}
         }
-        println!("{config:?}");
     }
     Ok(())
 }

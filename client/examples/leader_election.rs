@@ -19,12 +19,15 @@ async fn main() -> Result<()> {
         .unwrap_or(format!("process {}", std::process::id()));
     let cluster = Conclave::new(&addresses)?;
     loop {
-        let held = cluster
-            .lock("scheduler")
-            .ttl(TTL)
-            .owner(&name)
-            .acquire()
-            .await?;
+        let request = cluster.lock("scheduler").ttl(TTL).owner(&name);
+        let interrupted = async { drop(tokio::signal::ctrl_c().await) };
+        let Some(held) = request
+            .wait_for_cluster()
+            .acquire_unless(interrupted)
+            .await?
+        else {
+            return Ok(());
+        };
         println!("{name} leads with token {}", held.token());
         tokio::select! {
             error = work(&held, &name) => println!("{name} steps down: {error}"),

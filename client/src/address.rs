@@ -7,6 +7,8 @@ use http::Uri;
 use crate::{Error, ErrorKind, Result};
 
 const DEFAULT_PORT: u16 = 11_000;
+/// The start of a token, of a private key, and of a PEM file in Base64.
+const CREDENTIAL_MARKS: [&str; 3] = ["conclave_eyJ", "PRIVATE KEY-----", "LS0tLS1CRUdJTi"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Address {
@@ -21,12 +23,24 @@ pub(crate) struct Address {
 impl Address {
     /// Parses addresses that are separated by commas or white space.
     pub(crate) fn list(text: &str) -> Result<Vec<Self>> {
+        // It would reach messages, the name server, or a proxy's log.
+        if CREDENTIAL_MARKS.iter().any(|mark| text.contains(mark)) {
+            let text = "an address contains a token or a secret; give the token separately";
+            return Err(Error::new(ErrorKind::Invalid, text));
+        }
         let words = text.split(|c: char| c == ',' || c.is_whitespace());
         let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
         if words.is_empty() {
             return Err(Error::new(ErrorKind::Invalid, "no address was given"));
         }
-        let invalid = |word| format!("address `{word}` is not host:port or a URL");
+        let invalid = |word: &str| {
+            // A password may stand before `@`, or after `?`.
+            if word.contains(['@', '?']) {
+                "an address is not host:port or a URL: it has a user or a query".to_owned()
+            } else {
+                format!("address `{word}` is not host:port or a URL")
+            }
+        };
         words
             .into_iter()
             .map(|word| {
@@ -98,6 +112,22 @@ mod tests {
         assert_eq!(Address::list("a:1, b:2,\r\n").unwrap().len(), 2);
         for text in ["", "11000", "a:b", "a:70000", "ftp://a", "me@a:1", "a:1?b"] {
             assert!(Address::list(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn credentials_in_an_address_are_refused_and_not_repeated() {
+        for text in [
+            "conclave_eyJhidden.hidden",
+            "a:1,https://a/conclave_eyJhidden.hidden",
+            "https://me:hidden@a",
+            "a:1?token=hidden",
+            "-----BEGIN PRIVATE KEY-----\nhidden=",
+        ] {
+            let message = Address::list(text).unwrap_err().to_string();
+            assert!(!message.contains("hidden"), "{message}");
+            let shown = format!("{:?}", crate::Conclave::builder(text));
+            assert!(!shown.contains("hidden"), "{shown}");
         }
     }
 }

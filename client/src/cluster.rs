@@ -20,6 +20,8 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer times are cut to this, so that deadlines can be computed.
 pub(crate) const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
+const BYTE_ORDER_MARK: &str = "\u{feff}";
+
 type RetryHandler = Box<dyn Fn(&Error) + Send + Sync>;
 type TokenSource = Box<dyn Fn() -> Option<String> + Send + Sync>;
 
@@ -49,7 +51,9 @@ pub(crate) struct SharedState {
 impl SharedState {
     /// Asks for the token again after a node has refused one. Returns true if there is another.
     pub(crate) fn renew_token(&self, refused: &HeaderValue) -> bool {
-        let renewed = (self.token_source)().and_then(|token| bearer(&token).ok());
+        // A file is empty for a moment while it is written.
+        let renewed = (self.token_source)().filter(|token| !trimmed(token).is_empty());
+        let renewed = renewed.and_then(|token| bearer(&token).ok());
         let is_new = renewed.as_ref().is_some_and(|it| it != refused);
         if is_new {
             *self.authorization.lock() = renewed;
@@ -157,7 +161,7 @@ impl Builder {
 
     /// Logs in with the output of `conclave token create`. Needs [`certificates`](Self::certificates).
     pub fn token(mut self, token: &str) -> Self {
-        self.token = Some(token.trim().to_owned());
+        self.token = Some(token.to_owned());
         self
     }
 
@@ -192,7 +196,9 @@ impl Builder {
     pub fn build(self) -> Result<Conclave> {
         let given = Address::list(&self.addresses)?;
         let verifiers = match &self.certificates {
-            Some(pem) => Verifier::all_of(pem)?,
+            Some(pem) => {
+                Verifier::all_of(pem.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(pem))?
+            }
             None if self.token.is_some() || given.iter().any(|it| it.needs_tls) => {
                 let text = "a token or an https:// address needs the certificates to trust";
                 return Err(Error::new(ErrorKind::Invalid, text));
@@ -225,12 +231,19 @@ impl Builder {
 
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Builder").field(&self.addresses).finish()
+        // An invalid address may contain a token.
+        let addresses = Address::list(&self.addresses).map_or("invalid", |_| &self.addresses);
+        f.debug_tuple("Builder").field(&addresses).finish()
     }
 }
 
+/// Removes what a file adds to a token: white space, and a byte order mark.
+fn trimmed(token: &str) -> &str {
+    token.trim_start_matches(BYTE_ORDER_MARK).trim()
+}
+
 fn bearer(token: &str) -> Result<HeaderValue> {
-    let mut value = header_value("the token", &format!("Bearer {}", token.trim()))?;
+    let mut value = header_value("the token", &format!("Bearer {}", trimmed(token)))?;
     value.set_sensitive(true);
     Ok(value)
 }

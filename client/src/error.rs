@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use conclave_shared::ErrorCode;
 use http::StatusCode;
 use serde::Deserialize;
 
@@ -132,6 +133,19 @@ impl Error {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         self.kind
+    }
+
+    /// Returns true if the same call may succeed later: the cluster is away, or its refusal passes,
+    /// as that of a full disk does. After [`ErrorKind::OutcomeUnknown`], a write may then count twice.
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        let has_code = |code: &ErrorCode| Some(code.as_str()) == self.code();
+        matches!(
+            self.kind,
+            ErrorKind::Unavailable | ErrorKind::OutcomeUnknown
+        ) || ErrorCode::ALL
+            .iter()
+            .any(|code| code.is_retryable() && has_code(code))
     }
 
     /// Returns what is wrong with the server, if the client could tell.

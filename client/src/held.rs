@@ -35,13 +35,11 @@ impl Session {
         )
     }
 
-    pub(crate) async fn end(&mut self, token: Option<u64>, within: Duration) -> Result<()> {
-        let request = match (self.take_release(), token) {
-            (None, _) => return Ok(()),
-            (Some(request), Some(token)) => request.query("token", token),
-            (Some(request), None) => request,
-        };
-        send_release(request.timeout(within)).await
+    pub(crate) async fn end(&mut self, within: Duration) -> Result<()> {
+        match self.take_release() {
+            Some(request) => send_release(request.timeout(within)).await,
+            None => Ok(()),
+        }
     }
 }
 
@@ -68,19 +66,13 @@ pub struct Held {
 }
 
 impl Held {
-    pub(crate) fn start(
-        session: Session,
-        renewal: Request,
-        token: u64,
-        ttl: Duration,
-        sent_at: Duration,
-    ) -> Self {
+    pub(crate) fn new(session: Session, token: u64, renewals: Renewals) -> Self {
         let (cluster, name) = (&session.cluster, &session.name);
         Self {
             fenced: cluster.guarded(&format!("{};token={token}", escape(name))),
             session,
             token,
-            renewals: Renewals::start(renewal, ttl, sent_at),
+            renewals,
         }
     }
 
@@ -132,13 +124,33 @@ impl Held {
         self.expiring(Duration::ZERO).await;
     }
 
-    /// Releases the lock.
+    /// Releases the lock. Once the cluster has reported it as lost, nothing is sent.
     ///
     /// # Errors
     ///
     /// The lock was lost before (`lock_lost`), or no node responds. The lock then ends with its TTL.
     pub async fn release(mut self) -> Result<()> {
         let within = self.renewals.time_for_release(self.fenced.shared.timeout);
-        self.session.end(Some(self.token), within).await
+        self.take_release(within).await
+    }
+
+    fn take_release(&mut self, within: Duration) -> impl Future<Output = Result<()>> + use<> {
+        let (request, token) = (self.session.take_release(), self.token);
+        let confirmed = self.renewals.confirm(within);
+        async move {
+            let Some(request) = request else {
+                return Ok(());
+            };
+            confirmed.await?;
+            send_release(request.query("token", token).timeout(within)).await
+        }
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        if let (Some(_), Ok(runtime)) = (&self.session.id, Handle::try_current()) {
+            runtime.spawn(self.take_release(self.fenced.shared.timeout));
+        }
     }
 }

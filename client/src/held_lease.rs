@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use http::StatusCode;
 use tokio::runtime::Handle;
 
-use crate::renewals::{Renewals, patience};
-use crate::{Conclave, Result, WriteRequest};
+use crate::outage::OutageReports;
+use crate::renewals::{Renewal, Renewals, SessionOrigin, patience};
+use crate::{Availability, Conclave, Error, Result, WriteRequest};
 
 /// A lease that this client renews. Dropping it revokes the lease in the background; before a
 /// program ends, call [`revoke`](Self::revoke).
@@ -15,6 +17,7 @@ pub struct HeldLease {
     cluster: Conclave,
     id: u64,
     renewals: Renewals,
+    outages: OutageReports,
     is_revoked: bool,
 }
 
@@ -32,22 +35,37 @@ impl Conclave {
         let id = self.grant_lease(ttl).send().await?;
         // The cluster has got whole milliseconds.
         let ttl = Duration::new(ttl.as_secs(), ttl.subsec_millis() * 1_000_000);
-        let mut renewal = self.lease_renewal(id);
-        renewal.patience = patience(ttl);
+        let mut request = self.lease_renewal(id);
+        request.patience = patience(ttl);
         // After a slow grant, much of the TTL that this client can rely on is over.
         if crate::uptime() - since > ttl / 3 {
-            since = renewal.send().await?.sent_at;
+            since = request.send().await?.sent_at;
         }
+        let renewal = Renewal {
+            request,
+            ttl,
+            token: None,
+            origin: SessionOrigin::Unchecked,
+        };
+        let outages = OutageReports::default();
         Ok(HeldLease {
             cluster: self.clone(),
             id,
-            renewals: Renewals::start(renewal, ttl, since),
+            renewals: Renewals::start(renewal, since, outages.clone()),
+            outages,
             is_revoked: false,
         })
     }
 }
 
 impl HeldLease {
+    /// Calls `handler` when renewals have failed for a few seconds, and when one succeeds again.
+    #[must_use]
+    pub fn on_outage(self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
+        self.outages.set_handler(handler);
+        self
+    }
+
     /// Returns the lease's id.
     #[must_use]
     pub const fn id(&self) -> u64 {
@@ -82,6 +100,16 @@ impl HeldLease {
     /// another client is noticed at the next renewal. A lost lease is not renewed again.
     pub async fn lost(&self) {
         self.expiring(Duration::ZERO).await;
+    }
+
+    /// Waits for the next attempt to renew the lease. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// The lease is [lost](Self::lost) (`lease_gone`), or the attempt has failed and will be repeated.
+    pub async fn next_renewal(&self) -> Result<()> {
+        let lost = || Error::refused(StatusCode::NOT_FOUND, "lease_gone", "the lease was lost");
+        self.renewals.next_result().await.ok_or_else(lost)?
     }
 
     /// Ends the lease, and deletes its keys.

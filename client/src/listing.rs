@@ -22,13 +22,17 @@ pub struct Page {
 
 /// The keys of a prefix.
 ///
-/// All pages show one revision, unless the node fails or the reader pauses for a minute. The listing
-/// then continues after its last key, at a later revision.
+/// All pages show one revision. If the node fails or the reader pauses for a minute, the rest is read
+/// from the history. If that no longer has the revision, the listing continues after its last key, at
+/// a later one. A reader that needs one revision starts over when [`Page::revision`] changes.
 #[derive(Debug)]
 #[must_use]
 pub struct Listing {
     request: Request,
-    cursor: Option<String>,
+    /// The cursor of the next page, and its revision.
+    cursor: Option<(String, u64)>,
+    /// A node has lacked the cursor's revision in memory, so the pages come from the history.
+    is_pinned: bool,
     /// The last key or folder that was returned, and its page's revision.
     last: Option<(Vec<u8>, u64)>,
     /// The key at which a search continues.
@@ -60,6 +64,7 @@ impl Conclave {
         Listing {
             request: request.query("limit", limits::PAGE_ENTRIES),
             cursor: None,
+            is_pinned: false,
             last: None,
             search_start: None,
             revision: None,
@@ -124,6 +129,12 @@ impl Listing {
         self
     }
 
+    /// As [`revision`](Self::revision), for a revision that a node has just listed.
+    pub(crate) const fn of_revision(mut self, revision: u64) -> Self {
+        self.revision = Some(revision);
+        self
+    }
+
     async fn fetch(&mut self) -> Result<Response> {
         if let Some(lookup) = &mut self.revision_lookup {
             let page = lookup.next_page().await.map_err(|mut error| {
@@ -136,20 +147,29 @@ impl Listing {
         let level = self.request.cluster.shared.level;
         loop {
             let mut request = self.request.clone();
-            if let Some(revision) = self.revision {
+            let pinned = self.cursor.as_ref().filter(|_| self.is_pinned);
+            if let Some(revision) = self.revision.or(pinned.map(|(_, revision)| *revision)) {
                 request = request.query("revision", revision);
             }
             let request = match (&self.search_start, &self.cursor, &self.last) {
                 (Some(start), ..) => request.query_key("start", start).at_level(level, 0),
-                (None, Some(cursor), _) => request.query("cursor", cursor),
+                (None, Some((cursor, _)), _) => request.query("cursor", cursor),
                 (None, None, Some((name, revision))) => {
                     request.query_key("start", name).at_level(level, *revision)
                 }
                 (None, None, None) => request.at_level(level, 0),
             };
-            match request.send().await {
-                Err(error) if error.code() == Some("cursor_expired") => self.cursor = None,
+            let error = match request.send().await {
+                Err(error) if self.cursor.is_some() && self.revision.is_none() => error,
                 result => return result,
+            };
+            match error.code() {
+                Some("cursor_expired") if !self.is_pinned => self.is_pinned = true,
+                // A node of version 0.3.0 ignores `revision=`.
+                Some("revision_gone" | "cursor_expired") => {
+                    (self.cursor, self.is_pinned) = (None, false);
+                }
+                _ => return Err(error),
             }
         }
     }
@@ -199,7 +219,8 @@ impl Listing {
             self.last = Some((last.to_vec(), page.revision));
         }
         self.is_done = body.next.is_none() && search_start.is_none();
-        (self.cursor, self.search_start) = (body.next, search_start);
+        self.cursor = body.next.map(|cursor| (cursor, page.revision));
+        self.search_start = search_start;
         Ok(Some(page))
     }
 }

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use crate::cluster::LONGEST;
 use crate::held::{Held, Session};
 use crate::outage::OutageReports;
-use crate::renewals::patience;
-use crate::{Availability, Conclave, ErrorKind, Request, Response, Result, uptime};
+use crate::renewals::{Renewal, Renewals, SessionOrigin, patience};
+use crate::{Availability, Conclave, Error, ErrorKind, Request, Response, Result, uptime};
 
 const DEFAULT_TTL: Duration = Duration::from_secs(15);
 /// Longest time that the first request in the queue waits, and that later ones do.
@@ -41,6 +41,7 @@ pub struct Acquire {
     on_queued: QueueHandler,
     waits_for_cluster: bool,
     outages: OutageReports,
+    origin: SessionOrigin,
 }
 
 #[derive(Deserialize)]
@@ -60,6 +61,7 @@ impl Conclave {
             on_queued: Box::new(|_| ()),
             waits_for_cluster: false,
             outages: OutageReports::default(),
+            origin: SessionOrigin::Unchecked,
         }
     }
 }
@@ -72,7 +74,9 @@ impl Acquire {
         self
     }
 
-    /// Sets the name that other clients see.
+    /// Sets the name that other clients see. Give each process its own: a cluster that has restarted
+    /// empty tells sessions apart by it. Without one, this client also asks for the cluster's id
+    /// after each renewal.
     pub fn owner(mut self, owner: &str) -> Self {
         self.owner = Some(owner.to_owned());
         self
@@ -84,15 +88,16 @@ impl Acquire {
         self
     }
 
-    /// Keeps trying for the time of [`wait`](Self::wait) if the cluster is away at the start.
+    /// Keeps trying for the time of [`wait`](Self::wait) if the cluster is away or full at the
+    /// start. A request that has reached the queue always does.
     pub const fn wait_for_cluster(mut self) -> Self {
         self.waits_for_cluster = true;
         self
     }
 
-    /// Calls `handler` when the cluster is away during a wait, and when it is back.
-    pub fn on_outage(mut self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
-        self.outages = OutageReports::new(handler);
+    /// Calls `handler` when the cluster is away during the wait or the renewals, and when it is back.
+    pub fn on_outage(self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
+        self.outages.set_handler(handler);
         self
     }
 
@@ -127,13 +132,17 @@ impl Acquire {
             () = cancelled => Ok(None),
         };
         if let Ok(Some((token, sent_at))) = granted {
-            let renewal = self.request(session.id.as_ref(), Duration::ZERO);
-            return Ok(Some(Held::start(
-                session, renewal, token, self.ttl, sent_at,
-            )));
+            let renewal = Renewal {
+                request: self.request(session.id.as_ref(), Duration::ZERO),
+                ttl: self.ttl,
+                token: Some(token),
+                origin: self.origin,
+            };
+            let renewals = Renewals::start(renewal, sent_at, self.outages);
+            return Ok(Some(Held::new(session, token, renewals)));
         }
         // If this fails, the queue position ends with its TTL.
-        drop(session.end(None, patience(self.ttl) * 2).await);
+        drop(session.end(patience(self.ttl) * 2).await);
         granted.map(|_| None)
     }
 
@@ -144,18 +153,17 @@ impl Acquire {
         // The first request returns at once, because only its response has the session.
         let first = self.wait.min(Duration::from_millis(1));
         let (mut wait, mut poll, mut has_failed) = (first, POLLS.0, false);
+        let mut has_queued = false;
         loop {
             let has_waited = wait > first;
             let mut request = self.request(session.id.as_ref(), wait);
             if has_failed {
                 request.timeout = request.timeout.min(left() + POLLS.0);
             }
-            let outages = self.waits_for_cluster.then(|| self.outages.clone());
-            let sent = send(request, outages.unwrap_or_default()).await;
+            let sent = self.ask(request, session).await;
             let error = match sent {
                 Ok(response) => {
                     let grant: LockGrant = response.json()?;
-                    session.id = Some(grant.session);
                     // After a wait, much of the TTL that this client can rely on is over.
                     if !has_waited || uptime() - response.sent_at < self.ttl / 20 {
                         return Ok((grant.token, response.sent_at));
@@ -165,26 +173,25 @@ impl Acquire {
                 }
                 Err(error) => error,
             };
-            let queued = error.json().and_then(|it| serde_json::from_str(it).ok());
-            match (queued, error.kind) {
-                (Some(QueuedBody { lock }), _) => {
-                    session.id = lock.session.or(session.id.take());
-                    self.waits_for_cluster = true;
+            match queue_position(&error) {
+                Some(lock) => {
+                    (self.waits_for_cluster, has_queued) = (true, true);
                     if has_waited && !left().is_zero() {
                         poll = POLLS.1;
                         let (holder, position) = (lock.holder.map(|it| it.owner), lock.position);
                         (self.on_queued)(&Queued { holder, position });
                     }
                 }
-                // The queue position has expired.
-                _ if error.code() == Some("lock_lost") => session.id = None,
-                (_, ErrorKind::Unavailable | ErrorKind::OutcomeUnknown)
-                    if self.waits_for_cluster =>
+                // The queue position has expired, or its session is now another client's.
+                None if error.code() == Some("lock_lost") => session.id = None,
+                // In an outage, a read-only node may be the only one that responds.
+                None if (self.waits_for_cluster && error.is_retryable())
+                    || (has_queued && error.code() == Some("read_only")) =>
                 {
                     has_failed = true;
                     tokio::time::sleep(left().min(patience(self.ttl))).await;
                 }
-                _ => return Err(error),
+                None => return Err(error),
             }
             if left().is_zero() {
                 return Err(error);
@@ -194,6 +201,24 @@ impl Acquire {
                 None => first,
             };
         }
+    }
+
+    /// Sends a request for the lock, and keeps the session that the response names.
+    async fn ask(&mut self, request: Request, session: &mut Session) -> Result<Response> {
+        if session.id.is_none() && self.owner.is_none() {
+            self.origin = SessionOrigin::Cluster(None);
+        }
+        let outages = self.waits_for_cluster.then(|| self.outages.clone());
+        let sent = send(request, outages).await;
+        let named = match &sent {
+            Ok(response) => Some(response.json::<LockGrant>()?.session),
+            Err(error) => queue_position(error).and_then(|lock| lock.session),
+        };
+        if named.is_some() {
+            session.id = named;
+            Box::pin(self.origin.check(&self.cluster, self.ttl)).await?;
+        }
+        sent
     }
 
     /// Returns a request for the lock. With a session, it renews that session. The route `…/renew`
@@ -217,9 +242,16 @@ impl Acquire {
     }
 }
 
+fn queue_position(error: &Error) -> Option<LockProblem> {
+    let body: QueuedBody = serde_json::from_str(error.json()?).ok()?;
+    Some(body.lock)
+}
+
 /// Sends a request for the lock. Only one with a session can be repeated without an id.
-async fn send(request: Request, outages: OutageReports) -> Result<Response> {
-    let poll_time = request.poll_time;
+/// `outages` is `None` if a failure ends the wait.
+async fn send(request: Request, outages: Option<OutageReports>) -> Result<Response> {
+    let (is_repeated, outages) = (outages.is_some(), outages.unwrap_or_default());
+    let (poll_time, shared) = (request.poll_time, request.cluster.shared.clone());
     let call = Box::pin(async {
         if request.is_repeatable {
             request.send().await
@@ -228,10 +260,17 @@ async fn send(request: Request, outages: OutageReports) -> Result<Response> {
         }
     });
     let sent = outages.during(poll_time, call).await;
-    outages.report(match sent.as_ref().map_err(|error| error.kind) {
-        Err(ErrorKind::Unavailable | ErrorKind::OutcomeUnknown) => Availability::Away,
-        _ => Availability::Back,
-    });
+    match sent.as_ref().map_err(|error| (error, error.code())) {
+        Ok(_) | Err((_, Some("lock_held" | "lock_lost"))) => outages.report(Availability::Back),
+        Err((error, _)) if error.is_retryable() => {
+            // The attempts of other errors were reported as they failed.
+            if error.kind == ErrorKind::Refused && is_repeated {
+                (shared.on_retry)(error);
+            }
+            outages.report(Availability::Away);
+        }
+        Err(_) => {}
+    }
     sent
 }
 

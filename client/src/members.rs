@@ -139,6 +139,13 @@ impl Conclave {
         Some(learned)
     }
 
+    /// Returns the id of the cluster that gets the next request, if a node tells it within `limit`.
+    pub(crate) async fn present_id(&self, limit: Duration) -> Option<String> {
+        let current = self.shared.members.lock().current.clone();
+        let status = self.status_of(&current, limit).await.ok()?;
+        Some(status.json::<Membership>().ok()?.cluster_id)
+    }
+
     async fn membership(&self, address: &Address) -> Option<Membership> {
         self.status_of(address, STATUS_TIMEOUT)
             .await

@@ -20,7 +20,7 @@ use serde_json::value::RawValue;
 use crate::binary_key::decode_key;
 use crate::error::parse;
 use crate::outage::OutageReports;
-use crate::{Availability, Conclave, Error, ErrorCause, ErrorKind, Record, Response, Result};
+use crate::{Availability, Conclave, Error, ErrorCause, Listing, Record, Response, Result};
 
 /// Time without any event after which a node is left. It sends a heartbeat every 2 s.
 const SILENCE: Duration = Duration::from_secs(5);
@@ -28,6 +28,8 @@ const SILENCE: Duration = Duration::from_secs(5);
 const HEARTBEATS_CUT_OFF: u32 = 2;
 /// Pause before a stream is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Most listings in a row whose revision leaves the history before they end.
+const MAX_LISTINGS: usize = 3;
 
 /// An item of a [`Watch`].
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +65,8 @@ impl fmt::Display for ChangeKind {
     }
 }
 
-/// A change of one key. The changes of a transaction have the same revision.
+/// A change of one key. The changes of a transaction have the same revision, and come one after the
+/// other. A copy of the keys is whole only at an [`Update::Progress`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Change {
@@ -89,7 +92,7 @@ impl Change {
     }
 }
 
-/// All keys of the watched prefixes.
+/// All keys of the watched prefixes, at one revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct State {
@@ -204,8 +207,8 @@ impl Watch {
     }
 
     /// Calls `handler` when the cluster is away during a wait, and when it is back.
-    pub fn on_outage(mut self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
-        self.options.outages = OutageReports::new(handler);
+    pub fn on_outage(self, handler: impl Fn(Availability) + Send + Sync + 'static) -> Self {
+        self.options.outages.set_handler(handler);
         self
     }
 
@@ -215,7 +218,8 @@ impl Watch {
         self
     }
 
-    /// Also yields [`Update::Progress`], the points at which a later watch can resume.
+    /// Also yields [`Update::Progress`], the points at which a transaction is complete, and a later
+    /// watch can resume.
     pub const fn with_progress(mut self) -> Self {
         self.options.has_progress = true;
         self
@@ -262,9 +266,7 @@ impl Watcher {
             }
             let Some(open) = node else {
                 match Box::pin(self.connect()).await {
-                    Err(error)
-                        if error.kind == ErrorKind::Unavailable && self.waits_for_cluster =>
-                    {
+                    Err(error) if error.is_retryable() && self.waits_for_cluster => {
                         self.outages.report(Availability::Away);
                         tokio::time::sleep(PAUSE).await;
                     }
@@ -295,9 +297,7 @@ impl Watcher {
         // The stream has opened, so a node that fails now is replaced like any other.
         self.waits_for_cluster |= status.is_err() || !self.needs_state;
         let status = status?;
-        if !status.as_ref().is_some_and(is_cut_off) {
-            self.outages.report(Availability::Back);
-        }
+        let has_leader = !status.as_ref().is_some_and(is_cut_off);
         let known = self.cluster_id.lock().clone();
         let found = status.map(|it| it.cluster_id).or(known.clone());
         if known.is_some() && known != found {
@@ -308,32 +308,65 @@ impl Watcher {
         let node = (!self.needs_state).then_some(node);
         if self.needs_state {
             self.read_state().await?;
-            self.needs_state = false;
+            (self.needs_state, self.waits_for_cluster) = (false, true);
+        }
+        if has_leader {
+            self.outages.report(Availability::Back);
         }
         *self.cluster_id.lock() = found;
         Ok(node)
     }
 
-    /// Lists the prefixes. The stream resumes at the oldest page, so no change is missing.
+    /// Lists the prefixes, and starts over if the listing's revision is gone.
     async fn read_state(&mut self) -> Result<()> {
-        let (mut records, mut revision) = (BTreeMap::new(), u64::MAX);
+        for _ in 0..MAX_LISTINGS {
+            match self.list().await {
+                Ok(Some(state)) => {
+                    let revision = state.revision;
+                    self.deliver(vec![Update::Reset(state)], revision);
+                    return Ok(());
+                }
+                Err(error) if error.code() != Some("revision_gone") => return Err(error),
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Err(Error::unavailable(
+            "the keys cannot be listed at one revision: the nodes keep too little history",
+        ))
+    }
+
+    /// Lists all prefixes at the revision of the first page. Returns `None` if that is not possible.
+    async fn list(&self) -> Result<Option<State>> {
+        let (mut records, mut first) = (BTreeMap::new(), None);
         for prefix in &self.prefixes {
-            let mut listing = match (self.cluster.list(prefix), self.has_values) {
-                (listing, true) => listing,
-                (listing, false) => listing.without_values(),
-            };
-            while let Some(page) = listing.next_page().await? {
-                revision = revision.min(page.revision);
-                records.extend(
-                    page.records
-                        .into_iter()
-                        .map(|it| (it.key_bytes().to_vec(), it)),
-                );
+            let (mut listing, mut is_first_page) = (self.listing(prefix), true);
+            while let Some(page) =
+                (self.outages.during(Duration::ZERO, listing.next_page())).await?
+            {
+                let revision = *first.get_or_insert(page.revision);
+                if revision == page.revision {
+                    let named = |record: Record| (record.key_bytes().to_vec(), record);
+                    records.extend(page.records.into_iter().map(named));
+                } else if is_first_page && revision > 0 {
+                    // One transaction may change several of the prefixes.
+                    listing = self.listing(prefix).of_revision(revision);
+                } else {
+                    return Ok(None);
+                }
+                is_first_page = false;
             }
         }
         let records = records.into_values().collect();
-        self.deliver(vec![Update::Reset(State { revision, records })], revision);
-        Ok(())
+        Ok(first.map(|revision| State { revision, records }))
+    }
+
+    fn listing(&self, prefix: &str) -> Listing {
+        let listing = self.cluster.list(prefix);
+        if self.has_values {
+            listing
+        } else {
+            listing.without_values()
+        }
     }
 
     async fn open(&self) -> Result<NodeStream> {

@@ -102,7 +102,11 @@ pub(super) fn matches_of(
     let matches = command.try_get_matches_from(arguments)?;
     let flags = matches.subcommand().map_or(&matches, |(_, inner)| inner);
     let file = |name| flags.try_get_one::<PathBuf>(name).unwrap_or_default();
-    refuse_secret_text(["secret", "token"].into_iter().filter_map(file))?;
+    refuse_secret_text(
+        ["secret", "token", "cacert", "config"]
+            .into_iter()
+            .filter_map(file),
+    )?;
     Ok(matches)
 }
 

@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 
 use super::connection::ClusterFlags;
 use super::keys::open_input;
-use super::list::ListingPointFlags;
+use super::list::{ListingPointFlags, PrintedListing};
 use super::terminal::{print, progress};
 use super::{CommandResult, say};
 use crate::cli::restore;
@@ -68,16 +68,9 @@ pub(super) async fn run(flags: ExportFlags) -> CommandResult {
     } else {
         ProgressBar::hidden()
     };
-    let (mut listing, mut revision) = (flags.point.list(&cluster, &flags.prefix), None);
+    let mut listing = PrintedListing::start(|| flags.point.list(&cluster, &flags.prefix)).await?;
     let mut printer = ExportPrinter::default();
-    while let Some(page) = listing.next_page().await? {
-        if let Some(earlier) = revision
-            .replace(page.revision)
-            .filter(|it| *it != page.revision)
-        {
-            let later = page.revision;
-            bar.suspend(|| say(&format!("the listing at revision {earlier} was interrupted; the remaining keys are of revision {later}")));
-        }
+    while let Some(page) = listing.next_page(|text| bar.suspend(|| say(text))).await? {
         for record in &page.records {
             printer.add(&record.json)?;
         }

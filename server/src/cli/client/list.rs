@@ -1,7 +1,9 @@
 //! `conclave ls`.
 
+use std::collections::VecDeque;
+
 use clap::Args;
-use conclave_client::{Conclave, Listing, Record};
+use conclave_client::{Conclave, Listing, Page, Record};
 use conclave_shared::api::multi::MultiKey;
 
 use super::connection::ClusterFlags;
@@ -9,6 +11,11 @@ use super::terminal::{Table, print, print_line, seconds};
 use super::{CommandResult, key_name, multi, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
+
+/// Most listings in a row whose revision leaves the history before they end.
+pub(super) const MAX_LISTINGS: usize = 3;
+/// Size of the JSON that is read before any is printed. Until then, a listing can start over.
+const READ_AHEAD_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ListFlags {
@@ -65,6 +72,60 @@ impl ListingPointFlags {
             (None, Some(time)) => listing.at(time),
             (None, None) => listing,
         }
+    }
+}
+
+/// The pages of a listing that is printed.
+pub(super) struct PrintedListing {
+    listing: Listing,
+    ahead: VecDeque<Page>,
+    /// The revision of the last page that was returned.
+    revision: Option<u64>,
+}
+
+impl PrintedListing {
+    /// Reads the first pages, and starts over if their revision is gone.
+    pub(super) async fn start(list: impl Fn() -> Listing) -> Result<Self, ToolError> {
+        let (mut listing, mut ahead) = (list(), VecDeque::<Page>::new());
+        let (mut listings, mut bytes) = (1, 0);
+        while bytes < READ_AHEAD_BYTES
+            && let Some(page) = listing.next_page().await?
+        {
+            let is_interrupted = ahead.front().is_some_and(|it| it.revision != page.revision);
+            if is_interrupted && listings < MAX_LISTINGS {
+                ahead.clear();
+                (listing, listings, bytes) = (list(), listings + 1, 0);
+                continue;
+            }
+            bytes += page.records.iter().map(|it| it.json.len()).sum::<usize>();
+            bytes += page.folders.iter().map(String::len).sum::<usize>();
+            ahead.push_back(page);
+        }
+        Ok(Self {
+            listing,
+            ahead,
+            revision: None,
+        })
+    }
+
+    /// Returns the next page. Calls `tell` if it has another revision than the page before.
+    pub(super) async fn next_page(
+        &mut self,
+        tell: impl Fn(&str),
+    ) -> Result<Option<Page>, ToolError> {
+        if self.ahead.is_empty() {
+            self.ahead.extend(self.listing.next_page().await?);
+        }
+        let Some(page) = self.ahead.pop_front() else {
+            return Ok(None);
+        };
+        let later = page.revision;
+        if let Some(earlier) = self.revision.replace(later).filter(|it| *it != later) {
+            tell(&format!(
+                "the listing at revision {earlier} was interrupted; the remaining keys are of revision {later}"
+            ));
+        }
+        Ok(Some(page))
     }
 }
 
@@ -167,14 +228,8 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
         print_line(&cluster.count(&flags.prefix).await?.to_string())?;
         return Ok(0);
     } else {
-        let mut listing = flags.point.list(&cluster, &flags.prefix);
-        if !flags.recursive {
-            listing = listing.folders();
-        }
-        if !flags.json {
-            listing = listing.without_values();
-        }
-        while let Some(page) = listing.next_page().await? {
+        let mut listing = PrintedListing::start(|| list(&cluster, &flags)).await?;
+        while let Some(page) = listing.next_page(say).await? {
             let folders = page.folders.into_iter().map(ListedName::folder);
             printer.print(
                 folders
@@ -190,6 +245,17 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
         say("some keys are not UTF-8, and are shown with \\xNN; --json has their exact names");
     }
     Ok(0)
+}
+
+fn list(cluster: &Conclave, flags: &ListFlags) -> Listing {
+    let mut listing = flags.point.list(cluster, &flags.prefix);
+    if !flags.recursive {
+        listing = listing.folders();
+    }
+    if !flags.json {
+        listing = listing.without_values();
+    }
+    listing
 }
 
 /// The API has no folders for multi-master keys, so they are made here.

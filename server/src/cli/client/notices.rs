@@ -1,17 +1,22 @@
-//! Messages about a cluster that does not respond.
+//! Messages about a cluster that does not serve a command.
+//!
+//! Trouble gets one warning when it begins and one line when it ends, however many parts of a command
+//! notice it.
 
 use std::collections::BTreeSet;
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_client::{Availability, Error, ErrorCause, uptime};
+use conclave_client::{Availability, Error, ErrorCause, ErrorKind, uptime};
 use parking_lot::Mutex;
 
 use super::say;
 
 /// Time after which a terminal is told why a command is slow.
 const NOTICE_AFTER: Duration = Duration::from_secs(1);
+/// Age from which a failed attempt no longer explains an outage.
+const REASON_MAX_AGE: Duration = Duration::from_secs(10);
 
 /// Keeps the error of the last failed attempt, as the reason for an outage.
 #[derive(Debug, Clone, Default)]
@@ -19,10 +24,12 @@ pub(super) struct Notices(Arc<Mutex<FailedAttempts>>);
 
 #[derive(Debug, Default)]
 struct FailedAttempts {
-    last: Option<String>,
+    /// The last error, and its [`uptime`].
+    last: Option<(Error, Duration)>,
     /// One message for each address at which nothing listens.
     refused: BTreeSet<String>,
     is_told: bool,
+    is_in_trouble: bool,
 }
 
 impl Notices {
@@ -35,8 +42,8 @@ impl Notices {
         let (attempts, began) = (self.0.clone(), uptime());
         move |error| {
             let mut attempts = attempts.lock();
-            attempts.last = Some(error.to_string());
-            if attempts.is_told || !io::stderr().is_terminal() {
+            attempts.last = Some((error.clone(), uptime()));
+            if attempts.is_told || attempts.is_in_trouble || !io::stderr().is_terminal() {
                 return;
             }
             // A second refusal at one address means that all others have been tried.
@@ -60,13 +67,51 @@ impl Notices {
 
     /// Returns the handler of outages, for a command that waits for the cluster.
     pub(super) fn on_outage(&self) -> impl Fn(Availability) + use<> {
-        let attempts = self.0.clone();
-        move |availability| match (availability, attempts.lock().last.take()) {
-            (Availability::Away, Some(reason)) => {
-                say(&format!("the cluster is away; waiting for it: {reason}"))
-            }
-            (Availability::Away, None) => say("the cluster is away; waiting for it"),
-            (Availability::Back, _) => say("the cluster is back"),
+        let notices = self.clone();
+        move |availability| match availability {
+            Availability::Away => notices.begin_outage(),
+            Availability::Back => notices.end_outage(),
         }
     }
+
+    pub(super) fn begin_outage(&self) {
+        let last = self.0.lock().last.take();
+        let recent = last.filter(|(_, at)| uptime() - *at < REASON_MAX_AGE);
+        self.begin_trouble(&match recent {
+            Some((error, _)) if is_refusal(&error) => {
+                format!("the cluster refuses requests; still trying: {error}")
+            }
+            Some((error, _)) => format!("the cluster is away; waiting for it: {error}"),
+            None => "the cluster is away; waiting for it".to_owned(),
+        });
+    }
+
+    pub(super) fn end_outage(&self) {
+        if self.end_trouble() {
+            say("the cluster is back");
+        }
+    }
+
+    /// Prints a warning, unless trouble has begun already. Returns true if it was printed.
+    pub(super) fn begin_trouble(&self, text: &str) -> bool {
+        let is_new = !std::mem::replace(&mut self.0.lock().is_in_trouble, true);
+        if is_new {
+            say(&format!("warning: {text}"));
+        }
+        is_new
+    }
+
+    pub(super) fn is_in_trouble(&self) -> bool {
+        self.0.lock().is_in_trouble
+    }
+
+    /// Returns true if there was trouble. The caller then says that it has ended.
+    pub(super) fn end_trouble(&self) -> bool {
+        std::mem::take(&mut self.0.lock().is_in_trouble)
+    }
+}
+
+/// Returns true for the error of a cluster that is there, such as one with full disks.
+fn is_refusal(error: &Error) -> bool {
+    matches!(error.kind(), ErrorKind::Refused | ErrorKind::Denied) || error.status() == Some(429)
 }

@@ -1,14 +1,20 @@
-//! The key of `conclave hold --keep-running`: it is stored again whenever its lease is lost.
+//! The key of `conclave hold --keep-running`: it is checked after each renewal, and stored again if
+//! it is gone.
 //!
-//! An outage never ends a registration. Only a refusal that waiting cannot change does.
+//! An outage never ends a registration. Only a refusal that waiting cannot change does. The first
+//! write replaces any key, such as that of a crashed predecessor. Later ones replace only a key under
+//! one of this process's leases.
 
 use std::time::Duration;
 
-use conclave_client::{Conclave, Error, ErrorKind, HeldLease, Result, WriteRequest, uptime};
+use conclave_client::{
+    Availability, Conclave, Error, ErrorKind, HeldLease, ReadLevel, Result, WriteRequest,
+};
 use futures::future::join_all;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
+use super::notices::Notices;
 use super::say;
 use super::supervise::Supervised;
 
@@ -16,6 +22,8 @@ use super::supervise::Supervised;
 const START_WAIT: Duration = Duration::from_secs(3);
 /// Pause after a failed attempt to store the key.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// Most earlier leases that are kept because the key may still be under one of them.
+const MAX_EARLIER_LEASES: usize = 8;
 
 /// What `conclave hold` stores.
 pub(super) struct KeyToHold {
@@ -41,18 +49,26 @@ pub(super) struct Registration {
     /// Dropping this makes the task revoke its leases, and end.
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<()>>,
+    notices: Notices,
 }
 
 impl Registration {
-    pub(super) fn start(cluster: Conclave, entry: KeyToHold, ttl: Duration) -> Self {
+    pub(super) fn start(
+        cluster: Conclave,
+        entry: KeyToHold,
+        ttl: Duration,
+        notices: Notices,
+    ) -> Self {
         let (report, outcome) = watch::channel(None);
         let (stop, stopped) = oneshot::channel::<()>();
         let mut registrar = Registrar {
             cluster,
             entry,
             ttl,
-            stored: None,
-            pending: None,
+            notices: notices.clone(),
+            lease: None,
+            earlier_leases: Vec::new(),
+            key: KeyState::NeverStored,
         };
         let task = tokio::spawn(async move {
             tokio::select! {
@@ -67,6 +83,7 @@ impl Registration {
             outcome,
             stop,
             task,
+            notices,
         }
     }
 
@@ -74,8 +91,9 @@ impl Registration {
     pub(super) async fn first_attempt(&self) -> Result<()> {
         let mut outcome = self.outcome.clone();
         drop(tokio::time::timeout(START_WAIT, outcome.wait_for(Option::is_some)).await);
-        if self.outcome.borrow().is_none() {
-            say("warning: going on without the key, which is stored as soon as possible");
+        let text = "going on without the key, which is stored as soon as possible";
+        if self.outcome.borrow().is_none() && !self.notices.begin_trouble(text) {
+            say(text);
         }
         self.refusal().map_or(Ok(()), Err)
     }
@@ -107,67 +125,174 @@ impl Supervised for Registration {
     }
 }
 
+/// What the registrar last saw of its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum KeyState {
+    NeverStored,
+    /// The key is under the present lease.
+    Stored,
+    /// The key is gone, or under an earlier lease.
+    Lost,
+    /// Another process has written the key.
+    Taken,
+}
+
 struct Registrar {
     cluster: Conclave,
     entry: KeyToHold,
     ttl: Duration,
-    /// The lease of the last successful put. A lost one may still exist in the cluster, so it is
-    /// revoked only once the key has its next lease. Watchers then see no deletion.
-    stored: Option<HeldLease>,
-    /// The lease of a put that is under way, or has failed.
-    pending: Option<HeldLease>,
+    notices: Notices,
+    lease: Option<HeldLease>,
+    /// These may still exist in the cluster, so they are revoked only once the key has its next
+    /// lease. Watchers then see no deletion.
+    earlier_leases: Vec<HeldLease>,
+    key: KeyState,
 }
 
 impl Registrar {
     /// Keeps the key stored, and returns the refusal that ends this.
     async fn keep(&mut self, report: &watch::Sender<Option<Result<()>>>) -> Error {
-        let key = self.entry.key.clone();
         loop {
-            let (began, mut has_failed) = (uptime(), false);
-            while let Err(error) = Box::pin(self.store()).await {
-                if self.is_final(&error) {
-                    return error;
-                }
-                if !has_failed {
-                    say(&format!("cannot store `{key}`; still trying: {error}"));
-                }
-                has_failed = true;
-                tokio::time::sleep(RETRY_PAUSE).await;
+            let Err(error) = Box::pin(self.repair()).await else {
+                report.send_replace(Some(Ok(())));
+                self.wait_for_renewal().await;
+                continue;
+            };
+            if self.is_final(&error) {
+                return error;
             }
-            if has_failed || self.stored.is_some() || uptime() - began >= START_WAIT {
-                say(&format!("`{key}` is stored under a new lease"));
+            // The next attempt finds out who has written the key.
+            if error.code() != Some("precondition_failed") {
+                let key = &self.entry.key;
+                let text = format!("cannot store `{key}`; still trying: {error}");
+                self.notices.begin_trouble(&text);
             }
-            self.stored = self.pending.take();
-            report.send_replace(Some(Ok(())));
-            if let Some(lease) = &self.stored {
-                lease.lost().await;
+            if error.code() == Some("lease_gone") {
+                self.retire_lease();
             }
-            say(&format!(
-                "warning: the lease of `{key}` was lost; storing the key again"
-            ));
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn store(&mut self) -> Result<()> {
-        let lease = self.cluster.hold_lease(self.ttl).await?;
-        let put = self.entry.put(&lease);
-        self.pending = Some(lease);
-        put.send().await.map(drop)
+    /// Returns after a successful renewal, or when the lease must be replaced.
+    async fn wait_for_renewal(&mut self) {
+        while let Some(lease) = &self.lease
+            && let Err(error) = lease.next_renewal().await
+        {
+            match error.code() {
+                Some("lease_gone") => return,
+                // The token has a new name, and the lease belongs to the old one.
+                Some("forbidden") => self.retire_lease(),
+                _ => {}
+            }
+        }
+    }
+
+    fn retire_lease(&mut self) {
+        if self.earlier_leases.len() == MAX_EARLIER_LEASES {
+            self.earlier_leases.remove(0);
+        }
+        // Its renewals may go on failing, which is no trouble.
+        let lease = self.lease.take().map(|it| it.on_outage(|_| ()));
+        self.earlier_leases.extend(lease);
+        if self.key == KeyState::Stored {
+            self.key = KeyState::Lost;
+        }
+    }
+
+    /// Replaces a lost lease, and brings the key under the lease unless another process has it.
+    async fn repair(&mut self) -> Result<()> {
+        if self
+            .lease
+            .as_ref()
+            .is_some_and(|it| it.time_left().is_zero())
+        {
+            let key = &self.entry.key;
+            let text = format!("the lease of `{key}` was lost; storing the key again");
+            self.notices.begin_trouble(&text);
+            self.retire_lease();
+        }
+        let lease = match &mut self.lease {
+            Some(lease) => lease,
+            none => none.insert(grant(&self.cluster, self.ttl, &self.notices).await?),
+        };
+        let (id, put) = (lease.id(), self.entry.put(lease));
+        if self.key == KeyState::NeverStored {
+            put.send().await?;
+            self.note_stored();
+            return Ok(());
+        }
+
+        // A stale read could show a key that is gone, or miss this process's last write.
+        let read = self.cluster.get(&self.entry.key).level(ReadLevel::Default);
+        let Some(record) = read.await? else {
+            self.note_missing();
+            put.create().send().await?;
+            self.note_stored();
+            return Ok(());
+        };
+        let is_earlier = |lease: &HeldLease| record.lease == Some(lease.id());
+        if self.earlier_leases.iter().any(is_earlier) {
+            put.if_revision(record.mod_revision).send().await?;
+        } else if record.lease != Some(id) {
+            self.note_taken();
+            return Ok(());
+        }
+        self.note_stored();
+        Ok(())
+    }
+
+    fn note_missing(&mut self) {
+        if self.key == KeyState::Stored {
+            self.key = KeyState::Lost;
+            let text = format!("`{}` was deleted; storing it again", self.entry.key);
+            self.notices.begin_trouble(&text);
+        }
+    }
+
+    fn note_taken(&mut self) {
+        self.earlier_leases.clear();
+        if std::mem::replace(&mut self.key, KeyState::Taken) != KeyState::Taken {
+            // This is news even during other trouble.
+            self.notices.end_trouble();
+            let key = &self.entry.key;
+            let text =
+                format!("another process has written `{key}`; waiting until that key is gone");
+            self.notices.begin_trouble(&text);
+        }
+    }
+
+    fn note_stored(&mut self) {
+        let has_new_lease = !std::mem::take(&mut self.earlier_leases).is_empty();
+        let before = std::mem::replace(&mut self.key, KeyState::Stored);
+        if before == KeyState::Stored {
+            return self.notices.end_outage();
+        }
+        let (key, had_trouble) = (&self.entry.key, self.notices.end_trouble());
+        if before != KeyState::NeverStored && !has_new_lease {
+            say(&format!("`{key}` is stored again"));
+        } else if has_new_lease || had_trouble {
+            say(&format!("`{key}` is stored under a new lease"));
+        }
     }
 
     fn is_final(&self, error: &Error) -> bool {
-        match (error.kind(), error.code()) {
-            // In an outage, a read-only node may be the only one that responds.
-            (ErrorKind::Unavailable | ErrorKind::OutcomeUnknown, _)
-            | (_, Some("lease_gone" | "disk_full" | "memory_full" | "read_only")) => false,
-            (ErrorKind::Denied, _) => true,
-            // Other refusals of a key that has been accepted before are the cluster's problem.
-            _ => is_lock_lost(error) || self.stored.is_none(),
+        // In an outage, a read-only node may be the only one that responds.
+        if error.is_retryable() || matches!(error.code(), Some("lease_gone" | "read_only")) {
+            return false;
         }
+
+        // While the key is stored, there is time to replace the token.
+        if error.kind() == ErrorKind::Denied {
+            return self.key != KeyState::Stored;
+        }
+
+        // Other refusals of a key that has been accepted before are the cluster's problem.
+        is_lock_lost(error) || self.key == KeyState::NeverStored
     }
 
     async fn revoke(self) -> Result<()> {
-        let leases = [self.pending, self.stored].into_iter().flatten();
+        let leases = self.lease.into_iter().chain(self.earlier_leases);
         let revocations: Vec<_> = leases.map(HeldLease::revoke).collect();
         for result in join_all(revocations).await {
             match result {
@@ -177,6 +302,16 @@ impl Registrar {
         }
         Ok(())
     }
+}
+
+/// Returns a lease whose failing renewals begin trouble. Only a check of the key ends it.
+async fn grant(cluster: &Conclave, ttl: Duration, notices: &Notices) -> Result<HeldLease> {
+    let (lease, notices) = (cluster.hold_lease(ttl).await?, notices.clone());
+    Ok(lease.on_outage(move |availability| {
+        if availability == Availability::Away {
+            notices.begin_outage();
+        }
+    }))
 }
 
 /// Returns true if a write was refused because a surrounding lock is lost.

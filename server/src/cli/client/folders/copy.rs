@@ -6,9 +6,9 @@ use conclave_shared::plan::{Difference, KeySet, Plan, PlanAction, PlanValue};
 
 use super::known_id::{IdVerdict, MAX_TRACED_KEYS, changed_by, had_value};
 use super::plan_flags::PlanFlags;
-use super::reading::read_key;
+use super::reading::{read_folder_at, read_key};
 use super::report::PlanReport;
-use super::{folder_name, read_folder, read_folder_at, refuse_reserved, writing};
+use super::{folder_name, read_folder, refuse_reserved, writing};
 use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 

@@ -21,7 +21,7 @@ use conclave_shared::plan::is_reserved;
 use super::key_name;
 use crate::cli::tool::{Status, ToolError};
 
-pub(super) use reading::{read_folder, read_folder_at};
+pub(super) use reading::{read_folder, read_folders};
 
 /// Adds the final `/`, so that `app` never means `apple/`. The empty name means all keys.
 pub(super) fn folder_name(name: &str) -> String {

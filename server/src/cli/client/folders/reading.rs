@@ -5,33 +5,73 @@ use std::collections::BTreeSet;
 use conclave_client::{Conclave, Diff, Get, Record};
 use conclave_shared::plan::{KeySet, PlanValue};
 
-use crate::cli::tool::ToolError;
+use crate::cli::client::list::MAX_LISTINGS;
+use crate::cli::tool::{Status, ToolError};
 
 /// Returns a revision, and all keys of a prefix at that revision.
 pub(in crate::cli::client) async fn read_folder(
     cluster: &Conclave,
     prefix: &str,
 ) -> Result<(u64, KeySet), ToolError> {
-    let (mut listing, mut keys, mut first) = (cluster.list(prefix), KeySet::new(), None);
-    while let Some(page) = listing.next_page().await? {
-        if *first.get_or_insert(page.revision) != page.revision {
-            // The listing was interrupted. Any node can continue one that names its revision.
-            drop(keys);
-            return Ok((
-                page.revision,
-                read_folder_at(cluster, prefix, page.revision).await?,
-            ));
-        }
-        keys.extend(page.records.into_iter().map(key_and_value));
-    }
-    Ok((first.unwrap_or_default(), keys))
+    let (revision, mut folders) = read_folders(cluster, &[prefix.to_owned()]).await?;
+    Ok((revision, folders.pop().unwrap_or_default()))
 }
 
-pub(in crate::cli::client) async fn read_folder_at(
+/// Returns a revision, and the keys of each prefix at that revision. Starts over if that revision
+/// leaves the history meanwhile.
+pub(in crate::cli::client) async fn read_folders(
+    cluster: &Conclave,
+    prefixes: &[String],
+) -> Result<(u64, Vec<KeySet>), ToolError> {
+    for _ in 0..MAX_LISTINGS {
+        match read_at_one_revision(cluster, prefixes).await {
+            Ok(Some(read)) => return Ok(read),
+            Err(error) if error.code() != Some("revision_gone") => return Err(error.into()),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    let text = "the keys cannot be listed at one revision: the nodes keep too little history";
+    Err(ToolError::new(Status::Unavailable, text))
+}
+
+/// Returns `None` if a listing could not keep its revision.
+async fn read_at_one_revision(
+    cluster: &Conclave,
+    prefixes: &[String],
+) -> conclave_client::Result<Option<(u64, Vec<KeySet>)>> {
+    let (mut first, mut folders) = (None, Vec::new());
+    for prefix in prefixes {
+        let (mut listing, mut keys, mut own) = (cluster.list(prefix), KeySet::new(), None);
+        while let Some(page) = listing.next_page().await? {
+            if *own.get_or_insert(page.revision) != page.revision {
+                return Ok(None);
+            }
+            // One transaction may change several of the folders.
+            let revision = *first.get_or_insert(page.revision);
+            if revision != page.revision {
+                keys = keys_at(cluster, prefix, revision).await?;
+                break;
+            }
+            keys.extend(page.records.into_iter().map(key_and_value));
+        }
+        folders.push(keys);
+    }
+    Ok(Some((first.unwrap_or_default(), folders)))
+}
+
+pub(super) async fn read_folder_at(
     cluster: &Conclave,
     prefix: &str,
     revision: u64,
 ) -> Result<KeySet, ToolError> {
+    Ok(keys_at(cluster, prefix, revision).await?)
+}
+
+async fn keys_at(
+    cluster: &Conclave,
+    prefix: &str,
+    revision: u64,
+) -> conclave_client::Result<KeySet> {
     let mut keys = KeySet::new();
     if revision > 0 {
         let mut listing = cluster.list(prefix).revision(revision);

@@ -80,6 +80,11 @@ impl MirrorDirectory {
         })
     }
 
+    /// Returns true until `current` has shown a revision, even an empty one.
+    pub(super) fn is_new(&self) -> bool {
+        matches!(current_tree(&self.root), Ok(None))
+    }
+
     /// Returns true if `current` has files that are not known to be from `origin`.
     pub(super) fn has_foreign_files(&self, origin: &str) -> bool {
         self.origin.as_deref() != Some(origin)

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use conclave_client::{Conclave, ErrorCause, Update, Watch};
+use conclave_client::{Conclave, ErrorCause, Update};
 use conclave_shared::NodeStatus;
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::watch::{Receiver, Ref, Sender, channel};
@@ -24,6 +24,8 @@ const READ_PAUSE: Duration = Duration::from_secs(1);
 const PROXY_WAIT: Duration = Duration::from_secs(1);
 /// Most reads of a folder while the cluster's id changes.
 const MAX_READS: usize = 3;
+
+const STALE_NOTE: &str = "the first files are one node's copy, and may be old";
 
 #[derive(Default)]
 pub(super) struct MirroredFolder {
@@ -60,17 +62,42 @@ impl MirroredFolder {
         ))
     }
 
-    async fn read_when_available(cluster: &Conclave, folder: &str) -> Result<Self, ToolError> {
-        let mut is_reported = false;
+    /// Reads a node's own copy if the cluster is away. `stale` is a client of that level.
+    pub(super) async fn read_or_stale(
+        cluster: &Conclave,
+        stale: Option<&Conclave>,
+        folder: &str,
+    ) -> Result<Self, ToolError> {
+        let read = Self::read(cluster, folder).await;
+        if let (Err(error), Some(stale)) = (&read, stale)
+            && error.status == Status::Unavailable
+            && let Some(state) = Self::read_stale(stale, folder).await
+        {
+            say(&format!("warning: {STALE_NOTE}: {error}"));
+            return Ok(state);
+        }
+        read
+    }
+
+    /// The consistent read reports errors. A copy without keys is of no use to a program.
+    async fn read_stale(stale: &Conclave, folder: &str) -> Option<Self> {
+        let read = Box::pin(Self::read(stale, folder)).await;
+        read.ok().filter(|it| !it.keys.is_empty())
+    }
+
+    async fn read_when_available(
+        cluster: &Conclave,
+        folder: &str,
+        notices: &Notices,
+    ) -> Result<Self, ToolError> {
         loop {
             match Self::read(cluster, folder).await {
                 Err(error) if error.status == Status::Unavailable => {
-                    if !std::mem::replace(&mut is_reported, true) {
-                        say(&format!("cannot read the folder; still trying: {error}"));
-                    }
+                    notices
+                        .begin_trouble(&format!("cannot read the folder; still trying: {error}"));
                     sleep(READ_PAUSE).await;
                 }
-                result => return result,
+                result => return result.inspect(|_| notices.end_outage()),
             }
         }
     }
@@ -98,11 +125,29 @@ pub(super) struct FolderFeed {
 }
 
 impl FolderFeed {
-    pub(super) fn start(cluster: &Conclave, folder: String, notices: &Notices) -> Self {
-        let watch = cluster.watch(&folder).with_state().with_progress();
-        let watch = watch.wait_for_cluster().on_outage(notices.on_outage());
+    /// With `stale`, a client of that level, the first state is a node's own copy if the cluster is away.
+    pub(super) fn start(
+        cluster: &Conclave,
+        stale: Option<Conclave>,
+        folder: String,
+        notices: &Notices,
+    ) -> Self {
+        let (cluster, notices) = (cluster.clone(), notices.clone());
         let (sender, state) = channel(MirroredFolder::default());
-        let task = tokio::spawn(follow(cluster.clone(), folder, watch, sender).boxed());
+        let task = tokio::spawn(async move {
+            let mut following = follow(&cluster, &folder, &notices, &sender).boxed();
+            let mut first_state = sender.subscribe();
+            tokio::select! {
+                biased;
+                ended = &mut following => return ended,
+                _ = first_state.changed() => {}
+                Some(state) = stale_in_outage(stale, &folder, &notices) => {
+                    say(STALE_NOTE);
+                    sender.send_replace(state);
+                }
+            }
+            following.await
+        });
         Self { state, task }
     }
 
@@ -128,19 +173,40 @@ impl FolderFeed {
     }
 }
 
+/// Waits until the cluster is away and a node has a copy of the folder.
+async fn stale_in_outage(
+    stale: Option<Conclave>,
+    folder: &str,
+    notices: &Notices,
+) -> Option<MirroredFolder> {
+    let stale = stale?;
+    loop {
+        sleep(READ_PAUSE).await;
+        if notices.is_in_trouble()
+            && let Some(state) = MirroredFolder::read_stale(&stale, folder).await
+        {
+            return Some(state);
+        }
+    }
+}
+
 async fn follow(
-    cluster: Conclave,
-    folder: String,
-    mut watch: Watch,
-    state: Sender<MirroredFolder>,
+    cluster: &Conclave,
+    folder: &str,
+    notices: &Notices,
+    state: &Sender<MirroredFolder>,
 ) -> Result<(), ToolError> {
+    let watch = cluster.watch(folder).with_state().with_progress();
+    let mut watch = watch.wait_for_cluster().on_outage(notices.on_outage());
     let mut pending = Vec::new();
     while let Some(update) = watch.next().await {
         match update? {
-            // The keys of a reset may be from a node that is behind, or from pages of several revisions.
+            // The keys of a reset may be from a node that is behind.
             Update::Reset(unused) => {
                 drop(unused);
-                state.send_replace(MirroredFolder::read_when_available(&cluster, &folder).await?);
+                state.send_replace(
+                    MirroredFolder::read_when_available(cluster, folder, notices).await?,
+                );
             }
             Update::Change(change) if change.revision > state.borrow().revision => {
                 pending.push(change)
@@ -148,7 +214,7 @@ async fn follow(
             Update::Progress(_) if !pending.is_empty() => state.send_modify(|state| {
                 for change in pending.drain(..) {
                     state.revision = change.revision;
-                    match (name_in(&folder, change.key_bytes()), change.record) {
+                    match (name_in(folder, change.key_bytes()), change.record) {
                         (Some(name), Some(record)) => drop(state.keys.insert(name, record.value)),
                         (Some(name), None) => drop(state.keys.remove(&name)),
                         (None, _) => {}

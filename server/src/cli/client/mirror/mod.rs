@@ -29,7 +29,9 @@ use file_names::FileNameFilter;
 
 pub(super) const HELP: &str = "\
 DIR/current is a link to the files of one whole revision. While the cluster is away, the files stay.
-Replaced files stay for a minute, or for 100 further changes. Reads are always consistent.
+Replaced files stay for a minute, or for 100 further changes. Reads are consistent. Only a new DIR
+gets a node's stale copy during an outage, unless you give --level consistent; --once needs
+--level stale for that.
 An empty folder replaces files only if they came from that folder of the same cluster.
 
 COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it runs: changes that
@@ -96,8 +98,7 @@ fn default_mode(connection: &ClusterFlags) -> u32 {
 pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
     super::refuse_on_windows("conclave mirror")?;
     let _copies = flags.connection.credentials.copy_pipes()?;
-    // A node that is behind would take the files back to an earlier revision.
-    flags.connection.level = ReadLevel::Consistent;
+    let level = std::mem::replace(&mut flags.connection.level, ReadLevel::Consistent);
     let (cluster, folder) = (flags.connection.open()?, folder_name(&flags.prefix));
     let mode = flags
         .mode
@@ -112,10 +113,23 @@ pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
         cluster,
         flags,
     };
-    if mirror.flags.once {
-        mirror.write_once(&folder).await
+    let allows_stale = match level {
+        ReadLevel::Stale => true,
+        ReadLevel::Default => !mirror.flags.once,
+        ReadLevel::Consistent => false,
+    };
+
+    // A node that is behind would take existing files back to an earlier revision.
+    let stale = if allows_stale && mirror.directory.is_new() {
+        let builder = mirror.flags.connection.builder()?;
+        Some(builder.level(ReadLevel::Stale).build()?)
     } else {
-        mirror.follow(folder).await
+        None
+    };
+    if mirror.flags.once {
+        mirror.write_once(&folder, stale.as_ref()).await
+    } else {
+        mirror.follow(folder, stale).await
     }
 }
 
@@ -133,9 +147,9 @@ struct FolderMirror {
 }
 
 impl FolderMirror {
-    async fn write_once(&mut self, folder: &str) -> CommandResult {
+    async fn write_once(&mut self, folder: &str, stale: Option<&Conclave>) -> CommandResult {
         let state = tokio::select! {
-            state = MirroredFolder::read(&self.cluster, folder) => state?,
+            state = MirroredFolder::read_or_stale(&self.cluster, stale, folder) => state?,
             signal = self.signals.next() => return Ok(code_of(signal)),
         };
         self.directory.sweep();
@@ -156,8 +170,9 @@ impl FolderMirror {
         }
     }
 
-    async fn follow(&mut self, folder: String) -> CommandResult {
-        let mut feed = FolderFeed::start(&self.cluster, folder, &self.flags.connection.notices);
+    async fn follow(&mut self, folder: String, stale: Option<Conclave>) -> CommandResult {
+        let mut feed =
+            FolderFeed::start(&self.cluster, stale, folder, &self.flags.connection.notices);
         let mut is_disk_full = false;
         loop {
             let pause = self
@@ -178,7 +193,7 @@ impl FolderMirror {
                     {
                         if !std::mem::replace(&mut is_disk_full, true) {
                             say(&format!(
-                                "{}; the last files stay until there is space",
+                                "warning: {}; the last files stay until there is space",
                                 self.write_error(&error)
                             ));
                         }
