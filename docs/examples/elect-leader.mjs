@@ -9,98 +9,180 @@ import { hostname } from 'node:os';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const { CONCLAVE_ADDR = 'localhost:11000', CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
-const LOGIN = TOKEN_FILE ? { Authorization: `Bearer ${readFileSync(TOKEN_FILE, 'utf8').trim()}` } : {};
-const ADDRESSES = CONCLAVE_ADDR.split(',').map((it) => it.trim().replace(/\/$/, ''));
+const { CONCLAVE_ADDR, CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
+if (/conclave_eyJ[\w-]{16}|PRIVATE KEY-----/.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`)) {
+  throw new Error('a token or secret was given in place of an address or the name of a file');
+}
+const ADDRESSES = (CONCLAVE_ADDR || 'localhost:11000').split(',').map((it) => it.trim().replace(/\/$/, ''));
 const NODES = ADDRESSES.map((it) => (it.includes('://') ? it : `${TOKEN_FILE ? 'https' : 'http'}://${it}`));
-const ca = CONCLAVE_CACERT ? readFileSync(CONCLAVE_CACERT) : undefined;
+const ca = CONCLAVE_CACERT ? readText(CONCLAVE_CACERT) : undefined;
+const TROUBLE_AFTER_MS = 3000; // An election or a move to another node is shorter.
 const OWNER = `${hostname().slice(0, 50)}:${process.pid}`;
 const TTL_MS = 10_000;
 const TIMEOUT_MS = 3000;
 const MARGIN_MS = 4000; // Leading stops this long before the TTL ends. One step of work must take less.
 
 let nodeIndex = 0;
+let accessToken = '';
+login();
+
+/** Decodes a file by its byte order mark. @param {string} path */
+function readText(path) {
+  const bytes = readFileSync(path);
+  const mark = bytes.toString('hex', 0, 2);
+  if (mark === 'feff') bytes.subarray(0, bytes.length & ~1).swap16();
+  return bytes.toString(['fffe', 'feff'].includes(mark) ? 'utf16le' : 'utf8').trim(); // `trim` also drops the mark.
+}
+
+/** Reads the token's file for each request, and keeps the last token while the file has none. */
+function login() {
+  try {
+    const found = TOKEN_FILE ? readText(TOKEN_FILE) : '';
+    if (!/^[!-~]*$/.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
+    accessToken = found || accessToken;
+  } catch (error) {
+    if (!accessToken) throw error;
+  }
+  return accessToken ? { Authorization: `Bearer ${accessToken}` } : {};
+}
+
+/** Returns the text of a failure. @param {string} node @param {string} reason */
+const explain = (node, reason) => `${node}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
 
 /** @typedef {{token: number, deadline: number}} Grant This process may lead until `deadline`, on the monotonic clock. */
 /** @typedef {(key: string, value: unknown) => Promise<'applied' | 'refused' | 'unknown'>} FencedPut Stores a value as JSON. */
 
 /**
- * Returns the status and the answer. After status 0 the outcome is unknown, and the next node is used.
+ * Returns the status and the answer. After a `failure` the outcome is unknown, and the next node is used.
  * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [extraHeaders]
  */
 async function call(method, path, body, extraHeaders) {
   const index = nodeIndex;
-  const headers = { 'Content-Type': 'application/json', ...LOGIN, ...extraHeaders };
+  const headers = { 'Content-Type': 'application/json', ...login(), ...extraHeaders };
   const options = { method, headers, ca, signal: AbortSignal.timeout(TIMEOUT_MS) };
   const [status, answer] = await new Promise((resolve, reject) => {
     const request = (NODES[index].startsWith('https:') ? https : http).request(NODES[index] + path, options);
     request.on('response', (response) => text(response).then((it) => resolve([response.statusCode, it]), reject));
     request.on('error', reject).end(JSON.stringify(body));
   }).catch((error) => [0, error.cause?.message || error.message || error.code]);
-  if ([200, 201, 409, 412, 423].includes(status)) return { status, answer: JSON.parse(answer) };
-  const message = `${NODES[index]}: ${status || 'no response:'} ${answer}`;
-  if (status < 500 && ![0, 408, 429].includes(status) && !answer.includes('"read_only"')) throw new Error(message);
-  console.error(message);
+  if ([200, 201, 409, 412, 422, 423].includes(status)) return { status, answer: JSON.parse(answer) };
+  const failure = explain(NODES[index], `${status || 'no response:'} ${answer}`);
+  if (status < 500 && ![0, 408, 429].includes(status) && !answer.includes('"read_only"')) throw new Error(failure);
   nodeIndex = (index + 1) % NODES.length;
-  return { status: 0 };
+  return { status: 0, failure };
+}
+
+/** Returns a function that notes each outcome. It reports trouble once when it begins, and once when it ends. @param {string} action */
+function troubleOf(action) {
+  const failingSince = new Map();
+  let isReported = false;
+  return (/** @type {'claim' | 'put'} */ kind, /** @type {string | undefined} */ failure) => {
+    if (!failure) failingSince.delete(kind);
+    else if (!failingSince.has(kind)) failingSince.set(kind, performance.now());
+    if (!isReported && failure && performance.now() - failingSince.get(kind) >= TROUBLE_AFTER_MS) {
+      isReported = true;
+      console.error(`warning: cannot ${action}; still trying: ${failure}`);
+    } else if (isReported && failingSince.size === 0) {
+      isReported = false;
+      console.error(`can ${action} again`);
+    }
+  };
 }
 
 /**
  * Queues for the lock, renews it, and releases it at the end.
- * @param {string} lock escaped for a URL @param {Grant} grant @param {AbortSignal} signal
+ * @param {string} lock escaped for a URL @param {Grant} grant @param {ReturnType<typeof troubleOf>} note @param {AbortSignal} signal
  */
-async function campaign(lock, grant, signal) {
+async function campaign(lock, grant, note, signal) {
   let session;
+  let ownGrant = '';
   let requestId = randomUUID();
   while (!signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
     const claim = { owner: OWNER, ttl_ms: TTL_MS, wait_ms: 1000, session };
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
-    const { status, answer } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
+    const { status, answer, failure } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
+    note('claim', failure);
     if (status) {
-      // 423 has a waiter's session. After 409 the session is gone.
+      // 423 has a waiter's session. After 409 the session is gone, and its number may be somebody else's.
       session = status === 200 ? answer.session : answer.lock?.session;
+      ownGrant = status === 200 ? `&token=${answer.token}` : '';
       Object.assign(grant, status === 200 ? { token: answer.token, deadline: sent + TTL_MS - MARGIN_MS } : { deadline: 0 });
       requestId = randomUUID();
     }
-    await sleep(status === 200 ? 2000 : 250, null, { signal }).catch(() => {});
+    // A request that has waited is repeated at once, so that no grant goes unnoticed.
+    const pause = status === 200 ? 2000 : Math.max(sent + 250 - performance.now(), 0);
+    await sleep(pause, null, { signal }).catch(() => {});
   }
   for (const _ of NODES) {
-    if (!session || (await call('DELETE', `/api/locks/${lock}?session=${session}`)).status) break;
+    if (!session || (await call('DELETE', `/api/locks/${lock}?session=${session}${ownGrant}`)).status) break;
   }
 }
 
 /**
  * Calls `work` twice a second while this process holds the lock, until `signal` aborts. Each call must take less than 4 s.
- * `onChange` gets each new fencing token, and 0 when leading stops.
+ * `onChange` gets each new fencing token, and 0 when leading stops. The release waits up to 4 s for the promise of that last call.
  * @param {string} name @param {(token: number, put: FencedPut) => unknown} work
- * @param {{signal?: AbortSignal, onChange?: (token: number) => void}} options
+ * @param {{signal?: AbortSignal, onChange?: (token: number) => unknown}} options
  */
 export async function lead(name, work, { signal, onChange } = {}) {
   const lock = encodeURIComponent(name);
   const grant = { token: 0, deadline: 0 };
+  const note = troubleOf(`use the lock ${name}`);
   const stopping = new AbortController();
-  const election = campaign(lock, grant, stopping.signal);
+  const election = campaign(lock, grant, note, stopping.signal);
   election.catch(() => stopping.abort()); // The error is thrown below.
+  const validToken = () => (!stopping.signal.aborted && performance.now() < grant.deadline ? grant.token : 0);
+
+  let announced = 0;
+  let stopped;
+  /** @param {number} token */
+  const announce = (token) => {
+    if (token === announced) return;
+    if (announced) {
+      announced = 0;
+      stopped = onChange?.(0);
+    }
+    announced = token;
+    if (token) onChange?.(token);
+  };
+
+  /** @param {number} token @returns {FencedPut} */
+  const fencedPut = (token) => async (key, value) => {
+    const fence = { 'Conclave-Lock': `${lock};token=${token}` };
+    const { status, failure } = await call('PUT', `/api/keys?key=${encodeURIComponent(key)}`, value, fence);
+    note('put', failure);
+    if (!status) return 'unknown';
+    if (status < 300) return 'applied';
+    if (grant.token === token) grant.deadline = 0;
+    return 'refused';
+  };
+
+  /** Calls `work` once. A slow call does not delay `onChange(0)`. @param {number} token */
+  const step = async (token) => {
+    const done = Promise.resolve(work(token, fencedPut(token))).then(() => true);
+    try {
+      while (!(await Promise.race([done, sleep(100)]))) if (validToken() !== token) announce(0);
+    } finally {
+      await done;
+    }
+  };
+
   try {
-    for (let previous = 0; !signal?.aborted && !stopping.signal.aborted; await sleep(500)) {
-      const token = performance.now() < grant.deadline ? grant.token : 0;
-      /** @type {FencedPut} */
-      const put = async (key, value) => {
-        const fence = { 'Conclave-Lock': `${lock};token=${token}` };
-        const { status } = await call('PUT', `/api/keys?key=${encodeURIComponent(key)}`, value, fence);
-        if (!status) return 'unknown';
-        if (status < 300) return 'applied';
-        if (grant.token === token) grant.deadline = 0;
-        return 'refused';
-      };
-      if (token !== previous) onChange?.(token);
-      if (token) await work(token, put);
-      previous = token;
+    for (; !signal?.aborted && !stopping.signal.aborted; await sleep(500)) {
+      const token = validToken();
+      announce(token);
+      if (token) await step(token);
+      else note('put', undefined);
     }
   } finally {
-    stopping.abort(); // The lock is released only after the work has stopped.
-    await election;
+    try {
+      announce(0);
+      await Promise.race([stopped, sleep(MARGIN_MS, null, { signal: stopping.signal }).catch(() => {})]);
+    } finally {
+      stopping.abort(); // The lock is released only after the work has stopped.
+      await election;
+    }
   }
 }
 

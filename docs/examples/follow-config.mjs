@@ -7,19 +7,51 @@ import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const { CONCLAVE_ADDR = 'localhost:11000', CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
-const LOGIN = TOKEN_FILE ? { Authorization: `Bearer ${readFileSync(TOKEN_FILE, 'utf8').trim()}` } : {};
-const ADDRESSES = CONCLAVE_ADDR.split(',').map((it) => it.trim().replace(/\/$/, ''));
+const { CONCLAVE_ADDR, CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
+if (/conclave_eyJ[\w-]{16}|PRIVATE KEY-----/.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`)) {
+  throw new Error('a token or secret was given in place of an address or the name of a file');
+}
+const ADDRESSES = (CONCLAVE_ADDR || 'localhost:11000').split(',').map((it) => it.trim().replace(/\/$/, ''));
 const NODES = ADDRESSES.map((it) => (it.includes('://') ? it : `${TOKEN_FILE ? 'https' : 'http'}://${it}`));
-const ca = CONCLAVE_CACERT ? readFileSync(CONCLAVE_CACERT) : undefined;
+const ca = CONCLAVE_CACERT ? readText(CONCLAVE_CACERT) : undefined;
+const TROUBLE_AFTER_MS = 3000; // An election or a move to another node is shorter.
 const TIMEOUT_MS = 8000; // A healthy stream sends `progress` every 5 s.
+
+let accessToken = '';
+login();
+
+/** Decodes a file by its byte order mark. @param {string} path */
+function readText(path) {
+  const bytes = readFileSync(path);
+  const mark = bytes.toString('hex', 0, 2);
+  if (mark === 'feff') bytes.subarray(0, bytes.length & ~1).swap16();
+  return bytes.toString(['fffe', 'feff'].includes(mark) ? 'utf16le' : 'utf8').trim(); // `trim` also drops the mark.
+}
+
+/** Reads the token's file for each request, and keeps the last token while the file has none. */
+function login() {
+  try {
+    const found = TOKEN_FILE ? readText(TOKEN_FILE) : '';
+    if (!/^[!-~]*$/.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
+    accessToken = found || accessToken;
+  } catch (error) {
+    if (!accessToken) throw error;
+  }
+  return accessToken ? { Authorization: `Bearer ${accessToken}` } : {};
+}
+
+/** Returns the text of a failure. @param {string} node @param {string} reason */
+const explain = (node, reason) => `${node}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
 
 /** @typedef {Map<string, string | Buffer>} Config A value that is not UTF-8 is a Buffer. */
 
-/** @param {string} url @param {Record<string, string>} query @returns {Promise<http.IncomingMessage>} */
-async function get(url, query = {}) {
+/**
+ * @param {string} url @param {Record<string, string>} query @param {AbortSignal} [signal]
+ * @returns {Promise<http.IncomingMessage>}
+ */
+async function get(url, query, signal) {
   const response = await new Promise((resolve, reject) => {
-    const options = { headers: LOGIN, ca, timeout: TIMEOUT_MS, agent: false };
+    const options = { headers: login(), ca, timeout: TIMEOUT_MS, agent: false, signal };
     const request = (url.startsWith('https:') ? https : http).get(`${url}?${new URLSearchParams(query)}`, options, resolve);
     request.on('error', reject).on('timeout', () => request.destroy(new Error('timed out')));
     // Node.js can double `timeout` during a TLS handshake.
@@ -34,25 +66,33 @@ async function get(url, query = {}) {
 const decode = (record) => record.value ?? Buffer.from(record.value_base64, 'base64');
 
 /**
- * @param {string} node @param {string} prefix @param {string} level
+ * @param {string} node @param {string} prefix @param {string} level @param {AbortSignal} [signal]
  * @returns {Promise<{cluster: string, revision: number, config: Config}>}
  */
-async function listFolder(node, prefix, level) {
-  const cluster = JSON.parse(await text(await get(`${node}/api/status`))).cluster_id;
+async function listFolder(node, prefix, level, signal) {
+  /** @param {string} route @param {Record<string, string>} query */
+  const read = async (route, query) => JSON.parse(await text(await get(`${node}/api/${route}`, query, signal)));
+  const cluster = (await read('status', {})).cluster_id;
   const config = new Map();
-  const query = { prefix, level };
-  for (;;) {
-    const page = JSON.parse(await text(await get(`${node}/api/keys`, query)));
+  /** @type {Record<string, string>} */
+  const query = { prefix, level, limit: '1000' };
+  for (let page = await read('keys', query); ; ) {
     for (const record of page.keys) config.set(record.key, decode(record));
     if (!page.next) return { cluster, revision: page.revision, config };
-    Object.assign(query, { cursor: page.next });
+    query.cursor = page.next;
+    page = await read('keys', query).catch((error) => {
+      if (error.status !== 410 || query.revision) throw error;
+      // Behind a load balancer, another node continues from its history.
+      query.revision = `${page.revision}`;
+      return read('keys', query);
+    });
   }
 }
 
-/** @param {string} node @param {string} prefix @param {number} since */
-async function* events(node, prefix, since) {
-  const stream = await get(`${node}/api/events`, { prefix, since: `${since}`, types: 'put,delete,expire', require_leader: 'true' });
-  console.error(`following ${node}`);
+/** @param {string} node @param {string} prefix @param {number} since @param {AbortSignal} [signal] */
+async function* events(node, prefix, since, signal) {
+  const query = { prefix, since: `${since}`, types: 'put,delete,expire', require_leader: 'true' };
+  const stream = await get(`${node}/api/events`, query, signal);
   let rest = '';
   for await (const chunk of stream) {
     const blocks = `${rest}${chunk}`.split('\n\n');
@@ -62,27 +102,58 @@ async function* events(node, prefix, since) {
       if (data) yield { event, id, data: JSON.parse(data) };
     }
   }
+  throw new Error('the stream has ended');
 }
 
-/** Yields the revision and the whole folder: at the start, and after each change. @param {string} prefix */
-export async function* follow(prefix) {
+/** Reports trouble once when it begins, and once when it ends. @param {string} action */
+function troubleOf(action) {
+  let since = Infinity;
+  let isReported = false;
+  return {
+    /** @param {string} reason */
+    noteFailure(reason) {
+      since = Math.min(since, performance.now());
+      if (isReported || performance.now() - since < TROUBLE_AFTER_MS) return;
+      isReported = true;
+      console.error(`warning: cannot ${action}; still trying: ${reason}`);
+    },
+    noteSuccess() {
+      if (isReported) console.error(`can ${action} again`);
+      [since, isReported] = [Infinity, false];
+    },
+  };
+}
+
+/**
+ * Yields the revision and the whole folder: at the start, and after each change, until `signal` aborts.
+ * @param {string} prefix @param {{signal?: AbortSignal}} options
+ */
+export async function* follow(prefix, { signal } = {}) {
+  const trouble = troubleOf(`follow ${prefix || 'all keys'}`);
+  let followed;
   let state; // Unset to force a new listing.
   let hasResult = false;
-  for (let attempt = 0; ; attempt += 1) {
+  for (let attempt = 0; !signal?.aborted; attempt += 1) {
     const index = attempt % NODES.length;
     try {
       if (!state) {
         // Old values are better than none, but a later listing must not go back in time.
         const level = hasResult || attempt < NODES.length ? 'consistent' : 'stale';
-        state = await listFolder(NODES[index], prefix, level);
+        state = await listFolder(NODES[index], prefix, level, signal);
         hasResult = true;
         yield { revision: state.revision, config: new Map(state.config) };
       }
       const changes = []; // Dropped if the stream ends inside a revision.
-      for await (const { event, id, data } of events(NODES[index], prefix, state.revision)) {
+      for await (const { event, id, data } of events(NODES[index], prefix, state.revision, signal)) {
+        if (signal?.aborted) return;
         if (event === 'lagged' || (event === 'hello' && data.cluster_id !== state.cluster)) {
           state = undefined;
           break;
+        }
+        if (event === 'hello') {
+          trouble.noteSuccess();
+          if (followed !== index) console.error(`following ${NODES[index]}`);
+          followed = index;
         }
         if (['put', 'delete', 'expire'].includes(event)) changes.push(data);
         if (id) state.revision = Number(id); // Only the last change of a revision has its own `id` line.
@@ -94,12 +165,14 @@ export async function* follow(prefix) {
         yield { revision: state.revision, config: new Map(state.config) };
       }
     } catch (error) {
+      if (signal?.aborted) return;
       const { status, code, message } = /** @type {NodeJS.ErrnoException & {status?: number}} */ (error);
+      const reason = explain(NODES[index], message || `${code}`);
       if (status === 410) state = undefined;
-      else if (status && status < 500 && ![408, 429].includes(status)) throw new Error(`${NODES[index]}: ${message}`);
-      console.error(`${NODES[index]}: ${message || code}`);
+      else if (status && status < 500 && ![408, 429].includes(status)) throw new Error(reason);
+      trouble.noteFailure(reason);
     }
-    await sleep(500);
+    await sleep(500, null, { signal }).catch(() => {});
   }
 }
 
