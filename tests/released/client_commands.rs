@@ -175,6 +175,25 @@ const LEASES: &[(&str, Printed)] = &[
     ("hold h here", Numbers),
 ];
 
+const REGISTRATIONS: &[(&str, Printed)] = &[
+    ("hold r here --keep-running -- {conclave} get r", Exact),
+    ("get r", Exact),
+    (
+        "hold r here --keep-running -- printenv CONCLAVE_LEASE",
+        Exact,
+    ),
+    ("hold r here --keep-running -- sh exit.sh", Exact),
+    ("hold r here --keep-running --create -- echo never", Exact),
+    (
+        "hold r here --keep-running --guard l;token=1 -- echo never",
+        Exact,
+    ),
+    (
+        "hold r here --keep-running -a localhost:{free} -- echo runs",
+        Exact,
+    ),
+];
+
 const CLUSTER: &[(&str, Printed)] = &[
     ("format", Exact),
     ("format 4", Exact),
@@ -225,6 +244,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     let lease = json!({"id": "7", "ttl_ms": 650_000}).to_string();
     node.post("/api/leases", &lease).await.expect_status(201);
     shell.record(LEASES).await;
+    shell.record(REGISTRATIONS).await;
     let held = node.post("/api/locks/held", &lock).await.expect_status(200);
     let foreign = Cluster::single().await;
     shell.names.extend([

@@ -30,6 +30,7 @@ const ANYWHERE: &[&str] = &[
     "help backup",
     "help restore",
     "help recover",
+    "help reset",
     "help secret",
     "help token",
     "config",
@@ -48,6 +49,9 @@ const ANYWHERE: &[&str] = &[
     "restore",
     "recover --help",
     "recover",
+    "reset --help",
+    "reset",
+    "set a 1",
     "-unknown",
     "-haddr nowhere data",
     "-c absent.toml data",
@@ -66,6 +70,7 @@ const WHILE_A_NODE_RUNS: &[&str] = &[
     "backup --from {raft} --out other",
     "backup --data-dir {data} --out other",
     "recover --data-dir {data} --out other",
+    "reset --data-dir {data}",
 ];
 
 const WHEN_IT_HAS_STOPPED: &[&str] = &[
@@ -86,6 +91,18 @@ const WHEN_IT_HAS_STOPPED: &[&str] = &[
     "recover --data-dir {data} --out accepted --accept-damage",
     "recover --data-dir absent --out other",
     "recover --data-dir foreign --out other",
+    "reset --data-dir absent",
+    "reset --data-dir foreign",
+    "reset --data-dir {data} --keep-data",
+    "reset --data-dir {data} --original-gone --keep-data",
+    "reset --data-dir {data} --id other",
+    "reset --data-dir {data} --without-multi",
+    "reset --data-dir {data} --original-gone --keep-data",
+    "reset --data-dir {data}/left-1",
+    "recover --data-dir {data}/left-1 --dry-run",
+    "reset --data-dir {data} --delete raft",
+    "reset --data-dir {data} --delete left-1",
+    "reset --data-dir {data} --delete left-1",
 ];
 
 /// `doctor` sends multicast packets, so these commands run in an isolated network.

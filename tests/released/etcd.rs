@@ -4,15 +4,17 @@
 //! Keys and values are base64: `YQ==`, `Yg==` and `Yw==` are `a`, `b` and `c`, and `eg==` is `z`.
 
 use conclave_tests::etcd::ServedCluster;
-use conclave_tests::{Client, Request};
+use conclave_tests::secured::secret_at;
+use conclave_tests::{Client, Cluster, Request};
 use serde_json::{Map, Value, json};
 
 use crate::answers::without_digits;
+use crate::etcd_streams::{ask_over_websocket, snapshot};
 use crate::metrics;
 use crate::recording::RecordedFacts;
 
 /// Endings of the names of fields whose digits differ between runs or versions.
-const VARYING: [&str; 13] = [
+const VARYING: [&str; 15] = [
     ".rev",
     "revision",
     "cluster_id",
@@ -21,6 +23,8 @@ const VARYING: [&str; 13] = [
     "Index",
     "dbSize",
     "dbSizeInUse",
+    "dbSizeQuota",
+    "storageVersion",
     ".TTL",
     "URLs.0",
     "body.version",
@@ -111,6 +115,12 @@ const WATCHES: &[&str] = &[
     r#"[{"create_request":{"key":"YQ==","range_end":"eg=="}},{"progress_request":{}}]"#,
 ];
 
+/// The path and the first request of streams over a WebSocket. The lease 9 exists.
+const WEBSOCKETS: [(&str, &str); 2] = [
+    ("/v3/watch", r#"{"create_request":{"key":"YQ=="}}"#),
+    ("/v3/lease/keepalive", r#"{"ID":9}"#),
+];
+
 /// Makes every call on a new node.
 pub(crate) async fn facts() -> RecordedFacts {
     let served = ServedCluster::single().await;
@@ -143,9 +153,28 @@ pub(crate) async fn facts() -> RecordedFacts {
         facts.insert(format!("POST /v3/watch {watch}"), fields.into());
     }
     call_all(LOCKS, &mut facts).await;
+    for (path, request) in WEBSOCKETS {
+        let response = ask_over_websocket(&served.addresses[0], path, request).await;
+        let mut fields = Map::new();
+        flatten("response", &response, &mut fields);
+        facts.insert(format!("WebSocket {path} {request}"), fields.into());
+    }
+    let call = "POST /v3/maintenance/snapshot {}".to_owned();
+    facts.insert(call, snapshot(&served).await);
+    facts.insert("login under another name".to_owned(), login().await);
     let metrics = metrics::of(&[&served.cluster[0]]).await;
     facts.insert("metrics with the etcd API".to_owned(), metrics);
     facts
+}
+
+/// Logs in to a secured node as `root`, with the token of `app` as the password.
+async fn login() -> Value {
+    let served = ServedCluster::start(Cluster::builder().nodes(1).secured()).await;
+    let secret = secret_at(&served.cluster[0].http_address()).expect("a secret");
+    let password = secret.token("create app read:");
+    let login = json!({"name": "root", "password": password});
+    let response = served.client(0).send("auth/authenticate", &login).await;
+    json!({"status": response.status, "returns the token": response.json()["token"] == password})
 }
 
 /// Adds one fact for each scalar, and for the length of each array.

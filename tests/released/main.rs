@@ -10,8 +10,8 @@
 //! the newest release after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=8cc373a5 \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.6.0 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=bd45b54d \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.7.0 cargo test --test released
 //! ```
 
 #![cfg(target_os = "linux")]
@@ -24,12 +24,14 @@ mod conditions;
 mod difference;
 mod directories;
 mod etcd;
+mod etcd_streams;
 mod folder_commands;
 mod folder_routes;
 mod format4;
 mod format5;
 mod healed;
 mod killed;
+mod marked;
 mod members;
 mod metrics;
 mod names;
@@ -106,6 +108,15 @@ async fn a_healed_member_and_a_read_replica_of_a_release_are_opened_whole() {
         opened.push((release, healed::facts(&folder).await));
     }
     recording::check_each("healed", &opened);
+}
+
+#[tokio::test]
+async fn the_marks_in_a_released_directory_are_obeyed() {
+    let mut opened = Vec::new();
+    for (release, folder) in recording::folders("marked") {
+        opened.push((release, marked::facts(&folder).await));
+    }
+    recording::check_each("marked", &opened);
 }
 
 #[tokio::test]

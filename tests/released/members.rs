@@ -5,13 +5,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use conclave_tests::sse::{Event, EventStream};
-use conclave_tests::{Cluster, Request, Response};
+use conclave_tests::{Cluster, Request, Response, TestNode, wait_for};
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::answers::{Answers, RequestSpec, shapes};
 use crate::metrics;
 use crate::recording::RecordedFacts;
+use crate::shape::Shape;
 
 /// Longest wait for an event, on a busy machine.
 const SOON: Duration = Duration::from_secs(30);
@@ -125,6 +127,24 @@ async fn settled(cluster: &Cluster, answers: &mut Answers) {
     }
     let nodes: Vec<_> = cluster.nodes().iter().collect();
     answers.note("metrics of several nodes", metrics::of(&nodes).await);
+    answers.note("GET /api/cluster/changes", changes(&cluster[0]).await);
+}
+
+/// Returns the shape of the founder's list of changes, without outages, which not every run has.
+async fn changes(founder: &TestNode) -> Value {
+    const KINDS: [&str; 2] = ["leader", "member"];
+    wait_for("a change of each kind", SOON, async || {
+        let response = founder.get("/api/cluster/changes").await;
+        let mut timeline = response.expect_status(200).json();
+        let changes = timeline["changes"].as_array_mut().expect("changes");
+        changes.retain(|change| KINDS.iter().any(|kind| change["kind"] == *kind));
+        let has = |kind| changes.iter().any(|change| change["kind"] == kind);
+        if !KINDS.into_iter().all(has) {
+            return Err(timeline.to_string());
+        }
+        Ok(json!({"json": Shape::of(&timeline).to_json()}))
+    })
+    .await
 }
 
 async fn hand_over(cluster: &Cluster, answers: &mut Answers) {

@@ -15,7 +15,7 @@ const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
 /// The commit and version of each release, oldest first. The version names its folder.
 const RELEASES: &str = include_str!("releases.txt");
 /// Each recording, with the first release that has it. Each has a file, and a list in `changes.toml`.
-const RECORDINGS: [(&str, &str); 12] = [
+const RECORDINGS: [(&str, &str); 13] = [
     ("routes", "f80cfe8"),
     ("members", "f80cfe8"),
     ("commands", "f80cfe8"),
@@ -28,6 +28,7 @@ const RECORDINGS: [(&str, &str); 12] = [
     ("killed", "b4c6f4b"),
     ("sources", "1493535"),
     ("healed", "8cc373a5"),
+    ("marked", "bd45b54d"),
 ];
 const CHANGES: &str = include_str!("changes.toml");
 /// Preferred maximum line length in a recording.

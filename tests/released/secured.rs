@@ -5,6 +5,7 @@ use std::fs;
 use conclave_tests::Cluster;
 
 use crate::answers::{Answers, RequestSpec};
+use crate::commands::Printed::{self, Exact};
 use crate::commands::Shell;
 use crate::metrics;
 use crate::recording::RecordedFacts;
@@ -20,6 +21,7 @@ const REQUESTS: &[RequestSpec] = &[
     ("GET /api/status", "Authorization: Bearer wrong", ""),
     ("GET /api/status", JOBS, ""),
     ("GET /api/info", JOBS, ""),
+    ("HEAD /api/cluster/changes", JOBS, ""),
     ("PUT /api/keys/jobs/1", JOBS, "1"),
     ("GET /api/keys/jobs/1?history=true", JOBS, ""),
     ("PUT /api/keys/other", JOBS, "never"),
@@ -54,8 +56,15 @@ const COMMANDS: &[&str] = &[
     "get jobs/1 -a {http} --token reader --cacert ca.pem",
     "get jobs/1 -a {http} --token absent --cacert ca.pem",
     "put jobs/1 2 -a {http} --token reader --cacert ca.pem",
+    "hold jobs/2 1 --keep-running -a {http} --token reader --cacert ca.pem -- echo never",
     "token revoke jobs -at {http} -secret other.secret",
     "token revoke jobs -at {http} -secret {data}/secret",
+];
+
+const SHOWN_TOKENS: &[(&str, Printed)] = &[
+    ("token show reader", Exact),
+    ("token show ca.pem", Exact),
+    ("token show absent", Exact),
 ];
 
 /// Sends requests with and without tokens, and runs the commands.
@@ -74,6 +83,7 @@ pub(crate) async fn facts() -> RecordedFacts {
     answers.keep("jobs", &jobs.await.stdout.trim().into());
     answers.ask_all(node, REQUESTS).await;
     shell.run_all(COMMANDS).await;
+    shell.record(SHOWN_TOKENS).await;
     answers.ask(node, ("GET /api/keys/jobs/1", JOBS, "")).await;
     answers.note("metrics of a secured node", metrics::of(&[node]).await);
     let mut facts = answers.into_facts();
