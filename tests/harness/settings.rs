@@ -16,6 +16,8 @@ pub(crate) const SECRET: &str = "CONCLAVE_TEST_SECRET";
 pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
 const ROUND_TRIP: &str = "CONCLAVE_TEST_RTT";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
+const WEB_PYTHON: &str = "CONCLAVE_TEST_WEB_PYTHON";
+const OTHER_CLIENTS: &str = "CONCLAVE_TEST_CLIENTS";
 
 /// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
 /// fixed, except in the longer tiers or with `CONCLAVE_TEST_SEED`.
@@ -106,6 +108,18 @@ pub fn earlier_binary() -> Option<PathBuf> {
     let named = PathBuf::from(env::var_os(EARLIER_BINARY)?);
     let file = named.canonicalize().ok().filter(|file| file.is_file());
     Some(file.unwrap_or_else(|| panic!("{EARLIER_BINARY}=`{}` is not a file", named.display())))
+}
+
+/// Returns the checkout in `CONCLAVE_TEST_CLIENTS`, if set.
+#[must_use]
+pub fn other_clients() -> Option<PathBuf> {
+    env::var_os(OTHER_CLIENTS).map(PathBuf::from)
+}
+
+/// Returns the interpreter in `CONCLAVE_TEST_WEB_PYTHON`, if set.
+#[must_use]
+pub fn web_python() -> Option<PathBuf> {
+    env::var_os(WEB_PYTHON).map(PathBuf::from)
 }
 
 fn set<T: FromStr>(variable: &str) -> Option<T> {

@@ -11,6 +11,8 @@ use tokio::time::{Instant, sleep, timeout};
 const POLL: Duration = Duration::from_millis(20);
 /// Polling interval for short-lived states.
 const CLOSE_POLL: Duration = Duration::from_millis(1);
+/// Polling interval for conditions of which many are awaited at once.
+const SLOW_POLL: Duration = Duration::from_millis(100);
 
 /// Polls until `condition` succeeds, and returns its value.
 ///
@@ -24,7 +26,21 @@ pub async fn wait_for<T>(
     deadline: Duration,
     condition: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
-    look_for(what, deadline, POLL, condition).await
+    let found = look_for(what, deadline, POLL, condition).await;
+    found.unwrap_or_else(|failure| panic!("{failure}"))
+}
+
+/// Like [`wait_for`], for a test that goes on after a failure. It polls less often.
+///
+/// # Errors
+///
+/// The condition does not hold within `deadline`.
+pub async fn try_wait_for<T>(
+    what: &str,
+    deadline: Duration,
+    condition: impl AsyncFnMut() -> Result<T, String>,
+) -> Result<T, String> {
+    look_for(what, deadline, SLOW_POLL, condition).await
 }
 
 /// Like [`wait_for`], but polls every millisecond to catch a short-lived state.
@@ -37,7 +53,8 @@ pub async fn wait_closely_for<T>(
     deadline: Duration,
     condition: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
-    look_for(what, deadline, CLOSE_POLL, condition).await
+    let found = look_for(what, deadline, CLOSE_POLL, condition).await;
+    found.unwrap_or_else(|failure| panic!("{failure}"))
 }
 
 async fn look_for<T>(
@@ -45,21 +62,22 @@ async fn look_for<T>(
     deadline: Duration,
     poll: Duration,
     mut condition: impl AsyncFnMut() -> Result<T, String>,
-) -> T {
+) -> Result<T, String> {
     let end = Instant::now() + deadline;
     let mut last_seen = String::from("nothing: the first poll timed out");
     loop {
         let left = end.saturating_duration_since(Instant::now());
         match timeout(left.max(poll), condition()).await {
-            Ok(Ok(value)) => return value,
+            Ok(Ok(value)) => return Ok(value),
             Ok(Err(seen)) => last_seen = seen,
             // The last poll timed out; report the result of the previous one.
             Err(_) => {}
         }
-        assert!(
-            Instant::now() < end,
-            "{what}: not within {deadline:?}; last seen: {last_seen}"
-        );
+        if Instant::now() >= end {
+            return Err(format!(
+                "{what}: not within {deadline:?}; last seen: {last_seen}"
+            ));
+        }
         sleep(poll).await;
     }
 }

@@ -7,9 +7,11 @@
 
 mod alone;
 mod chaos;
+mod clients;
 mod disk;
 mod guarantees;
 mod long;
 mod members;
 mod network;
 mod process;
+mod python;

@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 const FOLDERS: [(&str, Option<&str>); 3] = [
     ("docs/examples", None),
     ("client/python/examples", Some("client/python")),
-    ("tests/it/guarantees/recipes", Some("client/python")),
+    ("tests/it/guarantees/recipes", None),
 ];
 
 /// The environment with which recipes reach a secured cluster.
@@ -30,12 +30,11 @@ fn file_with(text: &str) -> NamedTempFile {
 }
 
 impl RecipeLogin {
-    /// The recipes try the nodes in the given order.
-    pub(super) async fn new(cluster: &Cluster, order: &[usize], permissions: &str) -> Self {
+    pub(super) async fn new(cluster: &Cluster, permissions: &str) -> Self {
         let secret = secret_at(&cluster[0].http_address()).expect("a secured cluster");
         let command = ["secret", "certificate", &tools::text(&secret.file)];
         Self {
-            addresses: cluster.addresses_of(order).join(","),
+            addresses: cluster.addresses().join(","),
             token: file_with(&(secret.token(&format!("create recipes {permissions}")) + "\n")),
             certificate: file_with(&tools::run(cluster.folder(), &command, 0).await.stdout),
         }
@@ -90,7 +89,7 @@ fn whole_lines(file: &NamedTempFile) -> Vec<String> {
 }
 
 impl RunningRecipe {
-    pub(super) fn output(&self) -> Vec<String> {
+    fn output(&self) -> Vec<String> {
         whole_lines(&self.stdout)
     }
 
@@ -98,7 +97,7 @@ impl RunningRecipe {
         self.output().pop().unwrap_or_default()
     }
 
-    pub(super) fn log(&self) -> Vec<String> {
+    fn log(&self) -> Vec<String> {
         whole_lines(&self.stderr)
     }
 
@@ -106,7 +105,7 @@ impl RunningRecipe {
         kill_process(Pid::from_child(&self.child), signal).expect("a running recipe");
     }
 
-    pub(super) fn exited(&mut self) -> Option<ExitStatus> {
+    fn exited(&mut self) -> Option<ExitStatus> {
         self.child.try_wait().expect("a child process")
     }
 
