@@ -36,6 +36,7 @@ mod members;
 mod metrics;
 mod names;
 mod padded;
+mod python;
 mod recording;
 mod routes;
 mod secured;
