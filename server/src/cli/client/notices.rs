@@ -74,14 +74,18 @@ impl Notices {
         }
     }
 
+    /// Returns the error of a recent attempt.
+    pub(super) fn take_reason(&self) -> Option<Error> {
+        let (error, at) = self.0.lock().last.take()?;
+        (uptime() - at < REASON_MAX_AGE).then_some(error)
+    }
+
     pub(super) fn begin_outage(&self) {
-        let last = self.0.lock().last.take();
-        let recent = last.filter(|(_, at)| uptime() - *at < REASON_MAX_AGE);
-        self.begin_trouble(&match recent {
-            Some((error, _)) if is_refusal(&error) => {
+        self.begin_trouble(&match self.take_reason() {
+            Some(error) if is_refusal(&error) => {
                 format!("the cluster refuses requests; still trying: {error}")
             }
-            Some((error, _)) => format!("the cluster is away; waiting for it: {error}"),
+            Some(error) => format!("the cluster is away; waiting for it: {error}"),
             None => "the cluster is away; waiting for it".to_owned(),
         });
     }

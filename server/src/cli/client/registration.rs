@@ -91,9 +91,14 @@ impl Registration {
     pub(super) async fn first_attempt(&self) -> Result<()> {
         let mut outcome = self.outcome.clone();
         drop(tokio::time::timeout(START_WAIT, outcome.wait_for(Option::is_some)).await);
-        let text = "going on without the key, which is stored as soon as possible";
-        if self.outcome.borrow().is_none() && !self.notices.begin_trouble(text) {
-            say(text);
+        if self.outcome.borrow().is_none() {
+            let reason = self.notices.take_reason();
+            let reason = reason.map_or_else(String::new, |error| format!(": {error}"));
+            let text =
+                format!("going on without the key, which is stored as soon as possible{reason}");
+            if !self.notices.begin_trouble(&text) {
+                say(&text);
+            }
         }
         self.refusal().map_or(Ok(()), Err)
     }

@@ -57,6 +57,7 @@ fn a_file_sets_what_no_flag_does() {
     assert_eq!(config.join_timeout, Duration::from_secs(5));
     assert_eq!(config.history.age, Duration::from_secs(7_200));
     assert_eq!(config.history.revisions, 7);
+    assert!(!config.history.uses_spare_disk);
     assert_eq!(config.log_format, LogFormat::Json);
     assert_eq!(config.data_dir, Some(PathBuf::from("/from/file")));
 
@@ -465,5 +466,20 @@ fn the_address_may_stand_before_every_tool_that_takes_it() {
             let tool = tool_of(&[flag, command].concat()).unwrap();
             assert!(format!("{tool:?}").contains("\"far"), "{tool:?}");
         }
+    }
+}
+
+#[test]
+fn only_a_node_with_a_disk_and_enough_memory_keeps_a_long_history() {
+    for (memory, storage, is_long) in [
+        ("448MiB", "data", true),
+        ("447MiB", "data", false),
+        ("8GiB", "-inmem", false),
+    ] {
+        let history = run(&["-memory-limit", memory, storage]).unwrap().history;
+        assert_eq!(
+            (history.revisions, history.uses_spare_disk),
+            (100_000, is_long)
+        );
     }
 }
