@@ -13,7 +13,7 @@ fn claim(name: &str, owner: &str, ttl_ms: u64, wait_ms: u64) -> Request {
 }
 
 pub(crate) fn again(name: &str, session: &str, wait_ms: u64) -> Request {
-    let body = json!({"session": session, "owner": "o", "ttl_ms": 60_000, "wait_ms": wait_ms});
+    let body = json!({"session": session, "ttl_ms": 60_000, "wait_ms": wait_ms});
     Request::post(&format!("/api/locks/{name}"), body.to_string())
 }
 

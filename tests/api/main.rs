@@ -6,6 +6,7 @@
 
 mod authors;
 mod changes;
+mod client_jobs;
 mod cluster;
 mod cluster_changes;
 mod compatibility;
@@ -22,6 +23,7 @@ mod key_history;
 mod leases;
 mod listing;
 mod lock_connections;
+mod lock_owners;
 mod locks;
 mod meaning;
 mod metrics;

@@ -335,3 +335,21 @@ async fn files_without_a_record_stay_until_the_mirror_has_seen_keys() {
         assert!(contents(&current(&cluster)).is_empty());
     }
 }
+
+#[tokio::test]
+async fn only_a_new_directory_gets_a_stale_copy_in_an_outage() {
+    let mut cluster = Cluster::start().await;
+    let revision = put(&cluster[0], "app/a", "1").await;
+    cluster.wait_applied(revision).await;
+    cluster[1].kill();
+    cluster[2].kill();
+    once(&cluster, &["--timeout", "300ms"], 69).await;
+    let stale = ["--timeout", "300ms", "--level", "stale"];
+    assert!(once(&cluster, &stale, 0).await.contains("may be old"));
+    assert_eq!(read(&current(&cluster).join("a")), "1");
+    once(&cluster, &stale, 69).await;
+
+    fs::remove_dir_all(cluster.folder().join("out")).unwrap();
+    let _mirror = start(&cluster, &["--timeout", "300ms"]);
+    until_file_has(&cluster, "out/current/a", "1").await;
+}

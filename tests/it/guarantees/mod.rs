@@ -2,6 +2,7 @@
 
 mod client_crate;
 mod client_leases;
+mod client_locks;
 pub(crate) mod etcd;
 mod etcd_api;
 mod failures;

@@ -1,0 +1,117 @@
+//! Listings whose cursor expires, or whose revision is gone, while the keys change.
+
+use conclave_client::{Conclave, StreamExt as _, Update};
+use conclave_tests::Cluster;
+use conclave_tests::tools::run;
+use serde_json::json;
+
+use super::proxy::{Refusal, RefusingProxy};
+
+/// More keys than fit on one page.
+const KEYS: usize = 1_100;
+const CURSOR_EXPIRED: Refusal = (410, "cursor_expired");
+const REVISION_GONE: Refusal = (410, "revision_gone");
+
+/// Gives all keys this value, and returns the revision.
+async fn write_all(client: &Conclave, value: u32) -> u64 {
+    let put = |key: String| json!({"op": "put", "key": key, "value": value.to_string()});
+    let keys = (0..KEYS)
+        .map(|n| format!("a/k{n:04}"))
+        .chain(["b/last".to_owned()]);
+    let transaction = json!({"then": keys.map(put).collect::<Vec<_>>()});
+    let written = client.transaction(transaction.to_string()).send().await;
+    written.expect("a write").revision
+}
+
+async fn start() -> (Cluster, RefusingProxy, Conclave) {
+    let cluster = Cluster::single().await;
+    let proxy = RefusingProxy::start(&cluster[0]).await;
+    let client = Conclave::new(&proxy.address).expect("an address");
+    write_all(&client, 0).await;
+    (cluster, proxy, client)
+}
+
+fn lose_revision_once(proxy: &RefusingProxy) {
+    let mut refusals = vec![REVISION_GONE, CURSOR_EXPIRED];
+    proxy.refuse(move |line| refusals.pop_if(|_| line.contains("cursor=")));
+}
+
+/// Runs a reader, whose first listing loses its revision after one page.
+async fn interrupted<T>(
+    proxy: &RefusingProxy,
+    client: &Conclave,
+    read: impl Future<Output = T>,
+) -> T {
+    lose_revision_once(proxy);
+    let gate = proxy.refusal_gate.lock().await;
+    let change = async {
+        proxy.wait_requests("GET /api/keys", 2).await;
+        write_all(client, 1).await;
+        drop(gate);
+    };
+    tokio::join!(read, change).0
+}
+
+#[tokio::test]
+async fn a_listing_pins_its_revision_only_after_its_cursor_has_expired() {
+    let (_cluster, proxy, client) = start().await;
+    for expires in [false, true] {
+        proxy.refuse(move |line| {
+            let is_unpinned = line.contains("cursor=") && !line.contains("revision=");
+            (expires && is_unpinned).then_some(CURSOR_EXPIRED)
+        });
+        let mut listing = client.list("a/");
+        let first = listing.next_page().await.unwrap().unwrap();
+        write_all(&client, 1).await;
+        let second = listing.next_page().await.unwrap().unwrap();
+        assert_eq!(second.revision, first.revision);
+        assert_eq!(first.records.len() + second.records.len(), KEYS);
+        let requests = proxy.requests("GET /api/keys");
+        let pinned = requests.iter().filter(|it| it.contains("revision="));
+        assert_eq!(pinned.count(), usize::from(expires), "{requests:#?}");
+    }
+}
+
+#[tokio::test]
+async fn pages_that_were_returned_are_not_repeated_when_the_revision_is_gone() {
+    let (_cluster, proxy, client) = start().await;
+    let mut listing = client.list("a/");
+    let first = listing.next_page().await.unwrap().unwrap();
+    let revision = write_all(&client, 1).await;
+    lose_revision_once(&proxy);
+    let second = listing.next_page().await.unwrap().unwrap();
+    assert_eq!(second.revision, revision);
+    assert_eq!(first.records.len() + second.records.len(), KEYS);
+}
+
+#[tokio::test]
+async fn commands_start_over_and_print_one_revision() {
+    for (line, old, new) in [
+        ("export a/", r#""value":"0""#, r#""value":"1""#),
+        ("ls --json a/", r#""value":"0""#, r#""value":"1""#),
+        ("env a", "='0'", "='1'"),
+    ] {
+        let (cluster, proxy, client) = start().await;
+        let line = format!("{line} -a {}", proxy.address);
+        let words = Vec::from_iter(line.split(' '));
+        let exit = interrupted(&proxy, &client, run(cluster.folder(), &words, 0)).await;
+        let counts = [old, new].map(|it| exit.stdout.matches(it).count());
+        assert_eq!((counts, &*exit.stderr), ([0, KEYS], ""), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn the_state_of_a_watch_is_of_one_revision() {
+    let (_cluster, proxy, client) = start().await;
+    let mut watch = client.watch("a/").and("b/").with_state();
+    let Some(Ok(Update::Reset(state))) = interrupted(&proxy, &client, watch.next()).await else {
+        panic!("no state");
+    };
+    assert_eq!(state.records.len(), KEYS + 1);
+    assert!(
+        state
+            .records
+            .iter()
+            .all(|it| it.mod_revision == state.revision)
+    );
+}

@@ -1,0 +1,61 @@
+//! The long-running jobs of the client crate and the commands, with one node. `tests/it/clients` has
+//! the faults of whole clusters.
+
+mod credentials;
+mod listings;
+mod locks;
+mod proxy;
+mod registration;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use conclave_tests::cluster::{RECOVERED_WITHIN as SOON, conclave};
+use conclave_tests::wait_for;
+use tokio::process::{Child, Command};
+
+/// A command that runs until it is dropped.
+struct RunningCommand {
+    child: Child,
+    messages: PathBuf,
+}
+
+impl RunningCommand {
+    /// Starts `conclave` with the words of `line`.
+    fn start(folder: &Path, line: &str) -> Self {
+        let messages = folder.join("messages");
+        let child = Command::new(conclave())
+            .args(line.split(' '))
+            .current_dir(folder)
+            .stdout(Stdio::null())
+            .stderr(File::create(&messages).expect("a new file"))
+            .kill_on_drop(true)
+            .spawn()
+            .expect("a command");
+        Self { child, messages }
+    }
+
+    /// Waits for a message with `text`, and returns all messages.
+    async fn says(&self, text: &str) -> Vec<String> {
+        wait_for(text, SOON, async || {
+            let all = fs::read_to_string(&self.messages).expect("a file");
+            let is_said = all.contains(text) && all.ends_with('\n');
+            let lines = all.lines().map(str::to_owned).collect();
+            is_said.then_some(lines).ok_or(all)
+        })
+        .await
+    }
+}
+
+/// Checks that `messages` are one warning with `text`, and one line that ends the trouble.
+fn assert_one_trouble(messages: &[String], text: &str) {
+    let [begin, end] = messages else {
+        panic!("{messages:#?}");
+    };
+    assert!(
+        begin.contains("warning:") && begin.contains(text),
+        "{begin}"
+    );
+    assert!(!end.contains("warning:"), "{end}");
+}

@@ -1,0 +1,114 @@
+//! A proxy that records requests, and answers chosen ones with an error of the API.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::{TestNode, wait_for};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex as AsyncMutex;
+
+/// An HTTP status and an error code. With a 429 or 503, a client would turn to the node's own address.
+pub(super) type Refusal = (u16, &'static str);
+type RefusalRule = Box<dyn FnMut(&str) -> Option<Refusal> + Send>;
+
+pub(super) const DISK_FULL: Refusal = (507, "disk_full");
+
+#[derive(Default)]
+struct ProxyState {
+    rule: Option<RefusalRule>,
+    /// The first line of each request.
+    requests: Vec<String>,
+}
+
+#[derive(Clone)]
+pub(super) struct RefusingProxy {
+    pub(super) address: String,
+    /// Refusals wait while this is locked.
+    pub(super) refusal_gate: Arc<AsyncMutex<()>>,
+    state: Arc<Mutex<ProxyState>>,
+}
+
+impl RefusingProxy {
+    pub(super) async fn start(node: &TestNode) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let proxy = Self {
+            address: listener.local_addr().expect("a bound port").to_string(),
+            refusal_gate: Arc::default(),
+            state: Arc::default(),
+        };
+        let (serving, node) = (proxy.clone(), node.http_address());
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(serving.clone().serve(client, node.clone()));
+            }
+        });
+        proxy
+    }
+
+    fn state(&self) -> MutexGuard<'_, ProxyState> {
+        self.state.lock().expect("no panic in a rule")
+    }
+
+    /// Sets the rule, which gets a request's first line, and forgets the requests so far.
+    pub(super) fn refuse(&self, rule: impl FnMut(&str) -> Option<Refusal> + Send + 'static) {
+        *self.state() = ProxyState {
+            rule: Some(Box::new(rule)),
+            requests: Vec::new(),
+        };
+    }
+
+    pub(super) fn refuse_writes(&self, refusal: Refusal) {
+        self.refuse(move |line| (!line.starts_with("GET")).then_some(refusal));
+    }
+
+    pub(super) fn pass_all(&self) {
+        self.refuse(|_| None);
+    }
+
+    pub(super) fn requests(&self, start: &str) -> Vec<String> {
+        let mut requests = self.state().requests.clone();
+        requests.retain(|line| line.starts_with(start));
+        requests
+    }
+
+    pub(super) async fn wait_requests(&self, start: &str, count: usize) {
+        wait_for(start, RECOVERED_WITHIN, async || {
+            let requests = self.requests(start);
+            (requests.len() >= count)
+                .then_some(())
+                .ok_or(format!("{requests:?}"))
+        })
+        .await;
+    }
+
+    /// Serves one request.
+    async fn serve(self, client: TcpStream, node: String) -> io::Result<()> {
+        let (mut client, mut first, mut headers) =
+            (BufReader::new(client), String::new(), String::new());
+        client.read_line(&mut first).await?;
+        while client.read_line(&mut headers).await? > "\r\n".len() {}
+        let length = headers
+            .lines()
+            .find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
+        let mut body = vec![0; length.unwrap_or(0)];
+        client.read_exact(&mut body).await?;
+        let refusal = {
+            let mut state = self.state();
+            state.requests.push(first.clone());
+            state.rule.as_mut().and_then(|rule| rule(&first))
+        };
+        if let Some((status, code)) = refusal {
+            drop(self.refusal_gate.lock().await);
+            let body = json!({"status": status, "code": code, "detail": code});
+            let response = format!("HTTP/1.1 {status} No\r\nconnection: close\r\n\r\n{body}");
+            return client.write_all(response.as_bytes()).await;
+        }
+        let mut node = TcpStream::connect(node).await?;
+        let head = format!("{first}connection: close\r\n{headers}");
+        node.write_all(&[head.as_bytes(), &body].concat()).await?;
+        tokio::io::copy(&mut node, &mut client).await.map(drop)
+    }
+}
