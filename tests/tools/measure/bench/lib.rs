@@ -72,8 +72,8 @@ pub fn main() -> Result<()> {
     if options.read_replicas {
         return read_replicas::run(&runtime, &options);
     }
-    if let Some(etcd) = options.etcd.as_ref().filter(|_| options.growth) {
-        return runtime.block_on(growth::run(&options, etcd));
+    if options.growth {
+        return runtime.block_on(growth::run(&options));
     }
     if let Some(etcd) = options.etcd.as_ref().filter(|_| options.everyday) {
         return runtime.block_on(everyday::run(&options, etcd));

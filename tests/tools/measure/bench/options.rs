@@ -58,9 +58,15 @@ pub(crate) struct Options {
     pub(crate) etcd_api: bool,
     /// Measure the processor time of listings, past reads, watches and renewals beside --etcd, at two
     /// sizes. Exits with 1 if a row takes more than 1.5 times etcd's at the larger size. --only selects
-    /// the groups `listings`, `history`, `watches`, `leases` and `resume`.
-    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile"])]
+    /// the groups `listings`, `history`, `watches: puts`, `watches: deletes` and `leases`. The groups
+    /// `long: overwrites`, `long: unique names` and `resume` have fixed limits, and need no etcd.
+    #[arg(long, conflicts_with_all = ["urls", "secure", "profile", "beside", "consul"])]
+    #[arg(conflicts_with_all = ["restart", "read_replicas"])]
     pub(crate) growth: bool,
+    /// With --growth: the length of the long histories. 2900000 overwrites take nearly 1 GiB, the
+    /// default limit of a history.
+    #[arg(long, default_value = "1000000", value_parser = at_least::<u64>(1_000), requires = "growth")]
+    pub(crate) revisions: u64,
     /// Measure everyday jobs beside --etcd: a quiet cluster, leases, locks, large values and listings.
     /// Prints latency, processor time and disk bytes. `--only quiet` takes two minutes.
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]

@@ -138,44 +138,51 @@ async fn read_one_event_per_watch(streams: &mut [(FleetStream, usize)]) {
     }
 }
 
-pub(super) async fn watches(subject: &Subject, scale: usize) -> Costs {
+/// Returns the watched keys, and the folder of each.
+fn watched_names(scale: usize) -> [Vec<String>; 2] {
+    ["/k", "/"].map(|ending| names("w/", 1_000 * scale, ending))
+}
+
+pub(super) async fn watched_puts(subject: &Subject, scale: usize) -> Costs {
     let put = async || {
         subject
             .cost(PUT_SECONDS, async || subject.put().await)
             .await
     };
-    let (keys, folders) = (
-        names("w/", 1_000 * scale, "/k"),
-        names("w/", 1_000 * scale, "/"),
-    );
-    let delete = async |streams| delete_cost(subject, &keys, streams).await;
+    let [keys, folders] = watched_names(scale);
     let mut costs = vec![("a put, no watch", put().await)];
-    for (names, put_row, delete_row) in [
-        (
-            &keys,
-            "a put; 1,000 key watches",
-            "one delete; 1,000 key watches",
-        ),
-        (
-            &folders,
-            "a put; 1,000 prefix watches",
-            "one delete; 1,000 prefix watches",
-        ),
+    subject.grpc.load(&keys, 100, VALUE_BYTES).await;
+    for (names, row) in [
+        (&keys, "a put; 1,000 key watches"),
+        (&folders, "a put; 1,000 prefix watches"),
+    ] {
+        let _streams = shared_streams(subject, names).await;
+        costs.push((row, put().await));
+    }
+    let (first, rest) = folders.split_at(200 * scale);
+    let _first = subject.api.watch_each(first).await;
+    costs.push(("a put; 200 streams", put().await));
+    let _rest = subject.api.watch_each(rest).await;
+    costs.push(("a put; 1,000 streams", put().await));
+    costs
+}
+
+pub(super) async fn watched_deletes(subject: &Subject, scale: usize) -> Costs {
+    let [keys, folders] = watched_names(scale);
+    let mut costs = Costs::new();
+    for (names, row) in [
+        (&keys, "one delete; 1,000 key watches"),
+        (&folders, "one delete; 1,000 prefix watches"),
     ] {
         subject.grpc.load(&keys, 100, VALUE_BYTES).await;
         let streams = shared_streams(subject, names).await;
-        costs.extend([(put_row, put().await), (delete_row, delete(streams).await)]);
+        costs.push((row, delete_cost(subject, &keys, streams).await));
     }
     subject.grpc.load(&keys, 100, VALUE_BYTES).await;
-    let (first, rest) = folders.split_at(200 * scale);
-    let mut streams = subject.api.watch_each(first).await;
-    costs.push(("a put; 200 streams", put().await));
-    streams.extend(subject.api.watch_each(rest).await);
-    costs.push(("a put; 1,000 streams", put().await));
-    costs.push((
-        "one delete; 1,000 streams",
-        delete(streams.into_iter().map(|it| (it, 1)).collect()).await,
-    ));
+    let streams = subject.api.watch_each(&folders).await;
+    let streams = streams.into_iter().map(|it| (it, 1)).collect();
+    let cost = delete_cost(subject, &keys, streams).await;
+    costs.push(("one delete; 1,000 streams", cost));
     costs
 }
 
