@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::cell::{CellResult, ClientCell, ClientJob, ClientKind};
 use super::reports::ReportedTrouble::{AtMostOnce, Once};
-use super::row::{ClientRow, RowPlan, SOON, TTL};
+use super::row::{ClientRow, RowPlan, SOON};
 
 /// Longer than every TTL and every call's time limit, so that a repeated report would show.
 const OUTAGE: Duration = Duration::from_secs(20);
@@ -42,9 +42,9 @@ pub(super) async fn killed_leader(plan: RowPlan) {
     row.finish().await;
 }
 
-/// Waits until a lock or lease that is not renewed through another node would have ended.
-async fn outlast_the_ttl(row: &mut ClientRow, when: &str) {
-    let end = Instant::now() + TTL + Duration::from_secs(2);
+/// Keeps a node silent for so long that a client that returns to it would report trouble again.
+async fn check_lasting_failover(row: &mut ClientRow, when: &str) {
+    let end = Instant::now() + OUTAGE;
     row.settle(when).await;
     keep_fault_for(end - Instant::now()).await;
     check_failover(row, when).await;
@@ -55,7 +55,7 @@ pub(super) async fn frozen_node(plan: RowPlan) {
     let (mut row, order) = on_the_leader(plan, &cluster).await;
     row.begin().await;
     cluster[order[0]].pause();
-    outlast_the_ttl(&mut row, "during the freeze").await;
+    check_lasting_failover(&mut row, "during the freeze").await;
     cluster[order[0]].resume();
     check_failover(&mut row, "after the freeze").await;
     row.finish().await;
@@ -66,7 +66,7 @@ pub(super) async fn cut_off_node(plan: RowPlan) {
     let (mut row, order) = on_the_leader(plan, &cluster).await;
     row.begin().await;
     cluster.links().isolate(order[0]);
-    outlast_the_ttl(&mut row, "during the cut").await;
+    check_lasting_failover(&mut row, "during the cut").await;
     row.finish().await;
 }
 
