@@ -10,7 +10,8 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const { CONCLAVE_ADDR, CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
-if (/conclave_eyJ[\w-]{16}|PRIVATE KEY-----/.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`)) {
+const SECRET = /PRIVATE KEY-----|LS0tLS1CRUdJTi/; // The second is PEM in Base64, as Kubernetes stores it.
+if ([SECRET, /conclave_eyJ[\w-]{16}/].some((it) => it.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`))) {
   throw new Error('a token or secret was given in place of an address or the name of a file');
 }
 const ADDRESSES = (CONCLAVE_ADDR || 'localhost:11000').split(',').map((it) => it.trim().replace(/\/$/, ''));
@@ -22,6 +23,7 @@ const TTL_MS = 10_000;
 const TIMEOUT_MS = 3000;
 const MARGIN_MS = 4000; // Leading stops this long before the TTL ends. One step of work must take less.
 
+const ownersInUse = new Set();
 let nodeIndex = 0;
 let accessToken = '';
 login();
@@ -38,7 +40,7 @@ function readText(path) {
 function login() {
   try {
     const found = TOKEN_FILE ? readText(TOKEN_FILE) : '';
-    if (!/^[!-~]*$/.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
+    if (/[^!-~]/.test(found) || SECRET.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
     accessToken = found || accessToken;
   } catch (error) {
     if (!accessToken) throw error;
@@ -46,8 +48,11 @@ function login() {
   return accessToken ? { Authorization: `Bearer ${accessToken}` } : {};
 }
 
+/** Returns an address without its password. @param {string} node */
+const shown = (node) => node.replace(/\/\/.*@/, '//');
+
 /** Returns the text of a failure. @param {string} node @param {string} reason */
-const explain = (node, reason) => `${node}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
+const explain = (node, reason) => `${shown(node)}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
 
 /** @typedef {{token: number, deadline: number}} Grant This process may lead until `deadline`, on the monotonic clock. */
 /** @typedef {(key: string, value: unknown) => Promise<'applied' | 'refused' | 'unknown'>} FencedPut Stores a value as JSON. */
@@ -94,34 +99,42 @@ function troubleOf(action) {
  * @param {string} lock escaped for a URL @param {Grant} grant @param {ReturnType<typeof troubleOf>} note @param {AbortSignal} signal
  */
 async function campaign(lock, grant, note, signal) {
+  // Only the owner tells two sessions apart after a cluster has restarted empty.
+  let owner = OWNER;
+  for (let number = 2; ownersInUse.has(`${lock} ${owner}`); number += 1) owner = `${OWNER}#${number}`;
+  ownersInUse.add(`${lock} ${owner}`);
   let session;
-  let ownGrant = '';
+  let heldToken = 0;
   let requestId = randomUUID();
   while (!signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
-    const claim = { owner: OWNER, ttl_ms: TTL_MS, wait_ms: 1000, session };
+    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session };
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
     const { status, answer, failure } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     note('claim', failure);
+    // The refusal of a full queue is stored under the request id, and would be repeated for ever.
+    if (status || failure?.includes('"overloaded"')) requestId = randomUUID();
     if (status) {
-      // 423 has a waiter's session. After 409 the session is gone, and its number may be somebody else's.
-      session = status === 200 ? answer.session : answer.lock?.session;
-      ownGrant = status === 200 ? `&token=${answer.token}` : '';
-      Object.assign(grant, status === 200 ? { token: answer.token, deadline: sent + TTL_MS - MARGIN_MS } : { deadline: 0 });
-      requestId = randomUUID();
+      // 423 has a waiter's session. After a loss, the session's number may be somebody else's.
+      const isLost = heldToken && (status !== 200 || answer.token !== heldToken);
+      heldToken = status === 200 && !isLost ? answer.token : 0;
+      session = isLost ? undefined : (answer.session ?? answer.lock?.session);
+      Object.assign(grant, heldToken ? { token: heldToken, deadline: sent + TTL_MS - MARGIN_MS } : { deadline: 0 });
     }
     // A request that has waited is repeated at once, so that no grant goes unnoticed.
-    const pause = status === 200 ? 2000 : Math.max(sent + 250 - performance.now(), 0);
+    const pause = status && heldToken ? 2000 : Math.max(sent + 250 - performance.now(), 0);
     await sleep(pause, null, { signal }).catch(() => {});
   }
+  const token = heldToken ? `&token=${heldToken}` : '';
   for (const _ of NODES) {
-    if (!session || (await call('DELETE', `/api/locks/${lock}?session=${session}${ownGrant}`)).status) break;
+    if (!session || (await call('DELETE', `/api/locks/${lock}?session=${session}${token}`)).status) break;
   }
+  ownersInUse.delete(`${lock} ${owner}`);
 }
 
 /**
  * Calls `work` twice a second while this process holds the lock, until `signal` aborts. Each call must take less than 4 s.
- * `onChange` gets each new fencing token, and 0 when leading stops. The release waits up to 4 s for the promise of that last call.
+ * `onChange` gets each new fencing token, and 0 when leading stops. Before the release, each of its promises gets up to 4 s.
  * @param {string} name @param {(token: number, put: FencedPut) => unknown} work
  * @param {{signal?: AbortSignal, onChange?: (token: number) => unknown}} options
  */
@@ -135,16 +148,16 @@ export async function lead(name, work, { signal, onChange } = {}) {
   const validToken = () => (!stopping.signal.aborted && performance.now() < grant.deadline ? grant.token : 0);
 
   let announced = 0;
-  let stopped;
+  let changing; // What the last call of `onChange` has returned.
   /** @param {number} token */
   const announce = (token) => {
     if (token === announced) return;
     if (announced) {
       announced = 0;
-      stopped = onChange?.(0);
+      changing = onChange?.(0);
     }
     announced = token;
-    if (token) onChange?.(token);
+    if (token) changing = onChange?.(token);
   };
 
   /** @param {number} token @returns {FencedPut} */
@@ -176,9 +189,11 @@ export async function lead(name, work, { signal, onChange } = {}) {
       else note('put', undefined);
     }
   } finally {
+    const changed = () => Promise.race([changing, sleep(MARGIN_MS, null, { signal: stopping.signal }).catch(() => {})]);
     try {
-      announce(0);
-      await Promise.race([stopped, sleep(MARGIN_MS, null, { signal: stopping.signal }).catch(() => {})]);
+      // A start that is still under way must not overtake the stop.
+      await changed().finally(() => announce(0));
+      await changed();
     } finally {
       stopping.abort(); // The lock is released only after the work has stopped.
       await election;

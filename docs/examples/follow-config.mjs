@@ -8,7 +8,8 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const { CONCLAVE_ADDR, CONCLAVE_TOKEN_FILE: TOKEN_FILE, CONCLAVE_CACERT } = process.env;
-if (/conclave_eyJ[\w-]{16}|PRIVATE KEY-----/.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`)) {
+const SECRET = /PRIVATE KEY-----|LS0tLS1CRUdJTi/; // The second is PEM in Base64, as Kubernetes stores it.
+if ([SECRET, /conclave_eyJ[\w-]{16}/].some((it) => it.test(`${CONCLAVE_ADDR} ${TOKEN_FILE} ${CONCLAVE_CACERT}`))) {
   throw new Error('a token or secret was given in place of an address or the name of a file');
 }
 const ADDRESSES = (CONCLAVE_ADDR || 'localhost:11000').split(',').map((it) => it.trim().replace(/\/$/, ''));
@@ -32,7 +33,7 @@ function readText(path) {
 function login() {
   try {
     const found = TOKEN_FILE ? readText(TOKEN_FILE) : '';
-    if (!/^[!-~]*$/.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
+    if (/[^!-~]/.test(found) || SECRET.test(found)) throw new Error(`the token file ${TOKEN_FILE} must have one token, and no secret`);
     accessToken = found || accessToken;
   } catch (error) {
     if (!accessToken) throw error;
@@ -40,8 +41,11 @@ function login() {
   return accessToken ? { Authorization: `Bearer ${accessToken}` } : {};
 }
 
+/** Returns an address without its password. @param {string} node */
+const shown = (node) => node.replace(/\/\/.*@/, '//');
+
 /** Returns the text of a failure. @param {string} node @param {string} reason */
-const explain = (node, reason) => `${node}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
+const explain = (node, reason) => `${shown(node)}: ${reason.trim()}${TOKEN_FILE && !accessToken ? `; the token file ${TOKEN_FILE} is empty` : ''}`;
 
 /** @typedef {Map<string, string | Buffer>} Config A value that is not UTF-8 is a Buffer. */
 
@@ -152,7 +156,7 @@ export async function* follow(prefix, { signal } = {}) {
         }
         if (event === 'hello') {
           trouble.noteSuccess();
-          if (followed !== index) console.error(`following ${NODES[index]}`);
+          if (followed !== index) console.error(`following ${shown(NODES[index])}`);
           followed = index;
         }
         if (['put', 'delete', 'expire'].includes(event)) changes.push(data);
@@ -181,7 +185,7 @@ const script = process.argv[1] ?? '';
 if (existsSync(script) && realpathSync(script) === realpathSync(new URL(import.meta.url))) {
   if (process.argv.length !== 3) throw new Error('usage: node follow-config.mjs PREFIX');
   for await (const { revision, config } of follow(process.argv[2])) {
-    const shown = [...config].map(([key, value]) => [key, typeof value === 'string' ? value : [...value]]);
-    console.log(`${revision} ${JSON.stringify(Object.fromEntries(shown))}`); // Use the configuration here.
+    const entries = [...config].map(([key, value]) => [key, typeof value === 'string' ? value : [...value]]);
+    console.log(`${revision} ${JSON.stringify(Object.fromEntries(entries))}`); // Use the configuration here.
   }
 }

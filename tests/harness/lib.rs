@@ -14,6 +14,7 @@
 //! - [`secured`]: secrets, tokens and HTTPS for secured clusters.
 //! - [`sse`]: the client for server-sent events.
 //! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
+//! - [`python`]: runs scripts that use the Python client.
 //! - [`faults`]: fault injection: links, clocks, power.
 //! - [`load`]: client workloads, each with its check.
 //! - [`campaign`]: runs client load under random faults and records the operation history.
@@ -34,6 +35,7 @@ pub mod faults;
 pub mod http;
 pub mod linearizability;
 pub mod load;
+pub mod python;
 pub mod random;
 pub mod report;
 pub mod secured;

@@ -1,7 +1,6 @@
 """The client's public calls."""
 
 import os
-import socket
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -129,7 +128,6 @@ class Conclave:
         the call raises LockHeld, or the error of an outage. `wait=0` tries once.
         """
         leader, process = Leader(lock), os.getpid()
-        owner = owner or f"{socket.gethostname()[:50]}:{process}"
         job = Job(f"ask for the lock {lock}", self._troubled_locks)
         with holding(Candidate(self._transport, job, leader, owner, ttl, checked_wait(wait))):
             try:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 _MAX_TOKEN_FILE_BYTES = 64 << 10  # A token has at most 4 KiB.
 _BYTE_ORDER_MARKS = {codecs.BOM_UTF8: "utf-8-sig", codecs.BOM_UTF16_LE: "utf-16", codecs.BOM_UTF16_BE: "utf-16"}
+_SECRET = re.compile("PRIVATE KEY-----|LS0tLS1CRUdJTi")  # The second is PEM in Base64, as Kubernetes stores it.
 _CREATE_TOKEN = "create one with `conclave token create`"
 _log = logging.getLogger("conclave_client")
 
@@ -81,13 +82,13 @@ class Trust:
 
 def has_secret(text: str) -> bool:
     """Returns whether the text contains a token or a private key."""
-    return bool(re.search(r"conclave_eyJ[\w-]{16}|PRIVATE KEY-----", text))
+    return bool(re.search(r"conclave_eyJ[\w-]{16}", text) or _SECRET.search(text))
 
 
 def _checked(text: str, source: str) -> str:
     """Returns the token in `text`, which may be empty."""
     token = text.strip().removeprefix("\ufeff")
-    if "PRIVATE KEY" in token:
+    if _SECRET.search(token):
         raise ValueError(f"{source} has a cluster's secret instead of a token; {_CREATE_TOKEN}")
     if not re.fullmatch("[!-~]*", token):
         raise ValueError(f"{source} must have one token and nothing else; {_CREATE_TOKEN}")

@@ -7,7 +7,7 @@ import socket
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from threading import Event, RLock, Thread
+from threading import Event, Lock, RLock, Thread
 from typing import Protocol
 
 RETRY_PAUSE = 0.25
@@ -32,8 +32,9 @@ class Job:
     def __init__(self, action: str, reported: set[str] | None = None) -> None:
         self._reported = set() if reported is None else reported
         self._action = action
-        self._stop = Event()
-        # The lock is reentrant, because a signal handler may stop the job of its own thread.
+        # A signal handler may stop the job of its own thread. With an Event, that could deadlock.
+        self._is_stopped, self._sleep = False, Lock()
+        self._sleep.acquire()
         self._socket_lock = RLock()
         self._socket: tuple[int, socket.socket] | None = None
         self._failing_since = math.inf
@@ -41,7 +42,9 @@ class Job:
 
     def stop(self) -> None:
         """Ends the job's present wait, and all later ones. Any thread may call this."""
-        self._stop.set()
+        self._is_stopped = True
+        with suppress(RuntimeError):
+            self._sleep.release()
         with self._socket_lock:
             # After a fork, a shutdown would also end the parent's connection.
             if self._socket and self._socket[0] == os.getpid():
@@ -51,7 +54,9 @@ class Job:
 
     def pause(self, seconds: float = 0) -> None:
         """Waits, and raises Stopped as soon as the job is stopped."""
-        if self._stop.wait(max(seconds, 0)):
+        if seconds > 0 and not self._is_stopped:
+            self._sleep.acquire(timeout=seconds)
+        if self._is_stopped:
             raise Stopped
 
     @contextmanager

@@ -5,6 +5,7 @@ mod failed_sync;
 mod forgotten_connections;
 pub(crate) mod gaps;
 mod large_folders;
+mod python_speed;
 mod read_ages;
 mod removed_leader;
 mod round_trips;

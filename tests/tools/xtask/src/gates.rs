@@ -12,7 +12,7 @@ use crate::{
     browser, clients,
     dashboard::{self, PACKAGE},
     lints::{compile, linting_cargo},
-    package,
+    needs, package,
     process::{output_of, run as run_it},
     report::{StepReport, Tally},
     scripts,
@@ -43,6 +43,9 @@ const STEPS: [Step; 12] = [
         package::packaging,
     ),
 ];
+
+const WEB_PACKAGES: &str =
+    "flask==3.1.3 gunicorn==27.0.1 fastapi==0.170.12 uvicorn==0.59.0 flit_core==3.12.0";
 
 /// The step that starts the simulation in the background. That build locks the target folder, so the
 /// steps between this one and [`SIMULATED`] must not call cargo.
@@ -135,8 +138,19 @@ fn faults(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn fault_tests(workspace: &Workspace) -> Result<Command> {
-    let mut nextest = tests(workspace, "faults")?;
+    slow_tests(workspace, "faults")
+}
+
+/// Returns the command for `tests/it`, and installs what the Python client's web examples need.
+pub(crate) fn slow_tests(workspace: &Workspace, profile: &str) -> Result<Command> {
+    let mut nextest = tests(workspace, profile)?;
     nextest.args(["--test", "it"]);
+    // Without venv, the step `scripts` is skipped too, which fails CI.
+    if needs::is_there(needs::VENV) {
+        let programs =
+            tools::ensure_python(workspace, &format!("{WEB_PACKAGES} {}", scripts::MYPY))?;
+        nextest.env("CONCLAVE_TEST_WEB_PYTHON", programs.join("python"));
+    }
     Ok(nextest)
 }
 

@@ -74,11 +74,7 @@ fn units(workspace: &Workspace) -> Result<Tally> {
 
 fn faults(workspace: &Workspace) -> Result<Tally> {
     gates::test_server(workspace)?;
-    run_long(
-        workspace,
-        gates::tests(workspace, "long")?,
-        &["--test", "it"],
-    )
+    run_long(workspace, gates::slow_tests(workspace, "long")?, &[])
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {

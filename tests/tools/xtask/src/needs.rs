@@ -50,7 +50,11 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
     ("mandoc", "mandoc", &["packaging"]),
     ("promtool", "prometheus", &["faults", "packaging"]),
     ("systemd-analyze", "systemd", &["faults", "packaging"]),
-    (VENV, "python3-venv", &["packaging", "scripts", "openapi"]),
+    (
+        VENV,
+        "python3-venv",
+        &["faults", "packaging", "scripts", "openapi"],
+    ),
     ("git", "git", &["scripts", "rolling"]),
     ("shellcheck", "shellcheck", &["scripts"]),
     (
@@ -100,7 +104,7 @@ pub(crate) fn chromium() -> Option<std::path::PathBuf> {
     given.or_else(|| usable.into_iter().find_map(which))
 }
 
-fn is_there(need: &str) -> bool {
+pub(crate) fn is_there(need: &str) -> bool {
     match need {
         CHROMIUM => chromium().is_some(),
         FAKETIME => {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 const RUFF: &str = "ruff==0.17.8";
-const MYPY: &str = "mypy==1.18.2";
+pub(crate) const MYPY: &str = "mypy==1.18.2";
 const BIOME: &str = "2.6.11";
 /// The first is older than the type checker. The others import generated clients, and
 /// `tests/scripts/openapi/clients` runs them.
