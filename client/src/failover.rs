@@ -71,13 +71,17 @@ impl<'a> Failover<'a> {
                 () = sleep_until(self.next_at), if self.may_start() => continue,
                 else => break,
             };
-            match request.finish(attempt, deadline).await {
-                Ok(response) => {
-                    if self.error.is_some() || self.waiting.len() > 1 {
-                        request.cluster.shared.members.lock().current = address;
-                    }
-                    return Ok(response);
-                }
+            let result = request.finish(attempt, deadline).await;
+            // A refusal shows a working node too. A waiter for a lock gets nothing else.
+            let is_served = match &result {
+                Ok(_) => true,
+                Err(failed) => failed.error.is_decided(request),
+            };
+            if is_served && (self.error.is_some() || self.waiting.len() > 1) {
+                request.cluster.shared.members.lock().current = address.clone();
+            }
+            match result {
+                Ok(response) => return Ok(response),
                 Err(failed) => {
                     if self.note(&address, began.elapsed(), failed) {
                         break;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
+use tokio::time::Instant;
 
 use crate::renewals::Renewals;
 use crate::request::escape;
@@ -136,13 +137,14 @@ impl Held {
 
     fn take_release(&mut self, within: Duration) -> impl Future<Output = Result<()>> + use<> {
         let (request, token) = (self.session.take_release(), self.token);
-        let confirmed = self.renewals.confirm(within);
+        let (confirmed, deadline) = (self.renewals.confirm(within), Instant::now() + within);
         async move {
             let Some(request) = request else {
                 return Ok(());
             };
             confirmed.await?;
-            send_release(request.query("token", token).timeout(within)).await
+            let left = deadline.saturating_duration_since(Instant::now());
+            send_release(request.query("token", token).timeout(left)).await
         }
     }
 }
