@@ -90,7 +90,7 @@ mod tests {
         let peer = listener.accept().await.unwrap().0;
         let pending = PendingAppends::default();
         let (sink, replies) = split(framed(MaybeTls::Left(own.unwrap())), pending.clone(), stall);
-        let session = AppendSession::new(requests, sink, replies, pending);
+        let session = AppendSession::new(requests, sink, replies, pending, Default::default());
         (session.into_replies().boxed(), framed(MaybeTls::Left(peer)))
     }
 

@@ -86,6 +86,7 @@ impl Consensus {
             is_paused: Arc::default(),
             announced: Arc::default(),
             pauses: Arc::default(),
+            queued_proposals: super::QueuedProposals::default(),
             abandoned: Arc::default(),
             syncs: setup.syncs,
             round_trips: setup.round_trips,

@@ -11,13 +11,14 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::{AppendReplies, AppendReply, AppendRequest, AppendSink, RpcError, broken, unreachable};
+use crate::node::consensus::QueuedProposals;
 use crate::runtime::clock;
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
-/// How long a busy leader holds a request that only updates the commit index, so that a request with
-/// entries can replace it. That saves one request per follower and batch.
-const COMMIT_ALONE: Duration = Duration::from_millis(1);
+/// Longest wait of a commit index for the entries that are about to follow it. It ends only if
+/// applying is slow, or those proposals are refused.
+const MAX_COMMIT_DELAY: Duration = Duration::from_millis(1);
 
 /// When each unanswered request was issued, oldest first.
 #[derive(Debug, Clone, Default)]
@@ -36,32 +37,15 @@ impl PendingAppends {
     }
 }
 
-/// Decides whether a commit index waits for entries. A quiet leader sends it at once, because
-/// watchers, reads and writes on the follower wait for it.
-#[derive(Debug, Default)]
-struct CommitPace {
-    /// When the last request was sent, if it had only a commit index.
-    commit_sent: Option<Instant>,
-    /// Entries have followed a commit index at once, and no hold has timed out since.
-    is_busy: bool,
-}
+/// Returns whether a request has only a commit index, and a request with entries is about to carry
+/// that index too. Waiting for it saves one request per follower and batch.
+fn is_followed_by_entries(request: &AppendRequest, queued: &QueuedProposals) -> bool {
+    // With every sent entry committed, the leader's running batch ends, and its next one starts.
+    let ends_batch = request.entries.is_empty() && request.leader_commit >= request.prev_log_id;
 
-impl CommitPace {
-    /// Notes a request, and returns whether to hold it.
-    fn holds(&mut self, has_entries: bool, now: Instant) -> bool {
-        if let Some(sent) = self.commit_sent.take() {
-            self.is_busy = has_entries && now - sent < COMMIT_ALONE / 2;
-        }
-        if !has_entries && !self.is_busy {
-            self.commit_sent = Some(now);
-        }
-        !has_entries && self.is_busy
-    }
-
-    /// Notes that no request has replaced a held one in time.
-    const fn hold_timed_out(&mut self) {
-        self.is_busy = false;
-    }
+    // A proposal that is only expected does not count. It may come from a follower's client that
+    // waits for this very commit, as the next holder of a lock does.
+    ends_batch && !queued.is_empty()
 }
 
 /// Sends openraft's append requests until the input stream ends or the connection breaks.
@@ -70,11 +54,11 @@ async fn send_appends(
     mut sink: AppendSink,
     window: Arc<Semaphore>,
     pending: PendingAppends,
+    queued: QueuedProposals,
 ) {
     let mut input = input.fuse();
     // Reuse one timer: registering a new earliest timer would wake the runtime.
-    let mut alone = std::pin::pin!(tokio::time::sleep(COMMIT_ALONE));
-    let mut pace = CommitPace::default();
+    let mut alone = std::pin::pin!(tokio::time::sleep(MAX_COMMIT_DELAY));
     while let Ok(permit) = window.acquire().await {
         permit.forget();
         let Some(mut request) = input.next().await else {
@@ -82,13 +66,13 @@ async fn send_appends(
         };
         let now = clock::now();
         pending.0.lock().push_back(now);
-        if pace.holds(!request.entries.is_empty(), now) {
-            alone.as_mut().reset((now + COMMIT_ALONE).into());
+        if is_followed_by_entries(&request, &queued) {
+            alone.as_mut().reset((now + MAX_COMMIT_DELAY).into());
             tokio::select! {
                 biased;
                 // The next request carries the commit index too, so it replaces the empty one.
-                Some(next) = input.next() => request = next,
-                () = alone.as_mut() => pace.hold_timed_out(),
+                next = input.next() => request = next.unwrap_or(request),
+                () = alone.as_mut() => {}
             }
         }
         if let Err(error) = sink.send(request).await {
@@ -119,9 +103,10 @@ impl AppendSession {
         sink: AppendSink,
         replies: AppendReplies,
         pending: PendingAppends,
+        queued: QueuedProposals,
     ) -> Self {
         let window = Arc::new(Semaphore::new(IN_FLIGHT));
-        let sender = send_appends(input, sink, window.clone(), pending.clone());
+        let sender = send_appends(input, sink, window.clone(), pending.clone(), queued);
         Self {
             replies,
             sender: Some(Box::pin(sender)),
@@ -170,35 +155,33 @@ impl AppendSession {
 
 #[cfg(test)]
 mod tests {
+
     use super::*;
+    use crate::raft::{Entry, LogId, Payload, Vote};
 
-    /// Returns how many of 100 commit indexes are held, if entries follow each after `gap_us`.
-    fn held(gap_us: u64) -> usize {
-        let (mut pace, mut now) = (CommitPace::default(), clock::now());
-        let holds = |_: &u64| {
-            assert!(!pace.holds(true, now), "entries never wait");
-            let holds = pace.holds(false, now);
-            now += Duration::from_micros(gap_us);
-            holds
+    /// Returns whether a request after entry 5 waits.
+    fn waits(entries: u64, committed: u64, proposals: usize) -> bool {
+        let log_id = |index| LogId::new_term_index(3, index);
+        let blank = |index| Entry {
+            log_id: log_id(index),
+            payload: Payload::Blank,
         };
-        (0..100).filter(holds).count()
+        let request = AppendRequest {
+            vote: Vote::new_committed(3, 1),
+            prev_log_id: Some(log_id(5)),
+            entries: (6..6 + entries).map(blank).collect(),
+            leader_commit: Some(log_id(committed)),
+        };
+        let queued = QueuedProposals::default();
+        let _counted: Vec<_> = (0..proposals).map(|_| queued.count_one()).collect();
+        is_followed_by_entries(&request, &queued)
     }
 
     #[test]
-    fn only_a_busy_leader_holds_a_commit_index() {
-        assert_eq!(held(20_000), 0);
-        assert_eq!(held(900), 0);
-        assert_eq!(held(100), 99);
-    }
-
-    #[test]
-    fn a_leader_is_quiet_again_after_a_hold_has_timed_out() {
-        let (mut pace, now) = (CommitPace::default(), clock::now());
-        let mut put_is_held = || pace.holds(true, now) || pace.holds(false, now);
-        assert!(!put_is_held());
-        assert!(put_is_held());
-        pace.hold_timed_out();
-        assert!(!pace.holds(true, now));
-        assert!(!pace.holds(false, now));
+    fn a_commit_index_waits_only_for_proposals_that_the_leader_has() {
+        assert!(waits(0, 5, 1));
+        assert!(!waits(0, 5, 0), "the next write may depend on this commit");
+        assert!(!waits(0, 4, 1), "a later batch is still running");
+        assert!(!waits(1, 5, 1), "entries never wait");
     }
 }

@@ -177,7 +177,8 @@ impl<L: MemberLink> RaftClient<L> {
         let input = input.inspect(move |request| consensus.announce_commit(request.leader_commit));
         let connection = self.link.open_append_connection(pending.clone()).await;
         let (sink, replies) = connection.map_err(unreachable)?;
-        Ok(AppendSession::new(input, sink, replies, pending)
+        let queued = self.consensus.queued_proposals();
+        Ok(AppendSession::new(input, sink, replies, pending, queued)
             .into_replies()
             .boxed())
     }
