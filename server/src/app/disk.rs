@@ -6,8 +6,9 @@ use anyhow::Context;
 use conclave_shared::api::cluster::DiskState;
 
 use crate::config::Config;
+use crate::history::DiskRoom;
 use crate::runtime;
-use crate::storage::{DiskSpace, SyncMonitor};
+use crate::storage::{DiskSpace, Snapshots, SyncMonitor};
 
 /// Polling intervals: normal, and when free space is near the reserve.
 const POLL: Duration = Duration::from_millis(100);
@@ -25,6 +26,26 @@ pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
     };
     DiskSpace::of(directory, config.disk_reserve)
         .with_context(|| format!("cannot read the free space of `{}`", directory.display()))
+}
+
+/// Returns the disk as the history sees it. The reserve and two snapshots come first. Blocks.
+pub(super) fn room_for_history(disk: &DiskSpace, snapshots: &Snapshots) -> DiskRoom {
+    // An earlier sample may lack the space that the history has just freed.
+    disk.look();
+    // The node reports an unreadable snapshot when it needs that file.
+    let snapshot = snapshots.current().ok().flatten();
+    // The next snapshot may be far larger, as after an import that this node has missed.
+    let snapshot_bytes = snapshot
+        .map_or(0, |(_, file)| file.bytes)
+        .max(disk.refused_bytes());
+    disk.status()
+        .map_or_else(DiskRoom::default, |status| DiskRoom {
+            total: disk.total_bytes(),
+            free: status.free_bytes,
+            needed: status
+                .reserve_bytes
+                .saturating_add(snapshot_bytes.saturating_mul(2)),
+        })
 }
 
 /// Polls the free space until dropped.

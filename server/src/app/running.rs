@@ -160,11 +160,12 @@ impl HistoryTask {
     ) -> anyhow::Result<Self> {
         let HistoryOptions {
             revisions,
+            uses_spare_disk,
             bytes,
             age,
         } = config.history;
         let limits = Limits {
-            revisions,
+            revisions: if uses_spare_disk { u64::MAX } else { revisions },
             bytes,
             age,
         };
@@ -179,6 +180,10 @@ impl HistoryTask {
                 runtime::blocking(move || History::open(&path, &owner, limits, log_end)).await?
             }
         };
+        if uses_spare_disk {
+            let (disk, snapshots) = (disk.clone(), storage.snapshots.clone());
+            history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
+        }
         let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
         let syncing = history
             .clone()

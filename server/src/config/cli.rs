@@ -215,10 +215,10 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_MEMORY_LIMIT", value_name = "BYTES", value_parser = memory_limit)]
     memory_limit: Option<u64>,
 
-    /// Maximum number of revisions in the history.
-    #[arg(long, env = "CONCLAVE_HISTORY_REVISIONS", value_name = "N",
-          default_value_t = HistoryOptions::default().revisions)]
-    history_revisions: u64,
+    /// Maximum number of revisions in the history. Default: 100000, and older ones while the disk
+    /// has ample room.
+    #[arg(long, env = "CONCLAVE_HISTORY_REVISIONS", value_name = "N")]
+    history_revisions: Option<u64>,
 
     /// Maximum size of the changes in the history.
     #[arg(long, env = "CONCLAVE_HISTORY_BYTES", value_name = "BYTES", value_parser = size,
@@ -379,7 +379,11 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         leave_on_stop: flags.leave_on_stop,
         read_only: flags.read_only,
         history: HistoryOptions {
-            revisions: flags.history_revisions,
+            revisions: (flags.history_revisions).unwrap_or(HistoryOptions::default().revisions),
+            // The index of a long history needs memory too.
+            uses_spare_disk: flags.history_revisions.is_none()
+                && !flags.inmem
+                && memory.is_none_or(|bytes| bytes >= MemoryLimit::SAFE_BYTES),
             bytes: flags.history_bytes,
             age: flags.history_age,
         },

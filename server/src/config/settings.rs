@@ -29,6 +29,8 @@ pub enum LogFormat {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryOptions {
     pub revisions: u64,
+    /// More than `revisions` stay while the disk can spare the space.
+    pub uses_spare_disk: bool,
     pub bytes: u64,
     pub age: Duration,
 }
@@ -37,6 +39,7 @@ impl Default for HistoryOptions {
     fn default() -> Self {
         Self {
             revisions: 100_000,
+            uses_spare_disk: true,
             bytes: 1 << 30,
             age: Duration::from_secs(7 * 24 * 60 * 60),
         }

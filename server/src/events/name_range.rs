@@ -36,7 +36,7 @@ impl RangeEnd {
 }
 
 impl NameRange {
-    pub(super) fn only(name: &[u8]) -> Self {
+    pub fn only(name: &[u8]) -> Self {
         let end = Bytes::from([name, &[0]].concat());
         Self {
             start: end.slice(..name.len()),

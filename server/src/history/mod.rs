@@ -13,8 +13,9 @@
 //! (`recovery`). At run time, it is disabled. The node keeps serving in both cases.
 //!
 //! A key's versions form a backward chain: each record has the revision that wrote it, and that
-//! revision's change holds the previous record. Only deletions and expiries, called *ends*, have
-//! entries in sled per key. Reads by range use the name index (`names`).
+//! revision's change holds the previous record. The name index (`names`) finds the deletions and
+//! expiries between two such chains, called *ends*, and serves reads by range. No key has an entry
+//! in sled.
 
 mod flusher;
 mod index;
@@ -29,12 +30,13 @@ mod store;
 mod syncing;
 #[cfg(test)]
 mod tests;
+mod trim;
 mod writer;
 
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
@@ -48,10 +50,12 @@ use crate::state::Record;
 
 pub use query::{HistoryError, Version, Versions};
 pub use scan::{ChangeCursor, ChangeQuery, ScanEnd};
+pub use trim::DiskRoom;
 
 use index::guarded;
 use store::Store;
-use writer::{PageWriter, TrimBacklog};
+use trim::{DiskLimit, TrimBacklog};
+use writer::PageWriter;
 
 /// Bytes read from the ring at once.
 const PULL_BYTES: usize = 1 << 20;
@@ -64,6 +68,8 @@ const QUIET_GATHER: Duration = Duration::from_millis(100);
 const QUIET_BYTES: usize = 16 << 10;
 /// Pages are trimmed by their age when no change has arrived for this long.
 const IDLE: Duration = Duration::from_secs(5);
+/// Interval between free-space checks while older revisions depend on them.
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between free-space checks while the disk is full. Changes wait in the ring meanwhile.
 const ROOM: Duration = Duration::from_millis(100);
 /// Timeout for syncing or closing sled.
@@ -124,6 +130,7 @@ struct HistoryInner {
     /// The store's directory; `None` for an in-memory history.
     path: Option<PathBuf>,
     limits: Limits,
+    disk_limit: OnceLock<DiskLimit>,
     /// `None` after the history is closed.
     store: RwLock<Option<Arc<Store>>>,
     /// Held while changing the store.
@@ -133,6 +140,8 @@ struct HistoryInner {
     /// History has every change after revision `floor`, up to and including revision `taken`.
     floor: AtomicU64,
     taken: AtomicU64,
+    /// Wall clock time of the oldest change; 0 if there is none.
+    oldest_wall_ms: AtomicU64,
     /// The revision of the last sync in this process. Held during a sync.
     synced: Mutex<u64>,
     given_up: AtomicBool,
@@ -179,6 +188,8 @@ impl History {
         Self(Arc::new(HistoryInner {
             path,
             limits,
+            disk_limit: OnceLock::new(),
+            oldest_wall_ms: AtomicU64::new(0),
             given_up: AtomicBool::new(store.is_none()),
             store: RwLock::new(store),
             writer: Mutex::new(recovered.writer),
@@ -205,11 +216,15 @@ impl History {
             let mut left = TrimBacklog::Some;
             while let Some(taken) = history.taken() {
                 if !has_room() {
+                    let inner = history.0.clone();
+                    drop(runtime::blocking(move || inner.free_space()).await);
+                    left = TrimBacklog::Some;
                     runtime::sleep(ROOM).await;
                     continue;
                 }
                 let patience = match left {
                     TrimBacklog::Nothing => IDLE,
+                    TrimBacklog::WhenDiskFills => DISK_CHECK_INTERVAL,
                     TrimBacklog::Some => GATHER,
                 };
                 let changes = events.wait_after(taken, PULL_BYTES);
@@ -222,8 +237,8 @@ impl History {
                 let work = move || {
                     let left = match pulled {
                         Ok((floor, entries)) => inner.take(floor, &entries),
-                        Err(runtime::Elapsed) if left == TrimBacklog::Some => inner.trim_more(),
-                        Err(runtime::Elapsed) => inner.save(),
+                        Err(runtime::Elapsed) if left == TrimBacklog::Nothing => inner.save(),
+                        Err(runtime::Elapsed) => inner.trim_more(),
                     };
                     if is_behind || inner.index_older_pages() {
                         TrimBacklog::Some
@@ -239,7 +254,7 @@ impl History {
                 history.0.progress.notify_waiters();
                 // A batch is also small when the next revision is too large to join it.
                 let has_all = history.taken() >= Some(events.last_change());
-                if bytes < QUIET_BYTES && has_all && left == TrimBacklog::Nothing {
+                if bytes < QUIET_BYTES && has_all && left != TrimBacklog::Some {
                     let (Ok(()) | Err(runtime::Elapsed)) =
                         runtime::timeout(QUIET_GATHER, history.0.awaited.notified()).await;
                 } else if !is_behind {
@@ -268,6 +283,13 @@ impl History {
     /// History was disabled, or the disk fails.
     pub fn stats(&self) -> io::Result<Stats> {
         self.0.stats()
+    }
+
+    /// Returns the wall clock time of the oldest change, unless history is empty or disabled.
+    #[must_use]
+    pub fn oldest_wall_ms(&self) -> Option<u64> {
+        let wall_ms = self.0.oldest_wall_ms.load(Ordering::Relaxed);
+        self.taken().and((wall_ms > 0).then_some(wall_ms))
     }
 
     /// Waits until a revision is archived, or history is disabled. Cancel safe.

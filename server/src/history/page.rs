@@ -6,7 +6,6 @@
 //! ms                             last durable revision, and the end offset of the durable pages
 //! p [first u64]                  a page by its first revision: where it is, and its header
 //! n [last u64]                   a run of the name index by its last revision: where it is
-//! e [length u16][key][rev u64]   a revision at which a key was deleted or expired
 //! t [second u64] -> revision     newest revision at the end of that wall clock second, never
 //!                                decreasing; the entry for the last second may lag behind
 //! ```
@@ -23,8 +22,12 @@ use super::store::Store;
 use crate::state::{Change, ChangeSet};
 use crate::util::encoding;
 
-/// The store's format. A store of any other format is replaced at startup.
-pub(super) const FORMAT: u8 = 2;
+/// The store's format. At startup, format 2 is converted, and any other is replaced.
+pub(super) const FORMAT: u8 = 3;
+/// Format 2 also has an index entry for each deletion and expiry, between these names.
+pub(super) const FORMAT_2_ENDS: (&[u8], &[u8]) = (b"e", b"f");
+/// Longest encoding of the three numbers with which a change set begins.
+const SET_TIMES_BYTES: usize = 30;
 /// Size at which a page is full and is stored. Reading one change decodes its whole page.
 pub(super) const BODY_BYTES: usize = 16 << 10;
 /// Size of a page's index record: segment offset, header and checksum.
@@ -84,16 +87,6 @@ pub(super) fn damaged(what: impl Into<String>) -> io::Error {
 pub(super) fn page_name(first: u64) -> [u8; 9] {
     let mut name = [b'p'; 9];
     name[1..].copy_from_slice(&first.to_be_bytes());
-    name
-}
-
-pub(super) fn end_name(key: &[u8], revision: u64) -> Vec<u8> {
-    let mut name = Vec::with_capacity(11 + key.len());
-    name.push(b'e');
-    // A key has at most 4,096 bytes.
-    name.extend((key.len() as u16).to_be_bytes());
-    name.extend(key);
-    name.extend(revision.to_be_bytes());
     name
 }
 
@@ -222,6 +215,23 @@ impl PageRecord {
         crc.update(&self.encode()[16..RECORD_BYTES - 4]);
         crc.update(body);
         crc.finalize()
+    }
+
+    /// Returns the wall clock time of the first change, or else the page's newest. It is only for
+    /// display, so the page is neither decoded nor verified.
+    ///
+    /// # Errors
+    ///
+    /// The disk fails.
+    pub(super) fn first_wall_ms(&self, store: &Store) -> io::Result<u64> {
+        let bytes = SET_TIMES_BYTES.min(self.header.body as usize);
+        let start = store.segments.read(self.position, bytes)?;
+        Ok(
+            match postcard::from_bytes::<(u64, u64, u64)>(&start.unwrap_or_default()) {
+                Ok((_revision, _log_time_ms, wall_ms @ 1..)) => wall_ms,
+                _ => self.header.wall_ms,
+            },
+        )
     }
 
     /// Reads and decodes the page; `None` if it has been trimmed.

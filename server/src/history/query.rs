@@ -4,16 +4,17 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::names::PostingQuery;
 use super::page::{self, HistoryPage, damaged};
 use super::store::Store;
 use super::{History, HistoryInner};
-use crate::events::{ChangeKind, MissingChanges, RingEntry};
+use crate::events::{ChangeKind, MissingChanges, NameRange, RingEntry};
 use crate::state::{Change, ChangeSet, Record};
 
 /// Maximum total size of the values in one response. A single version may exceed it.
 const ANSWER_BYTES: usize = 8 << 20;
 /// Maximum pages read by one query. With the default retention limits, history has fewer pages.
-pub(super) const PAGES: u32 = 128 << 10;
+pub(super) const PAGES: u32 = 512 << 10;
 /// A value that is more pages back in its key's chain is looked up in the name index.
 const CHAIN_PAGES: u32 = 4;
 
@@ -213,7 +214,7 @@ impl Walk<'_> {
         let mut found = Versions::default();
         let mut bytes = 0;
         loop {
-            let step = match self.step(position) {
+            let step = match self.step(position, 0) {
                 // The client can continue from the last version found.
                 Err(HistoryError::TooFar { .. }) if !found.versions.is_empty() => {
                     found.more = true;
@@ -229,6 +230,9 @@ impl Walk<'_> {
             };
             position = step.older();
             if step.version.revision >= before {
+                if self.read > CHAIN_PAGES {
+                    position = self.seek_before(before)?;
+                }
                 continue;
             }
             bytes += step.version.record.as_ref().map_or(0, |it| it.value.len());
@@ -239,6 +243,18 @@ impl Walk<'_> {
                 return Ok(found);
             }
             found.versions.push(step.version);
+        }
+    }
+
+    /// Returns a cursor to the newest change before a revision. The key must have changed since.
+    fn seek_before(&self, before: u64) -> io::Result<VersionCursor> {
+        match self
+            .inner
+            .replaced_value(self.key, before.saturating_sub(1))
+        {
+            Ok(Some(record)) => Ok(VersionCursor::At(record.mod_revision)),
+            Ok(None) | Err(MissingChanges::Gone { .. }) => Ok(VersionCursor::EndBefore(before)),
+            Err(MissingChanges::Failed(error)) => Err(error),
         }
     }
 
@@ -256,14 +272,10 @@ impl Walk<'_> {
             if self.inner.floor() > revision {
                 return Err(self.inner.gone());
             }
-            let Some(step) = self.step(position)? else {
-                record = None; // the key was created after `revision`, if at all
+            let Some(step) = self.step(position, revision)? else {
+                record = None; // the key did not exist at `revision`
                 break;
             };
-            if step.version.revision <= revision {
-                record = None; // the key had been deleted or had expired by `revision`
-                break;
-            }
             position = step.older();
             record = step.previous;
         }
@@ -320,10 +332,15 @@ impl Walk<'_> {
     }
 
     /// Returns the change that `position` refers to; `None` if there is none or it was trimmed.
-    fn step(&mut self, position: VersionCursor) -> Result<Option<VersionStep>, HistoryError> {
+    /// Deletions and expiries up to revision `after` are not searched for.
+    fn step(
+        &mut self,
+        position: VersionCursor,
+        after: u64,
+    ) -> Result<Option<VersionStep>, HistoryError> {
         let at = match position {
             VersionCursor::At(at) => at,
-            VersionCursor::EndBefore(bound) => match self.end_before(bound)? {
+            VersionCursor::EndBefore(bound) => match self.end_between(after, bound)? {
                 Some(at) => at,
                 None => return Ok(None),
             },
@@ -351,13 +368,18 @@ impl Walk<'_> {
         if let Some(entry) = self.open.get(at).filter(|it| it.revision() == revision) {
             return Ok(step_of(entry.set(), self.key));
         }
+        let (key, sets) = (self.key, self.sets_around(revision)?);
+        let set = sets.binary_search_by_key(&revision, |set| set.revision);
+        Ok(set.ok().and_then(|at| step_of(&sets[at], key)))
+    }
+
+    /// Returns the sets of the page that would contain a revision, and keeps that page.
+    fn sets_around(&mut self, revision: u64) -> Result<&[ChangeSet], HistoryError> {
         let is_in = |page: &&HistoryPage| (page.first..=page.header.last).contains(&revision);
         if self.page.as_ref().filter(is_in).is_none() {
             self.page = self.page_of(revision)?;
         }
-        let sets = self.page.as_ref().map_or(&[][..], |page| &page.sets);
-        let set = sets.binary_search_by_key(&revision, |set| set.revision);
-        Ok(set.ok().and_then(|at| step_of(&sets[at], self.key)))
+        Ok(self.page.as_ref().map_or(&[], |page| &page.sets))
     }
 
     /// Reads the page that would contain a revision; `None` if that page is not retained.
@@ -377,22 +399,48 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns the newest retained revision before `bound` at which the key was deleted or expired.
-    fn end_before(&self, bound: u64) -> io::Result<Option<u64>> {
-        let ends = |entry: &&Arc<RingEntry>| {
-            entry.revision() < bound && page::ends(entry.set()).any(|key| key == self.key)
+    /// Returns the newest retained revision between `after` and `bound`, both exclusive, at which the
+    /// key was deleted or expired.
+    fn end_between(&mut self, after: u64, bound: u64) -> Result<Option<u64>, HistoryError> {
+        let key = self.key;
+        let is_end = |set: &ChangeSet| {
+            after < set.revision && set.revision < bound && page::ends(set).any(|it| it == key)
         };
-        if let Some(entry) = self.open.iter().rev().find(ends) {
+        if let Some(entry) = self.open.iter().rev().find(|it| is_end(it.set())) {
             return Ok(Some(entry.revision()));
         }
-        // Stop at the last archived revision: the index may list deletions from pages lost in a
-        // crash.
-        let newest = bound.saturating_sub(1).min(self.inner.taken());
-        let (from, to) = (self.inner.floor() + 1, newest);
-        let (from, to) = (page::end_name(self.key, from), page::end_name(self.key, to));
-        let found = self.store.index.last(&from, &to)?;
-        let revision = found.map(|(name, _)| page::number(&name, name.len() - 8));
-        revision.transpose()
+
+        let ranges = [NameRange::only(key)];
+        let mut upto = bound.saturating_sub(1);
+        while let Some(stored) = page::at_or_below(&self.store.index, upto)? {
+            let after = after.max(self.inner.floor());
+            upto = upto.min(stored.header.last);
+            if upto <= after {
+                break;
+            }
+            let query = PostingQuery {
+                ranges: &ranges,
+                kinds: ChangeKind::Delete.bit() | ChangeKind::Expire.bit(),
+                after,
+                upto,
+                is_for_past: false,
+            };
+            let mut newest = None;
+            let run = self.store.visit_postings(upto, &query, &mut |_, posting| {
+                newest = newest.max(Some(posting.revision));
+                true
+            })?;
+            if run.is_none() && stored.header.ends > 0 {
+                // No run covers this page, or the key has so many changes that reading is faster.
+                let mut sets = self.sets_around(upto)?.iter().rev();
+                newest = sets.find(|set| is_end(set)).map(|set| set.revision);
+            }
+            if newest.is_some() {
+                return Ok(newest);
+            }
+            upto = run.map_or(stored.header.after, |run| run.after);
+        }
+        Ok(None)
     }
 }
 

@@ -1,7 +1,6 @@
-//! Packs changes from the ring into pages, stores them, and trims history to its limits.
+//! Packs changes from the ring into pages, and stores them.
 
 use std::io;
-use std::ops::RangeBounds;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,26 +8,14 @@ use super::index::Index;
 use super::names::POSTING_BYTES;
 use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
+use super::trim::TrimBacklog;
 use super::{HistoryInner, Stats};
 use crate::events::RingEntry;
 use crate::runtime::clock;
 use crate::state::ChangeSet;
-use crate::util::floor_file;
 
-/// Maximum pages trimmed after one write: more than a write adds, but too few to delay the next
-/// write.
-const TRIMMED_AT_ONCE: usize = 512;
 /// A page is trimmed by its newest change, so it may span only this fraction of the age limit.
 const PAGES_PER_AGE: u32 = 64;
-/// Overhead of the index entry for a deleted or expired key, bytes.
-const END_BYTES: usize = 32;
-
-/// Whether there is more to be trimmed or indexed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TrimBacklog {
-    Nothing,
-    Some,
-}
 
 /// State that only the writing task uses.
 #[derive(Debug, Default)]
@@ -49,6 +36,8 @@ pub(super) struct PageWriter {
     pub(super) wall_ms: u64,
     /// The floor that `floor_file` holds.
     pub(super) recorded_floor: u64,
+    /// The floor up to which the index has no needless entries.
+    pub(super) cleaned_floor: Option<u64>,
 }
 
 impl PageWriter {
@@ -61,14 +50,11 @@ impl PageWriter {
     }
 
     fn count(&mut self, set: &ChangeSet, body: usize) {
-        let (ends, bytes) = page::ends(set).fold((0, body), |(ends, bytes), key| {
-            (ends + 1, bytes + key.len() + END_BYTES)
-        });
         let header = &mut self.header;
-        header.ends += ends;
+        header.ends += page::ends(set).count() as u32;
         header.sets += 1;
         let postings = set.changes.iter().map(|it| it.name().len() + POSTING_BYTES);
-        header.bytes += (bytes + postings.sum::<usize>()) as u64;
+        header.bytes += (body + postings.sum::<usize>()) as u64;
         header.last = set.revision;
         header.wall_ms = header.wall_ms.max(set.wall_time_ms);
         if set.wall_time_ms > 0 {
@@ -78,7 +64,7 @@ impl PageWriter {
     }
 
     /// Returns the retained totals, including the open page.
-    fn kept(&self) -> Totals {
+    pub(super) fn kept(&self) -> Totals {
         let now = self.header.through();
         let front = self.front.map_or(self.header.before, |it| it.header.before);
         Totals {
@@ -87,7 +73,7 @@ impl PageWriter {
         }
     }
 
-    /// Indexes deletions, expiries and the newest revision of each second. Idempotent.
+    /// Indexes the newest revision of each second. Idempotent.
     ///
     /// # Errors
     ///
@@ -99,9 +85,6 @@ impl PageWriter {
     ) -> io::Result<()> {
         let mut newest: Option<(u64, u64)> = None;
         for set in sets {
-            for key in page::ends(set) {
-                index.insert(&page::end_name(key, set.revision), &[])?;
-            }
             // Changes before the first command have no timestamp.
             if set.wall_time_ms == 0 {
                 continue;
@@ -150,21 +133,6 @@ fn empty_page(after: u64, before: Totals) -> PageHeader {
     }
 }
 
-/// Removes the index entries of deletions and expiries in `revisions`, including those of
-/// pages lost in a crash.
-pub(super) fn sweep_ends(index: &Index, revisions: impl RangeBounds<u64>) -> io::Result<()> {
-    let mut from = b"e".to_vec();
-    while let Some((name, _)) = index.first(&from, b"f")? {
-        if revisions.contains(&page::number(&name, name.len().saturating_sub(8))?) {
-            index.remove(&name)?;
-        }
-        // The smallest key after `name`.
-        from = name;
-        from.push(0);
-    }
-    Ok(())
-}
-
 impl HistoryInner {
     /// Archives entries from the ring, which has every change after `floor`.
     pub(super) fn take(&self, floor: u64, entries: &[Arc<RingEntry>]) -> TrimBacklog {
@@ -204,13 +172,6 @@ impl HistoryInner {
         done.unwrap_or(TrimBacklog::Nothing)
     }
 
-    /// Continues trimming pages that exceed a limit.
-    pub(super) fn trim_more(&self) -> TrimBacklog {
-        let mut writer = self.writer.lock();
-        let done = self.using(|store| self.trim(store, &mut writer));
-        done.unwrap_or(TrimBacklog::Nothing)
-    }
-
     /// Returns the range and size of the history.
     pub(super) fn stats(&self) -> io::Result<Stats> {
         let revisions = self.writer.lock().kept().revisions;
@@ -237,7 +198,15 @@ impl HistoryInner {
         self.floor.store(floor, Ordering::Release);
         self.taken.store(floor, Ordering::Release);
         store.begin_run(floor);
-        sweep_ends(&store.index, ..=floor)
+        self.oldest_wall_ms.store(0, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Returns the first time in the open page. Changes before the first command have none.
+    pub(super) fn first_open_wall_ms(&self) -> Option<u64> {
+        let open = self.open.read();
+        let mut times = open.iter().map(|it| it.set().wall_time_ms);
+        times.find(|ms| *ms > 0)
     }
 
     fn pack(
@@ -251,12 +220,7 @@ impl HistoryInner {
             tracing::warn!("revision {revision} is too large for the history ({bytes} bytes)");
             return self.start_over(store, writer, revision);
         }
-        let first_ms = self
-            .open
-            .read()
-            .iter()
-            .map(|it| it.set().wall_time_ms)
-            .find(|ms| *ms > 0);
+        let first_ms = self.first_open_wall_ms();
         let span_ms = first_ms.map(|first| entry.set().wall_time_ms.saturating_sub(first));
         if span_ms > Some(clock::millis(self.limits.age / PAGES_PER_AGE)) {
             self.close_page(store, writer)?;
@@ -298,73 +262,6 @@ impl HistoryInner {
         writer.header = empty_page(header.last, header.through());
         writer.body.clear();
         writer.body.shrink_to(page::BODY_BYTES * 2);
-        Ok(())
-    }
-
-    /// Removes the oldest pages while they exceed a retention limit or precede a gap.
-    fn trim(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
-        // Use the earlier clock, so that one wrong clock cannot expire the history.
-        let now = clock::wall_ms().min(writer.wall_ms);
-        let too_old = now.saturating_sub(clock::millis(self.limits.age));
-        let mut trimmed = 0;
-        while let Some(front) = writer.front {
-            let kept = writer.kept();
-            let header = &front.header;
-            let is_needless = header.last <= self.floor()
-                || kept.revisions - u64::from(header.sets) >= self.limits.revisions
-                || kept.bytes > self.limits.bytes
-                || header.wall_ms < too_old;
-            if !is_needless || trimmed == TRIMMED_AT_ONCE {
-                break;
-            }
-            self.floor.fetch_max(header.last, Ordering::AcqRel);
-            self.remove_page(store, &front)?;
-            writer.front = page::next(&store.index, front.first)?;
-            trimmed += 1;
-        }
-        if trimmed > 0 {
-            self.trim_times(&store.index)?;
-            store.trim_runs(self.floor())?;
-            if let Some(front) = &writer.front {
-                store.segments.remove_before(front.position.segment)?;
-            }
-        }
-        if let Some(path) = &self.path
-            && writer.recorded_floor != self.floor()
-            && floor_file::write(path, self.floor()).is_ok()
-        {
-            writer.recorded_floor = self.floor();
-        }
-        Ok(match trimmed {
-            TRIMMED_AT_ONCE => TrimBacklog::Some,
-            _ => TrimBacklog::Nothing,
-        })
-    }
-
-    fn remove_page(&self, store: &Store, stored: &PageRecord) -> io::Result<()> {
-        let page = match stored.header.ends {
-            0 => None,
-            _ => stored.read(store)?,
-        };
-        // Remove the page before the index entries of its deletions. In the other order, a crash
-        // could leave a page whose deleted keys cannot be found.
-        store.index.remove(&page::page_name(stored.first))?;
-        for set in page.iter().flat_map(|page| &page.sets) {
-            for key in page::ends(set) {
-                store.index.remove(&page::end_name(key, set.revision))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn trim_times(&self, index: &Index) -> io::Result<()> {
-        let (from, to) = (page::time_name(0), page::time_name(u64::MAX));
-        while let Some((name, revision)) = index.first(&from, &to)? {
-            if page::number(&revision, 0)? > self.floor() {
-                break;
-            }
-            index.remove(&name)?;
-        }
         Ok(())
     }
 }

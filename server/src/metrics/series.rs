@@ -361,6 +361,7 @@ mod tests {
             purged_index: 0,
             revision: 0,
             oldest_revision: None,
+            oldest_wall_time_ms: None,
             oldest_outcome: None,
             state_hash: StateHash {
                 revision: 0,

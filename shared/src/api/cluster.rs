@@ -202,6 +202,10 @@ pub struct NodeStatus {
     pub revision: u64,
     /// Oldest revision in the retained history. This version never reports null.
     pub oldest_revision: Option<u64>,
+    /// Time of the oldest change in the retained history, in milliseconds since 1970. Null if there
+    /// is none, and for versions before 0.8.0.
+    #[serde(default)]
+    pub oldest_wall_time_ms: Option<u64>,
     /// Log index of the oldest write outcome retained for detecting retries; null if there is none.
     pub oldest_outcome: Option<u64>,
     pub state_hash: StateHash,

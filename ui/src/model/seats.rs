@@ -120,6 +120,7 @@ pub(crate) mod tests {
             purged_index: 0,
             revision: 41,
             oldest_revision: None,
+            oldest_wall_time_ms: None,
             oldest_outcome: None,
             state_hash: StateHash {
                 revision: 41,

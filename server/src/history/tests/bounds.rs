@@ -1,8 +1,9 @@
-//! The page limit of queries, and the cleanup of orphaned index entries.
+//! The page limit of queries, and the conversion of format 2.
 
-use super::{ALL, HistoryDir, HistoryModel};
+use super::{ALL, HistoryDir, HistoryModel, OWNER, Xorshift, assert_answers};
 use crate::events::{ChangeKind, Events};
 use crate::history::page;
+use crate::history::trim::TrimBacklog;
 use crate::history::{History, HistoryError, Version};
 
 #[test]
@@ -28,9 +29,8 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
         }
     }
     assert_eq!(found, world.versions("a"));
-    // All of the key's changes are newer: the query finds no version to resume from.
-    let error = look(Some(1), 7).unwrap_err();
-    assert!(matches!(error, HistoryError::TooFar { pages: 7 }));
+    // The name index skips the newer versions, also of a revision that has not changed the key.
+    assert_eq!(look(Some(1), 7).unwrap().versions, []);
 
     let value = |pages| {
         history
@@ -46,31 +46,38 @@ fn a_look_back_reads_so_many_pages_and_goes_on_where_it_ended() {
 }
 
 #[test]
-fn ends_that_a_crash_left_go_when_history_starts_over() {
-    let dir = HistoryDir::new();
-    let mut world = HistoryModel::new();
-    for _ in 0..20 {
+fn format_2_gets_the_new_marker_at_once_and_loses_its_entries_of_deleted_keys_later() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    for _ in 0..300 {
         world.puts("a", 10, 1);
         world.change(|world| world.remove("a", ChangeKind::Delete).into_iter().collect());
     }
     let history = dir.open(ALL);
     history.0.take(0, &world.entries(0));
     history.0.save();
-    let floor = world.revision + 10;
     let store = history.0.store().unwrap();
-    let note = |key: &str, revision| {
-        let name = page::end_name(key.as_bytes(), revision);
+    let (from, to) = page::FORMAT_2_ENDS;
+    assert_eq!(store.index.first(from, to).unwrap(), None);
+    let marker = |format: u8| [&[format], OWNER.as_bytes()].concat();
+    store.index.insert(page::META, &marker(2)).unwrap();
+    for revision in 0..2_500_u64 {
+        let name = [b"e\0\x01a".as_slice(), &revision.to_be_bytes()].concat();
         store.index.insert(&name, &[]).unwrap();
-    };
-    // Simulate deletions left in the index after a crash lost their pages for good.
-    note("never", floor);
-    note("b", floor - 5);
-    note("later", floor + 1);
-    history.0.take(floor, &[]);
-    let first = store.index.first(b"e", b"f").unwrap().unwrap();
-    assert_eq!(first.0, page::end_name(b"later", floor + 1));
-    let last = store.index.last(b"e", b"f").unwrap().unwrap();
-    assert_eq!(last, first);
+    }
+    drop(store);
+    history.0.close().unwrap();
+
+    let history = dir.open(ALL);
+    let store = history.0.store().unwrap();
+    assert_eq!(store.index.get(page::META).unwrap(), Some(marker(3)));
+    assert_eq!((history.0.floor(), dir.set_aside()), (0, vec![]));
+    let steps = [(); 3].map(|()| history.0.trim_more());
+    assert_eq!(
+        steps,
+        [TrimBacklog::Some, TrimBacklog::Some, TrimBacklog::Nothing]
+    );
+    assert_eq!(store.index.first(from, to).unwrap(), None);
+    assert_answers(&world, &history, &mut Xorshift::new(1));
 }
 
 #[tokio::test]

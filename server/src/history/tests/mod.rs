@@ -4,6 +4,7 @@
 
 mod bounds;
 mod damage;
+mod disk_limit;
 mod restarts;
 mod searches;
 mod world;
@@ -129,6 +130,16 @@ fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift
             .unwrap();
         assert!(!all.more && all.complete == (floor == 0));
         assert_eq!(all.versions, expected, "versions of {key:?}");
+        // Begin at any revision, which need not have changed the key.
+        let start = random.below(world.revision as usize + 1) as u64;
+        let older = history.versions(
+            key.as_bytes(),
+            current.map(|it| &**it),
+            Some(start),
+            usize::MAX,
+        );
+        let newer = expected.partition_point(|version| version.revision >= start);
+        assert_eq!(older.unwrap().versions, expected[newer..], "before {start}");
         // Repeat the query in small pages.
         let (mut paged, mut before) = (Vec::new(), None);
         loop {

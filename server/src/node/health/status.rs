@@ -74,10 +74,9 @@ impl Node {
         let progress = inner.consensus.progress();
         let view = inner.consensus.published().read(StateStats::of);
         let contact = (!self.is_leader(&facts)).then(|| self.contact().since_last_contact());
-        let slow_sync = inner.consensus.syncs().slowest_or_running();
+        let syncs = inner.consensus.syncs();
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
-        let last_sync_us = u64::try_from(inner.consensus.syncs().latest().as_micros());
         NodeStatus {
             node: inner.name.to_string(),
             id: inner.consensus.id(),
@@ -97,6 +96,7 @@ impl Node {
             purged_index: progress.purged,
             revision: view.revision,
             oldest_revision: Some(inner.consensus.published().events().oldest()),
+            oldest_wall_time_ms: self.oldest_wall_ms(),
             oldest_outcome: view.oldest_outcome,
             state_hash: view.hash,
             state_comparisons,
@@ -122,8 +122,8 @@ impl Node {
             memory: Some(self.memory_status(&facts)),
             multi: inner.health.multi_summary.get().map(|source| source()),
             backup: inner.health.backups.get().map(|source| source()),
-            last_sync_us: last_sync_us.ok().filter(|us| *us > 0),
-            slow_sync_ms: age(Some(slow_sync)).filter(|ms| *ms > 0),
+            last_sync_us: (syncs.latest().as_micros().try_into().ok()).filter(|us| *us > 0),
+            slow_sync_ms: age(Some(syncs.slowest_or_running())).filter(|ms| *ms > 0),
             disk_stalled_ms: age(self.disk_stalled_for()),
             security: Some(self.security_mode()),
             secret_id: inner.options.secret_ids.first().cloned(),

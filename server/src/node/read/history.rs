@@ -66,6 +66,11 @@ impl Node {
         drop(self.0.reads.history.history.set(history));
     }
 
+    /// Returns the wall clock time of the oldest change in this node's history.
+    pub(in crate::node) fn oldest_wall_ms(&self) -> Option<u64> {
+        self.0.reads.history.history.get()?.oldest_wall_ms()
+    }
+
     /// Returns a key's changes, newest first, optionally only those before revision `before`.
     /// `None` for a key that neither exists nor has history.
     ///

@@ -89,7 +89,7 @@ pub(super) fn EventsPage() -> impl IntoView {
     };
     let limits = move || {
         kept()
-            + "By default, history ends after 100,000 revisions, 1 GiB or 7 days. It has no leader changes and no multi-master keys."
+            + "By default, history ends after 7 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
     };
     view! {
         <div class="screen events">

@@ -130,9 +130,7 @@ const FOLDED_FACTS: &[StatusFact] = &[
     ("Committed", |it| grouped(it.commit_index)),
     ("Applied", |it| grouped(it.applied_index)),
     ("Snapshot", |it| grouped(it.snapshot_index)),
-    ("History since", |it| {
-        it.oldest_revision.map(grouped).unwrap_or_default()
-    }),
+    ("History since", history_since),
     ("State hash", |it| {
         format!(
             "{} at {}",
@@ -155,6 +153,14 @@ const FOLDED_FACTS: &[StatusFact] = &[
 fn facts(own: OwnStatus, facts: &'static [StatusFact]) -> AnyView {
     let fact = move |&(label, text): &StatusFact| view! { <Fact label value=move || own.get().map(|it| text(&it)).unwrap_or_default() /> };
     facts.iter().map(fact).collect_view().into_any()
+}
+
+fn history_since(status: &NodeStatus) -> String {
+    let revision = status.oldest_revision.map(grouped).unwrap_or_default();
+    match status.oldest_wall_time_ms {
+        Some(oldest) => format!("{} (revision {revision})", time_of(oldest)),
+        None => revision,
+    }
 }
 
 fn data_format(status: &NodeStatus) -> String {

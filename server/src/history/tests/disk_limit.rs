@@ -1,0 +1,100 @@
+//! Older revisions stay only while the disk can spare the space.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::*;
+use crate::history::{DiskRoom, page};
+use crate::runtime;
+
+const REVISIONS: u64 = 200;
+/// Segments of 2 MiB.
+const LIMITS: Limits = Limits {
+    bytes: 16 << 20,
+    ..ALL
+};
+const AMPLE: DiskRoom = DiskRoom {
+    total: 1 << 40,
+    free: 1 << 39,
+    needed: 1 << 20,
+};
+
+/// Returns a history of about 12 MB, and the disk that it sees.
+fn filled(dir: &HistoryDir, world: &mut HistoryModel) -> (History, Arc<Mutex<DiskRoom>>) {
+    let (history, disk) = (dir.open(LIMITS), Arc::new(Mutex::new(AMPLE)));
+    let seen = disk.clone();
+    history.limit_by_disk(REVISIONS, move || *seen.lock());
+    for key in ["a", "b", "é", "a\0"].into_iter().cycle().take(30) {
+        world.wall_ms += 1_000;
+        world.puts(key, 2_000, 100);
+    }
+    history.0.take(0, &world.entries(0));
+    history.0.sync().unwrap();
+    assert_eq!(history.floor(), 0);
+    (history, disk)
+}
+
+fn assert_oldest_time(world: &HistoryModel, history: &History) {
+    let oldest = world.sets.iter().find(|it| it.revision > history.floor());
+    assert_eq!(history.oldest_wall_ms(), oldest.map(|it| it.wall_time_ms));
+}
+
+#[test]
+fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_always_stay() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let (history, disk) = filled(&dir, &mut world);
+    assert_oldest_time(&world, &history);
+
+    disk.lock().total = 80 << 20;
+    history.0.trim_more();
+    let size = history.stats().unwrap().bytes;
+    assert!((5 << 20..=8 << 20).contains(&size), "{size}");
+    assert_oldest_time(&world, &history);
+
+    disk.lock().free = 0;
+    history.0.trim_more();
+    disk.lock().needed = u64::MAX;
+    history.0.trim_more();
+    let revisions = history.stats().unwrap().revisions;
+    assert!((REVISIONS..REVISIONS + 10).contains(&revisions));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
+}
+
+#[test]
+fn a_history_that_starts_over_deletes_its_segments_at_once() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let (history, _disk) = filled(&dir, &mut world);
+    history.0.take(world.revision + 10, &[]);
+    let size = history.0.store().unwrap().segments.size();
+    assert!(size <= 3 << 20, "{size}");
+    assert_eq!(history.oldest_wall_ms(), None);
+}
+
+#[tokio::test]
+async fn a_full_disk_is_freed_without_a_write_to_the_index() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let (history, disk) = filled(&dir, &mut world);
+    let store = history.0.store().unwrap();
+    *disk.lock() = DiskRoom::default();
+    let recording = history.start(Events::default(), || false);
+    let freed = async {
+        while store.segments.size() > 5 << 20 {
+            runtime::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    runtime::timeout(Duration::from_secs(30), freed)
+        .await
+        .unwrap();
+    drop(recording);
+    assert_eq!(page::next(&store.index, 0).unwrap().unwrap().first, 1);
+    assert_answers(&world, &history, &mut Xorshift::new(1));
+
+    // The entries of deleted segments harm no start, and go once there is room.
+    let crashed = dir.crash();
+    assert_answers(&world, &crashed.open(LIMITS), &mut Xorshift::new(2));
+    assert_eq!(crashed.set_aside(), [""; 0]);
+    history.0.trim_more();
+    let oldest = page::next(&store.index, 0).unwrap().unwrap();
+    assert_eq!(oldest.header.after, history.floor());
+}

@@ -1,0 +1,208 @@
+//! Removes the oldest pages that exceed a limit.
+//!
+//! Trimming first raises the floor and deletes segments, which needs no free space. The index entries
+//! of those pages are removed afterwards, and only while the disk has room: sled keeps failing after
+//! one failed write.
+
+use std::io;
+use std::sync::atomic::Ordering;
+
+use super::index::Index;
+use super::page;
+use super::store::Store;
+use super::writer::PageWriter;
+use super::{History, HistoryInner};
+use crate::runtime::clock;
+use crate::util::floor_file;
+
+/// Maximum pages dropped in one step, and index entries removed: more than a write adds, but too few
+/// to delay the next write.
+const MAX_DROPPED_PAGES: usize = 4_096;
+const MAX_REMOVED_ENTRIES: usize = 1_024;
+/// Older revisions stay while the history takes at most the disk's size divided by this.
+const DISK_DIVISOR: u64 = 10;
+
+/// When the history must be trimmed or indexed again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TrimBacklog {
+    Nothing,
+    /// Nothing now, but some revisions stay only while the disk has room for them.
+    WhenDiskFills,
+    Some,
+}
+
+/// The disk that a history is on. All sizes are in bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DiskRoom {
+    pub total: u64,
+    pub free: u64,
+    /// The free space that the rest of the node needs.
+    pub needed: u64,
+}
+
+impl DiskRoom {
+    /// Returns by how much a history of `size` bytes must shrink.
+    fn excess(self, size: u64) -> u64 {
+        let above_share = size.saturating_sub(self.total / DISK_DIVISOR);
+        // The history's size must be free once more. A deleted byte counts twice towards that.
+        let missing = self.needed.saturating_add(size).saturating_sub(self.free);
+        above_share.max(missing.div_ceil(2))
+    }
+}
+
+/// Limits the revisions before the newest `revisions` to what the disk can spare.
+pub(super) struct DiskLimit {
+    revisions: u64,
+    room: Box<dyn Fn() -> DiskRoom + Send + Sync>,
+}
+
+impl History {
+    /// Keeps more than the newest `revisions` only while the disk can spare the space. `room` may
+    /// block. Later calls are ignored.
+    pub fn limit_by_disk(
+        &self,
+        revisions: u64,
+        room: impl Fn() -> DiskRoom + Send + Sync + 'static,
+    ) {
+        let room = Box::new(room);
+        drop(self.0.disk_limit.set(DiskLimit { revisions, room }));
+    }
+}
+
+impl HistoryInner {
+    /// Continues trimming.
+    pub(super) fn trim_more(&self) -> TrimBacklog {
+        let mut writer = self.writer.lock();
+        let done = self.using(|store| self.trim(store, &mut writer));
+        done.unwrap_or(TrimBacklog::Nothing)
+    }
+
+    /// Trims without writing anything, for a disk that is full.
+    pub(super) fn free_space(&self) {
+        let mut writer = self.writer.lock();
+        // A failure has already been logged and has disabled history.
+        drop(self.using(|store| self.drop_pages(store, &mut writer)));
+    }
+
+    pub(super) fn trim(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
+        let backlog = self.drop_pages(store, writer)?;
+        let floor = self.floor();
+        if let Some(path) = &self.path
+            && writer.recorded_floor != floor
+            && floor_file::write(path, floor).is_ok()
+        {
+            writer.recorded_floor = floor;
+        }
+        if writer.cleaned_floor != Some(floor) {
+            store.trim_runs(floor)?;
+            if !clean_index(&store.index, floor)? {
+                return Ok(TrimBacklog::Some);
+            }
+            writer.cleaned_floor = Some(floor);
+        }
+        Ok(backlog)
+    }
+
+    /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.
+    fn drop_pages(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
+        // Use the earlier clock, so that one wrong clock cannot expire the history.
+        let now = clock::wall_ms().min(writer.wall_ms);
+        let too_old = now.saturating_sub(clock::millis(self.limits.age));
+        let disk_limit = self.disk_limit.get();
+        let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
+        // A size that cannot be read now, as without a free descriptor, is read in the next step.
+        let excess = disk_limit.and_then(|it| Some((it.room)().excess(store.size().ok()?)));
+        let first_affordable = store.segments.first_after_freeing(excess.unwrap_or(0));
+
+        let mut dropped = 0;
+        while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
+            let (kept, header) = (writer.kept(), &front.header);
+            let newer_revisions = kept.revisions - u64::from(header.sets);
+            let is_unaffordable = front.position.segment < first_affordable
+                && disk_limit.is_some_and(|it| newer_revisions >= it.revisions);
+            let is_needless = header.last <= self.floor()
+                || newer_revisions >= self.limits.revisions
+                || is_unaffordable
+                || kept.bytes > self.limits.bytes
+                || header.wall_ms < too_old;
+            if !is_needless {
+                break;
+            }
+            self.floor.fetch_max(header.last, Ordering::AcqRel);
+            writer.front = page::next(&store.index, front.first)?;
+            dropped += 1;
+        }
+        let first_needed = writer.front.map_or(store.segments.end(), |it| it.position);
+        store.segments.remove_before(first_needed.segment)?;
+        if dropped > 0 || self.oldest_wall_ms.load(Ordering::Relaxed) == 0 {
+            self.note_oldest_time(store, writer)?;
+        }
+
+        Ok(match disk_limit {
+            _ if dropped == MAX_DROPPED_PAGES => TrimBacklog::Some,
+            Some(_) => TrimBacklog::WhenDiskFills,
+            None => TrimBacklog::Nothing,
+        })
+    }
+
+    fn note_oldest_time(&self, store: &Store, writer: &PageWriter) -> io::Result<()> {
+        let mut oldest = writer.front;
+        // Changes before the first command have no time.
+        while let Some(timeless) = oldest.filter(|page| page.header.wall_ms == 0) {
+            oldest = page::next(&store.index, timeless.first)?;
+        }
+        let stored = oldest.map(|page| page.first_wall_ms(store)).transpose()?;
+        let oldest = stored.or_else(|| self.first_open_wall_ms());
+        self.oldest_wall_ms
+            .store(oldest.unwrap_or(0), Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// Removes some index entries that no reader needs. Returns true if none is left.
+fn clean_index(index: &Index, floor: u64) -> io::Result<bool> {
+    for _ in 0..MAX_REMOVED_ENTRIES {
+        match needless_entry(index, floor)? {
+            Some(name) => index.remove(&name)?,
+            None => return Ok(true),
+        }
+    }
+    Ok(false)
+}
+
+fn needless_entry(index: &Index, floor: u64) -> io::Result<Option<Vec<u8>>> {
+    if let Some(oldest) = page::next(index, 0)?.filter(|it| it.header.last <= floor) {
+        return Ok(Some(page::page_name(oldest.first).to_vec()));
+    }
+    if let Some((name, revision)) = index.first(&page::time_name(0), &page::time_name(u64::MAX))?
+        && page::number(&revision, 0)? <= floor
+    {
+        return Ok(Some(name));
+    }
+    let (from, to) = page::FORMAT_2_ENDS;
+    Ok(index.first(from, to)?.map(|(name, _)| name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_history_takes_a_tenth_of_the_disk_and_leaves_its_size_free() {
+        let excess = |total, free, size| {
+            let needed = 100;
+            DiskRoom {
+                total,
+                free,
+                needed,
+            }
+            .excess(size)
+        };
+        assert_eq!(excess(10_000, 1_100, 1_000), 0);
+        assert_eq!(excess(10_000, 9_000, 1_001), 1);
+        // Deleting 300 leaves 700, with 800 free.
+        assert_eq!(excess(10_000, 500, 1_000), 300);
+        // A file system that reports no size can spare nothing.
+        assert_eq!(excess(0, u64::MAX, 1_000), 1_000);
+    }
+}
