@@ -30,6 +30,7 @@ mod folder_routes;
 mod format4;
 mod format5;
 mod healed;
+mod history3;
 mod killed;
 mod marked;
 mod members;
