@@ -148,7 +148,8 @@ export async function lead(name, work, { signal, onChange } = {}) {
   const validToken = () => (!stopping.signal.aborted && performance.now() < grant.deadline ? grant.token : 0);
 
   let announced = 0;
-  let changing; // What the last call of `onChange` has returned.
+  /** @type {unknown} What the last call of `onChange` has returned. */
+  let changing;
   /** @param {number} token */
   const announce = (token) => {
     if (token === announced) return;

@@ -11,7 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parent / "../../client/python"))  # Not needed after `pip install`.
-from conclave_client import Conclave, Leader, LockLost, OutcomeUnknown, Unavailable
+from conclave_client import Conclave, ConclaveError, Leader, LockLost
 
 OWNER = f"{socket.gethostname()[:50]}:{os.getpid()}"
 
@@ -23,7 +23,9 @@ def work(cluster: Conclave, leader: Leader, key: str) -> None:
         cluster.put(key, state, content_type="application/json", fence=leader)
     except LockLost:
         print(f"write refused: token {leader.token} is old", flush=True)
-    except (OutcomeUnknown, Unavailable) as error:
+    except ConclaveError as error:
+        if not error.is_retryable:
+            raise
         print(error, file=sys.stderr)
 
 

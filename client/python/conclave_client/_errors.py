@@ -14,6 +14,11 @@ class ConclaveError(Exception):
         self.problem: Json = problem or {}
         self.code: str | None = self.problem.get("code")
 
+    @property
+    def is_retryable(self) -> bool:
+        """Whether the same call may succeed later, as after an outage or with a full disk."""
+        return is_temporary(self) or self.code == "lock_held"
+
 
 class Unavailable(ConclaveError):
     """No node served the request in time. This call changed nothing."""
@@ -61,5 +66,5 @@ def error_of_response(status: int, message: str, problem: Json) -> ConclaveError
 
 
 def is_temporary(error: ConclaveError) -> bool:
-    """Returns whether the same request may succeed later."""
+    """Returns whether the cluster cannot serve the request at the moment."""
     return not isinstance(error, Refused) or error.code in _TEMPORARY_REFUSALS

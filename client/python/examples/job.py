@@ -3,7 +3,7 @@
 import json
 import time
 
-from conclave_client import Conclave, LockLost, OutcomeUnknown, Unavailable
+from conclave_client import Conclave, ConclaveError, LockLost
 
 cluster = Conclave(timeout=2)
 while True:
@@ -12,6 +12,8 @@ while True:
             try:
                 cluster.put("jobs/report", json.dumps({"token": leader.token}), fence=leader)
                 print("reported with token", leader.token, flush=True)
-            except (LockLost, OutcomeUnknown, Unavailable) as error:
+            except ConclaveError as error:
+                if not (error.is_retryable or isinstance(error, LockLost)):
+                    raise
                 print(error, flush=True)
             time.sleep(1)

@@ -2,18 +2,29 @@
 
 import json
 import os
+import runpy
 import ssl
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import redirect_stdout
+from functools import partial
 from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from checking import SOON, command, raised, run_checks, wait_until, warnings
-from conclave_client import Conclave, ConditionFailed, LockHeld, LockLost, Unavailable
+from conclave_client import (
+    Conclave,
+    ConditionFailed,
+    LockHeld,
+    LockLost,
+    Refused,
+    Unavailable,
+)
 
 cluster = Conclave()
 PUT: list[Mapping[str, str]] = [{"op": "put", "key": "checks/key", "value": "late"}]
@@ -84,6 +95,20 @@ def check_candidates_outlast_a_full_queue() -> None:
         finally:
             js.terminate()
         python.result()
+
+
+def check_the_examples_outlast_a_refused_write() -> None:
+    real_lead, checkout = Conclave.lead, Path(__file__).parent / "../../.."
+    for example in "client/python/examples/job.py", "docs/examples/elect_leader.py":
+        refusals = [Refused(code, {"code": code}) for code in ("disk_full", "memory_full", "forbidden")]
+        with (
+            patch.object(Conclave, "put", side_effect=refusals),
+            patch.object(Conclave, "lead", lambda client, _, **options: real_lead(client, "checks/d", **options)),
+            patch("sys.argv", ["", "lock", "key"]),
+            redirect_stdout(None),
+        ):
+            run = partial(runpy.run_path, str(checkout / example), run_name="__main__")
+            assert raised(Refused, run).code == "forbidden", example
 
 
 def check_surrounding_locks() -> None:
