@@ -8,11 +8,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use conclave_tests::TestNode;
 use conclave_tests::cluster::usage::peak_resident_bytes;
 use conclave_tests::etcd::GrpcClient;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::messages::{AnyResponse, RangeRequest};
+use conclave_tests::{Cluster, TestNode};
 
 use super::rare_folder::{RareFolder, TimedJob};
 
@@ -45,11 +45,12 @@ struct HistoryFigures {
 ///
 /// An answer is wrong, or the history has been trimmed.
 pub(super) async fn run(group: &str, keys: BusyKeys, revisions: u64) -> Result<Vec<String>> {
+    let usual_revisions = USUAL_REVISIONS.min(revisions / 10);
+    let usual_memory_mib = peak_with_short_history(keys, revisions, usual_revisions).await?;
     let mut served = ServedCluster::single().await;
     let (node, etcd) = (&mut served.cluster[0], &served.addresses[0]);
     let first = RareFolder::write(node, "prod/first/").await;
     let second = RareFolder::write(node, "prod/second/").await;
-    let usual_revisions = USUAL_REVISIONS.min(revisions / 10);
     write(etcd, keys, 0, usual_revisions).await;
     let usual = measure(node, etcd, &first).await?;
     write(etcd, keys, usual_revisions, revisions).await;
@@ -69,8 +70,8 @@ pub(super) async fn run(group: &str, keys: BusyKeys, revisions: u64) -> Result<V
             failed.push(format!("{group}: {name}"));
         }
     };
-    let limit = usual.memory_mib + MAX_EXTRA_MEMORY_MIB;
-    row("peak memory, MiB", usual.memory_mib, long.memory_mib, limit);
+    let limit = usual_memory_mib + MAX_EXTRA_MEMORY_MIB;
+    row("peak memory, MiB", usual_memory_mib, long.memory_mib, limit);
     let limit = usual.start_ms + MAX_EXTRA_START_MS;
     row(
         "start after a kill, ms",
@@ -83,6 +84,16 @@ pub(super) async fn run(group: &str, keys: BusyKeys, revisions: u64) -> Result<V
         row(&format!("{}, ms", long.name), usual_ms, long_ms, limit);
     }
     Ok(failed)
+}
+
+/// Returns the peak memory, in MiB, of a node that gets all writes and keeps only `kept` revisions.
+/// Fewer writes would be no fair comparison, because a long load also fills the node's other caches.
+async fn peak_with_short_history(keys: BusyKeys, revisions: u64, kept: u64) -> Result<f64> {
+    let flags = ["-history-revisions", &kept.to_string()];
+    let served = ServedCluster::start(Cluster::builder().nodes(1).args(&flags)).await;
+    write(&served.addresses[0], keys, 0, revisions).await;
+    let peak = peak_resident_bytes(served.cluster[0].process_id());
+    Ok(mebibytes(peak.context("the node has ended")?))
 }
 
 /// Makes the busy revisions with the numbers `from..to`.
