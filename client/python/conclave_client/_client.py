@@ -2,11 +2,11 @@
 
 import os
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
 from ._credentials import Login, Trust
-from ._election import Candidate, Leader
+from ._election import Candidate, Leader, default_owner
 from ._errors import Json
 from ._follow import Feed, Follower
 from ._jobs import Job, checked_wait, holding
@@ -129,7 +129,10 @@ class Conclave:
         """
         leader, process = Leader(lock), os.getpid()
         job = Job(f"ask for the lock {lock}", self._troubled_locks)
-        with holding(Candidate(self._transport, job, leader, owner, ttl, checked_wait(wait))):
+        with (
+            nullcontext(owner) if owner else default_owner(lock) as name,
+            holding(Candidate(self._transport, job, leader, name, ttl, checked_wait(wait))),
+        ):
             try:
                 yield leader
             finally:

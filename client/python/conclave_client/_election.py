@@ -6,6 +6,8 @@ import os
 import socket
 import sys
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import count
 from threading import Event
@@ -27,7 +29,7 @@ _MAX_POLL_TIME = 1.0
 _MIN_REQUEST_TIMEOUT = 2
 _log = logging.getLogger("conclave_client")
 # The default owners that this process uses for each lock.
-_default_owners: dict[tuple[str, str], "Candidate"] = {}
+_default_owners: dict[tuple[str, str], object] = {}
 
 
 class _Grant:
@@ -78,12 +80,9 @@ class Leader:
 class Candidate:
     """Holds the lock of `leader` during a block. `wait` limits the time until the grant."""
 
-    def __init__(
-        self, transport: Transport, job: Job, leader: Leader, owner: str | None, ttl: float, wait: float
-    ) -> None:
+    def __init__(self, transport: Transport, job: Job, leader: Leader, owner: str, ttl: float, wait: float) -> None:
         self.job = job
-        self._transport, self._leader, self._ttl = transport, leader, ttl
-        self._owner = owner or self._reserve_owner()
+        self._transport, self._leader, self._owner, self._ttl = transport, leader, owner, ttl
         self._only_tries = wait == 0
         self._give_up_at = _now() + wait
         self._timeout = max((1 - _LEADING_PART) * ttl, _MIN_REQUEST_TIMEOUT)
@@ -96,19 +95,6 @@ class Candidate:
         self._renew(renewed)
 
     def release(self) -> None:
-        try:
-            self._end_session()
-        finally:
-            if _default_owners.get((self._leader.lock, self._owner)) is self:
-                del _default_owners[self._leader.lock, self._owner]
-
-    def _reserve_owner(self) -> str:
-        """Returns HOST:PID, with a number if another thread uses that. Only owners tell sessions apart."""
-        process = f"{socket.gethostname()[:50]}:{os.getpid()}"
-        owners = (process if number == 1 else f"{process}#{number}" for number in count(1))
-        return next(it for it in owners if _default_owners.setdefault((self._leader.lock, it), self) is self)
-
-    def _end_session(self) -> None:
         """Ends the session. If that fails, the session ends with its TTL."""
         # A cluster that has restarted empty gives the same session number to somebody else.
         if self._session is None or self._leader._grant.is_lost():
@@ -219,6 +205,18 @@ class Candidate:
     def _cluster_has_claim(self) -> bool:
         outcome = self._transport.send(Request("GET", target(f"requests/{self._claim_id}")), self._timeout)
         return bool(outcome["status"] != "unknown")
+
+
+@contextmanager
+def default_owner(lock: str) -> Iterator[str]:
+    """Reserves HOST:PID, with a number if another thread uses that. Only owners tell sessions apart."""
+    process, own = f"{socket.gethostname()[:50]}:{os.getpid()}", object()
+    owners = (process if number == 1 else f"{process}#{number}" for number in count(1))
+    owner = next(it for it in owners if _default_owners.setdefault((lock, it), own) is own)
+    try:
+        yield owner
+    finally:
+        del _default_owners[lock, owner]
 
 
 def _now() -> float:
