@@ -8,8 +8,7 @@ use conclave_tests::api::leases::{attach, grant};
 use conclave_tests::api::watch::put;
 use conclave_tests::tools::run;
 use conclave_tests::{Cluster, cluster};
-use serde_json::{Value, json};
-use tokio::io::AsyncReadExt as _;
+use serde_json::Value;
 use tokio::process::Command;
 
 use super::{assert_folder, conclave, save};
@@ -202,26 +201,4 @@ async fn exports_of_etcd_and_consul_are_applied_only_if_they_are_complete() {
         .assert_refused(&["no keys"]);
     conclave(&cluster, "diff app --source consul", 0).await;
     assert_folder(&cluster, "app/st", "value", &[("ädte", "Zürich\n")]).await;
-}
-
-#[tokio::test]
-async fn an_export_that_fails_between_two_pages_is_no_source() {
-    let mut cluster = Cluster::single().await;
-    for part in 0..11 {
-        let put =
-            |n| json!({"op": "put", "key": format!("app/{part}/{n}"), "value": "x".repeat(1_200)});
-        let body = json!({"then": Vec::from_iter((0..100).map(put))}).to_string();
-        cluster[0].post("/api/txn", &body).await.expect_status(200);
-    }
-    let mut export = piped(&cluster, "export app/ --timeout 2s").spawn().unwrap();
-    // The first page does not fit in the pipe, so the export waits there.
-    let mut lines = vec![export.stdout.as_mut().unwrap().read_u8().await.unwrap()];
-    cluster[0].kill();
-    let rest = export.wait_with_output().await.unwrap();
-    assert_eq!(rest.status.code(), Some(69));
-    lines.extend(rest.stdout);
-    save(&cluster, "part", lines);
-    conclave(&cluster, "apply part app --prune", 65)
-        .await
-        .assert_refused(&["cut off"]);
 }

@@ -10,17 +10,17 @@ use conclave_tests::{Cluster, wait_for};
 async fn the_index_is_written_without_sleds_flusher() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
-    // The index names deleted keys. The large value fills the page, so that it is stored.
-    let target = "/api/keys/deleted-key";
-    node.put(target, &"x".repeat(100_000)).await;
-    node.delete(target).await.expect_status(200);
+    // The large value gets a page of its own, which the index names by that revision.
+    let written = node.put("/api/keys/large", &"x".repeat(100_000)).await;
+    let revision = written.expect_status(201).json()["revision"].as_u64();
+    let name = [b"p".as_slice(), &revision.unwrap().to_be_bytes()].concat();
     wait_for(
-        "the key is in the index",
+        "the page is in the index",
         Duration::from_secs(30),
         async || {
             let index = fs::read(node.data_dir().join("history/db")).unwrap();
-            let has_key = String::from_utf8_lossy(&index).contains("deleted-key");
-            has_key
+            let has_page = index.windows(name.len()).any(|it| it == name);
+            has_page
                 .then_some(())
                 .ok_or_else(|| format!("{} bytes", index.len()))
         },

@@ -1,6 +1,7 @@
 //! A node as a program: start, settings, signals, limits, packages and upgrades.
 
 mod commands;
+mod failed_export;
 pub(crate) mod format_switch;
 mod lost_log_lines;
 pub(crate) mod manual;
