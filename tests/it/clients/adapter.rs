@@ -1,7 +1,7 @@
 //! The process that does one client's job. The programs are in `tests/harness/adapters`.
 //!
 //! An adapter gets `JOB NAME ID` and the clients' usual variables. It begins each line with its id.
-//! The adapters of a cell append to one journal, which so has the order of their lines.
+//! The adapters of a cell append to one journal, so it shows the order of their lines.
 //!
 //! | line | |
 //! |---|---|
