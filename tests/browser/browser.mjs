@@ -178,3 +178,15 @@ export async function longTasks(page) {
   });
   return () => page.evaluate(() => globalThis.longTasks);
 }
+
+/**
+ * Returns the text and the height of each visible element of `selector` that is too small for a finger.
+ * It finds and measures them in one task: a live list may replace a row between two calls to the page.
+ */
+export function smallTargets(page, selector) {
+  return page.evaluate((selector) => {
+    const visible = [...document.querySelectorAll(selector)].filter((element) => element.checkVisibility());
+    const heights = visible.map((element) => [element.textContent, element.getBoundingClientRect().height]);
+    return heights.filter(([, height]) => height < 44);
+  }, selector);
+}

@@ -1,7 +1,7 @@
 // The screen Overview on a real cluster of three, and on a real node without keys.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { FAULTS, axe, eachLook, launch, live, noSidewaysScroll, open, smallTargets } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { IS_LONG, test } from './test.mjs';
@@ -344,9 +344,7 @@ test('the screen fits a desk and a telephone in both themes', async () => {
       await page.setViewportSize(viewport);
       await noSidewaysScroll(page);
     }
-    const targets = await page.locator('.overview a:visible, .overview button:visible').evaluateAll((all) =>
-      all.map((element) => [element.textContent, element.getBoundingClientRect().height]));
-    assert.deepEqual(targets.filter(([, height]) => height < 44), [], 'targets of 44 px');
+    assert.deepEqual(await smallTargets(page, '.overview :is(a, button)'), [], 'targets of 44 px');
   }
   assert.deepEqual(complaints, []);
   await close();
