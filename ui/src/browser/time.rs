@@ -3,7 +3,10 @@
 use js_sys::Date;
 use leptos::prelude::window;
 
-use crate::model::text::zone;
+use crate::model::text::{DAY_MS, ago, zone};
+
+/// From this age on, a moment is shown as a date with its year.
+const RECENT_DAYS: u64 = 30;
 
 /// Monotonic milliseconds since the page was opened; 0 without the Performance API.
 pub(crate) fn monotonic_ms() -> f64 {
@@ -38,6 +41,38 @@ pub(crate) fn time_of(moment_ms: u64) -> String {
         date.get_milliseconds(),
         zone_of(moment_ms)
     )
+}
+
+/// Formats the time of day in the user's time zone: `09:15`.
+pub(crate) fn clock_of(moment_ms: u64) -> String {
+    let date = date(moment_ms);
+    format!("{:02}:{:02}", date.get_hours(), date.get_minutes())
+}
+
+/// Names a moment's day in the user's time zone: `Today`, `Yesterday`, `30 Dec` or `2 Nov 2026`.
+pub(crate) fn day_of(moment_ms: u64, now_ms: u64) -> String {
+    const MONTHS: &str = "JanFebMarAprMayJunJulAugSepOctNovDec";
+    let (then, now) = (date(moment_ms), date(now_ms));
+    let day_number = |date: &Date| {
+        let local_ms = date.get_time() - date.get_timezone_offset() * 60_000.0;
+        local_ms as u64 / DAY_MS
+    };
+    let month = then.get_month() as usize * 3;
+    let day = format!("{} {}", then.get_date(), &MONTHS[month..month + 3]);
+    match day_number(&now).saturating_sub(day_number(&then)) {
+        0 => "Today".to_owned(),
+        1 => "Yesterday".to_owned(),
+        days if days < RECENT_DAYS => day,
+        _ => format!("{day} {}", then.get_full_year()),
+    }
+}
+
+/// Says when something happened: `just now`, `4 min ago`, or the date if that was long ago.
+pub(crate) fn when(moment_ms: u64, now_ms: u64) -> String {
+    match now_ms.saturating_sub(moment_ms) {
+        passed_ms if passed_ms < RECENT_DAYS * DAY_MS => ago(passed_ms),
+        _ => day_of(moment_ms, now_ms),
+    }
 }
 
 /// Formats a moment for the API.

@@ -24,24 +24,63 @@ pub fn count(number: u64, one: &str, many: &str) -> String {
     )
 }
 
-/// Writes a duration with its two largest units: `0.4 s`, `14 s`, `2 h 14 m`.
+const SECOND_MS: u64 = 1_000;
+const MINUTE_MS: u64 = 60 * SECOND_MS;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
+/// A day in milliseconds.
+pub const DAY_MS: u64 = 24 * HOUR_MS;
+/// The units of a duration, the largest first.
+const UNITS_MS: [u64; 4] = [DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS];
+
+/// Writes a measured duration in its largest unit, rounded down: `0.4 s`, `14 s`, `4 min`, `3 days`.
 #[must_use]
 pub fn age(millis: u64) -> String {
-    let seconds = millis / 1_000;
-    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
-    if millis < 100 {
-        "<0.1 s".to_owned()
-    } else if millis < 10_000 {
-        format!("{}.{} s", seconds, millis % 1_000 / 100)
-    } else if seconds < 60 {
-        format!("{seconds} s")
-    } else if hours == 0 {
-        format!("{minutes} m {} s", seconds % 60)
-    } else if days == 0 {
-        format!("{hours} h {} m", minutes % 60)
-    } else {
-        format!("{days} d {} h", hours % 24)
+    match UNITS_MS.into_iter().find(|&unit| millis >= unit) {
+        Some(unit) => in_unit(millis, unit),
+        None => format!("0.{} s", (millis / 100).max(1)),
     }
+}
+
+/// Writes a duration that somebody chose, such as a TTL, in the largest unit that loses nothing:
+/// `90 s`, `2 min`, `36 h`.
+#[must_use]
+pub fn exact_duration(millis: u64) -> String {
+    let divides = |unit: &u64| millis >= *unit && millis.is_multiple_of(*unit);
+    match UNITS_MS.into_iter().find(divides) {
+        Some(unit) => in_unit(millis, unit),
+        None => format!("{} ms", grouped(millis)),
+    }
+}
+
+fn in_unit(millis: u64, unit_ms: u64) -> String {
+    let (one, many) = match unit_ms {
+        DAY_MS => ("day", "days"),
+        HOUR_MS => ("h", "h"),
+        MINUTE_MS => ("min", "min"),
+        _ => ("s", "s"),
+    };
+    count(millis / unit_ms, one, many)
+}
+
+/// Says how long ago something happened: `just now`, `4 min ago`. The text changes at most once a
+/// minute.
+#[must_use]
+pub fn ago(millis: u64) -> String {
+    if millis < MINUTE_MS {
+        "just now".to_owned()
+    } else {
+        format!("{} ago", age(millis))
+    }
+}
+
+/// Splits a name before the end that stays visible when the name is too long. A short name has no
+/// such end, and neither has one that ends in a script whose letters may join or run leftwards.
+#[must_use]
+pub fn split_end(name: &str) -> (&str, &str) {
+    const END_BYTES: usize = 10;
+    name.split_at_checked(name.len().saturating_sub(END_BYTES))
+        .filter(|(start, end)| start.len() > END_BYTES / 2 && end.is_ascii())
+        .unwrap_or((name, ""))
 }
 
 /// Names a time zone by its minutes ahead of UTC: `UTC`, `UTC-8`, `UTC+5:30`.
@@ -55,7 +94,7 @@ pub fn zone(minutes: i32) -> String {
     }
 }
 
-/// Writes a byte count in binary units with one decimal: `4.0 KiB`.
+/// Writes a byte count in binary units, with one decimal below ten: `4.0 KiB`, `68 GiB`.
 #[must_use]
 pub fn size(bytes: u64) -> String {
     const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
@@ -68,7 +107,11 @@ pub fn size(bytes: u64) -> String {
         tenths /= 1_024;
         unit += 1;
     }
-    format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
+    if tenths < 100 {
+        format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
+    } else {
+        format!("{} {}", tenths / 10, UNITS[unit])
+    }
 }
 
 /// Describes a value above the size limit: `the value is 1.2 MiB, the limit is 1 MiB`. Uses exact
@@ -101,13 +144,49 @@ mod tests {
     }
 
     #[test]
-    fn an_age_has_at_most_two_units() {
-        assert_eq!(age(99), "<0.1 s");
-        assert_eq!(age(430), "0.4 s");
-        assert_eq!(age(14_900), "14 s");
-        assert_eq!(age(125_000), "2 m 5 s");
-        assert_eq!(age(8_040_000), "2 h 14 m");
-        assert_eq!(age(200_000_000), "2 d 7 h");
+    fn an_age_has_one_unit() {
+        assert_eq!(
+            [
+                0,
+                430,
+                1_900,
+                59_999,
+                125_000,
+                8_040_000,
+                DAY_MS,
+                200_000_000
+            ]
+            .map(age),
+            [
+                "0.1 s", "0.4 s", "1 s", "59 s", "2 min", "2 h", "1 day", "2 days"
+            ]
+        );
+        assert_eq!([59_999, 277_000].map(ago), ["just now", "4 min ago"]);
+    }
+
+    #[test]
+    fn a_chosen_duration_is_not_rounded() {
+        assert_eq!(
+            [0, 1_500, 90_000, 120_000, 36 * HOUR_MS, 7 * DAY_MS].map(exact_duration),
+            ["0 ms", "1,500 ms", "90 s", "2 min", "36 h", "7 days"]
+        );
+    }
+
+    #[test]
+    fn a_long_name_keeps_its_end() {
+        assert_eq!(
+            split_end("conclave-prod-eu-west-1a"),
+            ("conclave-prod-", "eu-west-1a")
+        );
+        for whole in [
+            "",
+            "node0",
+            "limits.json",
+            "настройки/сервер",
+            "הגדרות/שרת/ראשי",
+        ] {
+            assert_eq!(split_end(whole), (whole, ""));
+        }
     }
 
     #[test]
@@ -119,11 +198,12 @@ mod tests {
     }
 
     #[test]
-    fn a_size_keeps_one_decimal() {
+    fn a_size_has_a_decimal_below_ten() {
         assert_eq!(size(1_023), "1023 B");
         assert_eq!(size(4_096), "4.0 KiB");
         assert_eq!(size(1_572_864), "1.5 MiB");
-        assert_eq!(size(u64::MAX), "16777215.9 TiB");
+        assert_eq!(size(256 << 20), "256 MiB");
+        assert_eq!(size(u64::MAX), "16777215 TiB");
     }
 
     #[test]

@@ -7,6 +7,7 @@ use web_sys::{Element, Event, HtmlElement, KeyboardEvent};
 use super::Icon;
 use crate::browser::listen;
 
+/// An `<hr />` separates groups of controls, and the class `danger` marks one that deletes.
 /// It closes on Esc, on a click or the focus elsewhere, and when a control is used. A copy button
 /// keeps it open, to show its result. Dialogs must be rendered outside the menu.
 #[component]

@@ -4,6 +4,7 @@ mod button;
 mod dialog;
 mod diff;
 mod field;
+mod fold;
 mod key_changes;
 mod load_status;
 mod menu;
@@ -21,6 +22,7 @@ pub(crate) use button::{Button, Command, CopyButton, WhyOff};
 pub(crate) use dialog::Dialog;
 pub(crate) use diff::{Pieces, ValueDiff};
 pub(crate) use field::{Check, Field, SearchBox};
+pub(crate) use fold::Fold;
 pub(crate) use key_changes::{ChangeDiff, KeyChanges};
 pub(crate) use load_status::LoadStatus;
 pub(crate) use menu::Menu;
@@ -31,7 +33,7 @@ pub(crate) use secret::{SecretGate, SecretSwitch};
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;
 pub(crate) use text::{
-    Age, Fact, Icon, Line, Mark, MessageLine, ProblemBox, Span, TimeLeft, Title,
+    Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, TimeLeft, Title,
 };
 pub(crate) use toast::{ToastList, Toasts, toast};
 pub(crate) use view_state::{ViewState, href, link_to, member_href};

@@ -5,8 +5,8 @@ use leptos::prelude::*;
 use super::{Button, aria};
 use crate::{
     api::Live,
-    browser::time_of,
-    model::{failure::UserMessage, seats::NodeRole, text::age},
+    browser::{time_of, when},
+    model::{failure::UserMessage, seats::NodeRole, text::split_end},
 };
 
 /// An icon from the sprite in `index.html`. It needs a label beside it.
@@ -100,6 +100,23 @@ pub(crate) fn Span(
         .into_any()
 }
 
+/// A name on one line. If it does not fit, it loses its middle, and the tooltip has all of it.
+#[component]
+pub(crate) fn Name(
+    #[prop(into)] text: Signal<String>,
+    #[prop(optional)] testid: Option<&'static str>,
+) -> impl IntoView {
+    let start = move || split_end(&text.read()).0.to_owned();
+    let end = move || split_end(&text.read()).1.to_owned();
+    // The style sheet draws the end from `data-end`. The text stays in one piece for copying.
+    view! {
+        <span class="one-line" data-testid=testid title=text data-end=end>
+            <span>{start}<span>{end}</span></span>
+        </span>
+    }
+    .into_any()
+}
+
 /// A term and its value in a description list.
 #[component]
 pub(crate) fn Fact(
@@ -123,7 +140,7 @@ pub(crate) fn Age(moment_ms: u64) -> impl IntoView {
     let now = Live::from_context().now;
     view! {
         <time class="age" title=time_of(moment_ms)>
-            {move || format!("{} ago", age(now.get().saturating_sub(moment_ms)))}
+            {move || when(moment_ms, now.get())}
         </time>
     }
 }
