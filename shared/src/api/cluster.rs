@@ -318,6 +318,9 @@ pub struct NodeStatus {
     /// otherwise, and for versions before 0.6.0.
     #[serde(default)]
     pub healed: Option<HealingStatus>,
+    /// True if the node belongs to a `conclave demo` whose terminal takes keys, such as `k`.
+    #[serde(default)]
+    pub demo: bool,
     /// This node's wall clock, milliseconds since 1970.
     pub now_ms: u64,
 }
