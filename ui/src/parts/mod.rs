@@ -16,6 +16,7 @@ mod security;
 mod tabs;
 mod text;
 mod toast;
+mod trouble;
 mod view_state;
 
 pub(crate) use button::{Button, Command, CopyButton, WhyOff};
@@ -36,6 +37,7 @@ pub(crate) use text::{
     Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, TimeLeft, Title,
 };
 pub(crate) use toast::{ToastList, Toasts, toast};
+pub(crate) use trouble::TroublePanel;
 pub(crate) use view_state::{ViewState, href, link_to, member_href};
 
 use leptos::prelude::*;

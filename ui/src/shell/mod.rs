@@ -10,7 +10,6 @@ mod palette;
 mod rail;
 mod shortcuts;
 mod status_line;
-mod trouble;
 
 use conclave_shared::verdict::Tone;
 use leptos::prelude::*;
@@ -21,7 +20,7 @@ use crate::{
     api::{Claims, Health, Live, Login},
     browser::{TaskScope, after, base, focus},
     model::address::Screen,
-    parts::{PlanPreview, ToastList, UnsavedDrafts, ViewState},
+    parts::{PlanPreview, ToastList, TroublePanel, UnsavedDrafts, ViewState},
 };
 use overlays::{Overlay, Overlays};
 
@@ -31,7 +30,10 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
     let route = ViewState::provide(None);
     let (layers, scope) = (Overlays::new(), TaskScope::current());
     keyboard::listen_to_keys(layers);
-    follow_screen(Memo::new(move |_| route.address.read().screen));
+    let screen = Memo::new(move |_| route.address.read().screen);
+    follow_screen(screen);
+    // Overview and Nodes place the panel themselves.
+    let has_panel = move || !matches!(screen.get(), Screen::Overview | Screen::Nodes);
     view! {
         <a class="skip" href="#main" rel="external">"Skip to content"</a>
         <header class="top">
@@ -47,7 +49,7 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
                 <div class="bars">
                     <notices::Exposed />
                     <notices::Securing />
-                    <trouble::TroublePanel />
+                    <Show when=has_panel><TroublePanel /></Show>
                     <notices::Notices />
                 </div>
                 <main id="main" tabindex="-1">{children()}</main>

@@ -13,7 +13,7 @@ use crate::{
 
 /// The panel, shown while the verdict has advice, and its announcements for screen readers.
 #[component]
-pub(super) fn TroublePanel() -> impl IntoView {
+pub(crate) fn TroublePanel() -> impl IntoView {
     let health = Health::from_context();
     let verdict = Memo::new(move |_| health.trouble());
     view! {
