@@ -5,6 +5,7 @@ mod address;
 mod backups;
 pub(crate) mod cli;
 mod clients;
+pub(crate) mod demo;
 mod file;
 mod forming;
 pub(crate) mod image;

@@ -394,6 +394,7 @@ mod tests {
             secret_ids: Vec::new(),
             secret_error: None,
             healed: None,
+            demo: false,
             raft_leader: None,
             suspended: None,
             awaiting_data: false,

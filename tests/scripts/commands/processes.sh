@@ -86,6 +86,8 @@ exits 0 hotfix conclave history --prefix prod
 exits 0 '"lease"' conclave get services/web/web-1 --json
 exits 0 worker-2 curl --silent 'localhost:11000/api/locks/nightly?show=true'
 [ "$(conclave get stats/orders)" -gt 1 ] || fail "the demo has stopped writing"
+# Without a terminal no key works, so the dashboard must not suggest one.
+exits 0 '"demo":false' curl --silent localhost:11000/api/status
 
 nodes=$(pgrep -P $demo)
 kill $demo; ends 0 $demo

@@ -83,6 +83,10 @@ def main() -> None:
     watch.wait_until_shown("\n".join(f"put 99 shop/{key}" for key in written))
     # The row that the reader looks for in the dashboard.
     client.check("conclave history --prefix prod", "…3 changed  hotfix…")
+    # The dashboard suggests the key k, and has writes of several clients to show.
+    client.check("curl localhost:11000/api/status", '…"demo":true…')
+    for folder, writer in [("sessions", "login"), ("builds", "builder"), ("checks", "monitor")]:
+        client.check(f"conclave history --prefix {folder}", f"…{writer}…")
 
 
 if __name__ == "__main__":

@@ -132,6 +132,7 @@ impl Node {
             certificate_error: inner.options.metrics.certificate_error(),
             healed: inner.healed.load().as_deref().cloned(),
             exposed: inner.options.is_exposed,
+            demo: inner.options.is_demo,
             joint: facts.joint,
             format: Some(view.format),
             highest_format: Some(HIGHEST_FORMAT),

@@ -1,5 +1,6 @@
 //! The sample data of `conclave demo`, and the clients that keep working on it.
 
+use std::f64::consts::TAU;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +11,66 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::runtime::clock;
+
 /// Pause between the writes of the shop, and before a client tries again after an outage.
 const PAUSE: Duration = Duration::from_secs(5);
 const TTL: Duration = Duration::from_secs(60);
+
+/// A client that keeps writing keys with a TTL, so that the dashboard has something to show. Its
+/// folder must be none that the README or the tutorial watches.
+struct BusyWriter {
+    label: &'static str,
+    folder: &'static str,
+    value: &'static str,
+    /// It writes this many keys in turn.
+    keys: u32,
+    /// The mean pause between its writes.
+    pause: Duration,
+}
+
+const BUSY_WRITERS: [BusyWriter; 3] = [
+    BusyWriter {
+        label: "login",
+        folder: "sessions/",
+        value: "active",
+        keys: 24,
+        pause: Duration::from_millis(450),
+    },
+    BusyWriter {
+        label: "builder",
+        folder: "builds/",
+        value: "done",
+        keys: 12,
+        pause: Duration::from_millis(900),
+    },
+    BusyWriter {
+        label: "monitor",
+        folder: "checks/",
+        value: "passing",
+        keys: 4,
+        pause: Duration::from_millis(2_000),
+    },
+];
+/// A busy writer's pace rises and falls once in about this many seconds.
+const WAVE_S: f64 = 45.0;
+
+const APPLICATION_YAML: &str = "\
+# Payments service
+server:
+  port: 8080
+  shutdown: graceful
+
+database:
+  host: db1.internal
+  user: payments
+  password: only-an-example
+  pool: 20
+
+providers:
+  - cards
+  - sepa
+";
 
 /// Names below a folder, with their values.
 type SampleKeys = &'static [(&'static str, &'static str)];
@@ -36,6 +94,7 @@ const REVISIONS: [(&str, &str, SampleKeys); 7] = [
                 "config/payments/database",
                 r#"{"host": "db1.internal", "pool": 20}"#,
             ),
+            ("config/payments/application.yaml", APPLICATION_YAML),
             ("config/payments/log-level", "info"),
             ("features/new-checkout", "off"),
         ],
@@ -95,6 +154,9 @@ impl DemoClients {
             tasks.spawn(take_turns(client(worker)?, worker).boxed());
         }
         tasks.spawn(stay_registered(client("web-1")?).boxed());
+        for writer in BUSY_WRITERS {
+            tasks.spawn(keep_writing(client(writer.label)?, writer).boxed());
+        }
         let next_order = Arc::<Notify>::default();
         tasks.spawn(count_orders(client("shop")?, next_order.clone()).boxed());
         Ok(Self {
@@ -141,6 +203,17 @@ async fn stay_registered(cluster: Conclave) {
             lease.lost().await;
         }
         sleep(PAUSE).await;
+    }
+}
+
+async fn keep_writing(cluster: Conclave, writer: BusyWriter) {
+    let began = clock::now();
+    for number in (1..=writer.keys).cycle() {
+        let key = format!("{}{number:02}", writer.folder);
+        // During an outage the write fails, and the next one tries again.
+        drop(cluster.put(&key, writer.value).ttl(TTL).send().await);
+        let wave = (clock::since(began).as_secs_f64() / WAVE_S * TAU).sin();
+        sleep(writer.pause.mul_f64(1.0 - wave / 3.0)).await;
     }
 }
 

@@ -54,6 +54,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
     }
     let first = free_ports()?;
     let first_etcd = flags.etcd.then(free_etcd_ports).transpose()?;
+    let has_keyboard = io::stdin().is_terminal() && io::stdout().is_terminal();
     // Declared after the folder, so that the nodes end before it is removed.
     let mut nodes = [0, 1, 2].map(|n| DemoNode {
         name: format!("node{n}"),
@@ -61,6 +62,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         etcd_port: first_etcd.map(|port| port + n),
         join: (n != FOUNDER).then_some(first + FOUNDER),
         folder: folder.path().join(format!("node{n}")),
+        has_keyboard,
         process: None,
     });
     let relay = PeerRelay::start(&nodes).map_err(ToolError::system)?;
@@ -68,8 +70,7 @@ pub(super) async fn run(flags: DemoFlags) -> CommandResult {
         clients = set_up(&mut nodes, folder.path()) => clients?,
         _ = signals.next() => return Ok(0),
     };
-    let keyboard =
-        (io::stdin().is_terminal() && io::stdout().is_terminal()).then(Keyboard::default);
+    let keyboard = has_keyboard.then(Keyboard::default);
     if keyboard.is_some() {
         print_line(KEYS)?;
     } else if is_in_image() {

@@ -12,6 +12,7 @@ use conclave_shared::NodeStatus;
 use super::CHECK_INTERVAL;
 use crate::cli::client::child::{self, IsolatedProcess};
 use crate::cli::tool::{Status, ToolError};
+use crate::config::demo::IN_DEMO;
 use crate::config::image::is_in_image;
 use crate::platform;
 use crate::runtime::clock;
@@ -30,6 +31,8 @@ pub(super) struct DemoNode {
     pub(super) etcd_port: Option<u16>,
     pub(super) join: Option<u16>,
     pub(super) folder: PathBuf,
+    /// The demo's terminal takes keys, so the dashboard may suggest one.
+    pub(super) has_keyboard: bool,
     pub(super) process: Option<IsolatedProcess>,
 }
 
@@ -69,6 +72,7 @@ impl DemoNode {
         let log = File::options().create(true).append(true).open(self.log());
         command
             .arg(&self.folder)
+            .env(IN_DEMO, self.has_keyboard.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log.map_err(ToolError::system)?);
