@@ -3,6 +3,7 @@
 mod button;
 mod dialog;
 mod diff;
+mod drafts;
 mod field;
 mod fold;
 mod key_changes;
@@ -22,6 +23,7 @@ mod view_state;
 pub(crate) use button::{Button, Command, CopyButton, WhyOff};
 pub(crate) use dialog::Dialog;
 pub(crate) use diff::{Pieces, ValueDiff};
+pub(crate) use drafts::{DraftKind, UnsavedDraft, UnsavedDrafts};
 pub(crate) use field::{Check, Field, SearchBox};
 pub(crate) use fold::Fold;
 pub(crate) use key_changes::{ChangeDiff, KeyChanges};
@@ -40,19 +42,7 @@ pub(crate) use toast::{ToastList, Toasts, toast};
 pub(crate) use trouble::TroublePanel;
 pub(crate) use view_state::{ViewState, href, link_to, member_href};
 
-use leptos::prelude::*;
-
 /// Returns the value of an ARIA attribute that is true or false.
 pub(crate) const fn aria(is_true: bool) -> &'static str {
     if is_true { "true" } else { "false" }
-}
-
-/// True while any editor has changes that are not saved.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct UnsavedDrafts(pub(crate) RwSignal<bool>);
-
-impl UnsavedDrafts {
-    pub(crate) fn start() {
-        provide_context(Self(RwSignal::new(false)));
-    }
 }

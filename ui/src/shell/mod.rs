@@ -77,12 +77,12 @@ fn BrandMark() -> impl IntoView {
 /// Sets the tab's title, and focuses the heading whenever the screen changes.
 fn follow_screen(screen: Memo<Screen>) {
     let (holds, health) = (Claims::from_context().holds(), Health::from_context());
-    let UnsavedDrafts(has_drafts) = expect_context();
+    let drafts = UnsavedDrafts::from_context();
     let status = Live::from_context().status;
     let env = Memo::new(move |_| Some(status.get()?.env.clone()));
     Effect::new(move || {
         let mut title = String::new();
-        title += if has_drafts.get() { "● " } else { "" };
+        title += if drafts.is_any() { "● " } else { "" };
         title += if holds.get() { "\u{26bf} " } else { "" };
         if let Some(verdict) = health.verdict.get().filter(|it| it.tone != Tone::Calm) {
             title += &format!("{} · ", verdict.label);

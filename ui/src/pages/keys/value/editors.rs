@@ -16,11 +16,11 @@ use crate::{
         key_id,
         news::LiveEvent,
         value::{
-            editing::{EditState, RemoteEdit},
+            editing::{Draft, EditState, RemoteEdit},
             record::KeyRecord,
         },
     },
-    parts::UnsavedDrafts,
+    parts::{DraftKind, UnsavedDraft, UnsavedDrafts},
 };
 
 /// The keys that are open or have unsaved state, each with the owner of its signals.
@@ -55,18 +55,18 @@ pub(in crate::pages) fn start() {
     };
     provide_context(editors);
     let forms = FormDrafts::start();
-    let is_any = move |holds: fn(&EditState) -> bool| {
-        forms.is_any()
-            || editors
-                .kept
-                .read()
-                .values()
-                .any(|(work, _)| holds(&work.state.read()))
-    };
-    let UnsavedDrafts(has_drafts) = expect_context();
-    Effect::new(move || has_drafts.set(is_any(|state| state.draft.is_some())));
+    let drafts = UnsavedDrafts::from_context();
+    Effect::new(move || {
+        let mut all = editors.drafts();
+        all.extend(forms.drafts());
+        drafts.texts.set(all);
+    });
     let ask = move |event: web_sys::Event| {
-        if untrack(|| is_any(|state| state.draft.is_some() || state.is_writing())) {
+        let holds_work = |(work, _): &(KeyEditor, Owner)| {
+            let state = work.state.read();
+            state.draft.is_some() || state.is_writing()
+        };
+        if untrack(|| !forms.drafts().is_empty() || editors.kept.read().values().any(holds_work)) {
             event.prevent_default();
             event
                 .unchecked_ref::<BeforeUnloadEvent>()
@@ -97,6 +97,24 @@ pub(super) fn open(key: &str) -> KeyEditor {
 }
 
 impl OpenEditors {
+    fn drafts(self) -> Vec<(UnsavedDraft, Arc<str>)> {
+        let mut all = Vec::new();
+        for (id, (work, _)) in self.kept.read().iter() {
+            let text: Arc<str> = match &work.state.read().draft {
+                Some(Draft::Text(text)) => Arc::clone(text),
+                Some(Draft::File { content, .. }) => content.text().unwrap_or_default().into(),
+                None => continue,
+            };
+            let draft = UnsavedDraft {
+                kind: DraftKind::Key,
+                id: id.clone(),
+                name: key_id::label(id),
+            };
+            all.push((draft, text));
+        }
+        all
+    }
+
     fn drop_unneeded(self) {
         let mut ended = Vec::new();
         self.kept.write().retain(|_, (work, owner)| {

@@ -1,9 +1,15 @@
 //! The drafts of "New key" and of multi-master keys, which outlive their dialog or pane.
 
+use std::sync::Arc;
+
 use conclave_shared::api::multi::MultiKey;
 use leptos::prelude::*;
 
-use crate::{browser::TaskScope, model::value::line_ends};
+use crate::{
+    browser::TaskScope,
+    model::{invisible::visible, value::line_ends},
+    parts::{DraftKind, UnsavedDraft},
+};
 
 /// An edit of a multi-master key.
 #[derive(Clone)]
@@ -42,8 +48,24 @@ impl FormDrafts {
         drafts
     }
 
-    pub(super) fn is_any(self) -> bool {
-        let [_, value, _] = self.new_key;
-        !value.read().is_empty() || self.multi.read().iter().any(MultiDraft::is_changed)
+    pub(super) fn drafts(self) -> Vec<(UnsavedDraft, Arc<str>)> {
+        let mut all = Vec::new();
+        let mut add = |kind, id: &str, name: String, text: &str| {
+            let id = id.to_owned();
+            all.push((UnsavedDraft { kind, id, name }, text.into()));
+        };
+        for draft in self.multi.read().iter().filter(|it| it.is_changed()) {
+            let key = &draft.seen.key;
+            add(DraftKind::MultiKey, key, visible(key), &draft.typed);
+        }
+        let [name, value, _] = self.new_key;
+        if !value.read().is_empty() {
+            let name = match name.read().as_str() {
+                "" => "New key".to_owned(),
+                typed => visible(typed),
+            };
+            add(DraftKind::NewKey, "", name, &value.read());
+        }
+        all
     }
 }
