@@ -9,6 +9,7 @@ pub mod api;
 pub mod etag;
 pub mod limits;
 pub mod majority;
+pub mod memory_limit;
 pub mod plan;
 pub mod read_level;
 pub mod sse;
