@@ -15,6 +15,15 @@ pub fn address_of(address: Address, folder: Option<&str>) -> Address {
         .with("folder", folder)
 }
 
+/// As [`address_of`], but ends a search that would keep the folder out of the tree.
+#[must_use]
+pub fn address_above(mut address: Address, folder: &str) -> Address {
+    if !folder.starts_with(address.get("prefix").unwrap_or_default()) {
+        address = address.with("prefix", None).with("only", None);
+    }
+    address_of(address, Some(folder))
+}
+
 /// Returns a folder's name for use in a sentence.
 #[must_use]
 pub fn shown(folder: &str) -> String {
