@@ -73,7 +73,6 @@ impl Node {
         let facts = self.facts();
         let progress = inner.consensus.progress();
         let view = inner.consensus.published().read(StateStats::of);
-        let contact = (!self.is_leader(&facts)).then(|| self.contact().since_last_contact());
         let syncs = inner.consensus.syncs();
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
@@ -103,7 +102,7 @@ impl Node {
             diverged,
             quorum_ack_age_ms: age(inner.consensus.quorum_age()),
             commit_stalled_ms: age(self.commit_stalled_for()),
-            leader_contact_age_ms: age(contact.flatten()),
+            leader_contact_age_ms: age(self.since_leader_contact(&facts)),
             followers: self.follower_progress(&facts),
             members: addresses(&facts),
             read_replicas: self.read_replicas(),
@@ -140,6 +139,11 @@ impl Node {
             etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
         }
+    }
+
+    /// Returns the time since this node heard from its leader; `None` on the leader itself.
+    fn since_leader_contact(&self, facts: &Facts) -> Option<Duration> {
+        (!self.is_leader(facts)).then(|| self.contact().since_last_contact())?
     }
 
     fn security_mode(&self) -> SecurityMode {
