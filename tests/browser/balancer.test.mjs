@@ -45,14 +45,14 @@ test('the page leaves a cut-off node, keeps its draft, and links to no address t
   await page.getByTestId('value-editor').fill('draft');
   await page.evaluate(() => {
     globalThis.links = [];
-    const note = () => globalThis.links.push(...[...document.querySelectorAll('.bar a[href]:not([hidden])')].map(({ href }) => href));
+    const note = () => globalThis.links.push(...[...document.querySelectorAll('[data-testid=bar] a[href]:not([hidden])')].map(({ href }) => href));
     new MutationObserver(note).observe(document.body, { attributes: true, childList: true, subtree: true });
   });
   const serving = await page.getByTestId('node-name').textContent();
   cluster.cut(serving);
   t.after(() => cluster.heal());
   await eventually('another node serves the page', async () => (await page.getByTestId('node-name').textContent()) !== serving);
-  await shows(page, 'verdict', `${serving} is unreachable`);
+  await shows(page, 'bar-text', new RegExp(`^${serving} (is|has been) unreachable`));
   assert.equal(await page.getByTestId('value-editor').inputValue(), 'draft');
   assert.deepEqual(await page.evaluate(() => globalThis.links), []);
   await page.getByTestId('key-save').click();

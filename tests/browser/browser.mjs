@@ -101,7 +101,7 @@ export function live(page, leader) {
  */
 export function readBar(page) {
   return page.waitForFunction(() => {
-    const said = document.querySelector('[data-testid="bar-text"]')?.textContent;
+    const said = document.querySelector('[data-testid="connection"]')?.textContent;
     return Number(/([\d.]+) s old/.exec(said)?.[1]) >= 6;
   });
 }

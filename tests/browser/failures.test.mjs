@@ -55,6 +55,9 @@ const isSame = (page) => page.evaluate(() => globalThis.isSame === true);
 const bar = (page, kind) => page.waitForSelector(`[data-testid="bar"][data-kind="${kind}"]`, { timeout: SHOWN_WITHIN_MS });
 const noBar = (page) => page.waitForSelector('[data-testid="bar"]', { state: 'detached', timeout: SHOWN_WITHIN_MS });
 const barText = (page) => page.getByTestId('bar-text').textContent();
+const connection = (page) => page.getByTestId('connection');
+/** Waits until the top line gives the data's age, and returns it in seconds. */
+const dataAge = (page) => eventually('an age', async () => Number(/^Data is (\d+) s old$/.exec(await connection(page).textContent())?.[1]));
 const stream = (page, state) => page.waitForSelector(`body[data-stream="${state}"]`, { timeout: SHOWN_WITHIN_MS });
 
 async function aFollower() {
@@ -77,13 +80,12 @@ test('a node that is cut off says so, how old its copy is, and where to look ins
   cluster.cut(follower);
   try {
     await bar(page, 'cut-off');
-    const said = await barText(page);
-    assert.match(said, new RegExp(`^${follower} is cut off\\. ${leader} is the leader, the cluster works\\. The data shown is .+ old\\.$`));
+    assert.equal(await barText(page), `${follower} is cut off`);
+    assert.match(await page.getByTestId('bar-works').textContent(), new RegExp(`^${leader} is the leader, and the cluster works\\.`));
     assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${cluster.node(leader).url}/ui/events?prefix=a%2F`);
-    const old = (text) => Number(/([\d.]+) s old/.exec(text)?.[1]);
-    await eventually('the age ticks', async () => old(await barText(page)) > old(said) + 1);
-    await eventually('the status line says how old it is', async () =>
-      /^Stale \d/.test(await page.getByTestId('connection').textContent()));
+    const first = await dataAge(page);
+    await eventually('the age ticks', async () => (await dataAge(page)) > first + 1);
+    await page.getByTestId('bar-details-open').click();
     for (const id of [leader, other]) {
       const link = page.locator(`[data-testid="bar-node"][data-node="${id}"][data-reachable="true"]`);
       await link.waitFor();
@@ -103,8 +105,10 @@ test('without a majority anywhere the page says that no node can commit, and sta
   for (const id of cluster.ids) cluster.cut(id);
   try {
     await bar(page, 'no-quorum');
-    await page.getByTestId('bar-advice').getByText('although they are running. Check the network').waitFor();
-    assert.match(await barText(page), new RegExp(`^No majority: ${follower} reaches 1 of 3 voters\\. Writes are refused\\.`));
+    await page.getByTestId('bar-advice').filter({ hasText: /^Check the network.*although they are running/ }).waitFor();
+    assert.equal(await barText(page), 'No majority: writes are refused');
+    assert.match(await page.getByTestId('bar-details').textContent(), new RegExp(`^${follower} reaches 1 of 3 voters\\.`));
+    assert.ok(await page.getByTestId('bar-recover').isHidden(), 'nodes that run need no recovery');
     assert.equal(await page.locator('[data-testid="bar-node"][data-reachable="true"]').count(), 2);
     assert.equal(await page.locator('main h1').textContent(), 'Nodes');
   } finally {
@@ -170,7 +174,7 @@ test('a leader without a majority is shown as unconfirmed, and since when', asyn
   for (const id of cluster.ids) cluster.cut(id);
   try {
     await page.getByTestId('unconfirmed').getByText('unconfirmed').waitFor();
-    await page.getByTestId('connection').getByText(/^Stale [2-9]/).waitFor();
+    await dataAge(page);
     const mark = page.locator('.fact.led .mark');
     assert.equal(await mark.getAttribute('data-role'), 'unconfirmed');
     await bar(page, 'no-quorum');
@@ -190,12 +194,12 @@ test('a node that is killed is said to be lost, tried again, and is live within 
   try {
     await bar(page, 'lost');
     liveAt = await timeAppearance(page, 'body[data-stream="live"]');
-    assert.match(await barText(page), new RegExp(`^${follower} is unreachable\\. .*The data shown is .+ old\\.$`));
-    await eventually('attempts are counted', async () =>
-      /^Reconnecting \([3-9]\)/.test(await page.getByTestId('connection').textContent()));
+    assert.equal(await barText(page), `${follower} is unreachable`);
+    await dataAge(page);
+    await page.getByTestId('bar-details-open').click();
+    await page.getByTestId('bar-attempts').getByText(/ ([3-9]|\d\d) attempts/).waitFor();
     await page.locator(`[data-testid="bar-node"][data-node="${leader}"][data-reachable="true"]`).waitFor();
-    await eventually('the headline says who goes on', async () =>
-      (await page.getByTestId('headline').textContent()) === `${follower} is unreachable. ${leader} is the leader, the cluster works.`);
+    await page.getByTestId('bar-works').getByText(`${leader} is the leader, and the cluster works.`).waitFor();
     assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${cluster.node(leader).url}/ui/`);
   } finally {
     await cluster.start(follower);
@@ -207,22 +211,36 @@ test('a node that is killed is said to be lost, tried again, and is live within 
   assert.deepEqual(complaints, []);
 });
 
-test('a frozen node is lost after five silent seconds', async () => {
-  const { follower } = await aFollower();
-  const { page, allow, complaints } = await openAt(follower);
+test('a frozen node is lost after five silent seconds, and the panel offers to copy each draft', async () => {
+  const { follower, leader } = await aFollower();
+  await cluster.api('PUT', '/api/keys/drafts/one', 'stored', follower);
+  await cluster.api('PUT', '/api/keys/drafts/two', 'stored', follower);
+  const { page, allow, complaints } = await openAt(follower, '/ui/keys?key=drafts%2Fone', { permissions: ['clipboard-read'] });
+  const editor = page.getByTestId('value-editor');
+  await editor.fill('draft of one');
+  await page.locator('[data-key="drafts/two"]').first().click();
+  await eventually('the second key is open', async () => (await editor.inputValue()) === 'stored');
+  await editor.fill('draft of two');
   allow(...FAULTS);
   cluster.freeze(follower);
   try {
     await stream(page, 'reconnecting');
-    await eventually('the silence is counted', async () =>
-      /^no contact for ([5-9]|\d\d)/.test(await page.getByTestId('silence').textContent()));
+    await eventually('the silence is counted', async () => (await dataAge(page)) >= 5);
     await bar(page, 'lost');
+    await page.getByTestId('go-on').getByText(leader).waitFor();
+    for (const name of ['one', 'two']) {
+      const row = page.getByTestId('bar-draft').filter({ hasText: `drafts/${name}` });
+      await row.getByTestId('copy-draft').click();
+      await eventually('the draft is copied', async () => (await page.evaluate(() => navigator.clipboard.readText())) === `draft of ${name}`);
+    }
+    assert.doesNotMatch(await page.getByTestId('bar').textContent(), /draft of/, 'a draft may be a secret');
+    assert.ok((await editor.boundingBox()).height >= 200, 'the editor stays usable');
   } finally {
     cluster.thaw(follower);
   }
   await live(page);
   await noBar(page);
-  await eventually('silence is over', async () => (await page.getByTestId('silence').textContent()) === '');
+  await connection(page).getByText('Live').waitFor();
   assert.deepEqual(complaints, []);
 });
 
@@ -300,7 +318,7 @@ test('an answer that is no stream ends nothing: the page asks again from where i
   await cluster.start(follower);
   await bar(page, 'refused');
   await eventually('several attempts', () => asked.length >= 3);
-  assert.match(await barText(page), new RegExp(`^${follower} returned HTTP (503|200) without an event stream\\.`));
+  assert.match(await barText(page), new RegExp(`^${follower} returned HTTP (503|200) without an event stream$`));
   assert.ok(asked.every((since) => since && since === asked[0]), `since: ${asked}`);
   await page.unroute('**/api/events?*');
   await live(page);
@@ -374,9 +392,7 @@ test("ages are counted by the node's clock, whatever the browser's says", async 
   cluster.cut(follower);
   try {
     await bar(page, 'cut-off');
-    const said = await barText(page);
-    const [, old] = /([\d.]+) s old/.exec(said) ?? [];
-    assert.ok(Number(old) < 20, said);
+    assert.ok((await dataAge(page)) < 20);
   } finally {
     cluster.heal();
   }
@@ -405,6 +421,7 @@ longTest('the bar breaks no rule of accessibility and fits a telephone, in both 
   cluster.cut(follower);
   try {
     await bar(page, 'cut-off');
+    await page.getByTestId('bar-details-open').click();
     await page.getByTestId('bar-node').first().waitFor();
     await eachLook(page, [[1280, 800], [360, 740]], async (name) => {
       assert.deepEqual(await axe(page), [], name);

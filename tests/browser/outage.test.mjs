@@ -49,10 +49,28 @@ async function says(page, name, { label, problem, works, advice }) {
   await shows(page, 'bar-text', problem);
   await shows(page, 'bar-advice', advice);
   await shows(page, 'bar-works', works);
+  assert.doesNotMatch(await page.getByTestId('bar').innerText(), /`|os error|[0-9a-f]{32}/);
   assert.equal(await page.locator('.verdict:visible').count(), 0);
   assert.equal(await page.getByTestId('verdict').textContent(), label);
   assert.ok((await page.title()).includes(label), await page.title());
   await inspect(page, `outage-${name}`);
+}
+
+/** Checks in both themes that the panel is red, and that every notice is grey. */
+async function isLoudest(page) {
+  for (const colorScheme of ['light', 'dark']) {
+    await page.emulateMedia({ colorScheme });
+    const [[red, green, blue], ...notices] = await page.evaluate(() => {
+      const pen = new OffscreenCanvas(1, 1).getContext('2d', { willReadFrequently: true });
+      return [document.querySelector('[data-testid=bar]'), ...document.querySelectorAll('.notice')].map((element) => {
+        pen.fillStyle = getComputedStyle(element).backgroundColor;
+        pen.fillRect(0, 0, 1, 1);
+        return [...pen.getImageData(0, 0, 1, 1).data].slice(0, 3);
+      });
+    });
+    assert.ok(red > 100 && red > 3 * Math.max(green, blue), `${colorScheme}: ${[red, green, blue]}`);
+    for (const colour of notices) assert.ok(Math.max(...colour) - Math.min(...colour) < 16, `${colorScheme}: ${colour} is not grey`);
+  }
 }
 
 test('one node down, then the majority, then the node that serves the page', async (t) => {
@@ -61,18 +79,25 @@ test('one node down, then the majority, then the node that serves the page', asy
   await cluster.kill(one);
   await says(page, 'one-down', {
     label: `${one} is unreachable`,
-    problem: 'One more failure stops all writes.',
-    works: 'Reads and writes work.',
-    advice: `Start ${one}, or check the network.`,
+    problem: new RegExp(`^${one} has been unreachable for \\d+ s$`),
+    works: 'Reads and writes work. One more failure stops all writes.',
+    advice: `Start it again. Its address is localhost:${cluster.node(one).port}.`,
   });
   await cluster.kill(other);
   await says(page, 'majority-down', {
     label: 'No majority',
-    problem: `${leader} reaches 1 of 3 voters. Writes are refused.`,
-    works: 'only stale reads and multi-master keys work',
-    advice: `Start ${one} or ${other}. One is enough. If the other nodes are running, ${leader} is cut off`,
+    problem: 'No majority: writes are refused',
+    works: /^Since \d\d:\d\d, only stale reads and multi-master keys work\.$/,
+    advice: new RegExp(`^Start ${one} or ${other}\\. One is enough\\.$`),
   });
-  await page.getByText('If the other disks are lost for good').click();
+  await isLoudest(page);
+  await shows(page, 'connection', /^Data is \d+ s old$/);
+  await page.getByText('Details', { exact: true }).click();
+  await shows(page, 'bar-details', new RegExp(`${leader} reaches 1 of 3 voters.*${one} is unreachable: `, 's'));
+  await page.getByText('If the nodes are running').click();
+  await shows(page, 'bar-network', `${leader} is cut off from them: check the network.`);
+  await page.getByText('If their disks are lost for good').click();
+  await inspect(page, 'outage-folds');
   await shows(page, 'bar-recover', 'conclave recover --dry-run');
   await Promise.all([cluster.start(one), cluster.start(other)]);
   await shows(page, 'caught-up', 'The outage is over.');
@@ -80,8 +105,8 @@ test('one node down, then the majority, then the node that serves the page', asy
   const next = await cluster.waitForLeader({ not: leader });
   await says(page, 'serving-dead', {
     label: 'Node unreachable',
-    problem: `${leader} is unreachable. ${next} is the leader, the cluster works.`,
-    works: 'This page shows the last known state',
+    problem: `${leader} is unreachable`,
+    works: `${next} is the leader, and the cluster works. This page shows the last known state`,
     advice: `Start ${leader}`,
   });
   await shows(page, 'go-on', `Continue on ${next}`);
@@ -96,8 +121,8 @@ test('a leader that is cut off, and then removed', async (t) => {
   const next = await cluster.waitForLeader({ not: leader });
   await says(page, 'cut-off', {
     label: 'Cut off',
-    problem: `${leader} is cut off. ${next} is the leader, the cluster works.`,
-    works: 'only stale reads and multi-master keys work',
+    problem: `${leader} is cut off`,
+    works: `${next} is the leader, and the cluster works. On ${leader}, only stale reads and multi-master keys work.`,
     advice: 'Use another node',
   });
   assert.equal(await page.getByTestId('leader').textContent(), next);
@@ -124,11 +149,23 @@ test('"Add a node" passes the settings on, and the verdict names a node that lac
   const second = await startNode('node1', ['-join', `localhost:${first.port}`]);
   t.after(second.stop);
   const problem = /-env is prod on node0, but dev on node1.*-round-trip is 60ms on node0, but 50ms on node1.*etcd API is off on node1/;
-  await shows(page, 'bar-text', problem);
+  await shows(page, 'bar', problem);
   await shows(page, 'join-progress', 'is a voter');
-  await shows(page, 'verdict', 'Settings differ');
+  assert.equal(await page.getByTestId('verdict').textContent(), 'Settings differ');
   // This throws unless the exit code is 0.
   execFileSync(process.env.CONCLAVE_BIN, ['status', '--addr', `localhost:${first.port}`]);
+});
+
+test('the checks of the browser call a read replica by that name', async (t) => {
+  const voter = await startNode('node0');
+  t.after(voter.stop);
+  const replica = await startNode('far', ['-non-voter', '-join', `localhost:${voter.port}`]);
+  t.after(replica.stop);
+  const page = await siteAt(t, voter.url).visit('locks');
+  await shows(page, 'verdict', 'Single voter');
+  await voter.kill();
+  await page.getByTestId('bar-details-open').click();
+  await shows(page, 'bar-checks', /From your browser.*far: read replica/);
 });
 
 test('a full disk', async (t) => {
@@ -136,7 +173,7 @@ test('a full disk', async (t) => {
   t.after(node.stop);
   await says(await siteAt(t, node.url).visit(''), 'disk-full', {
     label: 'Disk full',
-    problem: 'Writes are refused: no disk space on node0.',
+    problem: 'Writes are refused: no disk space on node0',
     works: 'Reads work.',
     advice: 'Free disk space on node0',
   });

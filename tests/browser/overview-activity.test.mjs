@@ -64,6 +64,7 @@ test('a new page ranks earlier changes, adds new ones, and links to folders, wri
 test('the last backup has an age, and a failing one has its cause', async () => {
   await shows(page, 'last-backup', /\d s ago$/);
   renameSync(backups, join(folder, 'moved'));
+  await page.getByTestId('bar-details-open').click();
   await shows(page, 'bar-details', /^The backups of node0 are failing: .*backups-/);
 });
 
@@ -77,7 +78,7 @@ test('the window shrinks when the page cannot keep all changes', async () => {
 });
 
 test('a node with -securing warns that it needs no token, and passes the flag on to a new node', async () => {
-  await shows(page, 'securing', 'anyone who reaches node0 can still read, change and delete');
+  await shows(page, 'securing', 'anyone who reaches this cluster can still read, change and delete');
   await page.getByTestId('nav-nodes').click();
   await page.getByTestId('member-add').click();
   await shows(page, 'join-command', '-secret FILE -securing node1');

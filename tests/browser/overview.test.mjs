@@ -439,7 +439,7 @@ test('a node without keys says what to do, writes the first key, and when silent
     allow(...FAULTS);
     node.freeze();
     await page.waitForSelector('.overview[data-age="old"]');
-    await page.getByTestId('bar-text').getByText(/The data shown is [\d.]+ s old/).waitFor();
+    await page.getByTestId('connection').getByText(/Data is \d+ s old/).waitFor();
     node.thaw();
     await page.getByTestId('bar').waitFor({ state: 'detached' });
     await close();

@@ -109,6 +109,7 @@ test('the page asks for a token, writes, streams and asks another member, also a
   await useAll('before');
   allow(...FAULTS);
   await nodes[1].kill();
+  await page.getByTestId('bar-details-open').click();
   await page.waitForSelector(`[data-testid="bar-node"][href^="${https(nodes[0])}"]`);
   await shows(page, 'certificate-hint', 'Open node2');
   await nodes[1].start();
@@ -277,14 +278,17 @@ test('over plain HTTP to a name that is not loopback, the page sends no token', 
   assert.ok(!requests.some((request) => request.headers().authorization));
 });
 
-test('an open node that others can reach shows the red bar, and gets no token', async (t) => {
+test('an open node that others can reach says so in one grey line, and gets no token', async (t) => {
   const raft = await freePort();
   const node = makeNode('open', { http: await freePort(), raft, listen: raft, raftHost: 'n0.test' });
   t.after(node.stop);
   await node.start();
   const { page, requests, complaints } = await visit(t, `${node.url}/ui/`, { bypassCSP: true, ...storing(node.url, admin) });
   await live(page);
-  await shows(page, 'exposed', /^Anyone who reaches n0\.test:\d+ can read, change and delete everything\. Start with -secure/);
+  await shows(page, 'exposed', /^Anyone who reaches this node can read, change and delete everything\./);
+  assert.ok((await page.getByTestId('exposed').boundingBox()).height < 40);
+  await page.getByRole('button', { name: 'How to close it' }).click();
+  await page.getByText(/the node at n0\.test:\d+\. Start it with -secure/).waitFor();
   await inspect(page, 'security-exposed');
   assert.equal(await page.getByTestId('log-out').count(), 0);
   assert.ok(!requests.some((request) => request.headers().authorization));

@@ -39,7 +39,7 @@ async function openPage(url, options) {
   return opened;
 }
 
-test('the status line is on every screen and says who answers, what it is and how it is heard', async () => {
+test('the status line is on every screen and says who answers, who leads and how current the data is', async () => {
   const { page, complaints } = await openPage(`${node.url}/ui/`);
   for (const screen of SCREENS) {
     await page.getByTestId(`nav-${screen || 'overview'}`).click();
@@ -48,10 +48,10 @@ test('the status line is on every screen and says who answers, what it is and ho
     const line = page.getByTestId('status-line');
     assert.equal((await line.boundingBox()).height, 40 - 1, screen);
     assert.equal(await line.getByTestId('node-name').textContent(), 'node0');
-    assert.equal(await line.getByTestId('node-role').textContent(), 'leader');
     assert.equal(await line.getByTestId('leader').textContent(), 'node0');
     assert.equal(await line.getByTestId('connection').textContent(), 'Live');
     await page.getByTestId(screen ? 'verdict' : 'headline').getByText('Single node').waitFor();
+    await line.getByTestId('verdict').waitFor({ state: screen ? 'visible' : 'hidden' });
     assert.equal(await line.getByTestId('env').textContent(), (await call(node, 'GET', '/api/status')).env);
     assert.equal(await page.getByTestId('bar').count(), 0);
   }
@@ -201,7 +201,7 @@ test('a read-only node says so, and writes are off with the reason', async () =>
   closing.push(() => reader.stop());
   const { page, complaints } = await openPage(`${reader.url}/ui/`);
   await live(page, 'reader');
-  assert.equal(await page.getByTestId('node-role').textContent(), 'leader, read-only');
+  assert.equal(await page.getByTestId('read-only').textContent(), 'read-only');
   // Nothing is hidden: what writes is there, off, and says why.
   for (const [screen, control] of [['locks', 'lock-take'], ['keys', 'key-new']]) {
     await page.getByTestId(`nav-${screen}`).click();
@@ -225,17 +225,14 @@ test('numbers are grouped', async () => {
   assert.deepEqual(complaints, []);
 });
 
-test('an age ticks by the node\'s clock, and hovering it gives the exact time', async () => {
+test('an age is calm, and hovering it gives the exact time', async () => {
   await call(node, 'PUT', '/api/keys/aged', 'value');
   const { page, complaints } = await openPage(`${node.url}/ui/keys?key=aged&past=open`);
   const age = page.getByTestId('history-row').locator('time');
   await age.waitFor();
   const exact = await age.getAttribute('title');
   assert.match(exact, /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3} UTC([+-][\d:]+)?$/);
-  const first = await age.textContent();
-  assert.match(first, /^[<\d].* ago$/);
-  await page.waitForFunction(([age, first]) => age.textContent !== first, [await age.elementHandle(), first]);
-  assert.equal(await age.getAttribute('title'), exact, 'the moment stays');
+  assert.equal(await age.textContent(), 'just now');
   assert.deepEqual(complaints, []);
 });
 

@@ -14,7 +14,7 @@ use crate::{
         connection::StreamStatus,
         live::{
             recovery::{HealthSample, Recovery},
-            trouble::{ELECTION_MS, PageView, caught_up, copy_age_ms, is_lost},
+            trouble::{ELECTION_MS, PageView, as_unreachable, caught_up, copy_age_ms, is_lost},
         },
     },
 };
@@ -40,15 +40,6 @@ pub(crate) struct Health {
     /// The notice of the latest recovery.
     pub(crate) recovered: RwSignal<String>,
     pub(crate) probes: Probes,
-}
-
-/// `conclave status` calls a silent member down. On Read levels, a cut-off member still answers.
-fn as_unreachable(mut verdict: HealthVerdict) -> HealthVerdict {
-    verdict.headline = verdict.headline.replacen(" down. ", " unreachable. ", 1);
-    if let Some(start) = verdict.label.strip_suffix(" down") {
-        verdict.label = format!("{start} unreachable");
-    }
-    verdict
 }
 
 impl Health {

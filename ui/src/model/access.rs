@@ -28,6 +28,21 @@ impl fmt::Debug for BrowserToken {
     }
 }
 
+/// Says what a permission allows, as the end of "The token can".
+fn ability(permission: &Permission) -> String {
+    let (verb, things, prefix) = match permission {
+        Permission::Admin => return "do everything".to_owned(),
+        Permission::Status => return "see the cluster's status".to_owned(),
+        Permission::Read(prefix) => ("read", "keys", prefix),
+        Permission::Write(prefix) => ("change", "keys", prefix),
+        Permission::Lock(prefix) => ("take", "locks", prefix),
+    };
+    match prefix.as_str() {
+        "" => format!("{verb} all {things}"),
+        _ => format!("{verb} {things} under “{prefix}”"),
+    }
+}
+
 /// What a listing contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListedNames {
@@ -64,13 +79,15 @@ impl BrowserToken {
     /// Names the token and its permissions, as a sentence.
     #[must_use]
     pub fn summary(&self) -> String {
-        let entries: Vec<String> = self.claims.allow.iter().map(ToString::to_string).collect();
-        let entries = if entries.is_empty() {
-            "status".to_owned()
-        } else {
-            entries.join(" and ")
-        };
-        format!("Token {} allows {entries}.", self.claims.name)
+        let mut abilities: Vec<String> = self.claims.allow.iter().map(ability).collect();
+        if abilities.is_empty() {
+            abilities.push(ability(&Permission::Status));
+        }
+        format!(
+            "The token {} can {}.",
+            self.claims.name,
+            abilities.join(", and ")
+        )
     }
 
     /// The prefixes that the token may list. None of them contains another.
@@ -232,11 +249,18 @@ mod tests {
         ] {
             let token = BrowserToken::parse(&pasted).unwrap();
             assert_eq!(token.text, text);
-            assert_eq!(token.summary(), "Token a allows admin.");
+            assert_eq!(token.summary(), "The token a can do everything.");
         }
         for pasted in ["", "secret", start, &text[..text.len() - 1]] {
             assert!(BrowserToken::parse(pasted).is_err(), "{pasted}");
         }
+    }
+
+    #[test]
+    fn a_permission_is_said_in_words() {
+        assert_eq!(ability(&Permission::Read(String::new())), "read all keys");
+        let write = Permission::Write("app/".to_owned());
+        assert_eq!(ability(&write), "change keys under “app/”");
     }
 
     #[test]

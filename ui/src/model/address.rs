@@ -69,6 +69,12 @@ impl Screen {
             other => other.as_str(),
         }
     }
+
+    /// Returns true if the trouble panel is part of the screen. On the others it is above the screen.
+    #[must_use]
+    pub const fn places_trouble_panel(self) -> bool {
+        matches!(self, Self::Overview | Self::Nodes)
+    }
 }
 
 /// A dashboard URL: a screen and ordered query parameters.

@@ -20,6 +20,7 @@ pub mod nodes;
 pub mod order;
 pub mod overview;
 pub mod plan;
+pub mod prose;
 pub mod schedule;
 pub mod search;
 pub mod seats;

@@ -15,7 +15,7 @@ use leptos::prelude::*;
 use crate::{
     api::{Live, Login},
     model::address::Screen,
-    parts::{Icon, Title, ViewState},
+    parts::{Icon, Title, TroublePanel, ViewState},
 };
 
 /// Starts the state that outlives its screen; called once, by the app.
@@ -59,6 +59,7 @@ fn no_data(screen: Screen) -> AnyView {
     view! {
         <div class="screen">
             <Title text=screen.word() />
+            {screen.places_trouble_panel().then(TroublePanel)}
             <div class="empty" data-testid="no-data">
                 <Icon name="nodes" />
                 <h2>"No data from this node"</h2>

@@ -1,106 +1,184 @@
-//! The panel that says what is wrong, what still works and what to do.
+//! The one panel that says what is wrong, what that means and what to do next.
 
-use conclave_shared::verdict::HealthVerdict;
+use conclave_shared::{Role, verdict::UNREACHABLE_AFTER_MS};
 use leptos::prelude::*;
 
+use super::{
+    Button, CertificateHint, Command, CopyButton, Fold, Icon, Line, Name, Prose, Rows, Span,
+    UnsavedDraft, UnsavedDrafts, ViewState, aria, member_href,
+};
 use crate::{
     api::{Health, Live, Login},
-    model::{nodes::Probe, text::age},
-    parts::{
-        Button, CertificateHint, Command, Icon, Line, Rows, Span, ViewState, aria, member_href,
+    browser::clock_of,
+    model::{
+        connection::StreamStatus,
+        live::story::TroubleStory,
+        nodes::Probe,
+        text::{DAY_MS, age, count},
     },
 };
 
-/// The panel, shown while the verdict has advice, and its announcements for screen readers.
+/// The panel, shown while the verdict has advice.
 #[component]
 pub(crate) fn TroublePanel() -> impl IntoView {
     let health = Health::from_context();
-    let verdict = Memo::new(move |_| health.trouble());
-    view! {
-        <Show when=move || verdict.read().is_some()>
-            <Panel verdict />
-        </Show>
-        <Announcer verdict />
-    }
+    let is_shown = Memo::new(move |_| health.trouble().is_some());
+    (move || is_shown.get().then(Panel)).into_any()
 }
 
 #[component]
-fn Panel(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
+fn Panel() -> impl IntoView {
+    let (live, health) = (Live::from_context(), Health::from_context());
+    let story = Memo::new(move |_| {
+        let since = match health.age_ms.get() {
+            Some(ms @ DAY_MS..) => format!("For {}", age(ms)),
+            Some(ms @ UNREACHABLE_AFTER_MS..) => {
+                format!("Since {}", clock_of(live.now.get().saturating_sub(ms)))
+            }
+            _ => String::new(),
+        };
+        let cluster = live.cluster.get();
+        let tell = |verdict| TroubleStory::of(&verdict, cluster.as_deref(), &since);
+        health.verdict.get().map(tell).unwrap_or_default()
+    });
+    let part = move |of: fn(&TroubleStory) -> String| Signal::derive(move || of(&story.read()));
+    view! {
+        <section
+            class="trouble"
+            data-testid="bar"
+            aria-label="Connection or cluster problem"
+            data-kind=move || health.verdict.get().map(|it| it.kind)
+            data-tone=move || health.verdict.get().map(|it| it.tone.as_str())
+        >
+            <Icon name="warn" />
+            <div class="trouble-head">
+                <h2 data-testid="bar-text"><Prose text=part(|it| it.headline.clone()) /></h2>
+                <p data-testid="bar-works"><Prose text=part(|it| it.consequence.clone()) /></p>
+                <p data-testid="bar-others" hidden=move || story.read().others.is_empty()>
+                    <strong>"Also: "</strong>
+                    <Prose text=part(|it| it.others.join(" ")) />
+                </p>
+            </div>
+            <div class="trouble-step">
+                <p data-testid="bar-advice">
+                    <strong><Prose text=part(|it| it.step.clone()) /></strong>
+                    " "
+                    <Prose text=part(|it| it.step_note.clone()) />
+                </p>
+                <WaysOut />
+            </div>
+            <Folds story />
+        </section>
+    }
+    .into_any()
+}
+
+#[component]
+fn Folds(story: Memo<TroubleStory>) -> impl IntoView {
+    let (live, health) = (Live::from_context(), Health::from_context());
+    let has_checks = Memo::new(move |_| {
+        let is_member = live.status.get().is_some_and(|it| it.role != Role::Removed);
+        health.is_stale.get() && is_member
+    });
+    let attempts = move || match live.connection.get() {
+        StreamStatus::Reconnecting(failed @ 1..) => {
+            format!(
+                "The page keeps reconnecting: {} so far.",
+                count(failed.into(), "attempt", "attempts")
+            )
+        }
+        _ => String::new(),
+    };
+    let is_empty = move || story.read().details.is_empty() && !has_checks.get();
+    view! {
+        <div class="trouble-folds">
+            <div hidden=is_empty>
+                <Fold label="Details" testid="bar-details-open">
+                    <p class="trouble-causes" data-testid="bar-details">
+                        <Prose text=move || story.read().details.join("\n") />
+                    </p>
+                    {move || has_checks.get().then(OtherMembers)}
+                    <Line testid="bar-attempts" text=attempts />
+                </Fold>
+            </div>
+            <div data-testid="bar-network" hidden=move || story.read().if_running.is_empty()>
+                <Fold label="If the nodes are running" testid="bar-network-open">
+                    <p><Prose text=move || story.get().if_running /></p>
+                </Fold>
+            </div>
+            <div data-testid="bar-recover" hidden=move || !story.read().offers_recovery>
+                <Fold label="If their disks are lost for good" testid="bar-recover-open">
+                    <p>
+                        "Recovery makes one node the whole cluster, and can lose the newest writes. \
+                         Stop that node, and first see what would happen. DIR is its data directory."
+                    </p>
+                    <Command text="conclave recover --dry-run --data-dir DIR" />
+                </Fold>
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// The way to another member, and to another attempt on this one.
+#[component]
+fn WaysOut() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let route = ViewState::from_context();
-    let kind = move || verdict.read().as_ref().map_or("", |it| it.kind);
-    let problem = move || {
-        let old = match (health.is_stale.get(), health.age_ms.get()) {
-            (false, _) => String::new(),
-            _ if live.status.read().is_none() => String::new(),
-            (true, Some(ms)) => format!(" The data shown is {} old.", age(ms)),
-            (true, None) => " The data shown is of unknown age.".to_owned(),
-        };
-        verdict
-            .get()
-            .map(|it| it.headline + &old)
-            .unwrap_or_default()
-    };
-    let other = move || health.alternative.get().filter(|_| health.is_stale.get());
-    let asks_again = move || match (other(), Login::of_tab().name()) {
+    let other = Memo::new(move |_| health.alternative.get().filter(|_| health.is_stale.get()));
+    let asks_again = move || match (other.get(), Login::of_tab().name()) {
         (Some(other), Some(_)) => format!("{} asks for your token again.", other.node),
         _ => String::new(),
     };
+    let is_lost = move || {
+        let kind = health.verdict.get().map(|it| it.kind);
+        matches!(kind, Some("lost" | "refused" | "no-network"))
+    };
     view! {
-        <section
-            class="bar"
-            data-testid="bar"
-            aria-label="Connection or cluster problem"
-            data-kind=kind
-            data-tone=move || verdict.get().map(|it| it.tone.as_str())
-        >
-            <Icon name="warn" />
-            <div class="bar-text">
-                <Line class="strong" testid="bar-text" text=problem />
-                <p>
-                    <Span testid="bar-works" text=move || verdict.get().map(|it| it.works).unwrap_or_default() />
-                    " "
-                    <Span testid="bar-advice" text=move || verdict.get().map(|it| it.advice).unwrap_or_default() />
-                </p>
-                <Line class="bar-details" testid="bar-details" text=move || details(verdict.get()) />
-                <Show when=move || health.is_stale.get() && kind() != "removed">
-                    <OtherMembers />
-                </Show>
-                <details hidden=move || kind() != "no-quorum" data-testid="bar-recover">
-                    <summary>"If the other disks are lost for good"</summary>
-                    <p>
-                        "Recovery makes one node the whole cluster, and can lose the newest writes. "
-                        "Stop that node, and first see what would happen. DIR is its data directory."
-                    </p>
-                    <Command text="conclave recover --dry-run --data-dir DIR" />
-                </details>
-            </div>
-            <div class="bar-actions">
-                <a
-                    class="button"
-                    data-testid="go-on"
-                    hidden=move || other().is_none()
-                    href=move || other().map(|it| member_href(&it.http, &route.address.read()))
-                >
-                    {move || format!("Continue on {}", other().map(|it| it.node).unwrap_or_default())}
-                </a>
-                <Button
-                    label="Retry now"
-                    testid="bar-retry"
-                    hidden=move || !matches!(kind(), "lost" | "refused" | "no-network")
-                    on_click=move || live.retry()
-                />
-                <Line class="hint" testid="go-on-token" text=asks_again />
-            </div>
-        </section>
+        {move || other.read().is_some().then(DraftCopies)}
+        <div class="toolbar" hidden=move || other.read().is_none() && !is_lost()>
+            <a
+                class="button primary"
+                data-testid="go-on"
+                hidden=move || other.read().is_none()
+                href=move || other.get().map(|it| member_href(&it.http, &route.address.read()))
+            >
+                "Continue on "
+                <Name text=move || other.get().map(|it| it.node).unwrap_or_default() />
+            </a>
+            <Button label="Retry now" testid="bar-retry" hidden=move || !is_lost() on_click=move || live.retry() />
+        </div>
+        <Line testid="go-on-token" text=asks_again />
     }
+    .into_any()
 }
 
-/// Returns the members' problems, one a line.
-fn details(verdict: Option<HealthVerdict>) -> String {
-    // In these cases the node's view of the others says nothing about them.
-    let verdict = verdict.filter(|it| !matches!(it.kind, "cut-off" | "electing" | "removed"));
-    verdict.map(|it| it.details.join("\n")).unwrap_or_default()
+/// Offers to copy each draft, because the page of another member does not have them.
+#[component]
+fn DraftCopies() -> impl IntoView {
+    let drafts = UnsavedDrafts::from_context();
+    let row = move |draft: UnsavedDraft| {
+        let name = draft.name.clone();
+        let text = Signal::derive(move || {
+            let texts = drafts.texts.read();
+            let own = texts.iter().find(|it| it.0 == draft);
+            own.map(|it| it.1.to_string()).unwrap_or_default()
+        });
+        view! {
+            <li class="command" data-testid="bar-draft" class:has-no-text=move || text.read().is_empty()>
+                <Name text=name />
+                <CopyButton text label="Copy draft" testid="copy-draft" />
+            </li>
+        }
+        .into_any()
+    };
+    view! {
+        <div class="trouble-drafts" hidden=move || !drafts.is_any()>
+            <p>"Unsaved changes do not move to another node. Copy them first:"</p>
+            <ul>{move || drafts.list.get().into_iter().map(row).collect_view()}</ul>
+        </div>
+    }
+    .into_any()
 }
 
 /// Another member as this browser finds it.
@@ -163,49 +241,16 @@ fn OtherMembers() -> impl IntoView {
                 >
                     {node.clone()}
                 </a>
-                " "
-                <Span class="quiet" text=move || member.get().summary />
+                ": "
+                <Span text=move || member.get().summary />
             </li>
         }
     };
     view! {
-        <div class="bar-nodes" hidden=move || members().is_empty()>
-            <span class="quiet">"From your browser:"</span>
+        <div class="trouble-checks" data-testid="bar-checks" hidden=move || members().is_empty()>
+            <p class="strong">"From your browser"</p>
             <ul><Rows each=members key=|member| member.node.clone() children=row /></ul>
             <CertificateHint unreachable />
         </div>
     }
-}
-
-/// Announces leader changes and problems, without the parts that change every second.
-#[component]
-fn Announcer(verdict: Memo<Option<HealthVerdict>>) -> impl IntoView {
-    let live = Live::from_context();
-    let message = RwSignal::new(String::new());
-    Effect::new(move |last: Option<Option<String>>| {
-        let last = last.flatten();
-        let Some((status, leader)) = live
-            .status
-            .get()
-            .and_then(|it| Some((it.clone(), it.leader.clone()?)))
-        else {
-            return last;
-        };
-        if let Some(last) = last.filter(|last| *last != leader) {
-            message.set(format!(
-                "{leader} is leader, term {} (was {last}).",
-                status.term
-            ));
-        }
-        Some(leader)
-    });
-    Effect::new(move |last: Option<Option<String>>| {
-        let verdict = verdict.get();
-        let label = verdict.as_ref().map(|it| it.label.clone());
-        if label != last.flatten() {
-            message.set(verdict.map(|it| it.headline).unwrap_or_default());
-        }
-        label
-    });
-    view! { <Line class="off-screen" testid="announcer" role="status" text=message /> }
 }

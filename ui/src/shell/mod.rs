@@ -1,5 +1,6 @@
 //! The frame around every screen: top line, bars, navigation, palette, shortcuts and log-in.
 
+mod announcer;
 mod commands;
 mod crash;
 mod keyboard;
@@ -32,8 +33,7 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
     keyboard::listen_to_keys(layers);
     let screen = Memo::new(move |_| route.address.read().screen);
     follow_screen(screen);
-    // Overview and Nodes place the panel themselves.
-    let has_panel = move || !matches!(screen.get(), Screen::Overview | Screen::Nodes);
+    let has_panel = Memo::new(move |_| !screen.get().places_trouble_panel());
     view! {
         <a class="skip" href="#main" rel="external">"Skip to content"</a>
         <header class="top">
@@ -41,7 +41,7 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
                 <BrandMark />
                 <span class="brand-word">"Conclave"</span>
             </a>
-            <status_line::StatusLine />
+            <status_line::StatusLine screen />
         </header>
         <div class="frame">
             <rail::Rail layers />
@@ -49,7 +49,8 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
                 <div class="bars">
                     <notices::Exposed />
                     <notices::Securing />
-                    <Show when=has_panel><TroublePanel /></Show>
+                    {move || has_panel.get().then(TroublePanel)}
+                    <announcer::Announcer />
                     <notices::Notices />
                 </div>
                 <main id="main" tabindex="-1">{children()}</main>

@@ -14,17 +14,54 @@ use crate::{
         },
         text::age,
     },
-    parts::{Button, Icon, Line, Rows, Span},
+    parts::{Button, Icon, Line, Prose, Rows, Span, aria},
 };
 
 /// How long the recovery notice is shown, milliseconds.
 const NOTICE_MS: u32 = 8_000;
 
-/// The red bar of a node that other machines can reach without a token.
+/// One grey line about a node that is open, with the remedy behind a link.
+#[component]
+fn OpenDoor(
+    testid: &'static str,
+    /// The landmark's name.
+    label: &'static str,
+    text: &'static str,
+    /// `None` hides the line.
+    remedy: Memo<Option<String>>,
+) -> impl IntoView {
+    let is_open = RwSignal::new(false);
+    let is_shown = Memo::new(move |_| remedy.read().is_some());
+    let line = move || {
+        view! {
+            <section class="notice" data-testid=testid aria-label=label>
+                <Icon name="unlock" />
+                <p>
+                    {text} " "
+                    <button
+                        type="button"
+                        class="link-button"
+                        aria-expanded=move || aria(is_open.get())
+                        on:click=move |_| is_open.set(!is_open.get())
+                    >
+                        "How to close it"
+                    </button>
+                </p>
+                <p class="notice-remedy" hidden=move || !is_open.get()>
+                    <Prose text=move || remedy.get().unwrap_or_default() />
+                </p>
+            </section>
+        }
+        .into_any()
+    };
+    (move || is_shown.get().then(line)).into_any()
+}
+
+/// The notice of a node that other machines can reach without a token.
 #[component]
 pub(super) fn Exposed() -> impl IntoView {
     let live = Live::from_context();
-    let address = Memo::new(move |_| {
+    let remedy = Memo::new(move |_| {
         let status = live.status.get().filter(|status| status.exposed)?;
         let own = status
             .members
@@ -35,49 +72,31 @@ pub(super) fn Exposed() -> impl IntoView {
             .flat_map(|member| [&member.http, &member.raft]);
         // The status does not have the addresses of -hlisten and -rlisten.
         let reachable = addresses.find(|address| !is_loopback(address));
-        Some(reachable.map_or("this node", String::as_str).to_owned())
+        Some(format!(
+            "Other machines can reach {}. Start it with -secure to close it, or with -insecure if it \
+             is meant to be open.",
+            reachable.map_or("this node".to_owned(), |it| format!("the node at {it}"))
+        ))
     });
-    move || {
-        let warning = format!(
-            "Anyone who reaches {} can read, change and delete everything.",
-            address.get()?
-        );
-        Some(view! {
-            <section class="bar exposed" data-testid="exposed" aria-label="Security warning">
-                <Icon name="warn" />
-                <p class="bar-text">
-                    <strong>{warning}</strong>
-                    <span>
-                        " Start with " <code>"-secure"</code> " to close the node, or with "
-                        <code>"-insecure"</code> " if it is meant to be open."
-                    </span>
-                </p>
-            </section>
-        })
-    }
+    let text = "Anyone who reaches this node can read, change and delete everything.";
+    view! { <OpenDoor testid="exposed" label="Security warning" text remedy /> }
 }
 
-/// The bar of a cluster in which some node has a secret, and still serves clients without a token.
+/// The notice of a cluster in which some node has a secret, and still serves clients without a token.
 #[component]
 pub(super) fn Securing() -> impl IntoView {
     let live = Live::from_context();
-    let warning = move || {
+    let remedy = Memo::new(move |_| {
         let cluster = live.cluster.get()?;
         let statuses = cluster.members.iter().filter_map(|it| it.status.as_ref());
         let securing = statuses.filter(|it| it.security == Some(SecurityMode::Securing));
-        let names = securing
-            .map(|it| it.node.as_str())
-            .collect::<Vec<_>>()
-            .join(", ");
-        (!names.is_empty()).then(|| format!("Not secured yet: anyone who reaches {names} can still read, change and delete everything. \
-                 When all clients have tokens, restart each node without -securing."))
-    };
-    view! {
-        <section class="bar" data-tone="warn" data-testid="securing" aria-label="Security is not complete" hidden=move || warning().is_none()>
-            <Icon name="warn" />
-            <Line class="bar-text" text=move || warning().unwrap_or_default() />
-        </section>
-    }.into_any()
+        let names: Vec<&str> = securing.map(|it| it.node.as_str()).collect();
+        let names = names.join(", ");
+        (!names.is_empty())
+            .then(|| format!("When all clients have tokens, restart {names} without -securing."))
+    });
+    let text = "Not secured yet: anyone who reaches this cluster can still read, change and delete everything.";
+    view! { <OpenDoor testid="securing" label="Security is not complete" text remedy /> }
 }
 
 #[component]
@@ -124,12 +143,12 @@ pub(super) fn Notices() -> impl IntoView {
         )
     };
     view! {
-        <Line class="bar quiet-bar" testid="caught-up" role="status" text=recovered />
-        <Line class="bar quiet-bar" testid="starved" role="status" text=starved />
-        <div class="bar quiet-bar" data-testid="newer" hidden=move || newer().is_none()>
+        <Line class="notice" testid="caught-up" role="status" text=recovered />
+        <Line class="notice" testid="starved" role="status" text=starved />
+        <div class="notice" data-testid="newer" hidden=move || newer().is_none()>
             <Icon name="info" />
-            <Line class="bar-text" text=offer />
-            <Button label="Reload" on_click=|| drop(window().location().reload()) />
+            <Line text=offer />
+            <Button class="link-button" label="Reload" on_click=|| drop(window().location().reload()) />
         </div>
         <LostClaims />
     }

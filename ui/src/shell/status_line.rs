@@ -1,34 +1,22 @@
-//! The top line of every screen: verdict, serving node, leader, environment and connection.
+//! The top line of every screen: verdict, environment, leader, serving node and connection.
 
-use conclave_shared::{NodeStatus, Role, verdict::is_cut_off};
+use conclave_shared::{
+    NodeStatus, Role,
+    verdict::{UNREACHABLE_AFTER_MS, is_cut_off},
+};
 use leptos::prelude::*;
 
 use crate::{
     api::{Health, Live},
-    model::{connection::StreamStatus, seats::NodeRole, text::age},
-    parts::{Mark, Span},
+    model::{address::Screen, connection::StreamStatus, seats::NodeRole, text::age},
+    parts::{Mark, Name, Span},
 };
 
-fn role_text(status: &NodeStatus) -> String {
-    let role = match status.role {
-        Role::Learner if status.is_read_replica() => "read replica",
-        role => role.as_str(),
-    };
-    role.to_owned() + if status.read_only { ", read-only" } else { "" }
-}
-
 #[component]
-pub(super) fn StatusLine() -> impl IntoView {
+pub(super) fn StatusLine(screen: Memo<Screen>) -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
     let of = move |text: fn(&NodeStatus) -> String| {
         Signal::derive(move || live.status.get().map(|it| text(&it)).unwrap_or_default())
-    };
-    let own_role = of(role_text);
-    let role = move || match health.verdict.get().map(|it| it.kind) {
-        Some("cut-off") => "cut off".to_owned(),
-        Some("lost") => "unreachable".to_owned(),
-        Some(kind @ ("starting" | "suspended")) => kind.to_owned(),
-        _ => own_role.get(),
     };
     let own_leader = of(|it| it.known_leader().unwrap_or("none").into());
     let leader = move || {
@@ -54,69 +42,61 @@ pub(super) fn StatusLine() -> impl IntoView {
         }
     };
     let label = move || health.verdict.get().map(|it| it.label).unwrap_or_default();
+    let has_headline = move || screen.get() == Screen::Overview || health.trouble().is_some();
+    let is_unknown = move || live.status.read().is_none();
+    let limit = of(|it| if it.read_only { "read-only" } else { "" }.to_owned());
     view! {
         <div class="status-line" data-testid="status-line">
             <p
                 class="verdict"
                 data-testid="verdict"
+                hidden=has_headline
                 data-tone=move || health.verdict.get().map(|it| it.tone.as_str())
             >
-                {label}
+                <Span class="cut" text=label />
             </p>
-            <dl class="facts" hidden=move || live.status.read().is_none()>
-                <div class="fact served">
-                    <dt>"Served by"</dt>
-                    <dd>
-                        <Span class="strong" testid="node-name" text=of(|it| it.node.clone()) />
-                        <span class="quiet">"(" <Span testid="node-role" text=role /> ")"</span>
-                    </dd>
+            <dl class="facts" hidden=is_unknown>
+                <div class="fact env" title=of(|it| format!("Cluster {}", it.cluster_id))>
+                    <dt>"Environment"</dt>
+                    <dd><Span class="cut" testid="env" text=of(|it| it.env.clone()) /></dd>
                 </div>
                 <div class="fact led">
                     <dt>"Leader"</dt>
                     <dd>
                         <Mark role=leading />
-                        <Span testid="leader" text=leader />
+                        <Name testid="leader" text=leader />
                         <Span class="quiet" testid="unconfirmed" text=doubt />
                     </dd>
                 </div>
-                <div class="fact env" title=of(|it| format!("Cluster {}", it.cluster_id))>
-                    <dt>"Environment"</dt>
-                    <dd><Span class="cut" testid="env" text=of(|it| it.env.clone()) /></dd>
-                </div>
             </dl>
+            <p class="served" hidden=is_unknown>
+                "Served by "
+                <Name testid="node-name" text=of(|it| it.node.clone()) />
+                <Span class="badge" testid="read-only" text=limit />
+            </p>
             <Connection />
         </div>
     }
 }
 
-/// The stream's state, and the age of the data while that is not current.
+/// The stream's state, or the age of the data while that is not current.
 #[component]
 fn Connection() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
-    let old = move || health.age_ms.get().map(age).unwrap_or_default();
-    let word = move || match live.connection.get() {
-        _ if live.diagnosis.read().is_some() => "No events".to_owned(),
-        StreamStatus::Live if health.is_stale.get() => format!("Stale {}", old()),
-        StreamStatus::Live => "Live".to_owned(),
-        StreamStatus::Reconnecting(0) => "Connecting".to_owned(),
-        StreamStatus::Reconnecting(attempts) => format!("Reconnecting ({attempts})"),
-        StreamStatus::Paused => "Paused".to_owned(),
-        StreamStatus::Offline => "Offline".to_owned(),
-    };
-    let silence = move || match live.silence.get() {
-        0 => String::new(),
-        // The node responds, although it has no stream.
-        _ if live.diagnosis.read().is_some() => String::new(),
-        silent => format!(
-            "no contact for {}",
-            age(health.age_ms.get().unwrap_or(silent))
-        ),
+    let is_old = move || health.is_stale.get() || live.silence.get() > 0;
+    let word = move || match (live.connection.get(), health.age_ms.get()) {
+        (StreamStatus::Paused, _) => "Paused".to_owned(),
+        (_, Some(ms @ UNREACHABLE_AFTER_MS..)) if is_old() => format!("Data is {} old", age(ms)),
+        _ if is_old() && live.status.read().is_some() => "Data may be old".to_owned(),
+        _ if live.diagnosis.read().is_some() => "No data".to_owned(),
+        (StreamStatus::Live, _) => "Live".to_owned(),
+        (StreamStatus::Reconnecting(_), _) => "Connecting".to_owned(),
+        (StreamStatus::Offline, _) => "Offline".to_owned(),
     };
     view! {
-        <p class="connection" data-stale=move || health.is_stale.get()>
+        <p class="connection" data-stale=is_old>
             <span class="pulse" aria-hidden="true"></span>
             <Span testid="connection" text=word />
-            <Span class="silence quiet" testid="silence" text=silence />
         </p>
     }
 }

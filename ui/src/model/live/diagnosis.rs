@@ -8,7 +8,8 @@ use conclave_shared::{
 /// What the refusal of a node that is starting has before its reason.
 const STARTING: &str = "this node is starting: ";
 const WORKS: &str = "It serves no keys or locks yet.";
-const ADVICE: &str = "The page goes on by itself. If this lasts, read the node's log.";
+const ADVICE: &str =
+    "Wait for the node. The page goes on by itself. If this lasts, read the node's log.";
 
 /// Returns the verdict on a node that refuses even its status, with this `detail`.
 #[must_use]
@@ -21,8 +22,17 @@ pub fn of_starting(detail: &str) -> HealthVerdict {
     } else {
         "Starting"
     };
-    let headline = format!("This node is {}: {reason}.", label.to_lowercase());
-    HealthVerdict::new("starting", Tone::Warn, label, headline).advising(WORKS, ADVICE)
+    let state = format!("This node is {}", label.to_lowercase());
+    let headline = match label {
+        "Healing" => format!("{state}: {HEALING}."),
+        _ => format!("{state}."),
+    };
+    let mut verdict = HealthVerdict::new("starting", Tone::Warn, label, headline);
+    // The reason may have addresses and errors of the system.
+    if reason != HEALING {
+        verdict.details = vec![format!("The reason: {reason}.")];
+    }
+    verdict.advising(WORKS, ADVICE)
 }
 
 /// Returns true if a node with this status serves data.
@@ -63,8 +73,9 @@ mod tests {
             (HEALING, "Healing"),
         ] {
             let verdict = of_starting(&format!("{STARTING}{reason}"));
-            let expected = format!("This node is {}: {reason}.", label.to_lowercase());
-            assert_eq!((&*verdict.label, verdict.headline), (label, expected));
+            assert_eq!(verdict.label, label);
+            assert!(verdict.headline.contains(&label.to_lowercase()));
+            assert!((verdict.headline + &verdict.details.concat()).contains(reason));
         }
     }
 

@@ -5,5 +5,6 @@ pub mod late_ticks;
 pub mod recovery;
 pub mod resume;
 pub mod status;
+pub mod story;
 pub mod tracker;
 pub mod trouble;

@@ -68,6 +68,12 @@ impl<'a> PageView<'a> {
         leader.or(direct.first().filter(|_| is_gone)).copied()
     }
 
+    /// Returns true until every other member has been probed. The cluster may well work.
+    fn is_checking(self) -> bool {
+        let mut others = self.status.members.iter().map(|it| &it.node);
+        others.any(|node| *node != self.status.node && !self.probes.contains_key(node))
+    }
+
     /// Returns the verdict; `None` until the node has reported its cluster.
     #[must_use]
     pub fn verdict(self) -> Option<HealthVerdict> {
@@ -113,11 +119,22 @@ impl<'a> PageView<'a> {
                     leader.node
                 ),
             ),
+            None if self.is_checking() => (Tone::Warn, problem),
             None => (Tone::Danger, problem),
         };
         let works = "This page shows the last known state, and cannot write.";
         Some(HealthVerdict::new(kind, tone, label, headline).advising(works, &advice))
     }
+}
+
+/// `conclave status` calls a silent member down. On Read levels, a cut-off member still answers.
+#[must_use]
+pub fn as_unreachable(mut verdict: HealthVerdict) -> HealthVerdict {
+    verdict.headline = verdict.headline.replacen(" down. ", " unreachable. ", 1);
+    if let Some(start) = verdict.label.strip_suffix(" down") {
+        verdict.label = format!("{start} unreachable");
+    }
+    verdict
 }
 
 /// Describes a recovery: how many entries the node caught up, and how fast. It names no node as
@@ -186,6 +203,13 @@ mod tests {
             ..live
         };
         assert_eq!(responding.verdict().unwrap().label, "No events");
+        assert_eq!(responding.verdict().unwrap().tone, Tone::Warn);
+        let silent = ["node1", "node2"].map(|node| (node.to_owned(), Probe::default()));
+        let alone = PageView {
+            probes: &BTreeMap::from(silent),
+            ..responding
+        };
+        assert_eq!(alone.verdict().unwrap().tone, Tone::Danger);
 
         let probes = BTreeMap::from([("node1".to_owned(), answered("node1", Role::Leader))]);
         let lost = PageView {

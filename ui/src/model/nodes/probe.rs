@@ -39,8 +39,11 @@ impl Probe {
             // The member's address may be reachable only from inside the cluster.
             None => "not reachable from here".to_owned(),
             Some((NodeRole::Leader, status)) => format!("leader of term {}", status.term),
+            Some((NodeRole::ReadReplica, status)) if is_cut_off(status) => {
+                "read replica without a leader".to_owned()
+            }
             Some((_, status)) if is_cut_off(status) => "without a majority".to_owned(),
-            Some((role, _)) => role.as_str().to_owned(),
+            Some((role, _)) => role.word().to_lowercase(),
         }
     }
 
@@ -100,6 +103,17 @@ pub(crate) mod tests {
             assert_eq!(probe.status().is_some(), is_kept);
         }
         assert_eq!(probe.summary(), "no response");
+    }
+
+    #[test]
+    fn a_read_replica_is_not_called_a_learner() {
+        let mut probe = answered("n1", Role::Learner);
+        let status = Arc::make_mut(probe.status.as_mut().unwrap());
+        status.leader = Some("n0".to_owned());
+        status.read_replicas = vec![status.id];
+        assert_eq!(probe.summary(), "read replica");
+        Arc::make_mut(probe.status.as_mut().unwrap()).leader = None;
+        assert_eq!(probe.summary(), "read replica without a leader");
     }
 
     #[test]

@@ -1,0 +1,297 @@
+//! The stories come from real verdicts, so a sentence that is reworded there fails here.
+
+use conclave_shared::{
+    NodeStatus, Role,
+    api::cluster::{DiskState, DiskStatus},
+};
+
+use super::*;
+use crate::model::{
+    live::trouble::as_unreachable,
+    seats::tests::status,
+    topology::tests::{cluster, silence},
+};
+
+const REFUSED: &str = "cannot connect: Connection refused (os error 111)";
+
+/// What the leader `node0` knows.
+struct Scene(NodeStatus, ClusterStatus);
+
+impl Scene {
+    fn of(voters: u64) -> Self {
+        let status = status(Role::Leader, voters);
+        let mut cluster = cluster(&status);
+        for member in &mut cluster.members {
+            member.status.as_mut().unwrap().id = member.address.id;
+        }
+        Self(status, cluster)
+    }
+
+    fn member(&mut self, node: &str) -> &mut MemberStatus {
+        let mut members = self.1.members.iter_mut();
+        members.find(|it| it.address.node == node).unwrap()
+    }
+
+    fn without(mut self, node: &str, error: &str) -> Self {
+        silence(&mut self.0, &mut self.1, node);
+        self.member(node).error = Some(error.to_owned());
+        self.with("node0", |_| ())
+    }
+
+    fn with(mut self, node: &str, change: fn(&mut NodeStatus)) -> Self {
+        if node == "node0" {
+            change(&mut self.0);
+            self.member(node).status = Some(self.0.clone());
+        } else {
+            change(self.member(node).status.as_mut().unwrap());
+        }
+        self
+    }
+
+    fn story_with(&self, direct: &[&NodeStatus]) -> TroubleStory {
+        let verdict = as_unreachable(HealthVerdict::of(&self.0, &self.1, direct));
+        let story = TroubleStory::of(&verdict, Some(&self.1), "Since 13:08");
+        let shown = format!("{} {}", told(&story), story.others.join(" "));
+        assert!(
+            !shown.contains("os error") && !shown.contains("0123"),
+            "{shown}"
+        );
+        story
+    }
+
+    fn story(&self) -> TroubleStory {
+        self.story_with(&[])
+    }
+}
+
+fn told(story: &TroubleStory) -> String {
+    let parts = [
+        &story.headline,
+        &story.consequence,
+        &story.step,
+        &story.step_note,
+    ];
+    parts.map(String::as_str).join(" | ")
+}
+
+fn failing_backups(status: &mut NodeStatus) {
+    let backup = r#"{"directory": "/backups", "every_ms": 60000, "overdue": false, "failures": 1,
+        "on_data_disk": false, "error": "Permission denied (os error 13)"}"#;
+    status.backup = Some(serde_json::from_str(backup).unwrap());
+}
+
+fn no_majority() -> Scene {
+    let scene = Scene::of(3)
+        .without("node1", REFUSED)
+        .without("node2", REFUSED);
+    scene.with("node0", |it| it.quorum_ack_age_ms = Some(9_000))
+}
+
+#[test]
+fn a_dead_node_is_told_once_with_its_duration_and_address() {
+    let story = Scene::of(3).without("node2", REFUSED).story();
+    assert_eq!(
+        told(&story),
+        "node2 has been unreachable for 9 s | Reads and writes work. One more failure stops all writes. | \
+         Start it again. | Its address is localhost:11002. If it is running, check the network."
+    );
+    assert_eq!(
+        story.details,
+        ["node2 is unreachable: Connection refused (os error 111)."]
+    );
+    assert_eq!(
+        Scene::of(5).without("node2", REFUSED).story().consequence,
+        "Reads and writes work. The cluster survives 1 more failure."
+    );
+}
+
+#[test]
+fn an_unknown_duration_is_left_out() {
+    let scene = Scene::of(3).without("node2", REFUSED);
+    let scene = scene.with("node0", |it| it.followers.retain(|it| it.node != "node2"));
+    assert_eq!(scene.story().headline, "node2 is unreachable");
+}
+
+#[test]
+fn a_lost_majority_keeps_the_network_and_recovery_apart() {
+    let story = no_majority().story();
+    assert_eq!(
+        told(&story),
+        "No majority: writes are refused | Since 13:08, only stale reads and multi-master keys work. | \
+         Start node1 or node2. | One is enough."
+    );
+    assert_eq!(
+        story.if_running,
+        "Then node0 is cut off from them: check the network."
+    );
+    assert_eq!(story.details[0], "node0 reaches 1 of 3 voters.");
+    assert!(story.offers_recovery && story.others.is_empty());
+}
+
+#[test]
+fn nodes_that_run_need_no_start_and_no_recovery() {
+    let mut running = status(Role::Candidate, 3);
+    (running.id, running.node) = (2, "node1".to_owned());
+    let story = no_majority().story_with(&[&running]);
+    assert_eq!(story.step, "Check the network between the nodes.");
+    assert!(!story.offers_recovery && story.if_running.is_empty());
+
+    let mut leader = status(Role::Leader, 3);
+    (leader.id, leader.node, leader.term) = (2, "node1".to_owned(), 9);
+    assert_eq!(
+        told(&no_majority().story_with(&[&leader])),
+        "node0 is cut off | node1 is the leader, and the cluster works. On node0, only stale reads and \
+         multi-master keys work. | Use another node, and check the network of node0. | "
+    );
+}
+
+#[test]
+fn lost_data_is_looked_for_before_a_recovery() {
+    let empty = "has no cluster yet";
+    let story = no_majority()
+        .without("node1", empty)
+        .without("node2", empty)
+        .story();
+    assert_eq!(
+        story.step,
+        "First check that the right volumes are mounted."
+    );
+    assert!(story.offers_recovery);
+}
+
+#[test]
+fn a_problem_comes_before_the_count_of_voters() {
+    for voters in [1, 3] {
+        assert_eq!(
+            told(&Scene::of(voters).with("node0", failing_backups).story()),
+            "The backups of node0 are failing | Reads and writes work. | \
+             Check the directory of -backup-dir on node0. | "
+        );
+    }
+    let story = Scene::of(2).with("node0", failing_backups).story();
+    assert_eq!(story.headline, "The backups of node0 are failing");
+    assert_eq!(
+        story.consequence,
+        "Reads and writes work. One failure stops all writes."
+    );
+}
+
+#[test]
+fn further_problems_are_named_and_their_steps_are_details() {
+    let scene = Scene::of(3)
+        .without("node2", REFUSED)
+        .with("node1", failing_backups);
+    let story = scene.story();
+    assert_eq!(story.step, "Start it again.");
+    assert_eq!(story.others, ["The backups of node1 are failing."]);
+    assert_eq!(
+        story.details[0],
+        "Further steps: Check the directory of -backup-dir on node1."
+    );
+
+    let story = no_majority()
+        .with("node0", |it| it.diverged = vec![2])
+        .story();
+    assert_eq!(story.step_note, "One is enough.");
+    assert_eq!(
+        story.others,
+        ["The data on node1 differs from the majority's."]
+    );
+}
+
+#[test]
+fn ids_of_secrets_and_clusters_are_details() {
+    let scene = Scene::of(3).with("node1", |it| it.secret_id = Some("0123".to_owned()));
+    let story = scene.story();
+    assert_eq!(
+        story.headline,
+        "The secret of node1 is not trusted by node0 and node2"
+    );
+    assert!(story.details[0].contains("0123"));
+
+    let story = no_majority()
+        .without("node1", "it has another secret")
+        .story();
+    assert_eq!(story.headline, "No majority: writes are refused");
+    assert_eq!(
+        story.others,
+        ["node0 cannot connect to node1: their secrets differ."]
+    );
+    assert!(story.step.starts_with("Give all members") && !story.offers_recovery);
+
+    let suspend = |it: &mut NodeStatus| {
+        it.suspended = Some("`a` is in cluster 0123. Restore on one node only. More".to_owned());
+    };
+    let story = Scene::of(1).with("node0", suspend).story();
+    assert_eq!(story.step, "Restore on one node only.");
+    assert!(story.details[0].contains("0123"));
+}
+
+#[test]
+fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
+    let own = |change| Scene::of(3).with("node0", change);
+    let other = |change| Scene::of(3).with("node1", change);
+    let fill: fn(&mut NodeStatus) = |it| {
+        it.disk = Some(DiskStatus {
+            state: DiskState::Full,
+            free_bytes: 0,
+            reserve_bytes: 1,
+        });
+    };
+    let stall: fn(&mut NodeStatus) = |it| it.disk_stalled_ms = Some(6_000);
+    let gone = |error| Scene::of(3).without("node1", error);
+    for (scene, headline) in [
+        (
+            own(|it| it.role = Role::Removed),
+            "node0 is no longer a member of this cluster",
+        ),
+        (
+            other(|it| it.role = Role::Leader),
+            "Two leaders: node0 and node1 both lead term 8",
+        ),
+        (
+            own(|it| it.quorum_ack_age_ms = None),
+            "No leader: 3 of 3 voters are electing one",
+        ),
+        (own(fill), "Writes are refused: no disk space on node0"),
+        (other(fill), "No disk space on node1"),
+        (own(stall), "The disk of node0 is stalled"),
+        (other(stall), "The disk of node1 is stalled"),
+        (
+            own(|it| it.commit_stalled_ms = Some(4_000)),
+            "No write has committed for 4 s, although a majority responds",
+        ),
+        (
+            own(|it| it.diverged = vec![2]),
+            "The data on node1 differs from the majority's",
+        ),
+        (
+            other(|it| it.behind = true),
+            "node1 is cut off from the leader",
+        ),
+        (
+            other(|it| it.non_voter = true),
+            "node1 runs with -non-voter, but is still a voter",
+        ),
+        (
+            other(|it| it.round_trip_ms = 60),
+            "The setting -round-trip is 50ms on node0 and node2, but 60ms on node1",
+        ),
+        (
+            gone("is a member of cluster 0123"),
+            "node1 runs in another cluster",
+        ),
+        (
+            gone("has no cluster yet"),
+            "node1 has lost data, and is rejoining",
+        ),
+    ] {
+        let story = scene.story();
+        assert_eq!(story.headline, headline);
+        assert!(story.others.is_empty(), "{story:?}");
+        assert!(
+            !story.consequence.is_empty() && !story.step.is_empty(),
+            "{story:?}"
+        );
+    }
+}

@@ -1,0 +1,41 @@
+//! Tells screen readers about the cluster.
+
+use leptos::prelude::*;
+
+use crate::{
+    api::{Health, Live},
+    parts::Line,
+};
+
+/// Announces leader changes and problems, without the parts that change every second.
+#[component]
+pub(super) fn Announcer() -> impl IntoView {
+    let (live, health) = (Live::from_context(), Health::from_context());
+    let message = RwSignal::new(String::new());
+    Effect::new(move |last: Option<Option<String>>| {
+        let last = last.flatten();
+        let Some((status, leader)) = live
+            .status
+            .get()
+            .and_then(|it| Some((it.clone(), it.leader.clone()?)))
+        else {
+            return last;
+        };
+        if let Some(last) = last.filter(|last| *last != leader) {
+            message.set(format!(
+                "{leader} is leader, term {} (was {last}).",
+                status.term
+            ));
+        }
+        Some(leader)
+    });
+    Effect::new(move |last: Option<Option<String>>| {
+        let verdict = health.trouble();
+        let label = verdict.as_ref().map(|it| it.label.clone());
+        if label != last.flatten() {
+            message.set(verdict.map(|it| it.headline).unwrap_or_default());
+        }
+        label
+    });
+    view! { <Line class="off-screen" testid="announcer" role="status" text=message /> }
+}
