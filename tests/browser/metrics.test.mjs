@@ -6,7 +6,7 @@ import { startCluster } from './cluster.mjs';
 import { call, eventually } from './node.mjs';
 import { longTest, test } from './test.mjs';
 
-const CHARTS = ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'entries', 'watchers', 'term', 'keys', 'bytes', 'memory'];
+const CHARTS = ['requests', 'writes', 'reads', 'answers', 'disk', 'commit', 'entries', 'lag', 'term', 'keys', 'bytes', 'memory', 'watchers'];
 /**
  * What a tick may cost, milliseconds of its thread's time. The aim is 4, which a quick machine keeps with 3;
  * of two machines that are called the same one has needed 9.5.
@@ -67,8 +67,9 @@ test('every chart says what the node measured', async () => {
   await shows('term', 'term', term);
   await shows('watchers', 'locks held', locks);
   for (const id of ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'bytes', 'memory']) {
-    assert.ok((await lines(page, id)).some((d) => d.startsWith('M')), `${id} has a line`);
+    await eventually(`${id} has a line`, async () => (await lines(page, id)).some((d) => d.startsWith('M')));
   }
+  assert.match((await lines(page, 'term'))[0], /^M0 /, 'the chart of a young node begins at its first sample');
   const followers = cluster.ids.filter((id) => id !== node.id);
   for (const follower of followers) await series(page, 'lag', `${follower} lag`).waitFor();
   assert.match(await valueOf(page, 'memory', 'process'), /MiB$/);
@@ -78,7 +79,8 @@ test('every chart says what the node measured', async () => {
 
 test('one crosshair stands on all charts, holds on a click, and a series can be seen alone', async () => {
   const { page, complaints, close } = await show();
-  await pointAt(page, 'writes', 0.9);
+  await ticks(page, 4);
+  await pointAt(page, 'writes', 0.5);
   const cursors = page.locator('.metrics-cursor');
   await page.waitForSelector('[data-cursor]');
   assert.equal(await cursors.count(), CHARTS.length);
@@ -174,7 +176,8 @@ test('the range is in the address, each chart is a table too, and Prometheus has
   for (const id of CHARTS) {
     await chart(page, id).getByTestId('as-table').click();
     await chart(page, id).getByTestId('table').waitFor();
-    assert.equal(await chart(page, id).locator('tbody tr').count(), 30);
+    const rows = await chart(page, id).locator('tbody th').allTextContents();
+    assert.ok(rows.length > 2 && rows.length <= 30 && rows.every((time) => /^\d\d:\d\d:\d\d$/.test(time)), `${rows}`);
   }
   assert.equal(await page.getByTestId('plot').count(), 0);
   const { keys } = await cluster.status(node.id);

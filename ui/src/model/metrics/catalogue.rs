@@ -41,8 +41,25 @@ const MOST_FOLLOWERS: usize = 8;
 
 const NO_SAMPLE: &str = "No data in this range.";
 
-/// All charts, in their order.
-pub const CHARTS: [Chart; 13] = [
+/// All charts in their order, below the heading of their group.
+pub const GROUPS: [(&str, &[Chart]); 4] = [
+    ("Load", LOAD),
+    ("Latency", LATENCY),
+    ("Replication", REPLICATION),
+    ("Contents", CONTENTS),
+];
+
+const LOAD: &[Chart] = &[
+    chart(
+        "requests",
+        "Requests",
+        Unit::PerSecond,
+        &[
+            (SeriesName::RequestsPerS, "all"),
+            (SeriesName::ErrorsPerS, "server errors"),
+        ],
+        NO_SAMPLE,
+    ),
     chart(
         "writes",
         "Writes",
@@ -52,7 +69,7 @@ pub const CHARTS: [Chart; 13] = [
     ),
     chart(
         "reads",
-        "Reads by level",
+        "Reads",
         Unit::PerSecond,
         &[
             (SeriesName::ReadsDefaultPerS, "default"),
@@ -61,15 +78,25 @@ pub const CHARTS: [Chart; 13] = [
         ],
         NO_SAMPLE,
     ),
+];
+
+const LATENCY: &[Chart] = &[
     chart(
-        "requests",
-        "HTTP responses",
-        Unit::PerSecond,
+        "answers",
+        "Response time",
+        Unit::Millis,
+        &[(SeriesName::RequestP99Ms, "p99")],
+        "No requests in this range.",
+    ),
+    chart(
+        "disk",
+        "Disk sync and apply",
+        Unit::Millis,
         &[
-            (SeriesName::RequestsPerS, "all"),
-            (SeriesName::ErrorsPerS, "status 500 or above"),
+            (SeriesName::FsyncP99Ms, "disk sync p99"),
+            (SeriesName::ApplyP99Ms, "apply p99"),
         ],
-        NO_SAMPLE,
+        "No writes in this range.",
     ),
     chart(
         "commit",
@@ -81,28 +108,21 @@ pub const CHARTS: [Chart; 13] = [
         ],
         "No commits on this node. Only the leader measures them.",
     ),
+];
+
+const REPLICATION: &[Chart] = &[
     chart(
-        "disk",
-        "Apply and fsync",
-        Unit::Millis,
-        &[
-            (SeriesName::FsyncP99Ms, "fsync p99"),
-            (SeriesName::ApplyP99Ms, "apply p99"),
-        ],
-        "No writes in this range.",
-    ),
-    chart(
-        "answers",
-        "Response time",
-        Unit::Millis,
-        &[(SeriesName::RequestP99Ms, "p99")],
-        "No requests in this range.",
+        "entries",
+        "Log entries applied",
+        Unit::PerSecond,
+        &[(SeriesName::AppliedPerS, "all writes, and TTL ticks")],
+        NO_SAMPLE,
     ),
     Chart {
         followers: Followers::Shown,
         ..chart(
             "lag",
-            "Lag, log entries",
+            "Lag in log entries",
             Unit::Count,
             &[
                 (SeriesName::ApplyLagEntries, "not applied on this node"),
@@ -112,29 +132,15 @@ pub const CHARTS: [Chart; 13] = [
         )
     },
     chart(
-        "entries",
-        "Log entries",
-        Unit::PerSecond,
-        &[(SeriesName::AppliedPerS, "all nodes' writes, and TTL ticks")],
-        NO_SAMPLE,
-    ),
-    chart(
-        "watchers",
-        "Watchers and locks",
-        Unit::Count,
-        &[
-            (SeriesName::Watchers, "watchers"),
-            (SeriesName::Locks, "locks held"),
-        ],
-        NO_SAMPLE,
-    ),
-    chart(
         "term",
         "Elections",
         Unit::Count,
         &[(SeriesName::Term, "term")],
         NO_SAMPLE,
     ),
+];
+
+const CONTENTS: &[Chart] = &[
     chart(
         "keys",
         "Keys",
@@ -154,6 +160,16 @@ pub const CHARTS: [Chart; 13] = [
         "Memory",
         Unit::Bytes,
         &[(SeriesName::ResidentBytes, "process")],
+        NO_SAMPLE,
+    ),
+    chart(
+        "watchers",
+        "Watchers and locks",
+        Unit::Count,
+        &[
+            (SeriesName::Watchers, "watchers"),
+            (SeriesName::Locks, "locks held"),
+        ],
         NO_SAMPLE,
     ),
 ];
@@ -227,10 +243,14 @@ mod tests {
     use super::*;
     use crate::model::metrics::window::tests::series;
 
+    fn charts() -> impl Iterator<Item = &'static Chart> {
+        GROUPS.into_iter().flat_map(|(_, charts)| charts)
+    }
+
     #[test]
     fn charts_have_words_of_their_own() {
-        let ids: HashSet<_> = CHARTS.iter().map(|chart| chart.id).collect();
-        assert_eq!(ids.len(), CHARTS.len());
+        let ids: HashSet<_> = charts().map(|chart| chart.id).collect();
+        assert_eq!(ids.len(), charts().count());
     }
 
     #[test]
@@ -240,7 +260,7 @@ mod tests {
             .insert("apply_lag_entries".to_owned(), vec![Some(0.0)]);
         data.follower_lag.insert("n2".to_owned(), vec![Some(4.0)]);
         let names = |id: &str| {
-            let chart = CHARTS.iter().find(|chart| chart.id == id).unwrap();
+            let chart = charts().find(|chart| chart.id == id).unwrap();
             let lines = chart.lines(&data);
             lines.into_iter().map(|line| line.name).collect::<Vec<_>>()
         };

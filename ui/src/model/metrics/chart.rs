@@ -24,6 +24,16 @@ pub fn path(points: &[Option<f64>], top: f64) -> String {
     out
 }
 
+/// Builds SVG path data for the area below a line that [`path`] has built.
+#[must_use]
+pub fn area(line: &str) -> String {
+    let close = |segment: &str| {
+        let (x, _) = segment.split_once(' ')?;
+        Some(format!("M{x} {ROWS} {segment}V{ROWS}z"))
+    };
+    line.split('M').filter_map(close).collect()
+}
+
 /// Returns the x position of point `at` out of `count`, as a fraction of the frame's width.
 #[must_use]
 pub fn share(at: usize, count: usize) -> f64 {
@@ -179,6 +189,10 @@ mod tests {
     fn a_missing_value_is_a_gap_and_a_lonely_one_a_dot() {
         let points = [Some(1.0), None, Some(1.0), Some(1.0), None];
         assert_eq!(path(&points, 1.0), "M0 0h0M160 0 240 0");
+        assert_eq!(
+            area("M0 0h0M160 0 240 0"),
+            "M0 1000 0 0h0V1000zM160 1000 160 0 240 0V1000z"
+        );
         assert_eq!(gaps(&points), [(1, 2), (4, 5)]);
         assert_eq!(path(&[None, None], 1.0), "");
     }

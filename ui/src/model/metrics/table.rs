@@ -2,7 +2,7 @@
 
 use conclave_shared::api::metrics::Aggregation;
 
-/// Number of table rows, the same for every time range.
+/// Maximum number of table rows.
 pub const ROWS: usize = 30;
 
 /// Aggregates the `row`-th block of `count` points, counted from the newest.

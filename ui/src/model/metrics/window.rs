@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conclave_shared::api::metrics::{MetricsSeries, Points};
+use conclave_shared::api::metrics::{MetricsSeries, Points, SeriesName};
 
 /// Appends `newer` to `held` and keeps the newest `keep` points. On overlap `newer` wins, because
 /// the last step was incomplete. Returns false if node, step or times do not match; the caller must
@@ -31,6 +31,14 @@ pub fn append(held: &mut MetricsSeries, newer: MetricsSeries, keep: usize) -> bo
     forget(held, length.saturating_sub(keep));
     debug_assert!(held.times.last() >= Some(&cut));
     true
+}
+
+/// Drops the points before the first sample, so that the charts of a young node fill their width.
+pub fn start_at_first_sample(held: &mut MetricsSeries) {
+    // Every sample has a term.
+    let terms = held.get(SeriesName::Term).unwrap_or_default();
+    let unmeasured = terms.iter().take_while(|it| it.is_none()).count();
+    forget(held, unmeasured.min(held.times.len().saturating_sub(1)));
 }
 
 /// Returns the index of the point nearest to `time_ms`; `None` outside the window.
@@ -119,6 +127,21 @@ pub(super) mod tests {
         ));
         assert_eq!(held.series["keys"], [Some(2.0), Some(4.0), Some(5.0)]);
         assert_eq!(held.times, [11_000, 12_001, 13_001]);
+    }
+
+    #[test]
+    fn a_window_begins_at_the_first_sample_and_grows() {
+        let trimmed = |points: &[Option<f64>]| {
+            let mut held = series(10_000, points);
+            held.series.insert("term".to_owned(), points.to_vec());
+            start_at_first_sample(&mut held);
+            held
+        };
+        let mut held = trimmed(&[None, None, Some(1.0), None, Some(2.0)]);
+        assert_eq!(held.series["keys"], [Some(1.0), None, Some(2.0)]);
+        assert!(append(&mut held, series(15_000, &[Some(3.0)]), 300));
+        assert_eq!(held.times, [12_000, 13_000, 14_000, 15_000]);
+        assert_eq!(trimmed(&[None, None]).times, [11_000]);
     }
 
     #[test]

@@ -1,16 +1,16 @@
 //! A chart with its legend, and its plot or table.
 
-use conclave_shared::Role;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, MouseEvent};
 
-use super::{clock_of, state::MetricsScreen, table::ChartTable};
+use super::{second_of, state::MetricsScreen, table::ChartTable};
 use crate::{
     api::Live,
+    browser::clock_of,
     model::metrics::{
         catalogue::{Chart, ChartLine},
-        chart::{COLUMNS, ROWS},
+        chart::{COLUMNS, ROWS, area},
         plot::{Plot, PlotFrame},
     },
     parts::{Button, Line, Rows, Span, aria},
@@ -18,6 +18,11 @@ use crate::{
 
 /// Number of distinct line styles.
 const STYLES: usize = 6;
+/// Without a crosshair, a legend has the newest value of this many seconds. A second without a
+/// request has no percentile.
+const LATEST_S: usize = 5;
+/// A time axis that is shorter than this shows seconds, milliseconds.
+const SHORT_AXIS_MS: u64 = 120_000;
 
 #[component]
 pub(super) fn ChartPanel(
@@ -54,20 +59,24 @@ pub(super) fn ChartPanel(
     };
     // Only the leader measures commits.
     let status = Live::from_context().status;
-    let is_hidden =
-        move || chart.id == "commit" && status.get().is_none_or(|it| it.role != Role::Leader);
+    let is_hidden = move || {
+        state.tick.track();
+        let leader = status.get().and_then(|it| it.leader.clone());
+        chart.id == "commit" && state.read(|data| leader.as_ref() == Some(&data.node)) != Some(true)
+    };
     view! {
-        <section class="metrics-chart" data-testid="chart" data-chart=chart.id hidden=is_hidden>
-            <div class="metrics-head">
-                <h2>{chart.title}</h2>
-                <Button class="quiet-button metrics-table-button" label="Table" testid="as-table" pressed=is_table on_click=toggle />
-            </div>
+        <section class="card metrics-chart" data-testid="chart" data-chart=chart.id hidden=is_hidden>
+            <header>
+                <h3>{chart.title}</h3>
+                <Button class="quiet-button push" label="Table" testid="as-table" pressed=is_table on_click=toggle />
+            </header>
             <Legend state chart only />
             <Show when=is_table fallback=move || view! { <Picture state chart frame only /> }>
                 <ChartTable state chart />
             </Show>
         </section>
     }
+    .into_any()
 }
 
 #[component]
@@ -80,8 +89,15 @@ fn Legend(
     let entries = move || {
         state.tick.track();
         let at = state.index();
+        let seconds = state.cursor.get().map_or(LATEST_S, |_| 1);
         let entry = |(index, line): (usize, ChartLine<'_>)| {
-            let value = line.points.get(at).copied().flatten();
+            let value = line
+                .points
+                .iter()
+                .take(at + 1)
+                .rev()
+                .take(seconds)
+                .find_map(|it| *it);
             (
                 index,
                 line.name.into_owned(),
@@ -109,7 +125,7 @@ fn Legend(
         view! {
             <button type="button" class="metrics-entry" data-testid="series" data-series=name.clone() aria-pressed=move || aria(is_alone()) on:click=choose>
                 <svg class="metrics-sample" aria-hidden="true" viewBox="0 0 18 8">{line(index, "M1 4h16".into())}</svg>
-                <Span text=name.clone() />
+                <Span class="cut" text=name.clone() />
                 <Span class="number" text=move || entry.get().2 />
             </button>
         }
@@ -117,6 +133,14 @@ fn Legend(
     view! {
         <div class="metrics-legend"><Rows each=entries key=|it| format!("{} {}", it.0, it.1) children=entry /></div>
     }
+}
+
+fn gap([label, left, width]: [String; 3]) -> impl IntoView {
+    view! { <div class="metrics-gap" style:left=left style:width=width><span class="metrics-gap-word">{label}</span></div> }
+}
+
+fn tick((label, top): (String, String)) -> impl IntoView {
+    view! { <span class="metrics-tick" style:top=top>{label}</span> }
 }
 
 fn line(index: usize, path: Signal<String>) -> impl IntoView {
@@ -166,16 +190,10 @@ fn Picture(
             Signal::derive(move || plot.read().lines.get(index).cloned().unwrap_or_default()),
         )
     };
-    let gap = |[label, left, width]: [String; 3]| {
-        view! { <div class="metrics-gap" style:left=left style:width=width><span class="metrics-gap-word">{label}</span></div> }
-    };
-    let tick = |(label, top): (String, String)| view! { <span class="metrics-tick" style:top=top>{label}</span> };
-    let clock = |time_ms: u64| {
-        if time_ms == 0 {
-            String::new()
-        } else {
-            clock_of(time_ms)
-        }
+    let clock = move |time_ms: u64| match frame.with(|it| it.to_ms.saturating_sub(it.from_ms)) {
+        _ if time_ms == 0 => String::new(),
+        ..SHORT_AXIS_MS => second_of(time_ms),
+        _ => clock_of(time_ms),
     };
     let view_box = || format!("0 0 {COLUMNS} {ROWS}");
     view! {
@@ -189,6 +207,7 @@ fn Picture(
             on:click=click
         >
             <svg viewBox=view_box() preserveAspectRatio="none" aria-hidden="true">
+                <path class="metrics-area" d=move || plot.read().lines.first().map(|it| area(it)) />
                 <path class="metrics-lines" d=move || plot.read().grid.clone() />
             </svg>
             {move || frame.get().gaps.into_iter().map(gap).collect_view()}
@@ -202,8 +221,8 @@ fn Picture(
             <Line class="metrics-empty" text=move || if plot.read().is_empty { chart.empty } else { "" } />
         </div>
         <div class="metrics-times" aria-hidden="true">
-            <Span text=move || clock(frame.read().from_ms) />
-            <Span text=move || clock(frame.read().to_ms) />
+            <Span text=move || clock(frame.with(|it| it.from_ms)) />
+            <Span text=move || clock(frame.with(|it| it.to_ms)) />
         </div>
     }
 }

@@ -11,11 +11,13 @@ use crate::{
     api::Login,
     browser::{node_url, time_of, zone_of},
     model::{
-        metrics::{catalogue::CHARTS, plot::PlotFrame},
+        metrics::{
+            catalogue::{Chart, GROUPS},
+            plot::PlotFrame,
+        },
         nodes::join::quoted,
-        text::age,
     },
-    parts::{Button, CopyButton, Line, ProblemBox, Span, Title},
+    parts::{Button, CopyButton, Line, ProblemBox, Title},
 };
 use state::MetricsScreen;
 
@@ -40,16 +42,14 @@ pub(super) fn MetricsPage() -> impl IntoView {
             </a>
         }
     };
-    let measured = move || {
-        state.tick.track();
-        state
-            .read(|data| format!("Measured on {}, once a second.", data.node))
-            .unwrap_or_default()
-    };
     let frame = Memo::new(move |_| {
         state.drawn.track();
         state.read(PlotFrame::of).unwrap_or_default()
     });
+    let group = move |(title, charts): (&'static str, &'static [Chart])| {
+        let panel = |chart| view! { <chart::ChartPanel state chart frame /> };
+        view! { <h2>{title}</h2> <div class="metrics-grid">{charts.iter().map(panel).collect_view()}</div> }
+    };
     view! {
         <div class="screen metrics">
             <Title text="Metrics">
@@ -57,20 +57,13 @@ pub(super) fn MetricsPage() -> impl IntoView {
                     {range("5 minutes", None, 300)} {range("15 minutes", Some("15m"), 900)}
                 </div>
             </Title>
-            <div class="metrics-sources quiet">
-                <Span text=measured />
-                <span class="metrics-prometheus">
-                    "Prometheus: " <a class="mono" rel="external" href=move || login.name().is_none().then(|| node_url("/metrics"))>"/metrics"</a>
-                    <CopyButton label="Copy curl" testid="copy-prometheus" text=move || format!("{} {}", login.curl(), quoted(&node_url("/metrics"))) />
-                </span>
-            </div>
             <ProblemBox text=move || polled.note() retry=move || polled.refetch() />
             <div class="metrics-moment">
                 <Line testid="moment" text=move || moment(state) />
                 <Button label="Resume charts" testid="resume" hidden=move || state.held.read().is_none() on_click=move || state.let_go() />
             </div>
             <div
-                class="metrics-grid"
+                class="metrics-groups"
                 data-testid="charts"
                 role="group"
                 tabindex="0"
@@ -81,29 +74,31 @@ pub(super) fn MetricsPage() -> impl IntoView {
                 style=("--at", move || state.cursor_share())
                 on:keydown=move |event| press(state, &event)
             >
-                {CHARTS.iter().map(|chart| view! { <chart::ChartPanel state chart frame /> }).collect_view()}
+                {GROUPS.map(group)}
+            </div>
+            <div class="toolbar quiet">
+                "For a longer history, let Prometheus read"
+                <a class="mono" rel="external" href=move || login.name().is_none().then(|| node_url("/metrics"))>"/metrics"</a>
+                <CopyButton label="Copy curl" testid="copy-prometheus" text=move || format!("{} {}", login.curl(), quoted(&node_url("/metrics"))) />
             </div>
         </div>
     }
 }
 
-/// Says which time the values in the legends refer to.
+/// Says which node and which time the values in the legends refer to.
 fn moment(state: MetricsScreen) -> String {
     state.tick.track();
     let (cursor, held, at) = (state.cursor.get(), state.held.get(), state.index());
     let message = state.read(|data| {
         let time = data.times.get(at).copied().unwrap_or_default();
-        let clock = format!("{} {}", clock_of(time), zone_of(time));
-        let mut message = match (cursor, held) {
-            (None, _) => return format!("Latest values, {clock}."),
-            (_, Some(_)) => format!("Paused at {clock}"),
-            _ => format!(
-                "Values at {clock}, {} ago",
-                age(data.now_ms.saturating_sub(time))
-            ),
-        };
-        // A mark is described within 1% of the range.
-        let near_ms = data.times.len() as u64 * 10;
+        let (node, zone) = (&data.node, zone_of(time));
+        if cursor.is_none() {
+            return format!("Measured on {node}, once a second. Times in {zone}.");
+        }
+        let state = if held.is_some() { "Paused" } else { "Values" };
+        let mut message = format!("{state} at {} {zone} on {node}", second_of(time));
+        // A mark is described within 1% of the range, or at its nearest sample.
+        let near_ms = (data.times.len() as u64 * 10).max(data.step_ms / 2);
         for mark in data
             .marks
             .iter()
@@ -118,7 +113,7 @@ fn moment(state: MetricsScreen) -> String {
 }
 
 /// The time of day, to the second.
-fn clock_of(time_ms: u64) -> String {
+fn second_of(time_ms: u64) -> String {
     time_of(time_ms).get(11..19).unwrap_or_default().to_owned()
 }
 

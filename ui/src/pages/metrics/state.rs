@@ -10,7 +10,7 @@ use crate::{
         failure::ApiError,
         metrics::{
             chart::{COLUMNS, share},
-            window::{append, index_of},
+            window::{append, index_of, start_at_first_sample},
         },
     },
     parts::ViewState,
@@ -134,7 +134,8 @@ impl MetricsScreen {
         is_appended
     }
 
-    fn take(self, all: MetricsSeries) {
+    fn take(self, mut all: MetricsSeries) {
+        start_at_first_sample(&mut all);
         let held = self.held.get_untracked().and_then(|at| at.parse().ok());
         let at = held.and_then(|held| index_of(&all, held));
         self.data.try_set_value(Some(all));

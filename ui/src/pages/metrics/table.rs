@@ -3,7 +3,7 @@
 
 use leptos::prelude::*;
 
-use super::{clock_of, state::MetricsScreen};
+use super::{second_of, state::MetricsScreen};
 use crate::model::metrics::{
     catalogue::{Chart, ChartLine},
     table::{ROWS, cell},
@@ -13,7 +13,7 @@ use crate::model::metrics::{
 pub(super) fn ChartTable(state: MetricsScreen, chart: &'static Chart) -> impl IntoView {
     let heads = move || {
         state.tick.track();
-        let head = |line: ChartLine<'_>| view! { <th class="number" scope="col">{line.name.into_owned()}</th> };
+        let head = |line: ChartLine<'_>| view! { <th class="end" scope="col">{line.name.into_owned()}</th> };
         state.read(|data| chart.lines(data).into_iter().map(head).collect_view())
     };
     let rows = move || {
@@ -22,19 +22,19 @@ pub(super) fn ChartTable(state: MetricsScreen, chart: &'static Chart) -> impl In
             let (lines, seconds) = (chart.lines(data), data.times.len().div_ceil(ROWS).max(1));
             let row = |row: usize| {
                 let to = data.times.len().saturating_sub(row * seconds);
-                let begin = (to > 0).then(|| clock_of(data.times[to.saturating_sub(seconds)]));
+                let begin = second_of(data.times[to.saturating_sub(seconds)]);
                 let value = |line: &ChartLine<'_>| {
                     let value = cell(line.points, row, seconds, line.aggregation);
-                    view! { <td class="number">{value.map_or_else(|| "–".to_owned(), |it| chart.unit.text(it))}</td> }
+                    view! { <td class="end">{value.map_or_else(|| "–".to_owned(), |it| chart.unit.text(it))}</td> }
                 };
                 let values = lines.iter().map(value).collect_view();
-                view! { <tr><th scope="row" class="mono">{begin.unwrap_or_default()}</th>{values}</tr> }
+                view! { <tr><th scope="row" >{begin}</th>{values}</tr> }
             };
-            (0..ROWS).map(row).collect_view()
+            (0..data.times.len().div_ceil(seconds)).map(row).collect_view()
         })
     };
     view! {
-        <div class="scroll metrics-table" tabindex="0" role="region" aria-label=format!("{}, as a table", chart.title)>
+        <div class="metrics-table" tabindex="0" role="region" aria-label=format!("{}, as a table", chart.title)>
             <table class="table" data-testid="table">
                 <thead><tr><th scope="col">"From"</th>{heads}</tr></thead>
                 <tbody>{rows}</tbody>
