@@ -34,6 +34,47 @@ test('the files of the dashboard load while one node has those of another versio
   }
 });
 
+test('the list of outages stays with one node and names it, until that node dies', async (t) => {
+  const leader = await cluster.waitForLeader();
+  const [cutOff, witness] = cluster.ids.filter((id) => id !== leader);
+  const outage = async () => (await cluster.api('GET', '/api/cluster/changes', undefined, witness)).changes.findLast((it) => it.kind === 'unreachable' && it.node === cutOff);
+  cluster.cut(cutOff);
+  t.after(() => cluster.heal());
+  await eventually('the outage has begun', async () => (await outage())?.ongoing);
+  cluster.heal();
+  await eventually('the outage is over', async () => !(await outage()).ongoing);
+
+  const proxy = await startNginx(cluster.nodes, { isUnderPath: false });
+  t.after(proxy.stop);
+  const { page, close } = await open(browser, 'about:blank');
+  t.after(close);
+  /** The node of each response. The page asks again after a response of another node. */
+  const responders = [];
+  page.on('response', async (response) => {
+    if (response.url().endsWith('/api/cluster/changes')) responders.push((await response.json().catch(() => ({}))).node);
+  });
+  await page.goto(`${proxy.url}/ui/nodes`);
+  await shows(page, 'node-marks', /was unreachable|had no majority/);
+  const source = page.getByTestId('node-marks-since');
+  const [, chosen] = /^Seen by (\w+)/.exec(await source.textContent());
+  await source.evaluate((line) => {
+    globalThis.sources = new Set();
+    new MutationObserver(() => globalThis.sources.add(line.textContent)).observe(line, { characterData: true, childList: true, subtree: true });
+  });
+  responders.length = 0;
+  await eventually('two more reads, one of them repeated', () => responders.filter((id) => id === chosen).length >= 2 && new Set(responders).size > 1);
+  assert.deepEqual((await page.evaluate(() => [...globalThis.sources])).filter((text) => !text.startsWith(`Seen by ${chosen} `)), []);
+  await shows(page, 'node-marks', /was unreachable|had no majority/);
+
+  await cluster.kill(chosen);
+  try {
+    await shows(page, 'node-marks-since', new RegExp(`^Seen by (?!${chosen})`));
+  } finally {
+    await cluster.start(chosen);
+  }
+  await cluster.caughtUp(chosen);
+});
+
 test('the page leaves a cut-off node, keeps its draft, and links to no address that it cannot reach', async (t) => {
   await cluster.api('PUT', '/api/keys/flag', 'on');
   const proxy = await startNginx(cluster.nodes, { isUnderPath: false });

@@ -91,7 +91,7 @@ test('behind nginx, the verdict of a cut-off node stays the same', async (t) => 
   t.after(() => close().finally(() => Promise.all([proxy.stop(), cluster.heal()])));
   await page.route(/\/\/localhost:/, (route) => route.abort());
   await page.goto(`${proxy.url}/ui/nodes`);
-  await shows(page, 'node-row', new RegExp(`${cutOff.id}.*serves this page`));
+  await page.locator(`[data-testid=node-row][data-serving][data-node=${cutOff.id}]`).waitFor();
   cluster.cut(cutOff.id);
   await shows(page, 'bar', 'the cluster works');
   const flip = page.waitForFunction(() => !document.querySelector('[data-testid=bar]').textContent.includes('the cluster works'), null, { timeout: 8_000 });

@@ -69,7 +69,7 @@ test('behind nginx under a path, values are edited, copies keep the path, and no
   await page.waitForURL(`${proxy.url}/ui/nodes`);
   await shows(page, 'verdict', 'Healthy');
   await shows(page, 'node-row', 'Leader');
-  assert.equal(await page.locator('[data-testid="node-note"]:visible').count(), 0);
+  assert.equal(await page.locator('[data-testid="node-warning"]:visible').count(), 0);
 });
 
 test('job 5: on a cut-off node, stale shows the old value with its age, and consistent the refusal', async (t) => {
@@ -116,7 +116,7 @@ test('job 6: a conflict is ended without a majority, and a value written meanwhi
   await press(page.getByTestId('multi-value').filter({ hasText: 'pears' }).getByTestId('multi-keep'));
   await holds('pears');
   await press(page.getByTestId('nav-nodes'));
-  await press(page.getByTestId('node-row').filter({ hasText: 'serves this page' }).getByTestId('node-open'));
+  await press(page.locator('[data-testid=node-row][data-serving]').getByTestId('node-open'));
   await shows(page, 'node-facts', '1 change only here');
   await page.goBack();
   await page.goBack();

@@ -26,7 +26,7 @@ const SCREENS = [
   ['leases', (n) => `leased/${n}`],
   ['events', (n) => `new: needle ${n}`],
   ['lab?key=app/flag', (n) => `value ${n}`],
-  ['nodes?node=node0', () => 'Back up the cluster'],
+  ['nodes?node=node0', () => 'Seen by node0'],
   ['metrics', () => 'Measured on node0'],
   ['', (n) => `item-${n}`],
 ];

@@ -34,7 +34,7 @@ before(async () => {
   [cluster, browser] = await Promise.all([startCluster(), launch()]);
   await cluster.api('POST', '/api/cluster/transfer', { to: LEADER });
   for (let n = 0; n < 20; n += 1) await cluster.api('PUT', `/api/multi/keys/order/${n}`, 'value', MEMBER);
-  ({ page: peerPage } = await open(browser, `${cluster.node(PEER).url}/ui/nodes`, OPTIONS));
+  ({ page: peerPage } = await open(browser, `${cluster.node(PEER).url}/ui/nodes?node=${MEMBER}`, OPTIONS));
 });
 
 after(async () => {
@@ -67,12 +67,13 @@ function names(what, read, pattern) {
 const barOf = (page) => () => page.getByTestId('bar').textContent({ timeout: 1_000 });
 
 /**
- * Checks that all places name a problem, and returns the member's own page if the member runs.
+ * Checks that all places name a problem, and returns the member's own page if the member runs. The
+ * member's details have only the `cause`, and no advice.
  *
- * @type {(t: import('node:test').TestContext, pattern: RegExp, isRunning?: boolean) => Promise<Page>}
+ * @type {(t: import('node:test').TestContext, pattern: RegExp, options?: { isRunning?: boolean, cause?: RegExp }) => Promise<Page>}
  */
-async function allName(t, pattern, isRunning = true) {
-  const note = peerPage.locator(`tbody:has([data-node=${MEMBER}])`).getByTestId('node-note');
+async function allName(t, pattern, { isRunning = true, cause = pattern } = {}) {
+  const note = peerPage.getByTestId('node-note');
   const ownPage = async () => {
     const { url } = cluster.node(MEMBER);
     await eventually('the member listens', async () => (await fetch(`${url}/livez`)).ok);
@@ -86,7 +87,7 @@ async function allName(t, pattern, isRunning = true) {
   const [, , , page] = await Promise.all([
     names('conclave status', status, unhealthy),
     names("the peer's banner", barOf(peerPage), pattern),
-    names("the member's row", () => note.textContent({ timeout: 1_000 }), pattern),
+    names("the member's details", () => note.textContent({ timeout: 1_000 }), cause),
     isRunning ? ownPage() : peerPage,
   ]);
   return page;
@@ -100,8 +101,8 @@ async function healthy() {
 
 test('a healthy member has its free disk space and memory, and the title has the environment', async () => {
   await healthy();
-  await shows(peerPage, 'node-disk', /^[\d.]+ [KMGT]iB free$/);
-  await shows(peerPage, 'node-memory', /^[\d.]+ [KMGT]iB free$/);
+  await shows(peerPage, 'node-disk', /^[\d.]+ [KMGT]iB$/);
+  await shows(peerPage, 'node-memory', /^[\d.]+ [KMGT]iB$/);
   assert.equal(await peerPage.title(), 'dev · Nodes · Conclave');
 });
 
@@ -119,12 +120,13 @@ test('a long task of the page is not a silence of its node', async () => {
 
 test('dead, which Nodes still lists afterwards', async (t) => {
   await cluster.kill(MEMBER);
-  await allName(t, /node0 is unreachable/, false);
-  await shows(peerPage, 'node-marks', /UTC\S*node0 became unreachablefor [\d.<]+ s so far/);
+  await allName(t, /node0 is unreachable/, { isRunning: false });
+  const outages = async () => (await cluster.api('GET', '/api/cluster/changes', undefined, PEER)).changes;
+  await eventually('the peer has noted it', async () => (await outages()).some((/** @type {any} */ it) => it.kind === 'unreachable' && it.ongoing));
   await cluster.start(MEMBER);
   await healthy();
-  await peerPage.locator('li', { hasText: /node0 became unreachablefor [\d.]+ s$/ }).first().waitFor();
-  await shows(peerPage, 'node-marks-since', /^What node1 has seen since \d{4}-.* UTC/);
+  await shows(peerPage, 'node-marks', /node0 was unreachable.*Away for [\d.]+ s/);
+  await shows(peerPage, 'node-marks-since', /^Seen by node1 since .* Times in UTC/);
 });
 
 test('cut off', async (t) => {
@@ -162,9 +164,9 @@ test('healing, and then healed', async (t) => {
   await page.screenshot({ path: join(artefacts, 'member-healing.png') });
   cluster.heal();
   await eventually('the member has healed', async () => (await cluster.status(MEMBER)).healed, HEALED_WITHIN_MS);
-  await allName(t, /node0 has healed from its peers.*conclave reset/s);
+  await allName(t, /node0 has healed from its peers.*conclave reset/s, { cause: /node0 has healed from its peers/ });
   await shows(page, 'total-keys', /^1$/);
-  await shows(peerPage, 'node-marks', 'node0 has rejoined under a new id');
+  await peerPage.locator(`[data-testid=node-row][data-node=${MEMBER}]`).getByTestId('node-warning').waitFor();
   await inspect(peerPage, 'member-healed');
   rmSync(inDirectory('left-1'), { recursive: true });
   await healthy();

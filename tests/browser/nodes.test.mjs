@@ -1,9 +1,9 @@
 // The screen Nodes against a cluster of real nodes: the table, and real changes of members.
 import assert from 'node:assert/strict';
 import { after, before, beforeEach } from 'node:test';
-import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open, smallTargets } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
-import { eventually, makeNode } from './node.mjs';
+import { call, eventually, makeNode, startNode } from './node.mjs';
 import { freePort } from './ports.mjs';
 import { test } from './test.mjs';
 
@@ -93,7 +93,7 @@ test('a member that is cut off is unreachable, and falls behind', async () => {
     await has(row(page, cutOff), 'data-reachable', 'false');
     await has(row(page, followers[1]), 'data-reachable', 'true');
     for (let n = 0; n < 3; n += 1) await cluster.api('PUT', '/api/keys/while-cut', 'value', leader);
-    await says(row(page, cutOff).getByTestId('node-applied'), /[3-9] behind/);
+    await says(row(page, cutOff).getByTestId('node-applied'), /^[3-9] changes behind$/);
   } finally {
     cluster.heal();
   }
@@ -133,12 +133,17 @@ test('the details of a node have its facts', async () => {
   const status = await cluster.status(leader);
   const facts = await detail.getByTestId('node-more').textContent();
   for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
-  await says(page.getByTestId('node-marks'), new RegExp(`${leader} (is|became) leader [(]term ${status.term}[)]`));
+  await says(detail.getByTestId('node-facts'), new RegExp(`Term${status.term}Data.*Disk sync<?[\\d.,]+ ms`));
 
   await page.reload();
   await page.getByTestId('node-detail').waitFor();
   await page.goBack();
-  await page.getByTestId('node-detail').waitFor({ state: 'detached' });
+  await detail.waitFor({ state: 'detached' });
+
+  for (const state of ['visible', 'detached']) {
+    await row(page, leader).getByTestId('node-part').click();
+    await detail.waitFor({ state });
+  }
   assert.deepEqual(complaints.filter((text) => !/ERR_ABORTED/.test(text)), []);
   await close();
 });
@@ -146,8 +151,8 @@ test('the details of a node have its facts', async () => {
 test('on a telephone, the details of a node come into sight', async (t) => {
   const { page, close } = await screen(leader, { viewport: { width: 390, height: 500 } });
   t.after(close);
-  await row(page, 'node0').getByTestId('node-open').click();
-  const heading = page.getByTestId('node-detail').locator('h2');
+  await row(page, 'node2').getByTestId('node-open').click();
+  const heading = page.getByTestId('node-member');
   await eventually('they are in sight', () => heading.evaluate((it) => {
     const { x, y } = it.getBoundingClientRect();
     return document.elementFromPoint(x + 5, y + 5) === it;
@@ -158,13 +163,14 @@ test('a leader steps down and another voter is made to lead, from a page of any 
   const [served, chosen] = followers;
   const { page, complaints, allow, close } = await screen(served, { query: `?node=${leader}` });
   allow(...FAULTS);
-  await says(page.getByTestId('member-step-down'), /^Transfer leadership$/);
+  await says(page.getByTestId('member-step-down'), /^Transfer leadership…$/);
   await page.getByTestId('member-step-down').click();
   await page.getByTestId('confirm').click();
   const next = await cluster.waitForLeader({ not: leader });
   await says(page.getByTestId('toast').last(), new RegExp(`${next} is now the leader`));
   await has(row(page, next), 'data-role', 'leader');
   await has(row(page, leader), 'data-role', 'follower');
+  await says(page.getByTestId('node-marks'), new RegExp(`${next} became the leader|The leader changed`));
 
   const other = next === chosen ? leader : chosen;
   await row(page, other).getByTestId('node-open').click();
@@ -209,6 +215,67 @@ test('a dead node keeps its row and its last figures, and blanks nobody', async 
   await close();
 });
 
+test('earlier outages are listed by day, five at first, and repeats are merged', async (t) => {
+  const { page, close } = await open(browser, 'about:blank', { timezoneId: 'Etc/GMT-1', bypassCSP: true });
+  t.after(close);
+  const [minute, day] = [60_000, 86_400_000];
+  // At 12:00 in the page's zone, so long ago that no day is named by its distance from today.
+  const noon = Date.UTC(2020, 2, 10, 11);
+  const change = (time_ms, kind, node, duration_ms, more) => ({ time_ms, kind, node, duration_ms, term: null, text: kind, ongoing: false, found_at_start: false, ...more });
+  const changes = [
+    change(noon - 3 * day, 'member', 'node1', null),
+    change(noon - 3 * day, 'leader', 'node0', day, { term: 4, found_at_start: true }),
+    change(noon - 2 * day, 'unreachable', 'node2', 9_000),
+    change(noon - 2 * day + 60 * minute, 'no_quorum', null, 48_000),
+    change(noon - day, 'no_quorum', null, 1_000),
+    change(noon - day + 1_000, 'leader', 'node1', day, { term: 5, ongoing: true }),
+    change(noon - 120 * minute, 'unreachable', 'node2', 2 * minute),
+    change(noon - 60 * minute, 'unreachable', 'node0', 3_000),
+    ...[0, 2, 5].map((at) => change(noon + at * minute, 'unreachable', 'node2', 7_000)),
+    change(noon + day, 'unreachable', 'node1', 9_500, { ongoing: true }),
+  ];
+  await page.route('**/api/cluster/changes', (route) => route.fulfill({ json: { node: leader, since_ms: noon - 3 * day, changes } }));
+  await page.goto(`${cluster.node(leader).url}/ui/nodes`);
+  const rows = page.getByTestId('node-marks').locator('li');
+  const lines = () => rows.evaluateAll((all) => all.map((it) => [...it.children].map((cell) => cell.textContent.trim()).join('|')));
+  await rows.nth(4).waitFor();
+  assert.deepEqual(await lines(), [
+    '10 Mar 2020|12:05|node2 was unreachable 3 times in 5 min|Away for 21 s in all. Show each',
+    '|11:00|node0 was unreachable|Away for 3 s',
+    '|10:00|node2 was unreachable|Away for 2 min',
+    '9 Mar 2020|12:00|node1 became the leader|Writes paused for 1 s',
+    `8 Mar 2020|13:00|${leader} had no majority|It refused writes for 48 s`,
+  ]);
+  await says(page.getByTestId('node-marks-since'), new RegExp(`^Seen by ${leader} since 7 Mar 2020[.] Times in UTC[+]1[.]$`));
+  await page.getByRole('button', { name: 'Show 1 older' }).click();
+  await page.getByRole('button', { name: 'Show each' }).click();
+  await rows.nth(8).waitFor();
+  const all = await lines();
+  assert.deepEqual(all.slice(1, 4), ['12:05', '12:02', '12:00'].map((time) => `|${time}|node2 was unreachable|Away for 7 s`));
+  assert.deepEqual(all.slice(8), ['|12:00|node2 was unreachable|Away for 9 s']);
+  await page.setViewportSize({ width: 360, height: 740 });
+  await noSidewaysScroll(page);
+  assert.deepEqual(await smallTargets(page, 'main :is(a, button)'), []);
+  assert.deepEqual(await axe(page), []);
+});
+
+test('in a full cluster, each member has the free memory of its own limit', async (t) => {
+  const nodes = [];
+  t.after(() => Promise.all(nodes.map((node) => node.stop())));
+  for (const [id, limit] of [['large0', '1GiB'], ['large1', '1GiB'], ['small', '64MiB']]) {
+    const join = nodes.length > 0 ? ['-join', `localhost:${nodes[0].port}`] : [];
+    nodes.push(await startNode(id, ['-memory-limit', limit, ...join]));
+  }
+  const memory = async () => (await call(nodes[0], 'GET', '/api/status')).memory;
+  await eventually('the small limit counts', async () => (await memory()).limited_by === 'small');
+  for (let n = 0; !(await memory()).full; n += 1) await call(nodes[0], 'PUT', `/api/keys/fill/${n}`, 'x'.repeat(1_000_000));
+  const { page, close } = await open(browser, `${nodes[0].url}/ui/nodes?node=small`);
+  t.after(close);
+  await says(row(page, 'small').getByTestId('node-memory'), /^0 B$/);
+  for (const id of ['large0', 'large1']) await says(row(page, id).getByTestId('node-memory'), /^31\d MiB$/);
+  await says(page.getByTestId('node-facts'), /of 8\.0 MiB in use; the limit is 64 MiB/);
+});
+
 test('a read replica is named as one, cannot be promoted, and is no danger when it is dead', async (t) => {
   const { page, allow, close } = await screen(leader, { query: '?add=true' });
   allow(...FAULTS, ...STARTING);
@@ -230,7 +297,7 @@ test('a read replica is named as one, cannot be promoted, and is no danger when 
   await has(row(page, 'office'), 'data-reachable', 'false');
   await says(page.getByTestId('node-member'), /^read replica, id/);
   await page.getByTestId('member-remove').click();
-  await says(page.getByTestId('plan-after'), /3 of 3 voters up, 1 may fail/);
+  await says(page.getByTestId('plan-after'), /3 of 3 voters up, survives 1 failure/);
   await page.getByTestId('confirm').click();
   await row(page, 'office').waitFor({ state: 'detached' });
 });
@@ -241,7 +308,7 @@ test('a voter is removed by its name, and another directory takes its place', as
   allow(...FAULTS, ...STARTING, /status of 409/);
   const { id: oldId } = await cluster.status(gone);
   await page.getByTestId('member-remove').click();
-  await says(page.getByTestId('plan-before'), /3 of 3 voters up, 1 may fail/);
+  await says(page.getByTestId('plan-before'), /3 of 3 voters up, survives 1 failure/);
   await says(page.getByTestId('plan-after'), /2 of 2 voters up, any failure stops writes/);
   const confirm = page.getByTestId('confirm');
   assert.equal(await confirm.isDisabled(), true, 'before the name is typed');
@@ -262,7 +329,7 @@ test('a voter is removed by its name, and another directory takes its place', as
   second = makeNode(gone, ports, ['-join', `localhost:${cluster.node(leader).port}`]);
   await second.start();
   await says(page.getByTestId('join-progress'), new RegExp(`${gone} has joined, and is a voter`));
-  await says(page.getByTestId('join-advice'), /A fourth voter tolerates no further failure/);
+  await says(page.getByTestId('join-advice'), /Four voters survive 1 failure/);
   await page.getByTestId('cancel').click();
   await eventually('it votes', async () => (await cluster.status(leader)).members.filter(({ voter }) => voter).length === 3, SEEN_WITHIN_MS);
   assert.equal(await page.getByTestId('node-row').count(), 3, 'one row for both ids');

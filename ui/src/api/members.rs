@@ -12,7 +12,7 @@ use conclave_shared::api::{
 use gloo_net::http::Method;
 use serde::Serialize;
 
-use super::http::FetchRequest;
+use super::{Live, http::FetchRequest, same_node};
 use crate::model::{
     address::escape,
     failure::ApiError,
@@ -136,4 +136,16 @@ fn to_json(body: &impl Serialize) -> String {
 /// If there is no response.
 pub(crate) async fn timeline() -> Result<ClusterTimeline, ApiError> {
     FetchRequest::get("/api/cluster/changes").json().await
+}
+
+/// As [`timeline`], but stays with one node behind a load balancer.
+///
+/// # Errors
+///
+/// If there is no response.
+pub(crate) async fn timeline_of_one_node(live: Live) -> Result<ClusterTimeline, ApiError> {
+    same_node::read(live, "/api/cluster/changes", |it: &ClusterTimeline| {
+        &it.node
+    })
+    .await
 }

@@ -18,6 +18,7 @@ pub(crate) mod plans;
 mod probes;
 pub(crate) mod replicas;
 mod resource;
+mod same_node;
 pub(crate) mod search;
 mod stream;
 mod topology;

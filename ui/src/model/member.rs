@@ -5,14 +5,17 @@ use std::sync::Arc;
 use conclave_shared::{MemberStatus, NodeStatus, verdict::UNREACHABLE_AFTER_MS};
 
 use super::{
-    nodes::probe::millis,
+    nodes::{notes::own_capacity, probe::millis},
     seats::{NodeRole, own_seat},
-    text::{age, grouped, size},
+    text::{age, count, size},
 };
 
 /// Acknowledgement times this close count as the same acknowledgement. Each time is computed from
 /// two clock readings, so it varies slightly.
 const SAME_ACK_MS: u64 = 30;
+
+/// Stands for a figure that a member has not reported.
+const UNKNOWN: &str = "–";
 
 /// A member's log positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -73,24 +76,15 @@ impl MemberView {
         }
     }
 
-    /// Describes how far the member is behind: `3 behind, 0.4 s`.
+    /// Describes how far the member is behind: `912 changes behind`.
     #[must_use]
     pub fn lag_text(&self) -> String {
-        let is_down = self.seat == NodeRole::Unreachable;
-        // The role of an unreachable member already has a time. A short lower bound says nothing.
-        let time = self
-            .behind
-            .filter(|it| !is_down && (!it.at_least || it.ms >= 1_000));
-        match (self.lag, time) {
+        match self.lag {
             _ if self.data_differs => "Data differs".to_owned(),
-            (None, _) => "Lag unknown".to_owned(),
-            (Some(0), _) if is_down => "No entry missed".to_owned(),
-            (Some(0), _) => "Up to date".to_owned(),
-            (Some(lag), None) => format!("{} behind", grouped(lag)),
-            (Some(lag), Some(time)) => {
-                let over = if time.at_least { "over " } else { "" };
-                format!("{} behind, {over}{}", grouped(lag), age(time.ms))
-            }
+            None => "Lag unknown".to_owned(),
+            Some(0) if self.seat == NodeRole::Unreachable => "No change missed".to_owned(),
+            Some(0) => "Up to date".to_owned(),
+            Some(lag) => count(lag, "change behind", "changes behind"),
         }
     }
 
@@ -113,22 +107,30 @@ impl MemberView {
     #[must_use]
     pub fn disk_text(&self) -> String {
         match self.current_status().map(|it| it.disk) {
-            Some(Some(disk)) => format!("{} free", size(disk.free_bytes)),
+            Some(Some(disk)) => size(disk.free_bytes),
             Some(None) => "No disk".to_owned(),
-            None => "Unknown".to_owned(),
+            None => UNKNOWN.to_owned(),
         }
     }
 
-    /// Describes how much more memory the member's keys may take.
+    /// Describes how much more memory keys may take within the member's own limit.
     #[must_use]
     pub fn memory_text(&self) -> String {
-        let Some(memory) = self.current_status().and_then(|it| it.memory.as_ref()) else {
-            return "Unknown".to_owned();
+        let status = self.current_status();
+        let Some(memory) = status.and_then(|it| it.memory.as_ref()) else {
+            return UNKNOWN.to_owned();
         };
-        match memory.capacity_bytes {
-            Some(bytes) => format!("{} free", size(bytes.saturating_sub(memory.used_bytes))),
-            None => format!("{} used, no limit", size(memory.used_bytes)),
+        match status.and_then(own_capacity) {
+            Some(bytes) => size(bytes.saturating_sub(memory.used_bytes)),
+            None => "No limit".to_owned(),
         }
+    }
+
+    /// Returns the version that the member runs.
+    #[must_use]
+    pub fn version_text(&self) -> String {
+        let version = self.current_status().map(|it| it.version.as_str());
+        version.unwrap_or(UNKNOWN).to_owned()
     }
 
     #[must_use]

@@ -5,7 +5,7 @@ use conclave_shared::{
     api::cluster::{MemberPlan, QuorumStatus},
 };
 
-use crate::model::{member::MemberView, seats::NodeRole};
+use crate::model::{member::MemberView, seats::NodeRole, text::count};
 
 /// A membership action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,18 @@ impl MemberCommand {
         vec![first, Self::Remove]
     }
 
-    /// Returns the button label.
+    /// Returns the label of the button that opens the dialog.
+    #[must_use]
+    pub const fn button(self) -> &'static str {
+        match self {
+            Self::Remove => "Remove from the cluster…",
+            Self::Promote => "Make it a voter…",
+            Self::Hand => "Make it the leader…",
+            Self::StepDown => "Transfer leadership…",
+        }
+    }
+
+    /// Returns the dialog's title, which is also the label of its button.
     #[must_use]
     pub fn words(self, node: &str) -> String {
         match self {
@@ -74,7 +85,7 @@ pub fn no_leader_hint(serving: &str, leader: Option<&str>) -> String {
     }
 }
 
-/// Describes a quorum: `3 of 3 voters up, 1 may fail`.
+/// Describes a quorum: `3 of 3 voters up, survives 1 failure`.
 #[must_use]
 pub fn quorum(quorum: &QuorumStatus) -> String {
     let QuorumStatus {
@@ -92,7 +103,10 @@ pub fn quorum(quorum: &QuorumStatus) -> String {
     }
     match can_lose {
         0 => format!("{healthy} of {voters} {up}, any failure stops writes"),
-        n => format!("{healthy} of {voters} {up}, {n} may fail"),
+        n => {
+            let failures = count(*n, "failure", "failures");
+            format!("{healthy} of {voters} {up}, survives {failures}")
+        }
     }
 }
 
@@ -134,7 +148,7 @@ mod tests {
                 can_lose,
             })
         };
-        assert_eq!(message(3, 3, 1), "3 of 3 voters up, 1 may fail");
+        assert_eq!(message(3, 3, 1), "3 of 3 voters up, survives 1 failure");
         assert_eq!(
             message(2, 2, 0),
             "2 of 2 voters up, any failure stops writes"

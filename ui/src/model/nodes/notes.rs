@@ -1,19 +1,45 @@
-//! The problems below a member's row, and the state of its multi-master keys.
+//! Texts of a member's details: its problems, its memory and its multi-master keys.
 
 use conclave_shared::{
     NodeStatus,
+    memory_limit::MemoryLimit,
     verdict::{MemberProblem, is_cut_off},
 };
 
-use crate::model::text::count;
+use crate::model::text::{count, size};
 
-/// Returns a line with the cause and the next step for each problem in a row. A member that rejoins
-/// has one row for its old and its new id.
+/// Returns a line with the cause of each problem of a member. A member that rejoins has one row for
+/// its old and its new id.
 #[must_use]
 pub fn notes(problems: &[MemberProblem], node: &str) -> String {
     let own = problems.iter().filter(|it| it.node == node);
-    let line = |it: &MemberProblem| format!("{} {}", it.cause, it.advice).trim_end().to_owned();
+    let line = |it: &MemberProblem| it.cause.replace('`', "");
     own.map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the part of a member's own limit that keys may fill; `None` without a limit. The capacity
+/// in a status is that of the whole cluster, which the smallest member decides.
+#[must_use]
+pub fn own_capacity(status: &NodeStatus) -> Option<u64> {
+    let limit = status.memory.as_ref()?.limit_bytes?;
+    Some(MemoryLimit::new(limit, status.disk.is_some()).capacity)
+}
+
+/// Describes a member's memory: `18 MiB of 320 MiB in use; the limit is 1.0 GiB`.
+#[must_use]
+pub fn memory(status: &NodeStatus) -> String {
+    let Some(memory) = &status.memory else {
+        return String::new();
+    };
+    let used = size(memory.used_bytes);
+    match (own_capacity(status), memory.limit_bytes) {
+        (Some(capacity), Some(limit)) => format!(
+            "{used} of {} in use; the limit is {}",
+            size(capacity),
+            size(limit)
+        ),
+        _ => format!("{used} in use; no limit"),
+    }
 }
 
 /// Describes how far a member's multi-master keys have been exchanged with the others.
@@ -33,10 +59,31 @@ pub fn multi(status: &NodeStatus) -> String {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::{Role, verdict::member_problems};
+    use conclave_shared::{Role, api::cluster::MemoryStatus, verdict::member_problems};
 
     use super::*;
     use crate::model::{seats::tests::status, topology::tests::cluster};
+
+    #[test]
+    fn a_member_has_the_capacity_of_its_own_limit() {
+        let text = |limit_bytes| {
+            let mut own = status(Role::Leader, 3);
+            own.disk = None;
+            own.memory = Some(MemoryStatus {
+                limit_bytes,
+                used_bytes: 2 << 20,
+                capacity_bytes: Some(2 << 20),
+                limited_by: Some("node2".to_owned()),
+                full: true,
+            });
+            memory(&own)
+        };
+        assert_eq!(
+            text(Some(1 << 30)),
+            "2.0 MiB of 80 MiB in use; the limit is 1.0 GiB"
+        );
+        assert_eq!(text(None), "2.0 MiB in use; no limit");
+    }
 
     #[test]
     fn a_row_has_a_line_for_each_of_its_own_problems() {
@@ -48,7 +95,7 @@ mod tests {
         let problems = member_problems(&own, &cluster);
         assert_eq!(
             notes(&problems, "node2"),
-            "The disk of node2 is stalled. Check the volume and the kernel log on node2.\n\
+            "The disk of node2 is stalled.\n\
              The clock of node2 is 9 s ahead of the others."
         );
         assert_eq!(notes(&problems, "node1"), "");

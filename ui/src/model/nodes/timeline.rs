@@ -1,23 +1,152 @@
-//! Texts for the changes of leader, quorum and members that a node has seen.
+//! The earlier outages and leader changes that a node has seen, as the rows of a list.
 
-use conclave_shared::api::timeline::ClusterChange;
+use conclave_shared::api::timeline::{ClusterChange, ClusterChangeKind, ClusterTimeline};
 
 use crate::model::text::age;
 
-/// Says how long the state after a change has lasted: `for 14 s`, `for 2 h 5 m so far`.
+/// An incident that begins within this time after the end of an equal one repeats it.
+const REPEAT_MS: u64 = 10 * 60_000;
+/// Up to this time without a leader is told as a part of the election that ends it.
+const PAUSE_MS: u64 = 5_000;
+/// A node notes a new leader and the end of the pause in one check, which runs twice a second.
+const CHECK_MS: u64 = 250;
+
+/// One finished incident, or several equal ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutageRow {
+    /// Stays the same while repeats are added.
+    pub id: String,
+    pub kind: ClusterChangeKind,
+    /// The beginning of the newest incident, milliseconds since 1970.
+    pub time_ms: u64,
+    /// The member with which the sentence begins; may be empty.
+    pub node: String,
+    /// The rest of the sentence.
+    pub text: String,
+    pub consequence: String,
+    /// The incidents that this row stands for, newest first. Empty for a single one.
+    pub repeats: Vec<Self>,
+}
+
+/// A finished outage, or an election.
+struct Incident<'a> {
+    change: &'a ClusterChange,
+    node: &'a str,
+    /// How long the member was away, or how long no write was possible.
+    lost_ms: Option<u64>,
+}
+
+/// Returns the rows, newest first. The panel tells what still lasts, and Events has the changes of
+/// members.
 #[must_use]
-pub fn duration_text(change: &ClusterChange) -> String {
-    let Some(ms) = change.duration_ms else {
-        return String::new();
+pub fn rows(timeline: &ClusterTimeline) -> Vec<OutageRow> {
+    let mut groups: Vec<Vec<Incident<'_>>> = Vec::new();
+    for change in timeline.changes.iter().rev() {
+        let Some(incident) = Incident::of(change, timeline) else {
+            continue;
+        };
+        let is_repeated_by = |group: &&mut Vec<Incident<'_>>| {
+            group.last().is_some_and(|later| later.repeats(&incident))
+        };
+        match groups.iter_mut().find(is_repeated_by) {
+            Some(group) => group.push(incident),
+            None => groups.push(vec![incident]),
+        }
+    }
+    groups.iter().filter_map(|group| row(group)).collect()
+}
+
+impl<'a> Incident<'a> {
+    fn of(change: &'a ClusterChange, timeline: &'a ClusterTimeline) -> Option<Self> {
+        let mut all = timeline.changes.iter();
+        let lost_ms = match change.kind {
+            ClusterChangeKind::Member => return None,
+            // Neither the leader that a node finds nor the cluster's first one is a change.
+            ClusterChangeKind::Leader if change.found_at_start || change.term <= Some(1) => {
+                return None;
+            }
+            ClusterChangeKind::Leader => all
+                .find(|pause| ends_pause(change, pause))
+                .and_then(|pause| pause.duration_ms),
+            _ if change.ongoing || all.any(|leader| ends_pause(leader, change)) => return None,
+            _ => change.duration_ms,
+        };
+        Some(Self {
+            change,
+            // A node cannot tell a lost majority from being cut off, so it speaks only of itself.
+            node: change.node.as_ref().unwrap_or(&timeline.node),
+            lost_ms,
+        })
+    }
+
+    fn end_ms(&self) -> u64 {
+        match self.change.kind {
+            ClusterChangeKind::Leader => self.change.time_ms,
+            _ => self.change.time_ms + self.lost_ms.unwrap_or_default(),
+        }
+    }
+
+    fn repeats(&self, earlier: &Self) -> bool {
+        let is_equal = match self.change.kind {
+            kind if kind != earlier.change.kind => false,
+            ClusterChangeKind::Leader => true,
+            ClusterChangeKind::Other => false,
+            _ => self.node == earlier.node,
+        };
+        is_equal && self.change.time_ms <= earlier.end_ms() + REPEAT_MS
+    }
+}
+
+/// Returns whether `leader` is the election that has ended the short time without a leader `pause`.
+fn ends_pause(leader: &ClusterChange, pause: &ClusterChange) -> bool {
+    let ends_then = |ms: u64| (pause.time_ms + ms).abs_diff(leader.time_ms) <= CHECK_MS;
+    leader.kind == ClusterChangeKind::Leader
+        && pause.kind == ClusterChangeKind::NoQuorum
+        && !pause.ongoing
+        && (pause.duration_ms).is_some_and(|ms| ms <= PAUSE_MS && ends_then(ms))
+}
+
+/// Describes equal incidents, which are given newest first.
+fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
+    let (newest, oldest) = (group.first()?, group.last()?);
+    let (kind, is_single) = (newest.change.kind, group.len() == 1);
+    let (node, text, loss) = match kind {
+        ClusterChangeKind::Leader if is_single => {
+            (newest.node, "became the leader", "Writes paused for")
+        }
+        ClusterChangeKind::Leader => ("", "The leader changed", "Writes paused for"),
+        ClusterChangeKind::NoQuorum => (newest.node, "had no majority", "It refused writes for"),
+        ClusterChangeKind::Unreachable => (newest.node, "was unreachable", "Away for"),
+        _ => ("", newest.change.text.as_str(), "Lasted"),
     };
-    let over = if change.found_at_start { "over " } else { "" };
-    let so_far = if change.ongoing { " so far" } else { "" };
-    format!("for {over}{}{so_far}", age(ms))
+    let lost_ms = group
+        .iter()
+        .filter_map(|it| it.lost_ms)
+        .reduce(|a, b| a + b);
+    let in_all = if is_single { "" } else { " in all." };
+    let mut described = OutageRow {
+        id: format!(
+            "{} {} {}",
+            oldest.change.time_ms, oldest.change.text, is_single
+        ),
+        kind,
+        time_ms: newest.change.time_ms,
+        node: node.to_owned(),
+        text: text.to_owned(),
+        consequence: lost_ms.map_or_else(String::new, |ms| format!("{loss} {}{in_all}", age(ms))),
+        repeats: Vec::new(),
+    };
+    if !is_single {
+        let span = age(newest.end_ms().saturating_sub(oldest.change.time_ms));
+        described.text = format!("{text} {} times in {span}", group.len());
+        described.repeats = group.chunks(1).filter_map(row).collect();
+    }
+    Some(described)
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_shared::api::timeline::ClusterChangeKind;
+    use ClusterChangeKind::{Leader, Member, NoQuorum, Other, Unreachable};
 
     use super::*;
 
@@ -25,7 +154,7 @@ pub(crate) mod tests {
     pub(crate) fn leader_since(time_ms: u64, found_at_start: bool) -> ClusterChange {
         ClusterChange {
             time_ms,
-            kind: ClusterChangeKind::Leader,
+            kind: Leader,
             node: Some("node0".to_owned()),
             term: Some(8),
             text: String::new(),
@@ -35,13 +164,92 @@ pub(crate) mod tests {
         }
     }
 
+    fn ended(kind: ClusterChangeKind, node: &str, from_s: u64, seconds: u64) -> ClusterChange {
+        ClusterChange {
+            time_ms: from_s * 1_000,
+            kind,
+            node: (kind != NoQuorum).then(|| node.to_owned()),
+            term: None,
+            text: format!("about {node}"),
+            duration_ms: Some(seconds * 1_000),
+            ongoing: false,
+            found_at_start: false,
+        }
+    }
+
+    fn seen(changes: &[ClusterChange]) -> Vec<OutageRow> {
+        rows(&ClusterTimeline {
+            node: "own".to_owned(),
+            since_ms: 0,
+            changes: changes.to_vec(),
+        })
+    }
+
+    fn lines(rows: &[OutageRow]) -> Vec<String> {
+        let line = |it: &OutageRow| format!("{} {} | {}", it.node, it.text, it.consequence);
+        rows.iter().map(|it| line(it).trim().to_owned()).collect()
+    }
+
     #[test]
-    fn a_duration_says_whether_it_is_complete() {
-        let mut change = leader_since(0, true);
-        assert_eq!(duration_text(&change), "for over 14 s so far");
-        (change.found_at_start, change.ongoing) = (false, false);
-        assert_eq!(duration_text(&change), "for 14 s");
-        change.duration_ms = None;
-        assert_eq!(duration_text(&change), "");
+    fn a_start_and_a_lasting_outage_leave_no_row() {
+        let (mut lasting, mut first) = (ended(Unreachable, "a", 9, 5), leader_since(0, false));
+        (lasting.ongoing, first.term) = (true, Some(1));
+        let changes = [
+            first,
+            ended(Member, "a", 0, 0),
+            ended(NoQuorum, "", 1, 1),
+            leader_since(2_000, true),
+            lasting,
+        ];
+        assert_eq!(seen(&changes), []);
+    }
+
+    #[test]
+    fn a_short_pause_belongs_to_its_election_and_a_long_one_is_an_outage() {
+        let changes = [
+            ended(NoQuorum, "", 10, 1),
+            leader_since(11_001, false),
+            ended(NoQuorum, "", 5_000, 48),
+            leader_since(5_048_000, false),
+            ended(Other, "a", 6_000, 2),
+        ];
+        let expected = [
+            "about a | Lasted 2 s",
+            "node0 became the leader |",
+            "own had no majority | It refused writes for 48 s",
+            "node0 became the leader | Writes paused for 1 s",
+        ];
+        assert_eq!(lines(&seen(&changes)), expected);
+    }
+
+    #[test]
+    fn repeats_of_one_member_merge_unless_they_are_far_apart() {
+        let changes = [
+            ended(Unreachable, "a", 0, 120),
+            ended(Unreachable, "a", 1_000, 6),
+            ended(Unreachable, "b", 1_050, 3),
+            ended(Unreachable, "a", 1_100, 6),
+            ended(Unreachable, "a", 1_300, 9),
+        ];
+        let rows = seen(&changes);
+        let expected = [
+            "a was unreachable 3 times in 5 min | Away for 21 s in all.",
+            "b was unreachable | Away for 3 s",
+            "a was unreachable | Away for 2 min",
+        ];
+        assert_eq!(lines(&rows), expected);
+        let times: Vec<_> = rows[0].repeats.iter().map(|it| it.time_ms).collect();
+        assert_eq!(times, [1_300_000, 1_100_000, 1_000_000]);
+        assert_eq!(rows[0].id, seen(&changes[..4])[0].id);
+        assert_ne!(rows[0].id, rows[0].repeats[2].id);
+    }
+
+    #[test]
+    fn elections_merge_whoever_wins() {
+        let mut other = leader_since(70_000, false);
+        other.node = Some("node1".to_owned());
+        let rows = seen(&[leader_since(5_000, false), other]);
+        assert_eq!(lines(&rows), ["The leader changed 2 times in 1 min |"]);
+        assert_eq!(rows[0].repeats[0].node, "node1");
     }
 }

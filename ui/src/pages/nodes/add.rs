@@ -53,16 +53,18 @@ pub(super) fn AddDialog() -> impl IntoView {
             .filter(|it| !it.is_empty())
             .unwrap_or("Waiting for the node to join…".to_owned())
     };
-    let advice = move || match members().iter().filter(|member| member.voter).count() {
-        1 => "With two voters, any failure stops writes. Add two nodes: of three, one may fail."
+    let advice = move || {
+        match members().iter().filter(|member| member.voter).count() {
+        1 => "With two voters, any failure stops writes. Add two nodes: three voters survive 1 failure."
             .to_owned(),
-        2 => "With a third voter, any one node may fail.".to_owned(),
-        3 => "A fourth voter tolerates no further failure. With five, two may fail.".to_owned(),
+        2 => "With a third voter, the cluster survives 1 failure.".to_owned(),
+        3 => "Four voters survive 1 failure, as three do. Five survive 2.".to_owned(),
         voters if voters % 2 == 1 => format!(
-            "{} voters tolerate no more failures than {voters}.",
+            "{} voters survive no more failures than {voters}.",
             voters + 1
         ),
         _ => String::new(),
+    }
     };
     let close = move || route.set("add", "");
     view! {

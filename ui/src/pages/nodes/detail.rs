@@ -9,12 +9,15 @@ use super::{Nodes, denied};
 use crate::{
     browser::{after, focus, time_of},
     model::{
-        address::{Address, Screen},
         member::MemberView,
-        nodes::{MemberCommand, change::no_leader_hint, notes::multi},
-        text::{age, grouped, size},
+        nodes::{
+            MemberCommand,
+            change::no_leader_hint,
+            notes::{memory, multi},
+        },
+        text::{age, count, grouped, size},
     },
-    parts::{Button, Fact, Icon, Line, Span, href},
+    parts::{Button, Fact, Fold, Icon, Line, ViewState, member_href},
 };
 
 /// Age above which a status is called old, milliseconds.
@@ -22,74 +25,67 @@ const OLD_MS: u64 = 4_000;
 
 type OwnStatus = Memo<Option<Arc<NodeStatus>>>;
 
+/// `note` has the causes of the member's problems.
 #[component]
-pub(super) fn NodeDetail(nodes: Nodes, name: String) -> impl IntoView {
-    let node = StoredValue::new(name.clone());
+pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>) -> impl IntoView {
+    let (route, name) = (ViewState::from_context(), row.get_untracked().node);
     // While the serving node is cut off, the rows have the leader's view, which lacks its status.
-    let dated = move || match nodes
-        .live
-        .status
-        .get()
-        .filter(|it| it.node == *node.read_value())
-    {
-        Some(status) => Some((Arc::new(NodeStatus::clone(&status)), status.now_ms)),
-        None => nodes.row(&node.read_value())?.status,
+    let dated = move || match nodes.live.status.get() {
+        Some(status) if status.node == row.read().node => {
+            Some((Arc::new(NodeStatus::clone(&status)), status.now_ms))
+        }
+        _ => row.get().status,
     };
     let own = Memo::new(move |_| Some(dated()?.0));
-    let offered = Memo::new(move |_| {
-        nodes
-            .row(&node.read_value())
-            .as_ref()
-            .map(MemberCommand::offered)
-    });
+    let offered = Memo::new(move |_| MemberCommand::offered(&row.read()));
     let button = move |action: MemberCommand| {
         let (class, testid) = match action {
-            MemberCommand::Remove => ("danger-button", "member-remove"),
+            MemberCommand::Remove => ("quiet-button danger", "member-remove"),
             MemberCommand::Promote => ("", "member-promote"),
             MemberCommand::Hand => ("", "member-hand"),
             MemberCommand::StepDown => ("", "member-step-down"),
         };
-        let ask = move || nodes.ask.set(Some((action, node.get_value())));
-        view! { <Button class testid label=action.words(&node.read_value()) writes=true off=denied on_click=ask /> }
+        let ask = move || nodes.ask.set(Some((action, row.get_untracked().node)));
+        view! { <Button class testid label=action.button() writes=true off=denied on_click=ask /> }
     };
-    let of = move |text: fn(MemberView) -> String| {
-        Signal::derive(move || nodes.row(&node.read_value()).map(text).unwrap_or_default())
-    };
-    let gone = move || view! { <Line class="quiet" testid="node-gone" text=format!("{} is not a member of this cluster.", node.read_value()) /> };
+    let of = move |text: fn(&MemberView) -> String| Signal::derive(move || text(&row.read()));
     let outdated = move || {
         let ms = nodes.live.now.get().saturating_sub(dated()?.1);
         (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
-    // On a narrow screen the details are below the visible part of the table.
+    // The row of a linked member may be below the visible part of the table.
     after(0, || {
         focus("[data-testid=node-detail]");
     });
     view! {
-        <section class="nodes-detail" tabindex="-1" data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
-            <div class="screen-head">
-                <h2>{name.clone()}</h2>
-                <a class="button icon-button" aria-label="Close the details" href=href(&Address::of(Screen::Nodes))>
-                    <Icon name="close" />
-                </a>
-            </div>
-            <Show when=move || offered.read().is_some() fallback=gone>
-                <div class="toolbar">
-                    {move || offered.get().unwrap_or_default().into_iter().map(button).collect_view()}
-                    <Span class="hint" testid="done-by" text=move || leader_hint(nodes) />
-                </div>
-                <Line class="warn" text=move || outdated().unwrap_or_default() />
-                <dl class="properties" data-testid="node-facts">
+        <section tabindex="-1" data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
+            <Line class="warn" testid="node-note" text=note />
+            <Line class="hint" text=move || outdated().unwrap_or_default() />
+            <div class="nodes-facts" data-testid="node-facts">
+                <dl class="properties">
                     <Fact label="Member" testid="node-member" value=of(|it| format!("{}, id {}", it.kind(), it.id)) />
-                    <Fact label="Raft address" class="mono" value=of(|it| it.raft) />
-                    {facts(own, MAIN_FACTS)}
+                    <Fact label="Raft address" class="mono" value=of(|it| it.raft.clone()) />
+                    {facts(own, MEMBER_FACTS)}
                 </dl>
-                <details class="nodes-fold" data-testid="node-more">
-                    <summary>"Log and other details"</summary>
-                    <dl class="properties">{facts(own, FOLDED_FACTS)}</dl>
-                </details>
-            </Show>
+                <dl class="properties">
+                    {facts(own, DATA_FACTS)}
+                    <Fact label="Disk sync" testid="node-sync" value=of(|it| it.sync_text().replace("Disk sync ", "")) />
+                </dl>
+            </div>
+            <Fold label="Log and other details" testid="node-more-open">
+                <div class="nodes-facts" data-testid="node-more">
+                    <dl class="properties">{facts(own, LOG_FACTS)}</dl>
+                    <dl class="properties">{facts(own, OTHER_FACTS)}</dl>
+                </div>
+            </Fold>
+            <div class="toolbar">
+                <a class="button nodes-visit" href=move || member_href(&row.read().http, &route.address.read())><Icon name="external" />"Open its dashboard"</a>
+                {move || offered.get().into_iter().map(button).collect_view()}
+            </div>
+            <Line class="hint" testid="done-by" text=move || leader_hint(nodes) />
         </section>
     }
+    .into_any()
 }
 
 /// Returns the hint shown while there is no leader; otherwise empty.
@@ -103,12 +99,18 @@ pub(super) fn leader_hint(nodes: Nodes) -> String {
 /// A label and its value. An empty value is left out.
 type StatusFact = (&'static str, fn(&NodeStatus) -> String);
 
-const MAIN_FACTS: &[StatusFact] = &[
+const MEMBER_FACTS: &[StatusFact] = &[
     ("etcd API", |it| it.etcd.clone().unwrap_or_default()),
+    ("Version", |it| it.version.clone()),
     ("Running for", |it| age(it.uptime_ms)),
-    ("Keys", |it| {
-        format!("{}, {}", grouped(it.keys), size(it.bytes))
+];
+
+const DATA_FACTS: &[StatusFact] = &[
+    ("Term", |it| grouped(it.term)),
+    ("Data", |it| {
+        format!("{}, {}", count(it.keys, "key", "keys"), size(it.bytes))
     }),
+    ("Memory", memory),
     ("Multi-master keys", multi),
     ("Client writes", |it| {
         if it.read_only {
@@ -120,8 +122,7 @@ const MAIN_FACTS: &[StatusFact] = &[
     }),
 ];
 
-const FOLDED_FACTS: &[StatusFact] = &[
-    ("Term", |it| grouped(it.term)),
+const LOG_FACTS: &[StatusFact] = &[
     ("Last leader contact", |it| {
         it.leader_contact_age_ms.map(age).unwrap_or_default()
     }),
@@ -138,6 +139,9 @@ const FOLDED_FACTS: &[StatusFact] = &[
             grouped(it.state_hash.revision)
         )
     }),
+];
+
+const OTHER_FACTS: &[StatusFact] = &[
     ("Data format", data_format),
     ("Locks", |it| grouped(it.locks)),
     ("Leases", |it| grouped(it.leases)),

@@ -1,58 +1,143 @@
-//! The changes of leader, quorum and members that the serving node has seen.
+//! The earlier outages and leader changes that one node has seen.
 
-use conclave_shared::api::timeline::ClusterChange;
+use conclave_shared::api::timeline::ClusterChangeKind;
 use leptos::prelude::*;
 
 use crate::{
-    api::{LiveResource, members},
-    browser::{time_of, zone_of},
-    model::{failure::UserMessage, news::LiveEvent, nodes::timeline::duration_text},
-    parts::{MessageLine, Rows, Span},
+    api::{Live, LiveResource, members},
+    browser::{clock_of, day_of, time_of, zone_of},
+    model::{
+        failure::UserMessage,
+        news::LiveEvent,
+        nodes::timeline::{OutageRow, rows},
+        seats::NodeRole,
+    },
+    parts::{Button, Icon, Line, Mark, MessageLine, Name, Rows, Span},
 };
 
 /// Polling interval, milliseconds.
 const EVERY_MS: u32 = 3_000;
-const LABEL: &str = "Leader changes and outages";
+/// Number of rows that are shown at first.
+const NEWEST: usize = 5;
 
-/// Formats a moment to the second: `2026-01-31 12:00:00 UTC+1`.
-fn second_of(moment_ms: u64) -> String {
-    let time = time_of(moment_ms);
-    let second = time.split('.').next().unwrap_or_default();
-    format!("{second} {}", zone_of(moment_ms))
+/// A row in its place in the list.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct ListedRow {
+    row: OutageRow,
+    /// Empty if the row above is of the same day.
+    day: String,
+    /// True for one of the incidents that the merged row above stands for.
+    is_repeat: bool,
 }
 
 #[component]
-pub(super) fn ClusterChanges() -> impl IntoView {
-    let timeline = LiveResource::of(String::new(), async move |_, _| members::timeline().await)
-        .every(|_| EVERY_MS)
-        .on_events(|event| matches!(event, LiveEvent::Leader(_) | LiveEvent::Member(_)));
-    let newest_first =
-        move || timeline.look(|it| it.changes.iter().rev().cloned().collect::<Vec<_>>());
-    let note = move || match (timeline.problem(), timeline.get()) {
+pub(super) fn EarlierOutages() -> impl IntoView {
+    let live = Live::from_context();
+    let timeline = LiveResource::of(String::new(), async move |_, _| {
+        members::timeline_of_one_node(live).await
+    })
+    .every(|_| EVERY_MS)
+    .on_events(|event| matches!(event, LiveEvent::Leader(_)));
+    let all = Memo::new(move |_| timeline.look(rows));
+    let shows_older = RwSignal::new(false);
+    let opened = RwSignal::new(Vec::<String>::new());
+    let shown = move || {
+        let all = all.read();
+        let most = if shows_older.get() { all.len() } else { NEWEST };
+        listed(&all[..most.min(all.len())], &opened.read(), live.now.get())
+    };
+    let source = move || match (timeline.problem(), timeline.get()) {
         (Some(_), _) => timeline.note(),
         (None, Some(it)) => {
-            let since = second_of(it.since_ms);
-            format!("What {} has seen since {since}.", it.node).into()
+            let now = live.now.get();
+            let (since, zone) = (since(it.since_ms, now), zone_of(now));
+            format!("Seen by {} since {since}. Times in {zone}.", it.node).into()
         }
         (None, None) => UserMessage::from("Loading…"),
     };
-    let line = |change: Memo<ClusterChange>| {
-        let ClusterChange { time_ms, text, .. } = change.get_untracked();
-        view! {
-            <li>
-                <time class="hint">{second_of(time_ms)}</time>
-                <Span text />
-                <Span class="hint" text=move || duration_text(&change.read()) />
-            </li>
-        }
+    let is_empty = move || timeline.has_data() && all.read().is_empty();
+    let older = move || all.read().len().saturating_sub(NEWEST);
+    let older_label = move || match shows_older.get() {
+        true => "Hide older".to_owned(),
+        false => format!("Show {} older", older()),
     };
     view! {
-        <section class="nodes-list" aria-labelledby="nodes-changes">
-            <h2 id="nodes-changes">{LABEL}</h2>
-            <MessageLine class="hint" testid="node-marks-since" text=note />
-            <ol data-testid="node-marks" tabindex="0" aria-label=LABEL>
-                <Rows each=newest_first key=|it| format!("{} {}", it.time_ms, it.text) children=line />
+        <section class="nodes-past" aria-labelledby="nodes-past">
+            <header>
+                <h2 id="nodes-past">"Earlier outages and leader changes"</h2>
+                <MessageLine class="hint" testid="node-marks-since" text=source />
+            </header>
+            <ol data-testid="node-marks">
+                <Rows each=shown key=|it| it.row.id.clone() children=move |it| line(it, opened) />
             </ol>
+            <Line class="quiet" testid="node-marks-none" text=move || if is_empty() { "None so far." } else { "" } />
+            <Button class="link-button" testid="node-marks-older" label=older_label hidden=move || older() == 0 on_click=move || shows_older.set(!shows_older.get()) />
         </section>
     }
+    .into_any()
+}
+
+/// Puts the repeats of each `opened` row below it, and names each day once.
+fn listed(rows: &[OutageRow], opened: &[String], now_ms: u64) -> Vec<ListedRow> {
+    let (mut list, mut last_day) = (Vec::new(), String::new());
+    let mut add = |row: &OutageRow, is_repeat: bool| {
+        let mut day = day_of(row.time_ms, now_ms);
+        match day == last_day {
+            true => day.clear(),
+            false => last_day.clone_from(&day),
+        }
+        list.push(ListedRow {
+            row: row.clone(),
+            day,
+            is_repeat,
+        });
+    };
+    for row in rows {
+        add(row, false);
+        if opened.contains(&row.id) {
+            row.repeats.iter().for_each(|repeat| add(repeat, true));
+        }
+    }
+    list
+}
+
+/// Completes "since": `09:15`, `yesterday` or `28 Dec`.
+fn since(moment_ms: u64, now_ms: u64) -> String {
+    match day_of(moment_ms, now_ms).as_str() {
+        "Today" => clock_of(moment_ms),
+        "Yesterday" => "yesterday".to_owned(),
+        day => day.to_owned(),
+    }
+}
+
+fn line(listed: Memo<ListedRow>, opened: RwSignal<Vec<String>>) -> AnyView {
+    let of = move |text: fn(&OutageRow) -> String| Signal::derive(move || text(&listed.read().row));
+    let first = listed.get_untracked().row;
+    let icon = match first.kind {
+        ClusterChangeKind::Leader => view! { <Mark role=NodeRole::Leader /> }.into_any(),
+        ClusterChangeKind::Unreachable => view! { <Mark role=NodeRole::Unreachable /> }.into_any(),
+        _ => view! { <Icon name="warn" /> }.into_any(),
+    };
+    let is_open = move || opened.read().contains(&listed.read().row.id);
+    let toggle = move || {
+        let (id, was_open) = (listed.get().row.id, is_open());
+        opened.update(|ids| match was_open {
+            true => ids.retain(|other| *other != id),
+            false => ids.push(id),
+        });
+    };
+    let each = (!first.repeats.is_empty()).then(|| {
+        let label = move || if is_open() { "Hide each" } else { "Show each" }.to_owned();
+        view! { <Button class="link-button" testid="node-mark-each" label on_click=toggle /> }
+            .into_any()
+    });
+    view! {
+        <li data-repeat=move || listed.read().is_repeat>
+            <Span class="nodes-day" text=move || listed.get().day />
+            <time title=of(|it| time_of(it.time_ms))>{of(|it| clock_of(it.time_ms))}</time>
+            <span class="with-icon">{icon}<span><Name text=first.node /><Span text=of(|it| format!(" {}", it.text)) /></span></span>
+            <span class="nodes-loss"><Span text=of(|it| format!("{} ", it.consequence)) />{each}</span>
+        </li>
+    }
+    .into_any()
 }

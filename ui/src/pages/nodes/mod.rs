@@ -1,4 +1,4 @@
-//! The Nodes screen: the members table, the details of one member, and membership changes.
+//! The Nodes screen: the members, their details and changes, and the earlier outages.
 
 mod add;
 mod change;
@@ -11,12 +11,8 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, Login, follow_topology},
-    model::{
-        member::MemberView,
-        nodes::{MemberCommand, join::quoted},
-        topology::Topology,
-    },
-    parts::{Button, Command, Line, Title, ViewState},
+    model::{member::MemberView, nodes::MemberCommand, topology::Topology},
+    parts::{Button, Line, Title, TroublePanel, ViewState},
 };
 
 /// What the parts of this screen share.
@@ -24,6 +20,8 @@ use crate::{
 struct Nodes {
     live: Live,
     topology: RwSignal<Topology>,
+    /// The member whose details are open.
+    selected: Memo<Option<String>>,
     /// The action that the open dialog confirms, and its member.
     ask: RwSignal<Option<(MemberCommand, String)>>,
 }
@@ -33,6 +31,7 @@ impl Nodes {
         Self {
             live: Live::from_context(),
             topology: follow_topology(),
+            selected: ViewState::from_context().param("node"),
             ask: RwSignal::new(None),
         }
     }
@@ -56,40 +55,22 @@ fn denied() -> Option<String> {
 #[component]
 pub(super) fn NodesPage() -> impl IntoView {
     let (nodes, route) = (Nodes::start(), ViewState::from_context());
-    let (selected, adding) = (route.param("node"), route.param("add"));
+    let adding = route.param("add");
     let joint = move || match nodes.live.status.get().is_some_and(|status| status.joint) {
         true => {
             "A membership change is in progress. Until it finishes, writes need a majority of both the old and the new voters."
         }
         false => "",
     };
-    let backup = move || {
-        let own = nodes
-            .row(&nodes.topology.read().serving)
-            .map(|row| row.http);
-        let secret = if Login::of_tab().name().is_some() {
-            " --secret FILE"
-        } else {
-            ""
-        };
-        format!(
-            "conclave backup --from {}{secret} --out conclave.backup",
-            quoted(&own.unwrap_or_default())
-        )
-    };
     view! {
         <div class="screen nodes">
             <Title text="Nodes">
                 <Button label="Add a node" icon="plus" testid="member-add" on_click=move || route.set("add", "true") />
             </Title>
+            <TroublePanel />
             <Line class="warn" text=joint />
             <table::NodeTable nodes />
-            {move || selected.get().map(|name| view! { <detail::NodeDetail nodes name /> })}
-            <history::ClusterChanges />
-            <section class="nodes-backup" aria-labelledby="nodes-backup">
-                <h2 id="nodes-backup">"Back up the cluster"</h2>
-                <Command testid="backup-command" text=backup />
-            </section>
+            <history::EarlierOutages />
             {move || nodes.ask.get().map(|(action, node)| view! { <change::ChangeDialog nodes action node /> })}
             <Show when=move || adding.read().is_some() && nodes.live.status.read().is_some()>
                 <add::AddDialog />

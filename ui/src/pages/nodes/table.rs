@@ -1,25 +1,27 @@
-//! The members table.
+//! The members table. A row opens the member's details below it.
 
 use conclave_shared::verdict::{MemberProblem, member_problems};
 use leptos::prelude::*;
+use wasm_bindgen::JsCast;
+use web_sys::{Element, MouseEvent};
 
-use super::Nodes;
+use super::{Nodes, detail::NodeDetail};
 use crate::{
     api::Health,
-    model::{address::Screen, member::MemberView, nodes::notes::notes},
-    pages::overview::role_label,
-    parts::{Icon, Line, Mark, Rows, Span, ViewState, link_to, member_href},
+    model::{member::MemberView, nodes::notes::notes, seats::NodeRole},
+    parts::{Icon, Line, Mark, Name, Rows, Span, ViewState, member_href},
 };
 
 const LABEL: &str = "Members of the cluster";
-const HEADINGS: [&str; 7] = [
-    "Node",
-    "Role",
-    "Data",
-    "Disk",
-    "Memory",
-    "Version",
-    "Dashboard",
+/// The heading and the class of each column.
+const COLUMNS: [(&str, &str); 7] = [
+    ("Node", "nodes-name"),
+    ("Role", "nodes-role"),
+    ("Data", "nodes-data"),
+    ("Free disk", "end"),
+    ("Free memory", "end"),
+    ("Version", "end nodes-version"),
+    ("Dashboard", "nodes-address"),
 ];
 
 #[component]
@@ -34,38 +36,61 @@ pub(super) fn NodeTable(nodes: Nodes) -> impl IntoView {
             _ => Vec::new(),
         }
     });
+    let note = move || match nodes.selected.get() {
+        _ if is_empty() => "Connecting…".to_owned(),
+        Some(name) if nodes.row(&name).is_none() => {
+            format!("{name} is not a member of this cluster.")
+        }
+        _ => String::new(),
+    };
     view! {
-        <Line class="waiting" text=move || if is_empty() { "Connecting…" } else { "" } />
         <div class="scroll" tabindex="0" role="region" aria-label=LABEL hidden=is_empty>
             <table class="table nodes-table" aria-label=LABEL>
-                <thead><tr>{HEADINGS.map(|text| view! { <th scope="col">{text}</th> })}</tr></thead>
+                <thead><tr>{COLUMNS.map(|(text, class)| view! { <th scope="col" class=class>{text}</th> })}<td class="nodes-open"></td></tr></thead>
                 <Rows each=move || nodes.topology.read().nodes.clone() key=|row| row.node.clone() let:row>
                     <NodeLines nodes row problems />
                 </Rows>
             </table>
         </div>
+        <Line class="quiet" testid="node-gone" text=note />
     }
+    .into_any()
 }
 
-/// A member's row, and below it its problems.
+/// A member's row, and below it the details while they are open.
 #[component]
 fn NodeLines(
     nodes: Nodes,
     row: Memo<MemberView>,
     problems: Memo<Vec<MemberProblem>>,
 ) -> impl IntoView {
-    let (route, health, name) = (
-        ViewState::from_context(),
-        Health::from_context(),
-        row.get_untracked().node,
-    );
+    let (route, health) = (ViewState::from_context(), Health::from_context());
+    let name = row.get_untracked().node;
     let cell = move |column: usize, testid: &'static str, text: fn(&MemberView) -> String| {
-        view! { <td data-label=HEADINGS[column]><Span testid text=move || text(&row.read()) /></td> }
+        let (label, class) = COLUMNS[column];
+        view! { <td class=class data-label=label><Span testid text=move || text(&row.read()) /></td> }.into_any()
     };
     let note = Memo::new(move |_| notes(&problems.read(), &row.read().node));
-    let slow_sync = move || match row.read().has_slow_disk() {
-        true => row.read().sync_text(),
-        false => String::new(),
+    // The role already says that a member is unreachable.
+    let has_warning = move || {
+        let row = row.get();
+        row.seat != NodeRole::Unreachable && (row.has_slow_disk() || !note.read().is_empty())
+    };
+    let role = move || match health.verdict.get() {
+        Some(verdict) if verdict.kind == "cut-off" && row.read().serving => "Cut off",
+        _ => row.read().seat.word(),
+    };
+    let is_open = Memo::new(move |_| nodes.selected.read().as_ref() == Some(&row.read().node));
+    let toggled = move || (!is_open.get()).then(|| row.get().node);
+    let click = move |event: MouseEvent| {
+        let target = event.target().map(JsCast::unchecked_into::<Element>);
+        if target.is_some_and(|it| matches!(it.closest("a"), Ok(None))) {
+            route.open("node", toggled().as_deref());
+        }
+    };
+    let detail = move || {
+        let detail = || view! { <tr class="nodes-detail"><td colspan="8"><NodeDetail nodes row note /></td></tr> };
+        is_open.get().then(|| untrack(detail).into_any())
     };
     view! {
         <tbody>
@@ -75,31 +100,32 @@ fn NodeLines(
                 data-node=name.clone()
                 data-role=move || row.read().seat.as_str()
                 data-reachable=move || row.read().seat.reachable()
+                data-serving=move || row.read().serving
                 data-old=move || health.is_stale.get() && health.other_leader.read().is_none()
-                aria-current=move || (route.address.read().get("node") == Some(&row.read().node)).then_some("true")
+                aria-current=move || is_open.get().then_some("true")
+                on:click=click
             >
                 <th scope="row" class="nodes-name">
-                    <Mark role=move || row.read().seat />
-                    <a data-testid="node-open" data-noscroll href=link_to(Screen::Nodes, "node", &name)>{name.clone()}</a>
-                    <Span class="nodes-second" text=move || if row.read().serving { "serves this page" } else { "" } />
+                    <a class="with-icon plain" data-testid="node-open" data-noscroll href=move || route.link("node", toggled().as_deref())>
+                        <Mark role=move || row.read().seat />
+                        <Name text=name.clone() />
+                        <span class="warn" data-testid="node-warning" role="img" aria-label="has a problem" title=note hidden=move || !has_warning()><Icon name="warn" /></span>
+                    </a>
                 </th>
-                <td data-label="Role"><Span class="nodes-part" testid="node-part" text=role_label(row, nodes.live.now) /></td>
+                <td class="nodes-role"><Span testid="node-part" text=move || role().to_owned() /></td>
                 {cell(2, "node-applied", MemberView::lag_text)}
-                <td data-label="Disk">
-                    <Span testid="node-disk" text=move || row.read().disk_text() />
-                    <Span class="nodes-second" text=slow_sync />
-                </td>
+                {cell(3, "node-disk", MemberView::disk_text)}
                 {cell(4, "node-memory", MemberView::memory_text)}
-                {cell(5, "node-version", |it| it.status.as_ref().map_or("–".to_owned(), |it| it.0.version.clone()))}
-                <td>
-                    <a class="nodes-link mono" data-testid="node-dashboard" href=move || member_href(&row.read().http, &route.address.read())>
-                        <Icon name="external" /><Span text=move || row.get().http />
+                {cell(5, "node-version", MemberView::version_text)}
+                <td class="nodes-address">
+                    <a class="with-icon plain mono" data-testid="node-dashboard" href=move || member_href(&row.read().http, &route.address.read())>
+                        <Name text=move || row.get().http /><Icon name="external" />
                     </a>
                 </td>
+                <td class="nodes-open"><Icon name="chevron-right" /></td>
             </tr>
-            <tr class="nodes-note" hidden=move || note.read().is_empty()>
-                <td colspan="7"><Icon name="info" /><Span testid="node-note" text=note /></td>
-            </tr>
+            {detail}
         </tbody>
     }
+    .into_any()
 }
