@@ -71,7 +71,13 @@ test('each cell has the value, its revision, how far it is behind, and the way o
     assert.equal(await path('consistent'), id === leader ? 'after a quorum round' : `its own state, after asking ${leader}`);
     assert.match(await cell(page, id, 'stale').textContent(), /at most .* old/);
   }
-  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest value at every level/);
+  await says(page.getByTestId('lab-verdict'), /^All nodes return the newest value at every level/);
+  const details = cell(page, leader, 'stale').getByTestId('lab-path');
+  assert.ok(await details.isHidden());
+  await page.getByTestId('lab-details').check();
+  await details.waitFor();
+  await page.getByTestId('lab-about').click();
+  await page.getByTestId('lab-guarantee').filter({ hasText: 'confirmed by a majority' }).waitFor();
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -81,8 +87,8 @@ test('the cells follow a key, and a large value is read again only after a chang
   const { page, close } = await screen(leader, 'app/large');
   t.after(close);
   for (const id of cluster.ids) await page.waitForResponse((it) => it.url().startsWith(cluster.node(id).url) && it.status() === 304);
-  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest/);
-  await says(cell(page, followers[0], 'stale'), /^first\s*…at most/);
+  await says(page.getByTestId('lab-verdict'), /^All nodes return the newest/);
+  await says(cell(page, followers[0], 'stale'), /^first\s*…newest\s*at most/);
   await cluster.api('PUT', '/api/keys/app/large', 'second');
   for (const id of cluster.ids) for (const level of LEVELS) await says(cell(page, id, level), /^second/);
 });
@@ -136,6 +142,7 @@ test('the minority of a partition gives its old value at stale and refuses the r
     const bound = cell(page, cutOff, 'stale').getByTestId('lab-age');
     const earlier = await bound.textContent();
     await eventually('the stale cell ages', async () => (await bound.textContent()) !== earlier);
+    await bound.waitFor();
     for (const level of ['default', 'consistent']) {
       await says(cell(page, cutOff, level), /^Refused\s*No leader right now/);
       assert.match(await cell(page, cutOff, level).innerText(), /^Refused\s+No leader right now\.[^()]*Details$/);
@@ -149,7 +156,7 @@ test('the minority of a partition gives its old value at stale and refuses the r
   } finally {
     cluster.heal();
   }
-  await says(page.getByTestId('lab-verdict'), /node0, node1 and node2 return the newest/);
+  await says(page.getByTestId('lab-verdict'), /^All nodes return the newest/);
   assert.deepEqual(complaints, []);
   await close();
 });

@@ -5,7 +5,7 @@ use conclave_shared::{ErrorCode, ReadLevel};
 use crate::model::{
     failure::UserMessage,
     nodes::probe::{micros, millis},
-    text::{age, grouped},
+    text::{age, count},
 };
 
 /// Characters of a value that a cell shows.
@@ -15,11 +15,15 @@ const SHORT: usize = 24;
 #[must_use]
 pub const fn guarantee(level: ReadLevel) -> &'static str {
     match level {
-        ReadLevel::Stale => "The node's own copy, with a limit on its age. Works without a leader.",
-        ReadLevel::Default => {
-            "The newest value, from the leader, as long as clocks run at the same rate."
+        ReadLevel::Stale => {
+            "The node's own copy, which may be old. It works without a leader. Choose it when an old answer is better than none."
         }
-        ReadLevel::Consistent => "The newest value, confirmed by a majority for this read.",
+        ReadLevel::Default => {
+            "The newest value, from the leader, as long as clocks run at the same rate. Choose it for everyday reads."
+        }
+        ReadLevel::Consistent => {
+            "The newest value, confirmed by a majority for this read. Choose it when you cannot rely on the clocks."
+        }
     }
 }
 
@@ -102,7 +106,7 @@ impl LabRead {
                 "changed meanwhile".to_owned()
             }
             (Some(own), Some(last)) if last > own && self.created == newest.created => {
-                format!("{} behind", count(last - own, "write"))
+                format!("{} behind", count(last - own, "write", "writes"))
             }
             _ => "outdated".to_owned(),
         }
@@ -167,11 +171,6 @@ pub fn short(value: &[u8]) -> String {
         short.push('…');
     }
     short
-}
-
-fn count(number: u64, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{} {noun}{plural}", grouped(number))
 }
 
 #[cfg(test)]

@@ -67,6 +67,9 @@ pub fn verdict(lines: &[MemberReads]) -> Option<String> {
             .or_default()
             .push(&line.node);
     }
+    if lines.len() > 1 && groups.keys().eq([&ReadPattern::Newest]) {
+        return Some("All nodes return the newest value at every level.".to_owned());
+    }
     Some(
         Vec::from_iter(
             groups
@@ -175,6 +178,15 @@ mod tests {
         assert_eq!(verdict(&[]), None);
         let lines = [line("n1", [value(1), Cell::Asking, value(1)])];
         assert_eq!(verdict(&lines), None);
+    }
+
+    #[test]
+    fn nodes_that_all_agree_are_not_named() {
+        let lines = ["n1", "n2"].map(|node| line(node, [value(7), value(7), value(7)]));
+        assert_eq!(
+            verdict(&lines).unwrap(),
+            "All nodes return the newest value at every level."
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The result grid: a row per member, a column per read level, and each level's guarantee.
+//! The result grid: a row per member, and a column per read level.
 
 use conclave_shared::ReadLevel;
 use leptos::prelude::*;
@@ -7,21 +7,20 @@ use super::reads::{Lab, level_index};
 use crate::{
     model::{
         failure::UserMessage,
-        lab::{Cell, LabRead, MemberReads, guarantee, verdict::confirmed},
+        lab::{Cell, LabRead, MemberReads, verdict::confirmed},
         text::grouped,
     },
-    parts::{Icon, MessageLine, Rows, Span},
+    parts::{Icon, MessageLine, Name, Rows, Span},
 };
 
 const LABEL: &str = "Results by node and level";
+/// A smaller limit on the age of a stale read is usual, and shown only among the details.
+const NOTABLE_AGE_MS: u64 = 1_000;
 
 /// Shows what every member answered at every level.
 #[component]
 pub(super) fn Grid(lab: Lab) -> impl IntoView {
-    let head = |level: ReadLevel| view! { <th scope="col"><code>{level.as_str()}</code></th> };
-    let promise = |level: ReadLevel| {
-        view! { <td data-label=level.as_str() data-testid="lab-guarantee" data-level=level.as_str()>{guarantee(level)}</td> }
-    };
+    let head = |level: ReadLevel| view! { <th scope="col">{level.as_str()}</th> };
     let row = move |line: Memo<MemberReads>| {
         let node = line.get().node;
         let address = move || match line.read().http.as_str() {
@@ -42,9 +41,9 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
         view! {
             <tr data-testid="lab-row" data-node=node.clone()>
                 <th scope="row">
-                    <Span class="lab-node" text=node.clone() />
+                    <span class="strong"><Name text=node.clone() /></span>
                     <Span class="hint" text=move || kind().unwrap_or_default() />
-                    <Span class="hint mono" text=address />
+                    <Span class="hint cut lab-detail" text=address />
                 </th>
                 {ReadLevel::ALL.map(|level| view! { <GridCell lab line level /> })}
             </tr>
@@ -52,10 +51,9 @@ pub(super) fn Grid(lab: Lab) -> impl IntoView {
     };
     view! {
         <div class="scroll" tabindex="0" role="region" aria-label=LABEL>
-            <table class="lab-grid" aria-label=LABEL>
+            <table class="table lab-grid" aria-label=LABEL>
                 <thead><tr><th scope="col">"Node"</th> {ReadLevel::ALL.map(head)}</tr></thead>
                 <tbody><Rows each=move || lab.lines.get() key=|line| line.node.clone() children=row /></tbody>
-                <tfoot><tr><th scope="row">"Guarantee"</th> {ReadLevel::ALL.map(promise)}</tr></tfoot>
             </table>
         </div>
     }
@@ -105,26 +103,25 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
         None => format!("at revision {}", grouped(read.state)),
     };
     let way = read.path(node, level);
-    let (took, bound) = (
-        [way.clone(), read.waited()],
-        read.bound(level).unwrap_or_default(),
-    );
-    let tone = if behind == "newest" { "" } else { "warn" };
+    let facts = [revision, way.clone(), read.waited()].join(", ");
+    let bound = read.bound(level).unwrap_or_default();
+    let bound_class = match read.last_contact_ms {
+        Some(NOTABLE_AGE_MS..) => "hint",
+        _ => "hint lab-detail",
+    };
+    let is_newest = behind == "newest";
     let value = match read.value {
-        Some(value) => view! {
-            <Span class="mono lab-value" testid="lab-value" text=value />
-        }
-        .into_any(),
+        Some(value) => view! { <Span class="mono cut" testid="lab-value" text=value /> }.into_any(),
         None => view! { <Span class="quiet" text="no such key" /> }.into_any(),
     };
     view! {
-        <span class="lab-line">{value} <Span class="quiet" testid="lab-age" text=bound /></span>
         <span class="lab-line">
-            <span class="badge" data-tone=tone data-testid="lab-behind">{behind}</span>
-            <Span class="number" text=revision />
+            {value}
+            <span class=if is_newest { "hint" } else { "badge" } data-tone=(!is_newest).then_some("warn") data-testid="lab-behind">{behind}</span>
         </span>
-        <span class="hint" data-testid="lab-path" data-path=way title=format!("Server-Timing: {}", read.timing)>
-            {took.join(", ")}
+        <Span class=bound_class testid="lab-age" text=bound />
+        <span class="hint lab-detail" data-testid="lab-path" data-path=way title=format!("Server-Timing: {}", read.timing)>
+            {facts}
         </span>
     }
 }

@@ -5,7 +5,7 @@ mod grid;
 mod reads;
 mod write;
 
-use conclave_shared::api::access::Permission;
+use conclave_shared::{ReadLevel, api::access::Permission};
 use leptos::prelude::*;
 
 use crate::{
@@ -13,9 +13,11 @@ use crate::{
     model::{
         access::ListedNames,
         address::Screen,
-        lab::{PROBE_KEY, verdict},
+        lab::{PROBE_KEY, guarantee, verdict},
     },
-    parts::{Button, CertificateHint, Field, Icon, Line, Span, Title, ViewState, link_to},
+    parts::{
+        Button, CertificateHint, Check, Fact, Field, Fold, Icon, Line, Title, ViewState, link_to,
+    },
 };
 use reads::Lab;
 
@@ -37,7 +39,7 @@ pub(super) fn LabPage() -> impl IntoView {
             <div class="empty">
                 <Icon name="lab" />
                 <h2>"Choose a key"</h2>
-                <p>"Your browser reads it from every node at every level. The levels differ while a node is cut off: in conclave demo, press c."</p>
+                <p>"Your browser reads it from every node at every level. The levels differ while a node is cut off."</p>
                 <a class="button primary" data-testid="lab-begin" href=|| link_to(Screen::Lab, "key", &probe_key())>
                     {|| format!("Use the key {}", probe_key())}
                 </a>
@@ -46,23 +48,42 @@ pub(super) fn LabPage() -> impl IntoView {
     };
     view! {
         <div class="screen lab">
-            <Title text=Screen::Lab.word() />
-            <p class="quiet lab-about">
-                "Choose stale when an old answer is better than none, default for everyday reads, "
-                "and consistent when you cannot rely on the machines' clocks."
-            </p>
-            <form class="lab-tools" on:submit=submit>
-                <Field label="Key" testid="lab-key" placeholder=PROBE_KEY value=typed />
-                <Button label="Read this key" testid="lab-read" hidden=move || lab.key.get() == Some(typed.get()) />
-                <write::WriteButton lab />
-            </form>
+            <Title text=Screen::Lab.word()>
+                <form class="toolbar lab-tools" on:submit=submit>
+                    <Field class="lab-key" label="Key" testid="lab-key" placeholder=PROBE_KEY value=typed />
+                    <Button class="primary" label="Read this key" testid="lab-read" hidden=move || lab.key.get().unwrap_or_default() == typed.get() />
+                    <Show when=move || lab.key.read().is_some()><write::WriteButton lab /></Show>
+                </form>
+            </Title>
             <Show when=move || lab.key.read().is_some() fallback=begin>
                 <Outcome lab />
-                <grid::Grid lab />
+                <Results lab />
                 <CertificateHint unreachable=move || lab.unreachable() />
             </Show>
+            <Fold label="What each level guarantees" testid="lab-about">
+                <dl class="properties">
+                    {ReadLevel::ALL.map(|level| view! { <Fact label=level.as_str() testid="lab-guarantee" value=guarantee(level) /> })}
+                </dl>
+                <p class="hint">"The cells are read every 2 seconds. To see them differ in conclave demo, press c in its terminal."</p>
+            </Fold>
         </div>
     }
+}
+
+/// The grid, and the switch for the details of its cells.
+#[component]
+fn Results(lab: Lab) -> impl IntoView {
+    let has_details = RwSignal::new(false);
+    view! {
+        <div class="lab-results" data-details=move || has_details.get()>
+            <grid::Grid lab />
+            <div class="toolbar">
+                <Check label="Show revisions and waiting times" testid="lab-details" checked=has_details on_change=move |is_on: bool| has_details.set(is_on) />
+                <write::WriteNote lab />
+            </div>
+        </div>
+    }
+    .into_any()
 }
 
 /// The summary of the reads, and the last action's result.
@@ -77,10 +98,7 @@ fn Outcome(lab: Lab) -> impl IntoView {
     view! {
         <div class="lab-outcome">
             <Line class="lab-verdict" testid="lab-verdict" role="status" text=move || verdict(&lab.lines.read()).unwrap_or_default() />
-            <p class="hint">
-                "All cells are read every 2 seconds. "
-                <span role="status"><Span testid="lab-said" text=lab.message /></span>
-            </p>
+            <Line class="quiet" role="status" testid="lab-said" text=lab.message />
             <Line class="hint" testid="lab-indirect" text=indirect />
         </div>
     }

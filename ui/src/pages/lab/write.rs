@@ -14,13 +14,7 @@ use crate::{
 /// The button that writes. It works only while the probe key is shown.
 #[component]
 pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
-    let denied = Signal::derive(|| Login::of_tab().lacks(Permission::Write(&probe_key())));
-    let is_other = move || lab.key.get() != Some(probe_key());
-    let off = move || {
-        denied
-            .get()
-            .or_else(|| (is_other() || lab.is_busy.get()).then(String::new))
-    };
+    let off = move || denied().or_else(|| (is_other(lab) || lab.is_busy.get()).then(String::new));
     let write = move || {
         lab.is_busy.set(true);
         spawn(async move {
@@ -34,14 +28,29 @@ pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
             lab.is_busy.set(false);
         });
     };
+    view! { <Button label="Write a test value" testid="lab-write" writes=true off on_click=write /> }
+}
+
+/// Says why the button is disabled.
+#[component]
+pub(super) fn WriteNote(lab: Lab) -> impl IntoView {
     view! {
-        <Button label="Write a test value" testid="lab-write" writes=true off on_click=write />
-        <p class="hint" data-testid="lab-only-probe" hidden=move || !is_other()>
-            "This screen writes only the key "
-            <a class="mono" href=|| link_to(Screen::Lab, "key", &probe_key())>{probe_key}</a> "."
-        </p>
-        <WhyOff denied />
+        <div class="push">
+            <p class="hint" data-testid="lab-only-probe" hidden=move || !is_other(lab)>
+                "Test values are written only to "
+                <a class="mono" href=|| link_to(Screen::Lab, "key", &probe_key())>{probe_key}</a> "."
+            </p>
+            <WhyOff denied=Signal::derive(denied) />
+        </div>
     }
+}
+
+fn denied() -> Option<String> {
+    Login::of_tab().lacks(Permission::Write(&probe_key()))
+}
+
+fn is_other(lab: Lab) -> bool {
+    lab.key.get() != Some(probe_key())
 }
 
 /// Increments the key's counter with a compare-and-swap. Returns the new counter and its
