@@ -79,7 +79,7 @@ for (const [name, isOld] of [['new', false], ['old', true]]) {
 test('the event of a broken lock names who broke it', async (t) => {
   const { token } = await cluster.api('POST', '/api/locks/stuck', { owner: 'cron', ttl_ms: 600_000 });
   await fetch(`${cluster.nodes[0].url}/api/locks/stuck?force=true&token=${token}`, { method: 'DELETE', headers: { 'conclave-client': 'ada' } });
-  await shows(await visit(t, 'events?by=ada'), 'event-row', /stuck.*broken, held by cron.*ada/);
+  await shows(await visit(t, 'events?by=ada'), 'event-row', /stuck.*by force, held by cron.*ada/);
 });
 
 test('behind nginx, the verdict of a cut-off node stays the same', async (t) => {

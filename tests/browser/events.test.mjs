@@ -41,7 +41,6 @@ async function eventsPage(query = '', options = {}, at = node) {
 
 const rows = (page) => page.getByTestId('event-row');
 const keysOf = (page) => rows(page).locator('.ev-name').allTextContents();
-const named = (names) => names.filter(Boolean);
 const log = (page) => page.getByTestId('events-log');
 /** Waits until the newest row is of this key. */
 const newest = (page, key) =>
@@ -50,9 +49,12 @@ const newest = (page, key) =>
     key,
   );
 const following = (page) => page.waitForSelector('[data-testid="events-log"][data-following="true"]');
+const paused = (page) => page.waitForSelector('[data-testid="events-log"][data-following="false"]');
+const newBelow = (page, count) => page.getByTestId('events-below').filter({ hasText: new RegExp(`^${count} new below$`) }).waitFor();
 
 /** What the page exports, as objects. */
 async function exported(page) {
+  await page.getByTestId('events-menu').click();
   const [download] = await Promise.all([page.waitForEvent('download'), page.getByTestId('events-export').click()]);
   const lines = readFileSync(await download.path(), 'utf8').trimEnd().split('\n');
   return lines.map((line) => JSON.parse(line));
@@ -82,22 +84,27 @@ test('the log follows its end, stops when the reader scrolls up, and is paused, 
   await eventually('it stands at its end', async () => (await bottom()) < 2);
 
   await log(page).evaluate((e) => e.scrollTo(0, 100));
-  await page.waitForSelector('[data-testid="events-log"][data-following="false"]');
+  await paused(page);
+  assert.equal(await page.getByTestId('events-pause').textContent(), 'Resume', 'scrolling up is a pause');
   for (let n = 60; n < 67; n += 1) await put(`follow/${n}`);
-  const below = page.getByTestId('events-below');
-  await page.waitForFunction((e) => e.textContent === '7 new below', await below.elementHandle());
+  await newBelow(page, 7);
   assert.equal(await log(page).evaluate((e) => e.scrollTop), 100, 'what is being read stays in place');
-  await below.click();
+  // A reader who nears the last row reads on into the new ones, and follows again at their end.
+  await log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight - e.clientHeight - 50));
   await newest(page, 'follow/66');
+  await paused(page);
+  await log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight));
   await following(page);
 
   await page.getByTestId('events-pause').click();
   for (let n = 67; n < 70; n += 1) await put(`follow/${n}`);
-  await page.waitForFunction((e) => e.textContent === '3 new below', await below.elementHandle());
+  await newBelow(page, 3);
   assert.equal((await keysOf(page)).at(-1), 'follow/66');
-  await page.getByTestId('events-pause').click();
+  await page.getByTestId('events-below').click();
   await newest(page, 'follow/69');
+  await following(page);
 
+  await page.getByTestId('events-menu').click();
   await page.getByTestId('events-clear').click();
   await page.waitForFunction(() => document.querySelectorAll('[data-testid="event-row"]').length === 0);
   const keys = (await exported(page)).filter(({ type }) => type === 'put').map(({ key }) => key);
@@ -124,8 +131,9 @@ test('filters stand in the address, the node applies them, and what they left ou
   await put('other/1');
   await put('app/1');
   await newest(page, 'app/1');
-  assert.deepEqual(named(await keysOf(page)), ['app/before', 'app/1']);
+  assert.deepEqual(await keysOf(page), ['app/before', 'app/1']);
 
+  await page.getByTestId('events-filters').click();
   await page.getByTestId('events-type-delete').check();
   await page.waitForFunction(() => new URL(location.href).searchParams.get('types') === 'delete');
   await eventually('the node is asked for it', () => streams.some((query) => query.get('types')?.includes('delete')));
@@ -139,7 +147,7 @@ test('filters stand in the address, the node applies them, and what they left ou
   await page.waitForFunction(() => location.search === '');
   const wanted = ['app/before', 'other/1', 'app/1', 'app/2', 'app/1'];
   await page.waitForFunction(
-    (wanted) => [...document.querySelectorAll('[data-testid="event-row"] .ev-name')].map((e) => e.textContent).filter(Boolean).slice(-5).join() === wanted,
+    (wanted) => [...document.querySelectorAll('[data-testid="event-row"] .ev-name')].map((e) => e.textContent).slice(-5).join() === wanted,
     wanted.join(),
   );
 
@@ -150,14 +158,14 @@ test('filters stand in the address, the node applies them, and what they left ou
   await put('by/others');
   await newest(page, 'by/them');
   assert.deepEqual(await keysOf(page), ['by/them']);
-  assert.match(await page.getByTestId('events-rate').textContent(), /^[\d.]+ writes\/s$/);
   await page.reload();
+  await page.getByTestId('events-by').waitFor();
   assert.equal(await page.getByTestId('events-by').inputValue(), 'scribe');
   assert.deepEqual(complaints, []);
   await close();
 });
 
-test('a row says revision, time, kind, key, size and by whom, and opens to what changed', async () => {
+test('a row says when, what, which key, the size and by whom, and opens to what changed', async () => {
   const { page, complaints, close } = await eventsPage();
   const key = 'row/<b>"ключ"</b>';
   await put(key, 'one\ntwo\n');
@@ -169,12 +177,13 @@ test('a row says revision, time, kind, key, size and by whom, and opens to what 
   await row.waitFor();
   assert.equal(await row.getAttribute('data-kind'), 'put');
   const cells = await row.locator('> :not(button)').allTextContents();
-  assert.equal(cells[0].replaceAll(',', ''), String(revision));
-  assert.match(cells[1], /^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d$/);
-  assert.deepEqual(cells.slice(2), ['put', key, '+2 B', 'editor']);
+  assert.match(cells[0], /^(Yesterday )?\d\d:\d\d:\d\d$/);
+  assert.deepEqual(cells.slice(1), ['Changed', key, '+2 B', 'editor']);
+  assert.equal(await rows(page).filter({ hasText: key }).first().locator('.ev-verb').textContent(), 'Created');
   await row.locator('.ev-words').click();
   const detail = page.getByTestId('event-detail');
   await page.waitForFunction((e) => /two[\s\S]*three/.test(e.textContent), await detail.elementHandle());
+  assert.match((await detail.textContent()).replaceAll(',', ''), new RegExp(`Revision ${revision} `));
   const link = new URL(await row.getByRole('link').evaluate((e) => e.href));
   assert.equal(link.pathname, '/ui/keys');
   assert.deepEqual(Object.fromEntries(link.searchParams), { key });
@@ -188,10 +197,11 @@ test('times name their zone', async () => {
   await put('zone');
   const { page, complaints, close } = await eventsPage('?prefix=zone', { timezoneId: 'Asia/Kolkata' });
   await newest(page, 'zone');
-  assert.equal(await page.locator('.ev-heads > :nth-child(2)').textContent(), 'Time (UTC+5:30)');
+  assert.equal(await page.locator('.ev-heads > :first-child').textContent(), 'Time (UTC+5:30)');
   const [, local] = /^(.+) UTC\+5:30$/.exec(await rows(page).last().locator('time').getAttribute('title'));
   assert.ok(Math.abs(Date.parse(`${local.replace(' ', 'T')}+05:30`) - Date.now()) < 60_000, local);
-  await page.getByTestId('events-limits').filter({ hasText: /since .* UTC\+5:30\./ }).waitFor();
+  await page.getByTestId('events-about').click();
+  await page.getByTestId('events-limits').filter({ hasText: /Oldest change .* UTC\+5:30\./ }).waitFor();
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -201,13 +211,13 @@ test('leaving the screen and coming back loses nothing', async () => {
   await put('away/1');
   await newest(page, 'away/1');
   await page.getByTestId('nav-locks').click();
-  await page.getByTestId('lock-name').waitFor();
+  await page.getByTestId('lock-new').waitFor();
   await put('away/2');
   await page.getByTestId('nav-keys').click();
   await put('away/3');
   await page.getByTestId('nav-events').click();
   await newest(page, 'away/3');
-  assert.deepEqual(named(await keysOf(page)).slice(-3), ['away/1', 'away/2', 'away/3']);
+  assert.deepEqual((await keysOf(page)).slice(-3), ['away/1', 'away/2', 'away/3']);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -249,25 +259,77 @@ longTest(`${PER_SECOND} changes a second for ${BURST_S} s leave the page respons
   await close();
 });
 
-test('a pause keeps its rows while more events come than the page keeps', async () => {
+/** The first row in view: its key and its offset. Waits until the list has come to rest. */
+function firstInView(page) {
+  return log(page).evaluate(async (frame) => {
+    for (let [last, still] = [NaN, 0]; still < 5; last = frame.scrollTop) {
+      await new Promise(requestAnimationFrame);
+      still = frame.scrollTop === last ? still + 1 : 0;
+    }
+    const { top } = frame.getBoundingClientRect();
+    const row = [...frame.querySelectorAll('.ev-row')].find((it) => it.getBoundingClientRect().bottom > top);
+    return [row.querySelector('.ev-name').textContent, row.getBoundingClientRect().top - top];
+  });
+}
+
+/** The ways to stop a log that follows. */
+const STOPS = {
+  wheel: (page) => log(page).hover().then(() => page.mouse.wheel(0, -400)),
+  keyboard: (page) => log(page).press('ArrowUp'),
+  // A scrollbar sets the offset and sends no other event.
+  scrollbar: (page) => log(page).evaluate((e) => e.scrollTo(0, e.scrollHeight / 3)),
+  'open row': async (page) => {
+    await rows(page).filter({ hasText: 'read/50' }).getByRole('button').click();
+    await page.getByTestId('diff').waitFor();
+  },
+  button: (page) => page.getByTestId('events-pause').click(),
+};
+
+test('the rows being read stay, however the log was stopped, while more events come than the page keeps', async (t) => {
   const busy = await startNode('busy');
-  try {
-    const { page, complaints, close } = await eventsPage('?prefix=pause/', {}, busy);
-    await call(busy, 'PUT', '/api/keys/pause/read', 'v');
-    await newest(page, 'pause/read');
-    await page.getByTestId('events-pause').click();
-    const then = Array.from({ length: 1_000 }, (_, n) => ({ op: 'put', key: `pause/${n}`, value: 'v' }));
-    for (let written = 0; written <= 2 * KEPT; written += then.length) await call(busy, 'POST', '/api/txn', { then });
-    await page.getByTestId('events-kept').filter({ hasText: /^39,00\d events; at this limit/ }).waitFor();
-    assert.equal((await keysOf(page)).at(-1), 'pause/read');
-    await page.getByTestId('events-pause').click();
-    await call(busy, 'PUT', '/api/keys/pause/after', 'v');
-    await newest(page, 'pause/after');
-    assert.deepEqual(complaints, []);
-    await close();
-  } finally {
-    await busy.stop();
+  t.after(() => busy.stop());
+  for (let n = 0; n < 60; n += 1) await call(busy, 'PUT', `/api/keys/read/${n}`, 'v');
+  const readers = [];
+  for (const [way, stop] of Object.entries(STOPS)) {
+    const opened = await eventsPage('', {}, busy);
+    t.after(opened.close);
+    await newest(opened.page, 'read/59');
+    await stop(opened.page);
+    await paused(opened.page);
+    readers.push({ way, ...opened, place: await firstInView(opened.page) });
   }
+  const then = Array.from({ length: 5_000 }, (_, n) => ({ op: 'put', key: `load/${n}`, value: 'v' }));
+  // The first round is more than a following log keeps, the second more than a paused one does.
+  for (const [from, until] of [[0, 5], [5, 10]]) {
+    for (let sent = from; sent < until; sent += 1) await call(busy, 'POST', '/api/txn', { then });
+    for (const { way, page, place } of readers) {
+      await newBelow(page, until);
+      assert.deepEqual(await firstInView(page), place, `${way}, ${until} transactions`);
+    }
+  }
+  for (const { page } of readers) {
+    await page.getByTestId('events-kept').filter({ hasText: /^40,06\d events; at this limit/ }).waitFor();
+    await page.getByTestId('events-pause').click();
+    await following(page);
+  }
+  await call(busy, 'PUT', '/api/keys/after', 'v');
+  for (const { page, complaints } of readers) {
+    await newest(page, 'after');
+    assert.deepEqual(complaints, []);
+  }
+});
+
+test('changes of the members are sentences, and an address with the type leader still opens', async () => {
+  const { page, complaints, close } = await eventsPage('?types=member,leader');
+  await rows(page).filter({ hasText: 'node2 became a voter' }).getByRole('button').click();
+  await page.getByTestId('event-detail').filter({ hasText: `node2 at localhost:${cluster.node('node2').port}, voter` }).waitFor();
+  await rows(page).filter({ hasText: 'node1 joined without a vote' }).waitFor();
+  assert.ok(await page.getByTestId('events-type-member').isChecked());
+  await put('unfiltered');
+  await page.goto(`${node.url}/ui/events?types=leader`);
+  await newest(page, 'unfiltered');
+  assert.deepEqual(complaints, []);
+  await close();
 });
 
 longTest('500 writes come once each and in order, whatever becomes of the stream meanwhile', async () => {
@@ -352,10 +414,11 @@ test('the log is read aloud on demand only, and has rows of leaders that come an
   allow(...FAULTS);
   assert.equal(await log(page).getAttribute('role'), 'log');
   assert.equal(await log(page).getAttribute('aria-live'), 'off');
-  await page.getByTestId('events-aloud').check();
-  await page.waitForSelector('[data-testid="events-log"][aria-live="polite"]');
-  await page.getByTestId('events-aloud').uncheck();
-  await page.waitForSelector('[data-testid="events-log"][aria-live="off"]');
+  for (const manner of ['polite', 'off']) {
+    await page.getByTestId('events-menu').click();
+    await page.getByTestId('events-aloud').click();
+    await page.waitForSelector(`[data-testid="events-log"][aria-live="${manner}"]`);
+  }
 
   const leaderRow = (text) => page.locator('[data-testid="event-row"][data-kind="leader"]').filter({ hasText: text });
   await follow();
@@ -366,7 +429,7 @@ test('the log is read aloud on demand only, and has rows of leaders that come an
     cluster.heal();
   }
   const leader = await cluster.waitForLeader();
-  await leaderRow(`${leader} is leader, term`).first().waitFor();
+  await leaderRow(`${leader} is the leader`).first().waitFor();
   await close();
 });
 
@@ -380,7 +443,8 @@ test('the screen breaks no rule of accessibility and fits a desk and a telephone
   await put('look/tail', 'first line\n');
   await put('look/tail', 'second line\n');
   await newest(page, 'look/tail');
-  assert.match(await rows(page).filter({ hasText: 'broken' }).textContent(), /broken, held by job-7/);
+  assert.match(await rows(page).filter({ hasText: 'by force' }).textContent(), /Released.*by force, held by job-7/);
+  await page.getByTestId('events-filters').click();
   const opener = rows(page).last().getByRole('button');
   await eachLook(page, [[1280, 800], [360, 740]], async (look) => {
     await following(page);

@@ -290,6 +290,7 @@ test(`${WRITES} writes are there once each and in order, although the page's nod
   await write(WRITES);
   await page.waitForFunction((revision) => Number(document.body.dataset.revision) >= revision, written.at(-1));
   const read = async () => {
+    await page.getByTestId('events-menu').click();
     const [file] = await Promise.all([page.waitForEvent('download'), page.getByTestId('events-export').click()]);
     const lines = (await readFile(await file.path(), 'utf8')).trim().split('\n');
     return lines.map((line) => JSON.parse(line)).filter(({ key }) => key?.startsWith('f7/'));

@@ -111,13 +111,13 @@ async function undoDeletion(site) {
   await shows('toast', '10,000 deleted.');
   assert.equal((await list('big/')).count, 0);
   await by('nav-events').click();
-  await having('event-row', '10,000 keys deleted').getByRole('button').click();
+  await having('event-row', /Deleted.*10,000 keys/).getByRole('button').click();
   await by('event-restore').click();
   await by('confirm').click();
   await shows('toast', '10,000 added.');
   const { count, keys } = await list('big/');
   assert.deepEqual([count, keys[0].value], [10_000, 'value 0']);
-  await page.locator(`[data-testid=event-row][data-revision="${keys[0].mod_revision}"]`, { hasText: '10,000 keys written' }).waitFor();
+  await page.locator(`[data-testid=event-row][data-revision="${keys[0].mod_revision}"]`, { hasText: /Created.*10,000 keys/ }).waitFor();
 }
 
 async function copyDifference(site) {

@@ -55,8 +55,8 @@ export async function morning(site, disturb) {
   await shows(page, 'toast', '1 added.');
   assert.equal(await must(site, 'GET', at('flags/checkout')), 'on');
 
-  assert.equal(await deletion('1,000 keys deleted').locator('.ev-by').textContent(), 'cleanup');
-  await press(deletion('1,000 keys deleted').getByRole('button'));
+  assert.equal(await deletion('1,000 keys').locator('.ev-by').textContent(), 'cleanup');
+  await press(deletion('1,000 keys').getByRole('button'));
   await press(page.getByTestId('event-restore').filter({ hasText: '1,000 keys' }));
   await shows(page, 'plan-newer', 'sessions/7');
   await press(page.getByTestId('confirm'));

@@ -24,7 +24,7 @@ const SCREENS = [
   ['keys?space=multi&key=cart', (n) => `apples ${n}`],
   ['locks?lock=job', (n) => `worker-${n}`],
   ['leases', (n) => `leased/${n}`],
-  ['events', (n) => `new: needle ${n}`],
+  ['events', (n) => `needle ${n}`],
   ['lab?key=app/flag', (n) => `value ${n}`],
   ['nodes?node=node0', () => 'Seen by node0'],
   ['metrics', () => 'Measured on node0'],

@@ -46,7 +46,8 @@ test('the event log keeps a scroll that a new event overtakes', async () => {
   await log.getByText('k199').waitFor();
 
   await scrollWithoutEvent(log, 500);
-  await addRow(log, 'z1');
+  await put('z1');
+  await page.getByTestId('events-below').waitFor();
   assert.equal(await offsetOf(log), 500);
 
   await scrollWithoutEvent(log, 1_000_000);

@@ -170,7 +170,7 @@ test('an open row stays while more events arrive than the page keeps', async () 
   await shows('diff', 'being read');
   const place = await row(revision).boundingBox();
   for (let batch = 0; batch < 42; batch += 1) await write(many('load/', 500));
-  await shows('events-kept', 'dropped');
+  await shows('events-below', '42 new below');
   await shows('diff', 'being read');
   assert.deepEqual(await row(revision).boundingBox(), place);
 });
@@ -196,7 +196,8 @@ test('the filter By finds what the rows show', async () => {
   await write([put('by/short', 'v', { ttl_ms: 1_000 })]);
   await eventually('the expiry', async () => (await list('by/')).count === 0);
   await visit('events?prefix=by/');
-  await shows('event-row', 'expire');
+  await shows('event-row', 'Expired');
+  await by('events-filters').click();
   for (const text of await page.locator('.ev-by').allTextContents()) {
     await by('events-by').fill(text);
     await eventually(text, async () => (await page.locator('.ev-by').allTextContents()).join() === text);

@@ -157,7 +157,7 @@ impl BrowserToken {
             |kind: &str| interest.types.is_empty() || interest.types.iter().any(|one| one == kind);
         let has_keys = KINDS
             .into_iter()
-            .any(|kind| !matches!(kind, "lock" | "member" | "leader") && has(kind));
+            .any(|kind| !matches!(kind, "lock" | "member") && has(kind));
         let keys = self.overlap(ListedNames::Keys, &interest.prefixes);
         let locks = self.overlap(ListedNames::Locks, &interest.prefixes);
         let (mut prefixes, types) = if has_keys && !keys.is_empty() {

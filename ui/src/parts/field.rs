@@ -46,21 +46,29 @@ pub(crate) fn SearchBox(
     testid: &'static str,
     label: &'static str,
     placeholder: &'static str,
+    /// A pause in typing does the same as Enter.
+    #[prop(optional)]
+    follows_typing: bool,
 ) -> impl IntoView {
     let route = ViewState::from_context();
-    let text = route.param(param);
+    let (text, typed) = (
+        route.param(param),
+        follows_typing.then(|| route.field(param)),
+    );
     view! {
         <label class="search lk-search">
             <Icon name="search" />
             <input
-                class="mono"
                 type="search"
                 data-testid=testid
                 aria-label=label
                 placeholder=placeholder
                 autocomplete="off"
                 spellcheck="false"
-                prop:value=move || text.get().unwrap_or_default()
+                prop:value=move || typed.map_or_else(|| text.get().unwrap_or_default(), |it| it.get())
+                on:input=move |event| {
+                    typed.inspect(|it| it.set(event_target_value(&event)));
+                }
                 on:change=move |event| route.set(param, &event_target_value(&event))
             />
         </label>

@@ -1,6 +1,7 @@
 //! Events as NDJSON, with the field names of the event stream.
 
-use super::row::member_words;
+use conclave_shared::api::events::MemberChange;
+
 use crate::model::news::LiveEvent;
 
 /// Formats an event that happened at `time_ms` as one line.
@@ -30,7 +31,7 @@ pub fn line(event: &LiveEvent, time_ms: u64) -> String {
             .number("wall_time_ms", change.wall_time_ms),
         LiveEvent::Member(change) => line
             .number("revision", Some(change.revision))
-            .text("change", Some(&member_words(change)))
+            .text("change", Some(&member_updates(change)))
             .number("wall_time_ms", Some(change.wall_time_ms)),
         LiveEvent::Leader(change) => line
             .text("leader", change.leader.as_deref())
@@ -41,6 +42,14 @@ pub fn line(event: &LiveEvent, time_ms: u64) -> String {
             .number("oldest", Some(*oldest)),
     }
     .end()
+}
+
+fn member_updates(change: &MemberChange) -> String {
+    let each = change.changes.iter();
+    let words: Vec<String> = each
+        .map(|one| format!("{} {}", one.node, one.change))
+        .collect();
+    words.join(", ")
 }
 
 /// A JSON object builder that omits absent values.

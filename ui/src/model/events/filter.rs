@@ -4,7 +4,7 @@ use super::row::{EXPIRY, HELD_BY, UNNAMED, made_by};
 use crate::model::news::{Interest, LiveEvent};
 
 /// Kinds that a user may choose from.
-pub const KINDS: [&str; 6] = ["put", "delete", "expire", "lock", "member", "leader"];
+pub const KINDS: [&str; 5] = ["put", "delete", "expire", "lock", "member"];
 
 /// Conditions on an event. An empty field matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +25,12 @@ impl RowFilter {
     pub fn kinds(types: &str) -> Vec<String> {
         let kinds = types.split(',').filter(|word| KINDS.contains(word));
         kinds.map(str::to_owned).collect()
+    }
+
+    /// Returns true if a condition other than the prefix is set.
+    #[must_use]
+    pub fn has_more_than_prefix(&self) -> bool {
+        !self.kinds.is_empty() || !self.by.is_empty() || self.from_ms.is_some()
     }
 
     /// Returns the part of the filter that the node applies to a stream.
@@ -104,7 +110,7 @@ mod tests {
     fn every_condition_must_hold_but_not_for_a_gap() {
         let filter = RowFilter {
             prefix: "app/".to_owned(),
-            kinds: RowFilter::kinds("put,nonsense"),
+            kinds: RowFilter::kinds("put,leader,nonsense"),
             by: "depl".to_owned(),
             from_ms: Some(2_000),
             to_ms: Some(3_000),

@@ -1,6 +1,6 @@
 //! The log of changes: pages of the node's history, followed by the events of the stream.
 
-use std::{collections::VecDeque, ops::Range, sync::Arc};
+use std::{collections::VecDeque, sync::Arc};
 
 use super::row::EventRow;
 use crate::model::news::LiveEvent;
@@ -9,8 +9,6 @@ use crate::model::news::LiveEvent;
 const FIRST_LIVE: u64 = 1 << 40;
 /// Rows that are kept however many events they have.
 pub const FEWEST_ROWS: usize = 8;
-/// Rows that stay on each side of the row that is being read: about a screen.
-const HELD_AROUND: u64 = 25;
 /// A paused log keeps this multiple of its capacity: the paused rows, and the newest ones.
 const PAUSED_FACTOR: usize = 2;
 /// Averaging window of the rate, milliseconds.
@@ -30,9 +28,8 @@ pub struct ChangeLog {
     pub covered: Option<u64>,
     /// Cursor of the next older page; `None` at the start of the history.
     pub next: Option<String>,
-    /// The ids of rows that are not dropped.
-    held: Range<u64>,
-    is_paused: bool,
+    /// While the log is paused, the rows up to this id are not dropped.
+    held: Option<u64>,
     /// The id of the last row that was dropped after the held ones.
     hole: Option<u64>,
 }
@@ -63,12 +60,9 @@ impl ChangeLog {
                 .push_back(EventRow::new(FIRST_LIVE + self.live, events, now_ms));
             self.live += 1;
         }
-        let limit = self.capacity * if self.is_paused { PAUSED_FACTOR } else { 1 };
+        let limit = self.capacity * self.held.map_or(1, |_| PAUSED_FACTOR);
+        let held = self.held.map_or(0, |last| self.rows_until(last));
         while self.events > limit {
-            let held = match self.rows.front() {
-                Some(first) if self.held.contains(&first.id) => self.rows_until(self.held.end - 1),
-                _ => 0,
-            };
             if self.rows.len() <= held + FEWEST_ROWS {
                 break;
             }
@@ -85,21 +79,14 @@ impl ChangeLog {
         }
     }
 
-    /// Keeps the rows up to `paused`, or else the `open` row and its neighbours, however many
-    /// events follow. Releases those held before.
-    pub fn hold(&mut self, open: Option<u64>, paused: Option<u64>) {
-        self.is_paused = paused.is_some();
-        self.held = match (paused, open) {
-            (Some(last), _) => 0..last + 1,
-            (None, Some(id)) => id - HELD_AROUND..id + HELD_AROUND,
-            (None, None) => 0..0,
-        };
+    /// Keeps the rows up to the id `last`, however many events follow. `None` releases them.
+    pub fn hold(&mut self, last: Option<u64>) {
+        self.held = last;
         // Older pages continue from the hole, so the rows before it stay only while they are held.
-        if let Some(hole) = self.hole {
-            self.rows
-                .retain(|row| row.id > hole || self.held.contains(&row.id));
+        if let (None, Some(hole)) = (last, self.hole) {
+            self.rows.retain(|row| row.id > hole);
             self.events = self.rows.iter().map(|row| row.events.len()).sum();
-            self.hole = (self.rows_until(hole) > 0).then_some(hole);
+            self.hole = None;
         }
     }
 
@@ -234,46 +221,18 @@ mod tests {
     }
 
     #[test]
-    fn a_held_row_stays_and_leaves_no_hole_behind() {
-        let mut log = ChangeLog::new(100);
-        log.append(puts(1..=50), 0);
-        log.hold(Some(log.newest()), None);
-        log.append(puts(51..=1_000), 0);
-        assert!(shown(&log).contains(&50) && log.has_hole());
-        assert_eq!(log.events, 100);
-        log.hold(None, None);
-        assert_eq!(shown(&log), (951..=1_000).collect::<Vec<_>>());
-        assert_eq!((log.events, log.next.as_deref()), (50, Some("951")));
-    }
-
-    #[test]
     fn a_pause_keeps_its_rows_and_the_newest_within_twice_the_capacity() {
         let mut log = ChangeLog::new(100);
         log.append(puts(1..=100), 0);
-        log.hold(None, Some(log.newest()));
+        log.hold(Some(log.newest()));
         log.append(puts(101..=200), 0);
         assert!(!log.has_hole());
         log.append(puts(201..=1_000), 0);
         assert_eq!(shown(&log), Vec::from_iter((1..=100).chain(901..=1_000)));
         assert!(log.has_hole());
-        log.hold(None, None);
+        log.hold(None);
         assert_eq!(shown(&log), Vec::from_iter(901..=1_000));
         assert_eq!((log.has_hole(), log.next.as_deref()), (false, Some("901")));
-    }
-
-    #[test]
-    fn an_open_row_stays_through_a_pause() {
-        let mut log = ChangeLog::new(100);
-        log.append(puts(1..=50), 0);
-        let open = Some(log.newest());
-        log.hold(open, None);
-        log.append(puts(51..=1_000), 0);
-        log.hold(open, Some(log.newest()));
-        log.append(puts(1_001..=2_000), 0);
-        assert!(shown(&log).contains(&50) && shown(&log).contains(&1_000));
-        log.hold(open, None);
-        assert_eq!(shown(&log), Vec::from_iter((25..=74).chain(1_901..=2_000)));
-        assert_eq!((log.has_hole(), log.next.as_deref()), (true, Some("1901")));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub mod export;
 pub mod filter;
 pub mod log;
+pub mod pause;
 pub mod row;
 pub mod short_values;
 pub mod window;

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use conclave_shared::api::events::{KeyChange, LeaderChange, LockChange, MemberChange};
+use conclave_shared::api::events::{
+    KeyChange, LeaderChange, LockChange, MemberChange, MemberUpdate,
+};
 
 use crate::model::{
     address::{Address, Screen},
@@ -59,6 +61,16 @@ impl EventRow {
         if is_same { kind } else { "mixed" }
     }
 
+    /// Says what happened, in a word or two.
+    #[must_use]
+    pub fn verb(&self) -> &'static str {
+        let first = verb_of(&self.events[0]);
+        // A hand-over is named after the end of the earlier holder.
+        let is_one_kind =
+            self.kind() == "lock" || self.events.iter().all(|event| verb_of(event) == first);
+        if is_one_kind { first } else { "Changed" }
+    }
+
     /// Returns the name that all events have, or else their common folder or beginning.
     fn common_prefix(&self) -> String {
         let mut names = self.events.iter().filter_map(LiveEvent::name_text);
@@ -73,28 +85,37 @@ impl EventRow {
         })
     }
 
-    /// Returns the key or lock that changed; for several, their common prefix.
+    /// Returns the key or lock that changed; for several, their common prefix. A change of the
+    /// members or the leader has no name.
     #[must_use]
     pub fn name(&self) -> String {
-        if let [LiveEvent::Key(_, change)] = &self.events[..] {
-            return key_id::label(&key_id::of_change(change));
-        }
-        let more = if self.events.len() > 1 && self.revision().is_some() {
-            "…"
-        } else {
-            ""
+        let first = match &self.events[0] {
+            LiveEvent::Key(_, change) => key_id::label(&key_id::of_change(change)),
+            other => visible(other.name().unwrap_or_default()),
         };
-        format!("{}{more}", visible(&self.common_prefix()))
+        let first_name = self.events[0].name();
+        if self.events.iter().all(|event| event.name() == first_name) {
+            return first;
+        }
+        match self.common_prefix() {
+            prefix if prefix.is_empty() => first + ", …",
+            prefix if prefix.ends_with('/') => visible(&prefix),
+            prefix => format!("{}…", visible(&prefix)),
+        }
     }
 
     /// Returns true for the same kind of change of the same keys by the same client, or of the same lock.
     pub(super) fn repeats(&self, earlier: &Self) -> bool {
         match (&self.events[0], &earlier.events[0]) {
-(LiveEvent::Lock(one), LiveEvent::Lock(other)) => one.lock == other.lock && other.change != "broken",
-_ => self.events.len() == earlier.events.len() && self.events.iter().zip(&earlier.events).all(|pair| {
-matches!(pair, (LiveEvent::Key(kind, one), LiveEvent::Key(was, other)) if kind == was && one.key == other.key && one.client == other.client)
-}),
-}
+            (LiveEvent::Lock(one), LiveEvent::Lock(other)) => {
+                one.lock == other.lock && other.change != "broken"
+            }
+            _ => {
+                let mut pairs = self.events.iter().zip(&earlier.events);
+                self.events.len() == earlier.events.len()
+                    && pairs.all(|(one, other)| is_same_write(one, other))
+            }
+        }
     }
 
     /// Returns the screen that shows what has changed.
@@ -126,20 +147,53 @@ matches!(pair, (LiveEvent::Key(kind, one), LiveEvent::Key(was, other)) if kind =
         made_by(&self.events[0])
     }
 
-    /// Describes the change: for one key, the change in size.
+    /// Adds to the verb and the name: for one key, the change in size. A row without a name gets a
+    /// whole sentence.
     #[must_use]
     pub fn words(&self) -> String {
         let count = grouped(self.events.len() as u64);
-        match (&self.events[..], self.kind()) {
-            ([event], _) => describe(event),
-            (_, "put") => format!("{count} keys written"),
-            (_, "delete") => format!("{count} keys deleted"),
-            (_, "expire") => format!("{count} keys expired"),
-            ([LiveEvent::Lock(first), LiveEvent::Lock(next)], _) if first.lock == next.lock => {
-                format!("{}; {} to {}", first.change, next.change, next.owner)
+        let is_key = |event: &LiveEvent| matches!(event, LiveEvent::Key(..));
+        match &self.events[..] {
+            [event] => describe(event),
+            [LiveEvent::Lock(first), LiveEvent::Lock(next)] if first.lock == next.lock => {
+                format!("{}passed to {}", forced(first), next.owner)
             }
+            events if events.iter().all(is_key) => format!("{count} keys"),
             _ => format!("{count} changes"),
         }
+    }
+}
+
+fn is_same_write(one: &LiveEvent, other: &LiveEvent) -> bool {
+    let (LiveEvent::Key(kind, one), LiveEvent::Key(other_kind, other)) = (one, other) else {
+        return false;
+    };
+    kind == other_kind && one.key == other.key && one.client == other.client
+}
+
+/// Says what one event did, in a word or two.
+#[must_use]
+pub fn verb_of(event: &LiveEvent) -> &'static str {
+    match event {
+        LiveEvent::Key(KeyEvent::Put, change) => {
+            match change.previous_revision.or(change.previous_bytes) {
+                Some(_) => "Changed",
+                None => "Created",
+            }
+        }
+        LiveEvent::Key(KeyEvent::Delete, _) => "Deleted",
+        LiveEvent::Key(KeyEvent::Expire, _) => "Expired",
+        LiveEvent::Lock(change) => match &*change.change {
+            "granted" => "Locked",
+            "queued" => "Queued",
+            "released" | "broken" => "Released",
+            "expired" => "Expired",
+            "left" => "Left queue",
+            _ => "Changed",
+        },
+        LiveEvent::Member(_) => "Member",
+        LiveEvent::Leader(_) => "Leader",
+        LiveEvent::Gap { .. } => "Gap",
     }
 }
 
@@ -175,7 +229,7 @@ pub fn describe(event: &LiveEvent) -> String {
     match event {
         LiveEvent::Key(event, change) => size_change(*event, change),
         LiveEvent::Lock(change) => lock_words(change),
-        LiveEvent::Member(change) => rejoined(change).unwrap_or_else(|| member_words(change)),
+        LiveEvent::Member(change) => member_words(change),
         LiveEvent::Leader(change) => leader_words(change),
         LiveEvent::Gap { after, oldest } => format!(
             "Changes between revision {} and {} are no longer kept.",
@@ -198,45 +252,49 @@ fn size_change(event: KeyEvent, change: &KeyChange) -> String {
     }
 }
 
+/// Begins the words of a forced release; empty for any other change.
+fn forced(change: &LockChange) -> String {
+    match &*change.change {
+        "broken" => format!("by force, held by {}, ", change.owner),
+        _ => String::new(),
+    }
+}
+
 fn lock_words(change: &LockChange) -> String {
-    let mut words = change.change.clone();
-    if change.client.is_some() {
-        words += &format!(", held by {}", change.owner);
-    }
+    let mut words = forced(change);
     if let Some(token) = change.token {
-        words.push_str(", token ");
-        words.push_str(&grouped(token));
+        words += &format!("token {}, ", grouped(token));
     }
-    match change.waiters {
-        0 => {}
-        1 => words.push_str(", 1 waiting"),
-        waiters => words.push_str(&format!(", {waiters} waiting")),
+    if change.waiters > 0 {
+        words += &format!("{} waiting", grouped(change.waiters));
     }
-    words
+    words.trim_end_matches([',', ' ']).to_owned()
 }
 
-pub(super) fn member_words(change: &MemberChange) -> String {
-    let each = change.changes.iter();
-    let words: Vec<String> = each
-        .map(|one| format!("{} {}", one.node, one.change))
-        .collect();
-    words.join(", ")
-}
-
-/// Describes the removal of an id whose name is still a member's.
-fn rejoined(change: &MemberChange) -> Option<String> {
-    let mut removed = change.changes.iter().filter(|it| it.change == "removed");
-    let replaced = removed.find(|old| change.members.iter().any(|it| it.node == old.node))?;
-    Some(format!("{} rejoined under a new id", replaced.node))
+fn member_words(change: &MemberChange) -> String {
+    let sentence = |update: &MemberUpdate| {
+        let member = change.members.iter().find(|it| it.node == update.node);
+        let what = match (&*update.change, member) {
+            ("added", Some(member)) if !member.voter => "joined without a vote",
+            ("added", _) => "joined as a voter",
+            ("promoted", _) => "became a voter",
+            ("demoted", _) => "is no longer a voter",
+            ("updated", _) => "has a new name or address",
+            // The name is still a member's, so only its old id is gone.
+            ("removed", Some(_)) => "rejoined under a new id",
+            ("removed", None) => "was removed",
+            (other, _) => other,
+        };
+        format!("{} {what}", update.node)
+    };
+    let sentences: Vec<String> = change.changes.iter().map(sentence).collect();
+    sentences.join(", ")
 }
 
 fn leader_words(change: &LeaderChange) -> String {
     match &change.leader {
-        Some(leader) => format!("{leader} is leader, term {}", grouped(change.term)),
-        None => format!(
-            "no leader, term {}: writes are blocked",
-            grouped(change.term)
-        ),
+        Some(leader) => format!("{leader} is the leader"),
+        None => "This node has no leader".to_owned(),
     }
 }
 
@@ -287,22 +345,38 @@ pub(super) mod tests {
         let row = EventRow::new(1, vec![put(7, "app/1ä"), put(7, "app/1ö")], 0);
         assert_eq!(
             [row.name(), row.words(), row.by()],
-            ["app/…", "2 keys written", "deploy"]
+            ["app/", "2 keys", "deploy"]
         );
         assert_eq!(row.target().get("folder"), Some("app/"));
+        let name = |one, other| EventRow::new(1, vec![put(7, one), put(7, other)], 0).name();
+        assert_eq!([name("job1", "job2"), name("a", "b")], ["job…", "a, …"]);
     }
 
     #[test]
-    fn a_member_whose_old_id_is_removed_has_rejoined() {
-        let removal_of = |node| {
+    fn a_row_is_created_only_if_all_its_keys_are_new() {
+        let mut changed = put(7, "b");
+        if let LiveEvent::Key(_, change) = &mut changed {
+            change.previous_revision = Some(3);
+        }
+        let verb = |events| EventRow::new(1, events, 0).verb();
+        assert_eq!(verb(vec![put(7, "a"), put(7, "c")]), "Created");
+        assert_eq!(verb(vec![put(7, "a"), changed.clone()]), "Changed");
+        assert_eq!(verb(vec![changed]), "Changed");
+    }
+
+    #[test]
+    fn a_change_of_a_member_is_a_sentence() {
+        let words = |node, change| {
             let change = serde_json::json!({
                 "revision": 1, "wall_time_ms": 0,
-                "members": [{"node": "a", "id": 9, "http": "", "raft": "", "voter": true}],
-                "changes": [{"node": node, "id": 2, "change": "removed"}],
+                "members": [{"node": "a", "id": 9, "http": "", "raft": "", "voter": false}],
+                "changes": [{"node": node, "id": 2, "change": change}],
             });
             describe(&LiveEvent::Member(serde_json::from_value(change).unwrap()))
         };
-        assert_eq!(removal_of("a"), "a rejoined under a new id");
-        assert_eq!(removal_of("b"), "b removed");
+        assert_eq!(words("a", "added"), "a joined without a vote");
+        assert_eq!(words("a", "promoted"), "a became a voter");
+        assert_eq!(words("a", "removed"), "a rejoined under a new id");
+        assert_eq!(words("b", "removed"), "b was removed");
     }
 }

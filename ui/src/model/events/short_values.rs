@@ -30,6 +30,6 @@ pub fn describe(change: &KeyChange, versions: &[KeyVersion]) -> Option<String> {
     Some(match (change.previous_revision, change.bytes) {
         (Some(old), Some(_)) => format!("{} → {}", at(old)?, at(change.revision)?),
         (Some(old), None) => format!("was {}", at(old)?),
-        (None, _) => format!("new: {}", at(change.revision)?),
+        (None, _) => at(change.revision)?,
     })
 }

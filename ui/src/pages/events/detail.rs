@@ -14,11 +14,12 @@ use crate::{
     },
     browser::time_of,
     model::{
-        events::row::{EventRow, describe},
+        events::row::{EventRow, describe, verb_of},
         failure::UserMessage,
+        invisible::visible,
         news::LiveEvent,
         plan::{ChangedKey, LISTED_KEYS, counted},
-        text::count,
+        text::{count, grouped},
     },
     parts::{Button, ChangeDiff, KeyChanges, Line, MessageLine, WhyOff},
 };
@@ -66,18 +67,47 @@ pub(super) fn Detail(choice: Choice, row: Arc<EventRow>) -> impl IntoView {
     }
 }
 
-fn revision(row: &EventRow, note: UserMessage) -> AnyView {
-    let node = match &row.events[0] {
+/// Gives a row's revision, its exact time, and the way on which it came.
+fn facts(row: &EventRow) -> String {
+    let mut facts = Vec::from_iter(row.revision().map(|it| format!("Revision {}", grouped(it))));
+    facts.push(time_of(row.time_ms));
+    facts.extend(Some(row.by()).filter(|by| !by.is_empty()));
+    facts.extend(match &row.events[0] {
         LiveEvent::Key(_, change) if !change.origin.is_empty() => {
-            format!(", through {}", change.origin)
+            Some(format!("through {}", change.origin))
         }
-        LiveEvent::Lock(change) => format!(", session {} through {}", change.session, change.node),
-        _ => String::new(),
-    };
-    let by = Some(row.by())
-        .filter(|by| !by.is_empty())
-        .map(|by| format!(", {by}"));
-    let facts = time_of(row.time_ms) + &by.unwrap_or_default() + &node;
+        LiveEvent::Lock(change) => Some(format!(
+            "session {} through {}",
+            change.session, change.node
+        )),
+        LiveEvent::Leader(change) => Some(format!("term {}", grouped(change.term))),
+        _ => None,
+    });
+    facts.join(", ")
+}
+
+/// Describes an event that is not of a key, in whole lines.
+fn lines(event: &LiveEvent) -> String {
+    let words = describe(event);
+    match event {
+        LiveEvent::Lock(change) => {
+            let (verb, name) = (verb_of(event), visible(&change.lock));
+            let line = format!("{verb}: {name}, client {}, {words}", change.owner);
+            format!("{}\n", line.trim_end_matches([',', ' ']))
+        }
+        LiveEvent::Member(change) => {
+            let mut text = format!("{words}. The members after this change:\n");
+            for member in &change.members {
+                let vote = if member.voter { "voter" } else { "no vote" };
+                text += &format!("{} at {}, {vote}\n", member.node, member.http);
+            }
+            text
+        }
+        _ => words,
+    }
+}
+
+fn revision(row: &EventRow, note: UserMessage) -> AnyView {
     let (mut rows, mut total, mut others) = (Vec::new(), 0, String::new());
     for event in &row.events {
         if matches!(event, LiveEvent::Key(..)) {
@@ -86,12 +116,7 @@ fn revision(row: &EventRow, note: UserMessage) -> AnyView {
                 rows.extend(ChangedKey::of_event(event));
             }
         } else {
-            others += &format!(
-                "{} {} {}\n",
-                event.kind(),
-                event.name().unwrap_or_default(),
-                describe(event)
-            );
+            others += &lines(event);
         }
     }
     let button = row
@@ -103,10 +128,10 @@ fn revision(row: &EventRow, note: UserMessage) -> AnyView {
         _ => view! { <KeyChanges rows total /> }.into_any(),
     };
     view! {
-        <div class="toolbar">{button} <Line class="hint" text=facts /></div>
+        <div class="toolbar">{button} <Line class="hint" text=facts(row) /></div>
         <MessageLine class="strong" testid="event-note" text=note />
         {keys}
-        {(!others.is_empty()).then(|| view! { <pre class="ev-list">{others}</pre> })}
+        {(!others.is_empty()).then(|| view! { <Line class="ev-list" text=others /> })}
     }
     .into_any()
 }

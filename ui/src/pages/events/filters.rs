@@ -1,4 +1,4 @@
-//! The event filters, stored in the URL.
+//! The event filters that are folded away, stored in the URL.
 
 use leptos::prelude::*;
 
@@ -7,13 +7,22 @@ use crate::{
         address::{Address, Screen},
         events::filter::{KINDS, RowFilter},
     },
-    parts::{Button, Check, Field, ViewState, aria},
+    parts::{Button, Check, Field, ViewState},
 };
 
+/// The labels of [`KINDS`], in their order.
+const KIND_LABELS: [&str; KINDS.len()] = [
+    "Created or changed",
+    "Deleted",
+    "Expired",
+    "Locks",
+    "Members",
+];
+
 #[component]
-pub(super) fn Filters(filter: Memo<RowFilter>) -> impl IntoView {
+pub(super) fn Filters(filter: Memo<RowFilter>, is_open: RwSignal<bool>) -> impl IntoView {
     let route = ViewState::from_context();
-    let kind = move |kind: &'static str| {
+    let kind = move |(kind, label): (&'static str, &'static str)| {
         let toggle = move |is_on: bool| {
             let mut kinds = filter.get_untracked().kinds;
             kinds.retain(|other| other != kind);
@@ -21,36 +30,20 @@ pub(super) fn Filters(filter: Memo<RowFilter>) -> impl IntoView {
             route.set("types", &kinds.join(","));
         };
         let checked = move || filter.read().kinds.iter().any(|other| other == kind);
-        view! { <Check class="ev-kind" label=kind testid=format!("events-type-{kind}") checked on_change=toggle /> }
+        view! { <Check label testid=format!("events-type-{kind}") checked on_change=toggle /> }
+            .into_any()
     };
     let (last, date) = (route.param("last"), route.param("date"));
     let span = move |label: &'static str, testid: &'static str, hours: Option<&'static str>| {
         let choose = move || {
-            route.go(
-                &route
-                    .address
-                    .get_untracked()
-                    .with("date", None)
-                    .with("last", hours),
-                true,
-            )
+            let address = route.address.get_untracked();
+            route.go(&address.with("date", None).with("last", hours), true);
         };
         let pressed = move || date.read().is_none() && last.read().as_deref() == hours;
         view! { <Button label testid pressed on_click=choose /> }
     };
-    let is_open = RwSignal::new(false);
     view! {
-        <button
-            type="button"
-            class="ev-fold"
-            data-testid="events-filters"
-            aria-expanded=move || aria(is_open.get())
-            on:click=move |_| is_open.set(!is_open.get())
-        >
-            {move || if *filter.read() == RowFilter::default() { "Filters" } else { "Filters (on)" }}
-        </button>
-        <div class="ev-filters" role="search" aria-label="Filters">
-            <Field class="ev-field" kind="search" label="Prefix" testid="events-prefix" placeholder="any key or lock" value=route.field("prefix") />
+        <div class="card ev-filters" id="ev-filters" role="search" aria-label="Filters" hidden=move || !is_open.get()>
             <Field class="ev-field" kind="search" label="By" testid="events-by" placeholder="any client" value=route.field("by") />
             <div class="segments" role="group" aria-label="Time">
                 {span("Any time", "events-any-time", None)}
@@ -58,17 +51,17 @@ pub(super) fn Filters(filter: Memo<RowFilter>) -> impl IntoView {
                 {span("Last 24 hours", "events-last-day", Some("24h"))}
             </div>
             <Field class="ev-field" kind="date" label="Date" testid="events-date" value=route.field("date") />
-            <fieldset class="ev-kinds">
-                <legend>"Types"</legend>
-                {KINDS.map(kind)}
-            </fieldset>
-            <Button
-                class="quiet-button"
-                testid="events-no-filter"
-                label="Clear filters"
-                hidden=move || *filter.read() == RowFilter::default()
-                on_click=move || route.go(&Address::of(Screen::Events), true)
-            />
+            <div class="ev-kinds" role="group" aria-label="Types">
+                {KINDS.into_iter().zip(KIND_LABELS).map(kind).collect_view()}
+                <Button
+                    class="quiet-button push"
+                    testid="events-no-filter"
+                    label="Clear filters"
+                    hidden=move || *filter.read() == RowFilter::default()
+                    on_click=move || route.go(&Address::of(Screen::Events), true)
+                />
+            </div>
         </div>
     }
+    .into_any()
 }

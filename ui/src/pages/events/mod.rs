@@ -3,18 +3,18 @@
 mod detail;
 mod filters;
 mod log;
+mod row;
 
 use leptos::prelude::*;
 
 use crate::{
     api::{ChangeFeed, Live},
-    browser::{day_span, download, now_ms, time_of, zone_of},
+    browser::{clock_of, day_of, day_span, download, now_ms, zone_of},
     model::{
-        events::{export, filter::RowFilter},
-        overview::words,
+        events::{export, filter::RowFilter, pause::LogPause},
         text::count,
     },
-    parts::{Button, Line, ProblemBox, Span, Title, ViewState},
+    parts::{Button, Check, Fold, Icon, Line, Menu, ProblemBox, SearchBox, Title, ViewState, aria},
 };
 
 /// Events that the screen keeps: enough for the largest revision, and a few MiB of memory.
@@ -25,14 +25,16 @@ const HOUR_MS: u64 = 3_600_000;
 #[derive(Debug, Clone, Copy)]
 struct Choice {
     feed: ChangeFeed,
-    /// While paused: the id of the last row shown.
-    paused: RwSignal<Option<u64>>,
+    /// `None` while the log follows its newest row.
+    pause: RwSignal<Option<LogPause>>,
     /// Rows up to this id are hidden by "Clear".
     cleared: RwSignal<u64>,
     /// Id of the expanded row.
     open: RwSignal<Option<u64>>,
     /// Measured height of its details, pixels.
     detail_height: RwSignal<f64>,
+    /// Screen readers announce new rows.
+    is_aloud: RwSignal<bool>,
 }
 
 #[component]
@@ -58,59 +60,104 @@ pub(super) fn EventsPage() -> impl IntoView {
         }
     });
     let feed = ChangeFeed::start(filter.into(), EVENTS);
-    let choice = Choice {
-        feed,
-        paused: RwSignal::new(None),
-        cleared: RwSignal::new(0),
-        open: RwSignal::new(None),
-        detail_height: RwSignal::new(0.0),
-    };
-    Effect::new(move || {
-        feed.log
-            .write()
-            .hold(choice.open.get(), choice.paused.get())
-    });
-    // The rows are numbered anew whenever the log is loaded anew.
-    let is_loaded = Memo::new(move |_| feed.log.read().covered.is_some());
-    Effect::new(move || {
-        if !is_loaded.get() {
-            choice.paused.set(None);
-            choice.cleared.set(0);
-        }
-        choice.open.set(None);
-    });
-    let kept = move || match feed.oldest_ms.get() {
-        Some(oldest) => format!(
-            "This node keeps the changes since {} {}. ",
-            &time_of(oldest)[..16],
-            zone_of(oldest)
-        ),
-        None => String::new(),
-    };
-    let limits = move || {
-        kept()
-            + "By default, history ends after 7 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
+    let choice = Choice::start(feed);
+    // No filter is in force unseen when the screen opens.
+    let has_filters = RwSignal::new(filter.with_untracked(RowFilter::has_more_than_prefix));
+    let filters_label = move || match filter.read().has_more_than_prefix() {
+        true => "Filters (on)",
+        false => "Filters",
     };
     view! {
         <div class="screen events">
-            <Title text="Events"><Tools choice /></Title>
-            <filters::Filters filter />
-            <Numbers feed />
+            <Title text="Events">
+                <div class="toolbar ev-tools">
+                    <SearchBox param="prefix" testid="events-prefix" label="Filter keys and locks by prefix" placeholder="Filter by prefix" follows_typing=true />
+                    <button
+                        type="button"
+                        data-testid="events-filters"
+                        aria-controls="ev-filters"
+                        aria-expanded=move || aria(has_filters.get())
+                        on:click=move |_| has_filters.set(!has_filters.get())
+                    >
+                        <Icon name="filter" />{filters_label}
+                    </button>
+                    <Tools choice />
+                </div>
+            </Title>
+            <filters::Filters filter is_open=has_filters />
             <ProblemBox text=move || feed.failure.get().map(|why| why.message()).unwrap_or_default() retry=move || feed.load_older() />
             <log::EventLog choice filter />
-            <Line class="hint" testid="events-limits" text=limits />
+            <Foot feed />
         </div>
+    }
+}
+
+impl Choice {
+    fn start(feed: ChangeFeed) -> Self {
+        let choice = Self {
+            feed,
+            pause: RwSignal::new(None),
+            cleared: RwSignal::new(0),
+            open: RwSignal::new(None),
+            detail_height: RwSignal::new(0.0),
+            is_aloud: RwSignal::new(false),
+        };
+        Effect::new(move || {
+            let last = choice.pause.get().map(|pause| pause.last);
+            feed.log.write().hold(last);
+        });
+        // The rows are numbered anew whenever the log is loaded anew.
+        let is_loaded = Memo::new(move |_| feed.log.read().covered.is_some());
+        Effect::new(move || {
+            if !is_loaded.get() {
+                choice.pause.set(None);
+                choice.cleared.set(0);
+            }
+            choice.open.set(None);
+        });
+        choice
+    }
+
+    /// Pauses the log, unless it is paused.
+    fn stop(self, is_by_button: bool) {
+        if self.pause.get_untracked().is_none() {
+            let pause = LogPause::begin(&self.feed.log.read_untracked(), is_by_button);
+            self.pause.set(Some(pause));
+        }
+    }
+
+    fn resume(self) {
+        self.open.set(None);
+        self.pause.set(None);
+    }
+
+    /// Resumes for a reader who is at the last row and has none open.
+    fn reach_end(self) {
+        let pause = self.pause.get_untracked();
+        let may_resume =
+            pause.is_some_and(|it| it.leads_to_newest(&self.feed.log.read_untracked()));
+        if may_resume && self.open.get_untracked().is_none() {
+            self.pause.set(None);
+        }
+    }
+
+    /// Opens or closes a row. Opening pauses the log.
+    fn toggle(self, id: u64) {
+        let open = (self.open.get_untracked() != Some(id)).then_some(id);
+        self.stop(false);
+        self.detail_height.set(0.0);
+        self.open.set(open);
     }
 }
 
 #[component]
 fn Tools(choice: Choice) -> impl IntoView {
-    let newest = move || choice.feed.log.read_untracked().newest();
-    let is_paused = move || choice.paused.get().is_some();
+    let is_paused = move || choice.pause.get().is_some();
     let clear = move || {
-        choice.cleared.set(newest());
-        choice.open.set(None);
-        choice.paused.set(None);
+        choice
+            .cleared
+            .set(choice.feed.log.read_untracked().newest());
+        choice.resume();
     };
     let export = move || {
         let log = choice.feed.log.read_untracked();
@@ -126,45 +173,60 @@ fn Tools(choice: Choice) -> impl IntoView {
         );
     };
     view! {
-        <div class="ev-tools">
-            <Button
-                testid="events-pause"
-                label=move || if is_paused() { "Resume" } else { "Pause" }
-                pressed=is_paused
-                on_click=move || choice.paused.set((!is_paused()).then(newest))
+        <Button
+            class="ev-pause"
+            testid="events-pause"
+            label=move || if is_paused() { "Resume" } else { "Pause" }
+            on_click=move || if is_paused() { choice.resume() } else { choice.stop(true) }
+        />
+        <Menu label="More" testid="events-menu">
+            <Button testid="events-export" label="Export as NDJSON" on_click=export />
+            <Button testid="events-clear" label="Clear the list" on_click=clear />
+            <hr />
+            <Check
+                testid="events-aloud"
+                label="Announce to screen readers"
+                checked=choice.is_aloud
+                on_change=move |is_on: bool| choice.is_aloud.set(is_on)
             />
-            <Button testid="events-clear" label="Clear" on_click=clear />
-            <Button testid="events-export" label="Export NDJSON" on_click=export />
-        </div>
+        </Menu>
     }
+    .into_any()
 }
 
-/// The rate of changes, and how many are loaded.
+/// How many events are loaded, and what the node keeps.
 #[component]
-fn Numbers(feed: ChangeFeed) -> impl IntoView {
+fn Foot(feed: ChangeFeed) -> impl IntoView {
     let now = Live::from_context().now;
-    // Refreshed only once a second, so that the number stays readable.
-    let rate = move || {
-        let rate = feed.log.read_untracked().rate(now.get());
-        words::number(rate) + " writes/s"
-    };
-    let kept = move || {
+    let loaded = move || {
         let log = feed.log.read();
         let more = match (log.next.is_some(), log.is_full()) {
             _ if feed.is_loading.get() => "; loading…",
-            _ if log.has_hole() => {
-                "; at this limit, events after the paused or open rows are dropped"
-            }
+            _ if log.has_hole() => "; at this limit, events after the paused rows are dropped",
             (true, true) => "; choose a date or a filter for older ones",
             (true, false) => "; scroll up for older ones",
             (false, _) => "",
         };
         count(log.events as u64, "event", "events") + more
     };
+    let limits = move || {
+        let oldest = feed.oldest_ms.get().map(|ms| {
+            let (day, clock) = (day_of(ms, now.get()), clock_of(ms));
+            format!(
+                "Oldest change on this node: {day}, {clock} {}. ",
+                zone_of(ms)
+            )
+        });
+        oldest.unwrap_or_default()
+            + "By default, history ends after 7 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
+    };
     view! {
-        <p class="ev-numbers quiet">
-            <Span testid="events-rate" text=rate />
-            <Span testid="events-kept" text=kept />
-        </p>
+        <div class="ev-foot">
+            <Fold label="What the history keeps" testid="events-about">
+                <Line class="quiet" testid="events-limits" text=limits />
+            </Fold>
+            <Line class="hint ev-numbers" testid="events-kept" text=loaded />
+        </div>
     }
+    .into_any()
 }
