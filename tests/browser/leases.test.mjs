@@ -58,6 +58,7 @@ test('before data format 4, the page says how to get a lease and a leading slash
   await page.keyboard.press('Control+k');
   await page.locator('dialog[open] input').fill('leases');
   await by('command').filter({ hasText: 'Go to Leases' }).click();
+  await by('leases-how').click();
   await shows('lease-grant', `${node.url}/api/leases`);
   await shows('leases-format', 'cannot be undone');
   assert.deepEqual(complaints, []);
@@ -67,7 +68,7 @@ test('a lease is listed with its keys, survives an edit of one, and is revoked',
   const { id } = await grant(600_000, '7587869753155676165');
   const keys = ['/registry/masterleases/10.0.0.1', 'workers/a', 'workers/b', 'workers/c'];
   for (const key of keys) await call(node, 'PUT', `${at(key)}&lease=${id}`, 'up');
-  await shows('lease-row', /694d875696c66805.*9 m \d+ s.*of 10 m 0 s.*4.*workers\/b$/);
+  await shows('lease-row', /694d875696c66805.*10\.0\.0\.1\s*and 3 more.*10 min\s*in 9 min$/);
   await by('lease-key').first().click();
   await shows('value-ttl', `with lease ${id}`);
   await by('value-editor').fill('draining');

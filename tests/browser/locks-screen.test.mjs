@@ -1,7 +1,7 @@
 // The screen Locks on a real cluster: what it shows of others' locks, and locks that tabs hold.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
+import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open, smallTargets } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { eventually } from './node.mjs';
 import { IS_LONG, test } from './test.mjs';
@@ -11,7 +11,7 @@ import { timeAppearance } from './timing.mjs';
 const HAND_OVERS = IS_LONG ? 50 : 3;
 /** How often the screen is left while news come. */
 const LEFT = IS_LONG ? 20 : 7;
-/** TTL of a short claim that the form offers, milliseconds. */
+/** TTL of a short claim that the dialog offers, milliseconds. */
 const SHORT_MS = 5_000;
 /** A claim ends this long after its TTL at the latest, when there is a leader. */
 const GRACE_MS = 3_500;
@@ -63,8 +63,9 @@ const mine = (page, name, standing = '') =>
 /** What a browser says of a claim that must wait. */
 const LOCKED = /status of 423/;
 
-/** Claims a lock by the form. */
+/** Claims a lock by the dialog. */
 async function take(page, name, { ttl = SHORT_MS, who = 'Ada' } = {}) {
+  await page.getByTestId('lock-new').click();
   await page.getByTestId('lock-name').fill(name);
   await page.getByTestId('lock-who').fill(who);
   await page.getByTestId('lock-ttl').selectOption(String(ttl));
@@ -77,17 +78,17 @@ test('a lock is shown with its holder, its token and the time left, and its toke
   const { page, complaints, close } = await locksPage();
   await row(page, 'shown/1').waitFor();
   const { holder } = await lock('shown/1');
-  const shown = await row(page, 'shown/1').textContent();
-  for (const part of ['job-7', holder.session, holder.node]) assert.ok(shown.includes(part), `${part} in ${shown}`);
+  const cells = await row(page, 'shown/1').locator('> *').allTextContents();
+  assert.deepEqual(cells, ['shown/1', 'job-7', '1 waiting', 'just now', 'within 1 min', held.token.toLocaleString('en'), '']);
   assert.equal(await row(page, 'shown/1').getAttribute('data-token'), String(held.token));
-  assert.equal((await row(page, 'shown/1').locator('.lk-token').textContent()).replaceAll(',', ''), String(held.token));
-  assert.match(await row(page, 'shown/1').locator('.lk-ttl').textContent(), /^(\d+ s|1 m 0 s)$/);
-  assert.equal(await row(page, 'shown/1').locator('.lk-waits').textContent(), '1');
 
-  const bar = row(page, 'shown/1').locator('.lk-bar > span');
-  const width = () => bar.evaluate((element) => element.getBoundingClientRect().width);
-  const whole = await width();
-  await eventually('the bar drains', async () => (await width()) < whole);
+  // Only the details count the seconds.
+  await row(page, 'shown/1').locator('.lk-holder').click();
+  await page.getByTestId('queue-session').filter({ hasText: holder.session }).waitFor();
+  assert.equal(await page.getByTestId('queue-node').textContent(), holder.node);
+  const left = await page.getByTestId('queue-left').textContent();
+  assert.match(left, /^(\d+ s|1 min)$/);
+  await eventually('the TTL runs down', async () => (await page.getByTestId('queue-left').textContent()) !== left);
 
   await page.evaluate(() => {
     globalThis.tokens = [];
@@ -121,7 +122,7 @@ test('a lock opens its queue, and a hand-over moves it one step and is said', as
   assert.equal(new URL(page.url()).searchParams.get('lock'), 'queue');
   const waiters = panel.getByTestId('lock-waiter');
   await page.waitForFunction(() => document.querySelectorAll('[data-testid="lock-waiter"]').length === 2);
-  assert.match(await waiters.first().textContent(), /^1second, node\d/);
+  assert.match(await waiters.first().textContent(), /^1secondjoined just now$/);
   assert.equal(await waiters.first().getAttribute('data-session'), session);
 
   await release('queue', holder);
@@ -130,7 +131,7 @@ test('a lock opens its queue, and a hand-over moves it one step and is said', as
   const said = panel.getByTestId('lock-handed');
   await page.waitForFunction((e) => e.textContent !== '', await said.elementHandle());
   assert.equal((await said.textContent()).replaceAll(',', ''), `queue passed from first to second token ${token}.`);
-  assert.match(await panel.getByTestId('queue-holder').textContent(), /^second, via node\d$/);
+  assert.equal(await panel.getByTestId('queue-holder').textContent(), 'second');
   await breakIt('queue');
   await breakIt('queue');
   assert.deepEqual(complaints, []);
@@ -327,23 +328,34 @@ test(`of two tabs never both hold, in ${HAND_OVERS} hand-overs, and tokens rise`
   }
 });
 
-test('the shown command works with this lock and its token, and not with the token before', async () => {
-  const old = await claim('guard/1', 'before');
-  await breakIt('guard/1');
-  const { token } = await claim('guard/1', 'now');
-  const { page, complaints, close } = await locksPage('?lock=guard%2F1');
-  const snippet = page.getByTestId('lock-snippet');
-  await page.waitForFunction((e) => /token=\d/.test(e.textContent), await snippet.elementHandle());
-  const text = await snippet.textContent();
-  assert.ok(text.includes(`${node.url}/api/keys/`), text);
-  const [, guard] = /-H 'Conclave-Lock: ([^']+)'/.exec(text);
-  assert.equal(guard, `guard%2F1;token=${token}`);
-  const put = (lock) => fetch(`${node.url}/api/keys/guarded`, { method: 'PUT', body: 'v', headers: { 'conclave-lock': lock } });
-  assert.equal((await put(guard)).status, 201);
-  assert.equal((await put(guard.replace(String(token), String(old.token)))).status, 412);
-  await page.getByText('Writes without the token are not checked').waitFor();
-  assert.ok((await fetch(`${node.url}/api/keys/guarded`, { method: 'PUT', body: 'unguarded' })).ok);
-  await breakIt('guard/1');
+test('the dialog offers the open lock, says what is wrong with a name, and gives the focus back', async () => {
+  const { page, complaints, close } = await locksPage('?lock=offered');
+  await page.getByTestId('lock-new').press('Enter');
+  assert.equal(await page.getByTestId('lock-name').inputValue(), 'offered');
+  for (const [name, reason] of [['', 'Enter a lock name'], ['x'.repeat(257), 'the limit is 256']]) {
+    await page.getByTestId('lock-name').fill(name);
+    await page.keyboard.press('Enter');
+    await page.getByTestId('lock-why-not').filter({ hasText: reason }).waitFor();
+  }
+  await page.getByTestId('lock-name').fill('typed');
+  await page.keyboard.press('Enter');
+  await mine(page, 'typed', 'held').waitFor();
+  await page.locator('[data-testid="lock-new"]:focus').waitFor();
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
+test('on a phone, the row of a lock shows that somebody waits', async () => {
+  const name = 'phone/payments/settlement/eu-west-1/nightly-reconciliation';
+  await claim(name, 'a-worker-with-a-name-that-is-longer-than-the-row-7d9f8b');
+  await queue(name, 'second');
+  const { page, complaints, close } = await locksPage('?prefix=phone', { viewport: { width: 390, height: 844 } });
+  const waiting = row(page, name).getByText('1 waiting');
+  await waiting.waitFor();
+  const { x, width } = await waiting.boundingBox();
+  assert.ok(x >= 0 && x + width <= 390, `${width} px at ${x}`);
+  await noSidewaysScroll(page);
+  assert.deepEqual(await smallTargets(page, 'main :is(a, button, input)'), []);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -388,5 +400,8 @@ test('the screen breaks no rule of accessibility and fits a desk and a telephone
     await noSidewaysScroll(page);
     assert.deepEqual(await axe(page), [], look);
   });
+  await page.getByTestId('lock-new').click();
+  await page.getByTestId('lock-name').waitFor();
+  assert.deepEqual(await axe(page), [], 'the dialog');
   await close();
 });

@@ -190,6 +190,7 @@ test('a token for some prefixes asks only for these; logging out releases locks 
   await page.getByTestId('key-search').fill('other');
   await shows(page, 'keys-empty', 'Only the keys that this token may read');
   await go(page, 'locks');
+  await page.getByTestId('lock-new').click();
   await page.getByTestId('lock-name').fill('cron/a');
   await page.getByTestId('lock-take').click();
   await page.getByTestId('lock-release').waitFor();

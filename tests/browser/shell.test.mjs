@@ -203,7 +203,7 @@ test('a read-only node says so, and writes are off with the reason', async () =>
   await live(page, 'reader');
   assert.equal(await page.getByTestId('read-only').textContent(), 'read-only');
   // Nothing is hidden: what writes is there, off, and says why.
-  for (const [screen, control] of [['locks', 'lock-take'], ['keys', 'key-new']]) {
+  for (const [screen, control] of [['locks', 'lock-new'], ['keys', 'key-new']]) {
     await page.getByTestId(`nav-${screen}`).click();
     await page.getByTestId(control).waitFor();
     assert.equal(await page.getByTestId(control).isDisabled(), true, control);

@@ -126,9 +126,9 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
     assert.match(target, /^http:\/\/localhost:\d+\/ui\/events/);
     await everyScreen(page);
     await page.evaluate(() => document.querySelector('[data-testid="nav-locks"]').click());
-    await page.getByTestId('lock-take').waitFor();
-    assert.equal(await page.getByTestId('lock-take').isDisabled(), true, 'writes are off');
-    assert.ok(await page.getByTestId('lock-take').getAttribute('title'), 'with the reason');
+    await page.getByTestId('lock-new').waitFor();
+    assert.equal(await page.getByTestId('lock-new').isDisabled(), true, 'writes are off');
+    assert.ok(await page.getByTestId('lock-new').getAttribute('title'), 'with the reason');
     await writer.upTo(250);
     await readBar(page);
 
@@ -174,6 +174,7 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
     const { revision } = await cluster.status(await cluster.waitForLeader());
     await page.waitForFunction((revision) => Number(document.body.dataset.revision) >= revision, revision);
     const read = async () => {
+      await page.getByTestId('events-menu').click();
       const [download] = await Promise.all([page.waitForEvent('download'), page.getByTestId('events-export').click()]);
       const lines = (await readFile(await download.path(), 'utf8')).trim().split('\n');
       return lines.map((line) => JSON.parse(line)).filter(({ key }) => key?.startsWith('walk/'));

@@ -1,6 +1,4 @@
-//! Lease ids as people read and type them, and the time that a lease has left.
-
-use conclave_shared::api::lease::LeaseInfo;
+//! Lease ids as people read and type them, and the time that a lease or a lock has left.
 
 use super::text::age;
 
@@ -28,15 +26,22 @@ pub fn parse_id(text: &str) -> Option<String> {
     id.filter(|id| *id != 0).map(|id| id.to_string())
 }
 
-/// Returns the remaining TTL, `passed_ms` after it was read, as a text and as a percentage.
+/// Says when a TTL ends, for a row of a list: `in 9 min`. It counts no seconds.
 #[must_use]
-pub fn time_left(lease: &LeaseInfo, passed_ms: u64) -> (String, u64) {
-    match lease.ttl_ms.saturating_sub(passed_ms) {
-        0 => ("due".to_owned(), 0),
-        left => {
-            let percent = left.saturating_mul(100) / lease.granted_ttl_ms.max(1);
-            (age(left), percent.min(100))
-        }
+pub fn expiry(left_ms: u64) -> String {
+    match left_ms {
+        0 => "now".to_owned(),
+        1..=60_000 => "within 1 min".to_owned(),
+        _ => format!("in {}", age(left_ms)),
+    }
+}
+
+/// Writes the rest of a TTL for the details of one lease or lock: `14 s`.
+#[must_use]
+pub fn time_left(left_ms: u64) -> String {
+    match left_ms {
+        0 => "due".to_owned(),
+        _ => age(left_ms),
     }
 }
 
@@ -67,17 +72,11 @@ mod tests {
     }
 
     #[test]
-    fn the_remaining_ttl_runs_down() {
-        let lease = LeaseInfo {
-            id: "1".to_owned(),
-            ttl_ms: 45_000,
-            granted_ttl_ms: 60_000,
-            owner: None,
-            key_count: 0,
-            keys: None,
-            keys_base64: None,
-        };
-        assert_eq!(time_left(&lease, 15_000), ("30 s".to_owned(), 50));
-        assert_eq!(time_left(&lease, 50_000), ("due".to_owned(), 0));
+    fn only_the_details_count_seconds() {
+        assert_eq!(
+            [0, 14_000, 60_000, 590_000].map(expiry),
+            ["now", "within 1 min", "within 1 min", "in 9 min"]
+        );
+        assert_eq!([0, 14_000].map(time_left), ["due", "14 s"]);
     }
 }

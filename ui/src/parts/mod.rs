@@ -37,9 +37,7 @@ pub(crate) use search::{KeySearch, MatchText};
 pub(crate) use secret::{SecretGate, SecretSwitch};
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;
-pub(crate) use text::{
-    Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, TimeLeft, Title,
-};
+pub(crate) use text::{Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, Title};
 pub(crate) use toast::{ToastList, Toasts, toast};
 pub(crate) use trouble::TroublePanel;
 pub(crate) use view_state::{ViewState, href, link_to, member_href};

@@ -162,14 +162,3 @@ pub(crate) fn ProblemBox(
         </Show>
     }
 }
-
-/// The rest of a TTL as a bar and as text. `left` gives the text and the percentage.
-#[component]
-pub(crate) fn TimeLeft(#[prop(into)] left: Signal<(String, u64)>) -> impl IntoView {
-    view! {
-        <span class="lk-left">
-            <span class="lk-bar" aria-hidden="true"><span style=("--left", move || format!("{}%", left.read().1))></span></span>
-            <span class="mono">{move || left.get().0}</span>
-        </span>
-    }
-}

@@ -1,7 +1,5 @@
 //! The lock table's data: the newest list wins, and TTLs count down between polls.
 
-use std::collections::BTreeMap;
-
 use conclave_shared::{LockInfo, LockList};
 
 /// The last list and when it was read.
@@ -13,8 +11,6 @@ pub struct LockTable {
     pub is_cut: bool,
     /// When the list was read, on the tab's clock, milliseconds.
     pub read_at: f64,
-    /// The longest TTL seen for each holder, used as the full length of its bar.
-    longest: BTreeMap<String, u64>,
 }
 
 impl LockTable {
@@ -23,17 +19,11 @@ impl LockTable {
         if list.revision < self.revision {
             return;
         }
-        let mut longest = BTreeMap::new();
-        for holder in list.locks.iter().filter_map(|lock| lock.holder.as_ref()) {
-            let before = self.longest.get(&holder.session).copied().unwrap_or(0);
-            longest.insert(holder.session.clone(), before.max(holder.ttl_ms));
-        }
         *self = Self {
             revision: list.revision,
             all: list.locks,
             is_cut: list.next.is_some(),
             read_at: now,
-            longest,
         };
     }
 
@@ -43,14 +33,11 @@ impl LockTable {
         self.all.iter().find(|lock| lock.name == name)
     }
 
-    /// Returns the holder's remaining TTL: in milliseconds, and as a percentage of the longest TTL
-    /// seen for that holder.
+    /// Returns the holder's remaining TTL, milliseconds.
     #[must_use]
-    pub fn left(&self, lock: &LockInfo, now: f64) -> Option<(u64, u64)> {
+    pub fn left(&self, lock: &LockInfo, now: f64) -> Option<u64> {
         let holder = lock.holder.as_ref()?;
-        let left = holder.ttl_ms.saturating_sub(self.passed(now));
-        let whole = self.longest.get(&holder.session).copied().unwrap_or(0);
-        Some((left, left * 100 / whole.max(1)))
+        Some(holder.ttl_ms.saturating_sub(self.passed(now)))
     }
 
     /// Returns for how long a lock has been held now, milliseconds.
@@ -109,13 +96,13 @@ mod tests {
     }
 
     #[test]
-    fn a_ttl_runs_down_from_its_longest() {
+    fn a_ttl_runs_down_between_two_lists() {
         let mut locks = LockTable::default();
         locks.take(list(10, 9, 10_000), 0.0);
         locks.take(list(11, 9, 8_000), 100.0);
         let lock = locks.get("jobs").unwrap();
-        assert_eq!(locks.left(lock, 3_100.0), Some((5_000, 50)));
-        assert_eq!(locks.left(lock, 60_000.0), Some((0, 0)));
+        assert_eq!(locks.left(lock, 3_100.0), Some(5_000));
+        assert_eq!(locks.left(lock, 60_000.0), Some(0));
         assert_eq!(locks.held(lock, 1_100.0), Some(1_500));
     }
 }

@@ -1,7 +1,7 @@
 //! Messages about locks and claims.
 
 use super::hold::LostClaim;
-use crate::model::{address::escape, text::grouped};
+use crate::model::text::grouped;
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
 #[must_use]
@@ -35,14 +35,13 @@ pub fn lost(name: &str, lost: &LostClaim) -> (String, String) {
     (before, format!(" ago). {tokens}"))
 }
 
-/// Writes a command that changes a key only while the lock is held under this token.
+/// Says how many clients wait for a lock; empty if none does.
 #[must_use]
-pub fn command(curl: &str, origin: &str, lock: &str, token: u64) -> String {
-    format!(
-        "{curl} -X PUT {origin}/api/keys/your-key \\\n  -H 'Conclave-Lock: {};token={token}' \\\n  \
-         --data-binary 'your value'",
-        escape(lock)
-    )
+pub fn waiting(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        count => format!("{} waiting", grouped(count as u64)),
+    }
 }
 
 #[cfg(test)]
@@ -80,11 +79,5 @@ mod tests {
             format!("{before}12 s{behind}"),
             "You no longer hold jobs/nightly (expired 12 s ago). Token 41 is stale, 42 is current."
         );
-    }
-
-    #[test]
-    fn a_command_is_safe_in_a_shell_whatever_the_lock_is_called() {
-        let command = command("curl", "http://h:1", "it's; rm -rf /\n", 7);
-        assert!(command.contains("Conclave-Lock: it%27s%3B%20rm%20-rf%20%2F%0A;token=7'"));
     }
 }

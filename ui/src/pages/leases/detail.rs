@@ -5,16 +5,16 @@ use std::sync::Arc;
 use conclave_shared::api::{access::Permission, lease::LeaseInfo};
 use leptos::prelude::*;
 
-use super::{LeasesScreen, key_links};
+use super::{LeasesScreen, key_link};
 use crate::{
     api::{LiveResource, Login, POLL_MS, leases},
     browser::{after, focus, spawn_apart},
     model::{
         failure::UserMessage,
         key_id,
-        leases::hexadecimal,
+        leases::{hexadecimal, time_left},
         plan::counted,
-        text::{age, grouped},
+        text::{exact_duration, grouped},
     },
     parts::{Button, Dialog, Fact, Icon, MessageLine, ProblemBox, Toasts, ViewState, WhyOff},
 };
@@ -57,27 +57,22 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
     let of = move |text: fn(&LeaseInfo) -> String| {
         Signal::derive(move || open.lease.read().as_deref().map(text).unwrap_or_default())
     };
-    let left = move || {
-        Some(
-            page.time_left(open.lease.read().as_ref()?, polled.read_ms())
-                .0,
-        )
-    };
+    let left = move || Some(page.left_ms(open.lease.read().as_ref()?, polled.read_ms()));
     let denied = Signal::derive(move || open.denied());
     view! {
-        <section class="lk-queue ls-detail" data-testid="lease-detail" aria-label=format!("The lease {id}")>
-            <div class="lk-queue-head">
+        <section class="card lk-detail" data-testid="lease-detail" aria-label=format!("The lease {id}")>
+            <header>
                 <h2 class="mono" id="lease-id" tabindex="-1">{id.clone()}</h2>
                 <a class="button icon-button" aria-label="Close lease details" data-noscroll href=move || route.link("lease", None)>
                     <Icon name="close" />
                 </a>
-            </div>
+            </header>
             <dl class="properties">
                 <Fact label="Hexadecimal" class="mono" testid="lease-hex" value=hexadecimal(&id) />
-                <Fact label="TTL left" class="mono" testid="lease-left" value=move || left().unwrap_or_default() />
-                <Fact label="Granted TTL" class="mono" value=of(|it| age(it.granted_ttl_ms)) />
+                <Fact label="TTL left" testid="lease-left" value=move || left().map(time_left).unwrap_or_default() />
+                <Fact label="Granted TTL" value=of(|it| exact_duration(it.granted_ttl_ms)) />
                 <Fact label="Owner" value=of(|it| it.owner.clone().unwrap_or_default()) />
-                <Fact label="Keys" class="mono" testid="lease-count" value=of(|it| grouped(it.key_count)) />
+                <Fact label="Keys" testid="lease-count" value=of(|it| grouped(it.key_count)) />
             </dl>
             <MessageLine class="quiet" role="status" testid="lease-note" text=move || open.note() />
             <Button
@@ -124,10 +119,14 @@ fn AllKeys(open: OpenLease) -> impl IntoView {
     let is_cut = move || !is_all.get() && keys.read().len() > FIRST_KEYS;
     let links = move || {
         let keys = keys.read();
-        key_links(if is_cut() { &keys[..FIRST_KEYS] } else { &keys })
+        let shown = if is_cut() { &keys[..FIRST_KEYS] } else { &keys };
+        shown
+            .iter()
+            .map(|key| view! { <li>{key_link(key)}</li> }.into_any())
+            .collect_view()
     };
     view! {
-        {links}
+        <ul class="ls-keys">{links}</ul>
         <Button label="Show all keys" testid="lease-all" hidden=move || !is_cut() on_click=move || is_all.set(true) />
     }
 }
@@ -138,9 +137,9 @@ fn RevokeDialog(open: OpenLease, keys: u64) -> impl IntoView {
     view! {
         <Dialog label="Revoke a lease" on_close=close>
             <h2>"Revoke this lease?"</h2>
-            <dl class="value-asked">
+            <dl class="properties">
                 <Fact label="Lease" class="mono" value=open.id.get_value() />
-                <Fact label="Deletes" class="mono" testid="revoke-count" value=counted(keys) />
+                <Fact label="Deletes" testid="revoke-count" value=counted(keys) />
             </dl>
             <p class="quiet">"All keys under the lease are deleted at once, and its client can no longer renew it. This cannot be undone."</p>
             <div class="dialog-actions">

@@ -11,12 +11,8 @@ use leptos::prelude::*;
 use crate::{
     api::{LiveResource, POLL_MS, leases},
     browser::{every, monotonic_ms},
-    model::{
-        address::Screen,
-        key_id,
-        leases::{parse_id, time_left},
-    },
-    parts::{SearchBox, Title, ViewState, link_to},
+    model::{address::Screen, key_id, leases::parse_id},
+    parts::{Name, SearchBox, Title, ViewState, link_to},
 };
 
 /// Leases of one page.
@@ -65,8 +61,9 @@ pub(super) fn LeasesPage() -> impl IntoView {
 
 impl LeasesScreen {
     /// The remaining TTL of a lease that was read at `read_ms`, with reactive tracking.
-    fn time_left(self, lease: &LeaseInfo, read_ms: u64) -> (String, u64) {
-        time_left(lease, self.now.get().saturating_sub(read_ms))
+    fn left_ms(self, lease: &LeaseInfo, read_ms: u64) -> u64 {
+        let passed_ms = self.now.get().saturating_sub(read_ms);
+        lease.ttl_ms.saturating_sub(passed_ms)
     }
 }
 
@@ -74,11 +71,8 @@ fn clock() -> u64 {
     monotonic_ms() as u64
 }
 
-/// Lists keys as links.
-fn key_links(keys: &[String]) -> AnyView {
-    let link = |key: &String| {
-        let href = link_to(Screen::Keys, "key", key);
-        view! { <li><a class="mono" data-testid="lease-key" href=href><bdi>{key_id::label(key)}</bdi></a></li> }
-    };
-    view! { <ul class="ls-keys">{keys.iter().map(link).collect_view()}</ul> }.into_any()
+fn key_link(key: &str) -> AnyView {
+    let href = link_to(Screen::Keys, "key", key);
+    view! { <a class="mono plain" data-testid="lease-key" href=href><Name text=key_id::label(key) /></a> }
+        .into_any()
 }

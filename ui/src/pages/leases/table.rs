@@ -4,17 +4,18 @@ use conclave_shared::api::lease::{LeaseInfo, LeaseList};
 use leptos::prelude::*;
 use web_sys::{Element, MouseEvent};
 
-use super::{LeasesScreen, key_links};
+use super::{LeasesScreen, key_link};
 use crate::{
     api::{Live, Login},
     browser::node_url,
     model::{
         failure::UserMessage,
         key_id,
-        leases::hexadecimal,
-        text::{age, count, grouped},
+        leases::{expiry, hexadecimal},
+        plan::counted,
+        text::{ago, count, exact_duration, grouped},
     },
-    parts::{Button, Command, Icon, Line, MessageLine, Rows, Span, TimeLeft, ViewState},
+    parts::{Button, Command, Fold, Icon, Line, MessageLine, Name, Rows, Span, ViewState},
 };
 
 #[component]
@@ -38,7 +39,7 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
         (None, why) => why,
         (Some(_), why) if !why.is_empty() => {
             let passed = page.now.get().saturating_sub(page.list.read_ms());
-            why.prefixed(&format!("Updated {} ago. ", age(passed)))
+            why.prefixed(&format!("Updated {}. ", ago(passed)))
         }
         (Some(0), _) => UserMessage::default(),
         (Some(all), _) if all == shown() => count(all, "lease", "leases").into(),
@@ -49,14 +50,16 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
     view! {
         <section aria-label="All leases">
             <div class="scroll" tabindex="0" role="region" aria-label="Table of leases" hidden=move || shown() == 0>
-                <table class="table ls-table" data-owners=has_owners>
+                <table class="table lk-table ls-table" data-owners=has_owners>
                     <thead>
                         <tr>
-                            <th scope="col">"Lease" <span class="ls-second">"hexadecimal"</span></th>
-                            <th scope="col">"TTL left" <span class="ls-second">"granted"</span></th>
+                            <th scope="col" class="ls-id">"Lease"</th>
+                            <th scope="col" class="ls-hex">"Hexadecimal"</th>
+                            <th scope="col">"Keys"</th>
                             <th scope="col" class="ls-owner">"Owner"</th>
-                            <th scope="col" class="number">"Keys"</th>
-                            <th scope="col" class="ls-first">"First keys"</th>
+                            <th scope="col" class="ls-ttl">"TTL"</th>
+                            <th scope="col" class="ls-expiry">"Expires"</th>
+                            <td class="lk-opens"></td>
                         </tr>
                     </thead>
                     <tbody>
@@ -88,7 +91,13 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
         }
     };
     // A memo, so that a link keeps the focus while the TTL changes.
-    let keys = Memo::new(move |_| lease.with(key_id::of_lease));
+    let first = Memo::new(move |_| lease.with(key_id::of_lease).into_iter().next());
+    let others = move || match (first.get(), lease.read().key_count) {
+        (_, 0) => "No keys".to_owned(),
+        (None, all) => counted(all),
+        (Some(_), 1) => String::new(),
+        (Some(_), all) => format!("and {} more", grouped(all - 1)),
+    };
     view! {
         <tr
             data-testid="lease-row"
@@ -96,19 +105,20 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
             data-selected=move || (page.selected.get() == Some(id())).then_some("true")
             on:click=open
         >
-            <th scope="row" class="mono">
-                <a data-row="" data-noscroll href=move || route.link("lease", Some(&untrack(id)))>{id}</a>
-                <Span class="ls-second" text=move || hexadecimal(&id()) />
+            <th scope="row" class="mono lk-name">
+                <a class="plain" data-row="" data-noscroll href=move || route.link("lease", Some(&untrack(id)))>{id}</a>
             </th>
-            <td>
-                <TimeLeft left=move || page.time_left(&lease.read(), page.list.read_ms()) />
-                <Span class="ls-second" text=move || format!("of {}", age(lease.read().granted_ttl_ms)) />
+            <td class="ls-hex mono"><Span text=move || hexadecimal(&id()) /></td>
+            <td class="ls-first">
+                <div>{move || first.read().as_deref().map(key_link)} <Span class="hint" text=others /></div>
             </td>
-            <td class="ls-owner" data-label="Owner"><Span text=move || lease.get().owner.unwrap_or_default() /></td>
-            <td class="number" data-label="Keys"><Span text=move || grouped(lease.read().key_count) /></td>
-            <td class="ls-first">{move || key_links(&keys.read())}</td>
+            <td class="ls-owner"><Name text=move || lease.get().owner.unwrap_or_default() /></td>
+            <td class="ls-ttl"><Span text=move || exact_duration(lease.read().granted_ttl_ms) /></td>
+            <td class="ls-expiry"><Span text=move || expiry(page.left_ms(&lease.read(), page.list.read_ms())) /></td>
+            <td class="lk-opens"><Icon name="chevron-right" /></td>
         </tr>
     }
+    .into_any()
 }
 
 /// The empty state, with the commands that grant a lease and put a key under it.
@@ -135,10 +145,13 @@ fn NoLeases() -> impl IntoView {
         <div class="empty ls-empty" data-testid="leases-empty">
             <Icon name="leases" />
             <h2>"No leases"</h2>
-            <p>"The keys under a lease are deleted together when it ends. Grant a lease, then write a key with its id:"</p>
-            <Command testid="lease-grant" text=command(r#"-d '{"ttl_ms":60000}'"#, "/api/leases") />
-            <Command text=command("-X PUT -d up", "/api/keys/services/a?lease=ID") />
-            <Line class="hint" testid="leases-format" text=warning />
+            <p>"The keys under a lease are deleted together when it ends."</p>
+            <Fold label="How to grant one" testid="leases-how">
+                <p>"Grant a lease, then write a key with its id:"</p>
+                <Command testid="lease-grant" text=command(r#"-d '{"ttl_ms":60000}'"#, "/api/leases") />
+                <Command text=command("-X PUT -d up", "/api/keys/services/a?lease=ID") />
+                <Line class="hint" testid="leases-format" text=warning />
+            </Fold>
         </div>
     }
 }

@@ -4,15 +4,19 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Live, LiveResource, values},
+    browser::when,
     model::{
         address::Screen,
         events::row::author,
         failure::UserMessage,
         key_id,
-        locks::etcd::{EtcdContender, EtcdQueue, EtcdQueues},
-        text::{age, grouped},
+        locks::{
+            etcd::{EtcdContender, EtcdQueue, EtcdQueues},
+            words::waiting,
+        },
+        text::grouped,
     },
-    parts::{Button, Line, MessageLine, Rows, Span, link_to},
+    parts::{Button, Line, MessageLine, Name, Rows, Span, link_to},
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
@@ -33,7 +37,9 @@ pub(super) fn EtcdLocks(found: LiveResource<EtcdQueues>) -> impl IntoView {
         <section hidden=move || !has_any() && note().is_empty()>
             <h2>"etcd locks and elections"</h2>
             <MessageLine class="hint" testid="etcd-note" text=note />
-            <Rows each=move || found.get().unwrap_or_default().queues.clone() key=|it| it.folder.clone() children=queue />
+            <div class="scroll" hidden=move || !has_any()>
+                <Rows each=move || found.get().unwrap_or_default().queues.clone() key=|it| it.folder.clone() children=queue />
+            </div>
         </section>
     }
     .into_any()
@@ -48,32 +54,26 @@ fn queue(queue: Memo<EtcdQueue>) -> AnyView {
         }
         all
     };
-    let summary = move || {
-        let queue = queue.read();
-        let kind = if queue.is_election {
-            "Election"
-        } else {
-            "Lock"
-        };
-        if queue.contenders.is_empty() {
-            return "The folder has too many keys to find the holder.".to_owned();
-        }
-        format!("{kind}, {} waiting", grouped(queue.waiting as u64))
+    let kind = move || match &*queue.read() {
+        it if it.contenders.is_empty() => "The folder has too many keys to find the holder.",
+        it if it.is_election => "Election",
+        _ => "Lock",
     };
     view! {
         <div class="lk-etcd-queue" data-testid="etcd-queue">
-            <div>
-                <h3 class="mono">{queue.read().name()}</h3>
-                <Line class="quiet" text=summary />
-                <Button
-                    class="link-button"
-                    testid="etcd-more"
-                    label=move || if is_open.get() { "Show fewer waiters" } else { "Show more waiters" }
-                    hidden=move || queue.read().waiting <= FIRST_WAITERS
-                    on_click=move || is_open.set(!is_open.get_untracked())
-                />
-            </div>
+            <header>
+                <h3 class="mono"><Name text=queue.read_untracked().name() /></h3>
+                <Span class="hint" text=kind />
+                <Span class="badge" testid="etcd-waiting" text=move || waiting(queue.read().waiting) />
+            </header>
             <ol><Rows each=shown key=row_key children=move |it| contender(queue, it) /></ol>
+            <Button
+                class="quiet-button"
+                testid="etcd-more"
+                label=move || if is_open.get() { "Show fewer waiters" } else { "Show more waiters" }
+                hidden=move || queue.read().waiting <= FIRST_WAITERS
+                on_click=move || is_open.set(!is_open.get_untracked())
+            />
         </div>
     }
     .into_any()
@@ -97,18 +97,18 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
         ..
     } = own.get();
     let link = |href: String, text: String, class: &'static str| {
-        view! { <a class=class href=href>{text}</a> }.into_any()
+        view! { <a class=class href=href><Name text /></a> }.into_any()
     };
     let key = link(
         link_to(Screen::Keys, "key", &id),
         key_id::label(&id),
-        "mono",
+        "mono plain",
     );
     let lease = lease.map(|id| {
         link(
             link_to(Screen::Leases, "lease", &id),
             "Open lease".to_owned(),
-            "lk-etcd-lease",
+            "plain lk-etcd-lease",
         )
     });
     let creation = LiveResource::of(id, async move |id, _| {
@@ -117,9 +117,9 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
     let now = Live::from_context().now;
     let joined = move || match creation.look(Clone::clone) {
         Some(it) => format!(
-            "{}, joined {} ago",
+            "{}, joined {}",
             author(it.client.as_deref()),
-            age(now.get().saturating_sub(it.wall_time_ms))
+            when(it.wall_time_ms, now.get())
         ),
         None => format!("joined at revision {}", grouped(create_revision)),
     };
@@ -133,14 +133,14 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
     };
     view! {
         <li data-testid="etcd-contender">
-            <Span text=position />
+            <Span class="quiet" text=position />
             <div>
-                <Span class="strong" text=move || own.get().proposal />
+                <Span class="strong cut" text=move || own.get().proposal />
                 {key}
-                <Span class="quiet" text=joined />
-                {lease}
-                <Line class="danger" text=move || own.read().warning />
             </div>
+            <Span class="hint cut" text=joined />
+            {lease}
+            <Line class="danger" text=move || own.read().warning />
         </li>
     }
     .into_any()

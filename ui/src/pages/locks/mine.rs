@@ -10,9 +10,9 @@ use crate::{
             hold::{HoldState, TabClaim},
             words,
         },
-        text::{age, grouped},
+        text::grouped,
     },
-    parts::{Button, MessageLine, Rows, TimeLeft},
+    parts::{Button, MessageLine, Rows},
 };
 
 /// Shows this tab's claims, except lost ones, which appear in the bar above every screen.
@@ -27,17 +27,6 @@ pub(super) fn OwnLocks() -> impl IntoView {
     let row = move |claim: Memo<TabClaim>| {
         let TabClaim { number, name, .. } = claim.get();
         let state = move || word(&claim.read().state);
-        let left = move || match claim.get() {
-            TabClaim {
-                state: HoldState::Held { until, .. },
-                ttl_ms,
-                ..
-            } => {
-                let left = (until as u64).saturating_sub(claims.now.get());
-                (age(left), left * 100 / ttl_ms.max(1))
-            }
-            _ => (String::new(), 0),
-        };
         view! {
             <div
                 class="lk-claim"
@@ -47,8 +36,7 @@ pub(super) fn OwnLocks() -> impl IntoView {
                 data-token=move || claim.read().token().map(|token| token.to_string())
             >
                 <MessageLine role="status" text=move || sentence(&claim.read().name, &claim.read()) />
-                <div hidden=move || state() != "held"><TimeLeft left /></div>
-                <Button class="cut" testid="lock-release" label=format!("Release {name}") hidden=move || state() != "held" on_click=move || claims.leave(number, "Released.") />
+                <Button testid="lock-release" label="Release" name=format!("Release {name}") hidden=move || state() != "held" on_click=move || claims.leave(number, "Released.") />
                 <Button
                     testid="lock-leave"
                     label="Leave the queue"

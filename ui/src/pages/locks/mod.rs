@@ -86,15 +86,19 @@ pub(super) fn LocksPage() -> impl IntoView {
     view! {
         <div class="screen locks">
             <Title text="Locks">
-                <SearchBox param="prefix" testid="locks-prefix" label="Filter locks by prefix" placeholder="Filter by prefix" />
+                <div class="toolbar lk-tools">
+                    <SearchBox param="prefix" testid="locks-prefix" label="Filter locks by prefix" placeholder="Filter by prefix" />
+                    <take::TakeButton page />
+                </div>
             </Title>
+            <mine::OwnLocks />
             <div class="lk-body" data-open=move || page.selected.read().is_some()>
-                <table::AllLocks page />
+                <div class="screen">
+                    <table::AllLocks page />
+                    <etcd::EtcdLocks found=page.etcd />
+                </div>
                 {move || page.selected.get().map(|name| view! { <queue::Queue page name /> })}
             </div>
-            <etcd::EtcdLocks found=page.etcd />
-            <mine::OwnLocks />
-            <take::TakeForm page />
             {move || page.force.get().map(|name| view! { <force::ForceDialog page name /> })}
         </div>
     }

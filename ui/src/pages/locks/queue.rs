@@ -1,18 +1,17 @@
-//! One lock: who holds it, who waits for it in which order, and how its token is used.
+//! One lock: who holds it, and who waits for it in which order.
 
-use conclave_shared::{LockInfo, LockWaiter, api::access::Permission};
+use conclave_shared::{LockHolder, LockInfo, LockWaiter, api::access::Permission};
 use leptos::prelude::*;
 
-use super::{LocksScreen, table::Token};
+use super::LocksScreen;
 use crate::{
     api::Login,
-    browser::node_url,
     model::{
         invisible::visible,
-        locks::words,
-        text::{age, grouped},
+        leases::time_left,
+        text::{ago, grouped},
     },
-    parts::{Button, CopyButton, Fact, Icon, Line, Rows, Span, ViewState, WhyOff},
+    parts::{Button, Fact, Icon, Line, Name, Rows, Span, ViewState, WhyOff},
 };
 
 #[component]
@@ -20,32 +19,32 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
     let (route, own) = (ViewState::from_context(), StoredValue::new(name.clone()));
     let lock = Memo::new(move |_| page.lock(&own.read_value()));
     let holder = move || lock.get().and_then(|lock| lock.holder);
-    let token = move || holder().map(|holder| holder.token);
+    let of = move |text: fn(LockHolder) -> String| {
+        Signal::derive(move || holder().map(text).unwrap_or_default())
+    };
     let owner = move || match (holder(), lock.read().is_some()) {
-        (Some(holder), _) => format!("{}, via {}", holder.owner, holder.node),
-        (None, true) => "nobody".to_owned(),
-        (None, false) => "loading…".to_owned(),
+        (Some(holder), _) => holder.owner,
+        (None, true) => "Nobody".to_owned(),
+        (None, false) => "Loading…".to_owned(),
     };
-    let command = move || {
-        words::command(
-            Login::of_tab().curl(),
-            &node_url(""),
-            &own.read_value(),
-            token().unwrap_or(0),
-        )
-    };
+    let acquired = move || page.locks.read().held(&lock.get()?, page.now.get());
+    let left = move || page.locks.read().left(&lock.get()?, page.now.get());
     let denied = Signal::derive(move || Login::of_tab().lacks(Permission::Lock(&own.read_value())));
     view! {
-        <section class="lk-queue" data-testid="lock-queue" data-lock=name.clone() aria-label=format!("The lock {name}")>
-            <div class="lk-queue-head">
-                <h2 class="mono">{visible(&name)}</h2>
+        <section class="card lk-detail" data-testid="lock-queue" data-lock=name.clone() aria-label=format!("The lock {name}")>
+            <header>
+                <h2 class="mono"><Name text=visible(&name) /></h2>
                 <a class="button icon-button" aria-label="Close lock details" data-noscroll href=move || route.link("lock", None)>
                     <Icon name="close" />
                 </a>
-            </div>
+            </header>
             <dl class="properties">
                 <Fact label="Holder" testid="queue-holder" value=owner />
-                <div><dt>"Token"</dt><dd class="mono" data-testid="queue-token"><Token token /></dd></div>
+                <Fact label="Fencing token" testid="queue-token" value=of(|it| grouped(it.token)) />
+                <Fact label="Acquired" value=move || acquired().map(ago).unwrap_or_default() />
+                <Fact label="TTL left" testid="queue-left" value=move || left().map(time_left).unwrap_or_default() />
+                <Fact label="Through node" testid="queue-node" value=of(|it| it.node) />
+                <Fact label="Session" class="mono" testid="queue-session" value=of(|it| it.session) />
             </dl>
             <Waiters page lock />
             <Line class="hint" role="status" testid="lock-handed" text=hand_over(lock) />
@@ -53,25 +52,15 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
                 class="danger-button"
                 testid="lock-force"
                 label="Force release…"
-                hidden=move || token().is_none()
+                hidden=move || holder().is_none()
                 writes=true
                 off=denied
                 on_click=move || page.force.set(Some(own.get_value()))
             />
             <WhyOff denied />
-            <div class="lk-how" hidden=move || token().is_none()>
-                <h3>"Use the token in your writes"</h3>
-                <p class="quiet">
-                    "A write that carries the token succeeds only while the lock is held with that token. "
-                    "Writes without the token are not checked, and succeed even after the holder has lost the lock."
-                </p>
-                <div class="lk-snippet">
-                    <pre class="mono" tabindex="0" data-testid="lock-snippet">{command}</pre>
-                    <CopyButton label="Copy command" text=command />
-                </div>
-            </div>
         </section>
     }
+    .into_any()
 }
 
 #[component]
@@ -85,23 +74,25 @@ fn Waiters(page: LocksScreen, lock: Memo<Option<LockInfo>>) -> impl IntoView {
             ..
         } = waiter.get();
         let position = move || waiter.read().position.to_string();
-        let waited =
-            move || age(waiter.read().waiting_ms + page.locks.read().passed(page.now.get()));
+        let joined = move || {
+            let passed_ms = page.locks.read().passed(page.now.get());
+            format!("joined {}", ago(waiter.read().waiting_ms + passed_ms))
+        };
         view! {
-            <li class="lk-waiter lk-step" data-testid="lock-waiter" data-session=session data-position=position>
-                <Span class="mono lk-place" text=position />
-                <Span class="lk-owner" text=format!("{owner}, {node}") />
-                <Span class="mono quiet" text=waited />
+            <li class="lk-waiter" data-testid="lock-waiter" data-session=session data-position=position title=format!("Through {node}")>
+                <Span class="hint" text=position />
+                <Name text=owner />
+                <Span class="hint push" text=joined />
             </li>
         }
     };
     view! {
-        <div class="lk-line">
+        <div hidden=move || waiters().is_empty()>
             <h3>"Queue"</h3>
-            <ol hidden=move || waiters().is_empty()><Rows each=waiters key=|waiter| waiter.session.clone() children=row /></ol>
-            <Line class="quiet" text=move || if waiters().is_empty() { "Queue is empty." } else { "" } />
+            <ol><Rows each=waiters key=|waiter| waiter.session.clone() children=row /></ol>
         </div>
     }
+    .into_any()
 }
 
 /// Describes the latest change from one holder to the next, while the next one holds the lock.

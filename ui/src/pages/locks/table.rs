@@ -9,18 +9,21 @@ use crate::{
     model::{
         failure::{ApiError, UserMessage},
         invisible::visible,
-        text::{age, grouped},
+        leases::expiry,
+        locks::words::waiting,
+        text::{ago, grouped},
     },
-    parts::{Icon, Line, MessageLine, Rows, Span, TimeLeft, ViewState},
+    parts::{Icon, Line, MessageLine, Name, Rows, Span, ViewState},
 };
 
 /// Shows the table or its empty state.
 #[component]
 pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
     let is_empty = move || page.locks.read().all.is_empty();
+    let has_etcd = move || page.etcd.look(|it| !it.queues.is_empty());
     let none = move || match page.prefix.get() {
         Some(prefix) => format!("No locks with the prefix {prefix} are held."),
-        None => "No locks are held. Acquire one below, or with POST /api/locks/{name}.".to_owned(),
+        None => "No locks are held.".to_owned(),
     };
     let note = move || {
         let locks = page.locks.read();
@@ -33,24 +36,25 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
         match page.polled.problem() {
             Some(why) if locks.revision == 0 || is_denied => why,
             Some(why) => why.prefixed(&format!(
-                "{cut}Updated {} ago. ",
-                age(locks.passed(page.now.get()))
+                "{cut}Updated {}. ",
+                ago(locks.passed(page.now.get()))
             )),
             None => UserMessage::from(cut),
         }
     };
     view! {
-        <section class="lk-all" aria-label="All locks">
+        <section class="lk-all" aria-label="All locks" hidden=move || is_empty() && has_etcd() && note().is_empty()>
             <div class="scroll" tabindex="0" role="region" aria-label="Table of locks" hidden=is_empty>
                 <table class="table lk-table">
                     <thead>
                         <tr>
                             <th scope="col">"Lock"</th>
                             <th scope="col">"Holder"</th>
-                            <th scope="col" class="number">"Token"</th>
-                            <th scope="col" class="number">"Held for"</th>
-                            <th scope="col">"TTL left"</th>
-                            <th scope="col" class="number">"Waiting"</th>
+                            <th scope="col" class="lk-waits">"Queue"</th>
+                            <th scope="col" class="lk-time">"Acquired"</th>
+                            <th scope="col" class="lk-time">"Expires"</th>
+                            <th scope="col" class="lk-token end">"Fencing token"</th>
+                            <td class="lk-opens"></td>
                         </tr>
                     </thead>
                     <tbody>
@@ -60,7 +64,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
                     </tbody>
                 </table>
             </div>
-            <Show when=move || is_empty() && page.polled.has_data() && page.polled.failure().is_none() && page.etcd.get().is_none_or(|it| it.queues.is_empty())>
+            <Show when=move || is_empty() && page.polled.has_data() && page.polled.failure().is_none() && !has_etcd()>
                 <div class="empty"><Icon name="unlock" /><Line text=none /></div>
             </Show>
             <MessageLine class="hint" testid="locks-note" text=note />
@@ -79,28 +83,9 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
             route.open("lock", Some(&name()));
         }
     };
-    let left = move || match page.locks.read().left(&lock.read(), page.now.get()) {
-        Some((0, _)) => ("due".to_owned(), 0),
-        Some((ms, percent)) => (age(ms), percent),
-        None => (String::new(), 0),
-    };
-    // A new holder is a new element, which replays the animation.
-    let holders = move || {
-        lock.get()
-            .holder
-            .map(|it| [it.session, it.owner, it.node])
-            .into_iter()
-            .collect::<Vec<_>>()
-    };
-    let holder = |holder: Memo<[String; 3]>| {
-        let [session, owner, node] = holder.get();
-        view! {
-            <span class="lk-who lk-step">
-                <Span class="lk-owner" text=owner />
-                <span class="quiet lk-session">"session " <Span class="mono" text=session /> {format!(", {node}")}</span>
-            </span>
-        }
-    };
+    let acquired = move || page.locks.read().held(&lock.read(), page.now.get());
+    let left = move || page.locks.read().left(&lock.read(), page.now.get());
+    let owner = move || lock.get().holder.map(|it| it.owner).unwrap_or_default();
     view! {
         <tr
             data-testid="lock-row"
@@ -110,22 +95,15 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
             on:click=open
         >
             <th scope="row" class="mono lk-name">
-                <a data-noscroll href=move || route.link("lock", Some(&name()))>{move || visible(&name())}</a>
+                <a class="plain" data-row="" data-noscroll href=move || route.link("lock", Some(&name()))><Name text=move || visible(&name()) /></a>
             </th>
-            <td class="lk-holder"><Rows each=holders key=|holder| holder[0].clone() children=holder /></td>
-            <td class="number lk-token" data-label="Token"><Token token=move || lock.read().token /></td>
-            <td class="number lk-held" data-label="Held for">
-                {move || page.locks.read().held(&lock.read(), page.now.get()).map(age).unwrap_or_default()}
-            </td>
-            <td class="lk-ttl"><TimeLeft left /></td>
-            <td class="number lk-waits" data-label="Waiting">{move || grouped(lock.read().next.len() as u64)}</td>
+            <td class="lk-holder"><Name text=owner /></td>
+            <td class="lk-waits"><Span class="badge" testid="lock-waiting" text=move || waiting(lock.read().next.len()) /></td>
+            <td class="lk-time"><Span text=move || acquired().map(ago).unwrap_or_default() /></td>
+            <td class="lk-time"><Span testid="lock-expiry" text=move || left().map(expiry).unwrap_or_default() /></td>
+            <td class="lk-token end"><Span text=move || lock.read().token.map(grouped).unwrap_or_default() /></td>
+            <td class="lk-opens"><Icon name="chevron-right" /></td>
         </tr>
     }
-}
-
-/// A fencing token. A new one is a new element, which replays the animation.
-#[component]
-pub(super) fn Token(#[prop(into)] token: Signal<Option<u64>>) -> impl IntoView {
-    let text = move || vec![token.get().map_or_else(|| "none".to_owned(), grouped)];
-    view! { <Rows each=text key=String::clone let:text><Span class="lk-step" text /></Rows> }
+    .into_any()
 }

@@ -8,7 +8,7 @@ use crate::{
     api::{Claims, Login, write::USER_NAME},
     browser::{store, stored},
     model::locks::hold::TabClaim,
-    parts::{Button, Field, Line, WhyOff},
+    parts::{Button, Dialog, Field, Line, WhyOff},
 };
 
 /// TTL options as (milliseconds, label). Hidden tabs need the long ones, because their timers may
@@ -22,30 +22,45 @@ const TTLS: [(u64, &str); 5] = [
 ];
 const LONGEST_NAME: usize = 256;
 
+/// The button, and the dialog that it opens.
 #[component]
-pub(super) fn TakeForm(page: LocksScreen) -> impl IntoView {
-    let (claims, login) = (Claims::from_context(), Login::of_tab());
+pub(super) fn TakeButton(page: LocksScreen) -> impl IntoView {
+    let is_open = RwSignal::new(false);
+    let dialog = move || {
+        let name = page.selected.get_untracked().unwrap_or_default();
+        view! { <TakeDialog name is_open /> }
+    };
+    view! {
+        <Button label="Acquire a lock" icon="plus" testid="lock-new" writes=true off=lacks_locks on_click=move || is_open.set(true) />
+        {move || is_open.get().then(dialog)}
+    }
+    .into_any()
+}
+
+/// Returns why the token may take no lock at all.
+fn lacks_locks() -> Option<String> {
+    Login::of_tab().lacks_any(|it| matches!(it, Permission::Lock(_)), "lock:PREFIX")
+}
+
+#[component]
+fn TakeDialog(name: String, is_open: RwSignal<bool>) -> impl IntoView {
+    let (claims, close) = (Claims::from_context(), move || is_open.set(false));
     let (name, who) = (
-        RwSignal::new(String::new()),
+        RwSignal::new(name),
         RwSignal::new(stored(USER_NAME).unwrap_or_default()),
     );
     let ttl_ms = StoredValue::new(TTLS[1].0);
-    Effect::new(move || {
-        if let Some(selected) = page.selected.get() {
-            name.set(selected);
-        }
-    });
     // An empty name is reported only after a submit.
     let is_tried = RwSignal::new(false);
     let why_not = move || reason(&name.read(), &claims.all.read());
     let hint = move || {
         why_not()
             .filter(|_| is_tried.get() || !name.read().is_empty())
-            .unwrap_or(HINT.to_owned())
+            .unwrap_or_default()
     };
     let denied = Signal::derive(move || match name.read().is_empty() {
-        true => login.lacks_any(|it| matches!(it, Permission::Lock(_)), "lock:PREFIX"),
-        false => login.lacks(Permission::Lock(&name.read())),
+        true => lacks_locks(),
+        false => Login::of_tab().lacks(Permission::Lock(&name.read())),
     });
     let take = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
@@ -53,28 +68,37 @@ pub(super) fn TakeForm(page: LocksScreen) -> impl IntoView {
         if !is_tried.get() {
             store(USER_NAME, &who.read());
             claims.take(&name.get(), owner(&who.read()), ttl_ms.get_value());
+            close();
         }
     };
     let option = |(ms, words): (u64, &'static str)| view! { <option value=ms.to_string() selected={ms == TTLS[1].0}>{words}</option> };
     view! {
-        <form class="lk-take" aria-label="Acquire a lock" on:submit=take>
-            <Field class="field lk-take-name" label="Lock" testid="lock-name" placeholder="jobs/nightly" described_by="lk-why-not" value=name />
-            <Field label="Your name" testid="lock-who" placeholder="shown to others" value=who />
-            <label class="field">
-                <span class="label">"TTL"</span>
-                <select data-testid="lock-ttl" on:change=move |event| ttl_ms.set_value(event_target_value(&event).parse().unwrap_or(TTLS[1].0))>
-                    {TTLS.map(option)}
-                </select>
-            </label>
-            <Button class="primary" label="Acquire lock" testid="lock-take" writes=true off=denied />
-            <Line class="hint lk-why-not" id="lk-why-not" role="status" text=hint />
-            <WhyOff denied />
-        </form>
+        <Dialog label="Acquire a lock" on_close=close>
+            <form on:submit=take>
+                <h2>"Acquire a lock"</h2>
+                <Field label="Lock" testid="lock-name" placeholder="jobs/nightly" described_by="lk-why-not" value=name />
+                <Line class="danger" id="lk-why-not" testid="lock-why-not" role="status" text=hint />
+                <Field label="Your name" testid="lock-who" placeholder="shown to others" value=who />
+                <label class="field">
+                    <span class="label">"TTL"</span>
+                    <select data-testid="lock-ttl" on:change=move |event| ttl_ms.set_value(event_target_value(&event).parse().unwrap_or(TTLS[1].0))>
+                        {TTLS.map(option)}
+                    </select>
+                </label>
+                <Line class="hint" text=HINT />
+                <WhyOff denied />
+                <div class="dialog-actions">
+                    <Button label="Cancel" testid="cancel" on_click=close />
+                    <Button class="primary" label="Acquire lock" testid="lock-take" writes=true off=denied />
+                </div>
+            </form>
+        </Dialog>
     }
+    .into_any()
 }
 
-const HINT: &str = "Kept while this tab is open; released when you close it. Browsers throttle \
-    background tabs: choose a TTL of at least 5 min if you switch tabs.";
+const HINT: &str = "This tab holds the lock until you release it or close the tab. Browsers slow \
+    down background tabs, so choose at least 5 min if you switch tabs.";
 
 fn reason(name: &str, all: &[TabClaim]) -> Option<String> {
     if name.is_empty() {
