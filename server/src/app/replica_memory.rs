@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use conclave_shared::api::cluster::MemoryStatus;
+use conclave_shared::memory_limit::MemoryLimit;
 
 use super::parts::NodeParts;
 use super::peer_status;
 use super::running::RunningNode;
 use crate::runtime;
-use crate::util::memory_limit::MemoryLimit;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The first checks come sooner, before a large snapshot has arrived.

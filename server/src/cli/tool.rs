@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use conclave_client::ErrorKind;
+use conclave_shared::memory_limit::MemoryLimit;
 
 use super::revisions::date;
 use crate::multi::state_file::MultiTotals;
 use crate::runtime::clock;
 use crate::storage::{DirectoryError, StateSummary};
-use crate::util::memory_limit::MemoryLimit;
 
 /// Returns the advice for a tool that was started without credentials.
 #[expect(clippy::disallowed_methods, reason = "this variable is no flag")]

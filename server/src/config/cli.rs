@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
 use conclave_shared::limits;
+use conclave_shared::memory_limit::MemoryLimit;
 
 use super::backups::BackupScheduleFlags;
 use super::forming::{self, CompatEnvironment, FormationFlags};
@@ -24,7 +25,6 @@ use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
 use crate::state::HIGHEST_FORMAT;
 use crate::storage::IDENTITY_FILE;
-use crate::util::memory_limit::MemoryLimit;
 
 /// Distributed key-value and lock store.
 ///

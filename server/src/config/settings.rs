@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_shared::limits;
+use conclave_shared::memory_limit::MemoryLimit;
 
 use super::cli::listen;
 use super::image::is_in_image;
@@ -14,7 +15,6 @@ use super::{
 };
 use crate::raft::RaftOptions;
 use crate::security::NodeSecurity;
-use crate::util::memory_limit::MemoryLimit;
 
 /// Log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -3,10 +3,11 @@
 use std::ffi::OsStr;
 use std::time::Duration;
 
+use conclave_shared::memory_limit::MemoryLimit;
+
 use super::{ConfigError, HostPort};
 use crate::raft::RaftOptions;
 use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
-use crate::util::memory_limit::MemoryLimit;
 use crate::util::units;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {

@@ -6,7 +6,6 @@ pub(crate) mod encoding;
 pub(crate) mod floor_file;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod hosts;
-pub mod memory_limit;
 pub(crate) mod shell;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -1,10 +1,10 @@
 //! Checks the memory limit, and how much of it the keys of a running node take.
 
 use conclave_shared::NodeStatus;
+use conclave_shared::memory_limit::MemoryLimit;
 
 use super::Finding;
 use crate::config::Config;
-use crate::util::memory_limit::MemoryLimit;
 
 const MIB: u64 = 1 << 20;
 /// The share of the capacity from which there is a warning, in percent.

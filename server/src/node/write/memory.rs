@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_shared::api::access::REVOCATION_KEYS;
 use conclave_shared::api::cluster::MemoryStatus;
+use conclave_shared::memory_limit::MemoryLimit;
 use parking_lot::RwLock;
 
 use crate::node::consensus::Facts;
@@ -18,7 +19,6 @@ use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
 use crate::state::{Command, Op};
-use crate::util::memory_limit::MemoryLimit;
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 /// Locks and leases may each take this much however large the keys are: multi-master keys from a
