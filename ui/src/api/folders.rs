@@ -23,9 +23,10 @@ use crate::model::{
     key_id,
 };
 
-/// Bars of a chart, and keys of a page.
+/// Bars of a chart.
 const BARS: usize = 8;
-const KEYS: usize = 50;
+/// Names that are listed for one page, to find the subfolders among them.
+const NAMES: usize = 200;
 /// Events of a first request to the history, and of the following ones.
 const FIRST_EVENTS: usize = 200;
 const EVENTS: usize = 1_000;
@@ -53,18 +54,25 @@ async fn list(folder: &str, start: &str, options: &str) -> Result<KeyPage, ApiEr
         .json()
 }
 
-/// Reads the keys from `start` on. Only small values and authors that `known` lacks are read.
+/// Reads the children from `start` on, without the subfolders up to `listed`. Only small values and
+/// authors that `known` lacks are read.
 pub(crate) async fn page(
     folder: &str,
-    start: &str,
+    [delimiter, start, listed]: &[String; 3],
     known: Option<&FolderPage>,
 ) -> Result<FolderPage, ApiError> {
-    let page = list(folder, start, &format!("keys=true&limit={KEYS}")).await?;
+    let limited = |limit: usize| format!("delimiter={}&limit={limit}", escape(delimiter));
+    let listing = list(folder, start, &(limited(NAMES) + "&keys=true")).await?;
     let known = known.map_or(&[][..], |it| &it.keys);
-    let row = |record| FolderKey::listed(record, known);
-    let mut keys: Vec<FolderKey> = page.keys.into_iter().map(row).collect();
-    for run in unread_runs(&keys) {
-        let options = format!("limit={}", run.len());
+    let mut page = FolderPage::of(&listing, listed, known);
+    let keys = &mut page.keys;
+    for run in unread_runs(keys) {
+        // The subfolders between the keys count towards the limit.
+        let before = |key: &FolderKey| {
+            let folders = &listing.folders;
+            folders.partition_point(|it| key_id::order(&it.prefix, &key.id).is_lt())
+        };
+        let options = limited(run.len() + before(&keys[run.end - 1]) - before(&keys[run.start]));
         for record in list(folder, &keys[run.start].id, &options).await?.keys {
             let read = FolderKey::of(record);
             let is_unread = |it: &&mut FolderKey| it.id == read.id && it.is_unread();
@@ -75,9 +83,8 @@ pub(crate) async fn page(
     }
     let is_new = |key: &&FolderKey| known.iter().all(|it| !it.is_same_version(key));
     let missing = keys.iter().filter(is_new).map(|it| it.revision).collect();
-    add_authors(folder, &mut keys, missing).await;
-    let next = page.next.and_then(|_| key_id::after(&keys.last()?.id));
-    Ok(FolderPage { keys, next })
+    add_authors(folder, keys, missing).await;
+    Ok(page)
 }
 
 /// Looks up who wrote the `missing` revisions. Rows that get no author here look it up one by one.

@@ -25,23 +25,39 @@ pub(crate) fn KeyChanges(
     /// The number of all keys, if `rows` has only the first.
     #[prop(optional)]
     total: u64,
+    /// The changes have not been made yet.
+    #[prop(optional)]
+    is_planned: bool,
 ) -> impl IntoView {
     let unlisted = total.saturating_sub(rows.len() as u64);
-    view! { <div class="key-changes">{page(StoredValue::new(rows), 0, unlisted)}</div> }.into_any()
+    view! { <div class="key-changes">{page(StoredValue::new(rows), 0, unlisted, is_planned)}</div> }
+        .into_any()
 }
 
 /// Shows the rows from `first` on, and the following page on demand.
-fn page(rows: StoredValue<Vec<ChangedKey>>, first: usize, unlisted: u64) -> AnyView {
+fn page(
+    rows: StoredValue<Vec<ChangedKey>>,
+    first: usize,
+    unlisted: u64,
+    is_planned: bool,
+) -> AnyView {
     let (all, goes_on) = (rows.read_value(), RwSignal::new(false));
     let end = all.len().min(first + AT_ONCE);
     let items: Vec<_> = (first..end)
-        .map(|at| item(all[at].clone(), all.len() <= OPEN, at == first && at > 0))
+        .map(|at| {
+            item(
+                all[at].clone(),
+                all.len() <= OPEN,
+                at == first && at > 0,
+                is_planned,
+            )
+        })
         .collect();
     let listed = (all.len() - end) as u64;
     let rest = move || {
         let more = count(listed + unlisted, "more key", "more keys");
         if goes_on.get() {
-            page(rows, end, unlisted)
+            page(rows, end, unlisted, is_planned)
         } else if listed > 0 {
             view! { <Button class="quiet-button" testid="plan-more" label=format!("{more}…") on_click=move || goes_on.set(true) /> }.into_any()
         } else {
@@ -56,12 +72,12 @@ fn page(rows: StoredValue<Vec<ChangedKey>>, first: usize, unlisted: u64) -> AnyV
     (items, rest).into_any()
 }
 
-fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
+fn item(row: ChangedKey, is_open: bool, takes_focus: bool, is_planned: bool) -> AnyView {
     let (is_open, name) = (RwSignal::new(is_open), key_id::label(&row.id));
-    let change = match row.change {
-        Difference::Added => "added",
-        Difference::Changed => "changed",
-        Difference::Removed => "deleted",
+    let (change, planned) = match row.change {
+        Difference::Added => ("added", "to add"),
+        Difference::Changed => ("changed", "to change"),
+        Difference::Removed => ("deleted", "to delete"),
     };
     let button = NodeRef::<leptos::html::Button>::new();
     if takes_focus {
@@ -70,7 +86,7 @@ fn item(row: ChangedKey, is_open: bool, takes_focus: bool) -> AnyView {
     view! {
         <div class="key-change" data-testid="plan-key" data-change=change>
             <button type="button" node_ref=button aria-expanded=move || aria(is_open.get()) on:click=move |_| is_open.set(!is_open.get())>
-                <span class="badge">{change}</span>
+                <span class="badge">{if is_planned { planned } else { change }}</span>
                 <bdi class="mono">{name}</bdi>
             </button>
             {move || is_open.get().then(|| view! { <ChangeDiff row=row.clone() /> }.into_any())}

@@ -158,11 +158,11 @@ fn confirmation(run: PlanRun, verb: &str) -> String {
 fn contents(outline: &PlanOutline) -> AnyView {
     let (newer, locks) = (outline.newer_keys.len() as u64, outline.locks.len() as u64);
     let written = format!(
-        "Skipped: {} written since. Newer changes are never undone.",
+        "Will be skipped: {} written since. Newer changes are never undone.",
         counted(newer)
     );
     let skipped = format!(
-        "Skipped: {} with a TTL or lease, now or before. Such keys belong to running programs.",
+        "Will be skipped: {} with a TTL or lease, now or before. Such keys belong to running programs.",
         counted(outline.skipped)
     );
     view! {
@@ -170,8 +170,8 @@ fn contents(outline: &PlanOutline) -> AnyView {
         <Line class="warn" text=outline.note.clone() />
         {names("plan-newer", &written, &outline.newer_keys, newer)}
         {names("plan-skipped", &skipped, &outline.skipped_keys, outline.skipped)}
-        {names("plan-locks", "Locks with this prefix are not deleted.", &outline.locks, locks)}
-        <KeyChanges rows=outline.rows.clone() total=outline.counts.total() />
+        {names("plan-locks", "Locks with this prefix will stay.", &outline.locks, locks)}
+        <KeyChanges rows=outline.rows.clone() total=outline.counts.total() is_planned=true />
     }
     .into_any()
 }

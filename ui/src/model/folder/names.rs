@@ -9,10 +9,12 @@ pub const RESERVED: &str = "The keys below conclave/ belong to Conclave itself."
 /// Returns the address of a folder's pane. The list and the tab stay as they are.
 #[must_use]
 pub fn address_of(address: Address, folder: Option<&str>) -> Address {
-    ["key", "start", "before", "since", "revision", "with"]
-        .into_iter()
-        .fold(address, |address, name| address.with(name, None))
-        .with("folder", folder)
+    [
+        "key", "start", "listed", "before", "since", "revision", "with",
+    ]
+    .into_iter()
+    .fold(address, |address, name| address.with(name, None))
+    .with("folder", folder)
 }
 
 /// As [`address_of`], but ends a search that would keep the folder out of the tree.
@@ -24,11 +26,30 @@ pub fn address_above(mut address: Address, folder: &str) -> Address {
     address_of(address, Some(folder))
 }
 
+/// Returns the delimiter of the address, which is empty for a flat list.
+#[must_use]
+pub fn delimiter(address: &Address) -> &str {
+    if address.get("view") == Some("flat") {
+        ""
+    } else {
+        address.get("delimiter").unwrap_or("/")
+    }
+}
+
+/// Returns the address that shows a flat list instead of folders, or the reverse.
+#[must_use]
+pub fn other_view(address: &Address) -> Address {
+    let own = address.get("delimiter").filter(|it| !it.is_empty());
+    let view = (!delimiter(address).is_empty()).then_some("flat");
+    let first_page = address.clone().with("start", None).with("listed", None);
+    first_page.with("delimiter", own).with("view", view)
+}
+
 /// Returns a folder's name for use in a sentence.
 #[must_use]
 pub fn shown(folder: &str) -> String {
     if folder.is_empty() {
-        "the top folder".to_owned()
+        "All keys".to_owned()
     } else {
         visible(folder)
     }

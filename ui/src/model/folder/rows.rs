@@ -1,14 +1,14 @@
-//! The rows of a folder's Keys tab.
+//! The rows of a folder's tabs Keys and Space.
 
 use std::ops::Range;
 
-use conclave_shared::{Envelope, api::folders::Usage};
+use conclave_shared::{Envelope, KeyPage, api::folders::Usage};
 
 use crate::model::{
     invisible::visible,
     key_id,
     plan::{counted, value_of},
-    text::size,
+    text::{age, grouped, size},
     value::{kubernetes, secret::is_secret},
 };
 
@@ -20,8 +20,8 @@ const READ_BYTES: u64 = 16 << 10;
 const REREAD_BYTES: u64 = 4 << 10;
 /// The reason why a row has no value yet.
 const UNREAD: &str = "not loaded";
-/// Bars of keys, unless the chart of subfolders beside them leaves room for more.
-const KEY_BARS: usize = 3;
+/// Keys of one page.
+const KEYS: usize = 50;
 
 /// A key with the start of its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,9 @@ pub struct FolderKey {
     pub start: Result<String, &'static str>,
     pub bytes: u64,
     pub revision: u64,
+    /// The rest of the TTL when the key was listed.
+    pub ttl_ms: Option<u64>,
+    pub has_lease: bool,
     /// Time and author of the last change, if the history has them.
     pub written: Option<(u64, String)>,
 }
@@ -38,12 +41,15 @@ pub struct FolderKey {
 impl FolderKey {
     #[must_use]
     pub fn of(record: Envelope) -> Self {
+        let (ttl_ms, has_lease) = (record.ttl_ms, record.lease.is_some());
         let (id, value) = (key_id::of_record(&record), value_of(record));
         Self {
             start: value_start(&id, &value.bytes),
             id,
             bytes: value.bytes.len() as u64,
             revision: value.revision,
+            ttl_ms,
+            has_lease,
             written: None,
         }
     }
@@ -59,8 +65,34 @@ impl FolderKey {
         if key.start == Err("empty") && bytes > 0 {
             key.start = Err(if bytes > READ_BYTES { "large" } else { UNREAD });
         }
-        let same = known.iter().find(|it| it.is_same_version(&key));
-        same.cloned().unwrap_or(key)
+        if let Some(same) = known.iter().find(|it| it.is_same_version(&key)) {
+            (key.start, key.written) = (same.start.clone(), same.written.clone());
+        }
+        key
+    }
+
+    /// Returns the start of the value, or the words that stand for it.
+    #[must_use]
+    pub fn preview(&self) -> String {
+        match self.start.as_deref() {
+            Ok(start) => start.to_owned(),
+            Err(&"secret") => "Secret".to_owned(),
+            Err(&"empty") => "Empty".to_owned(),
+            Err(&"binary") => format!("Binary, {}", size(self.bytes)),
+            Err(&"large") => format!("Large value, {}", size(self.bytes)),
+            Err(_) => size(self.bytes),
+        }
+    }
+
+    /// Says how the key expires, some time after it was listed. Empty if it never does.
+    #[must_use]
+    pub fn expiry(&self, elapsed_ms: u64) -> String {
+        match self.ttl_ms.map(|it| it.saturating_sub(elapsed_ms)) {
+            Some(0) => "Expiring".to_owned(),
+            Some(left_ms) => format!("{} left", age(left_ms)),
+            None if self.has_lease => "Lease".to_owned(),
+            None => String::new(),
+        }
     }
 
     #[must_use]
@@ -115,12 +147,54 @@ pub(in crate::model) fn value_start(id: &str, value: &[u8]) -> Result<String, &'
     Ok(visible(&start))
 }
 
-/// One page of a folder's keys.
+/// A subfolder with the number of its keys in words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Subfolder {
+    pub prefix: String,
+    pub amount: String,
+}
+
+/// One page of a folder's children.
 #[derive(Debug)]
 pub struct FolderPage {
+    pub folders: Vec<Subfolder>,
     pub keys: Vec<FolderKey>,
     /// The id at which the next page starts.
     pub next: Option<String>,
+}
+
+impl FolderPage {
+    /// Takes the first keys of a listing, and all of its subfolders after `listed`, the last one on an
+    /// earlier page. A listing is longer than a page, so that subfolders come before keys.
+    #[must_use]
+    pub fn of(listing: &KeyPage, listed: &str, known: &[FolderKey]) -> Self {
+        let mut folders = Vec::new();
+        for folder in listing.folders.iter().filter(|it| *it.prefix > *listed) {
+            let amount = if folder.capped {
+                format!("{}+ keys", grouped(folder.count))
+            } else {
+                counted(folder.count)
+            };
+            let prefix = folder.prefix.clone();
+            folders.push(Subfolder { prefix, amount });
+        }
+        let row = |record: &Envelope| FolderKey::listed(record.clone(), known);
+        let keys: Vec<FolderKey> = listing.keys.iter().take(KEYS).map(row).collect();
+        let after_keys = keys.last().and_then(|it| key_id::after(&it.id));
+        let last_folder = listing.folders.last();
+        let after_folders = last_folder.and_then(|it| key_id::after_prefix(&it.prefix));
+        let next = match (after_keys, after_folders) {
+            (after_keys, _) if listing.keys.len() > KEYS => after_keys,
+            _ if listing.next.is_none() => None,
+            (Some(one), Some(other)) if key_id::order(&one, &other).is_lt() => Some(other),
+            (one, other) => one.or(other),
+        };
+        Self {
+            folders,
+            keys,
+            next,
+        }
+    }
 }
 
 /// A bar in the chart of a folder's space.
@@ -151,7 +225,6 @@ pub fn bars(usage: &Usage, of_folders: bool) -> Vec<SpaceBar> {
         usage
             .largest
             .iter()
-            .take(usage.folders.len().max(KEY_BARS))
             .map(|it| {
                 bar(
                     key_id::of_fields(&it.key, it.key_base64.as_deref()),

@@ -7,7 +7,7 @@ use super::{
     compare,
     import::ImportFile,
     names,
-    rows::{FolderKey, unread_runs, value_start},
+    rows::{FolderKey, FolderPage, unread_runs, value_start},
     timeline::FolderTimeline,
 };
 
@@ -187,6 +187,47 @@ fn one_equal_name_does_not_choose_the_source_folder() {
     let present = [b"app/host".to_vec(), b"app/port".to_vec()];
     assert_eq!(file.source_folder("", "app/", &present[1..]), "");
     assert_eq!(file.source_folder("", "app/", &present), "db/");
+}
+
+fn listing(keys: usize, folders: &[&str], next: Option<&str>) -> conclave_shared::KeyPage {
+    let key = |number| {
+        json!({
+            "key": format!("k{number:02}"), "value_bytes": 20_000, "content_type": "", "origin": "",
+            "create_revision": 1, "mod_revision": 1, "version": 1, "ttl_ms": 150_000,
+        })
+    };
+    let keys: Vec<_> = (0..keys).map(key).collect();
+    let folder = |prefix| json!({"prefix": prefix, "count": 10_000, "capped": true});
+    let folders: Vec<_> = folders.iter().map(folder).collect();
+    serde_json::from_value(json!({"revision": 1, "keys": keys, "folders": folders, "next": next}))
+        .unwrap()
+}
+
+#[test]
+fn a_page_has_each_subfolder_once_and_continues_after_what_it_shows() {
+    let page = FolderPage::of(&listing(60, &["a/", "z/"], None), "", &[]);
+    assert_eq!((page.folders.len(), page.keys.len()), (2, 50));
+    assert_eq!(page.folders[1].amount, "10,000+ keys");
+    assert_eq!(page.next.as_deref(), Some("k49\0"));
+    for (keys, folders, more, next) in [
+        (10, &["z/"][..], None, None),
+        (10, &["z/"], Some("more"), Some("z0")),
+        (10, &["a/"], Some("more"), Some("k09\0")),
+        (0, &["z/"], Some("more"), Some("z0")),
+    ] {
+        let page = FolderPage::of(&listing(keys, folders, more), "z/", &[]);
+        assert_eq!((page.folders.len(), page.next.as_deref()), (0, next));
+    }
+}
+
+#[test]
+fn a_row_says_what_it_does_not_show_and_when_it_expires() {
+    let key = &FolderPage::of(&listing(1, &[], None), "", &[]).keys[0];
+    assert!(key.preview().starts_with("Large value, "));
+    assert_eq!(
+        [0, 140_000, 150_000].map(|it| key.expiry(it)),
+        ["2 min left", "10 s left", "Expiring"]
+    );
 }
 
 #[test]

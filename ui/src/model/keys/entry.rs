@@ -18,7 +18,6 @@ pub struct TreeEntry {
 pub enum EntryKind {
     Key {
         revision: u64,
-        bytes: u64,
     },
     Folder {
         count: u64,
@@ -31,10 +30,9 @@ pub enum EntryKind {
 
 pub(super) fn key_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option<EntryKind> {
     match now {
-        Some(EntryKind::Key { revision, .. }) if revision >= change.revision => now,
-        _ => change.bytes.map(|bytes| EntryKind::Key {
+        Some(EntryKind::Key { revision }) if revision >= change.revision => now,
+        _ => (!change.is_gone).then_some(EntryKind::Key {
             revision: change.revision,
-            bytes,
         }),
     }
 }
@@ -51,7 +49,7 @@ pub(super) fn folder_after(now: Option<EntryKind>, change: &KeyUpdate) -> Option
     if change.revision <= at {
         return now;
     }
-    let count = match (is_capped, change.bytes.is_none(), change.is_new) {
+    let count = match (is_capped, change.is_gone, change.is_new) {
         (false, true, _) => count.saturating_sub(1),
         (false, false, true) => count + 1,
         _ => count,
@@ -71,7 +69,6 @@ pub(super) fn entries_of(page: KeyPage) -> Vec<TreeEntry> {
         name: key_id::of_record(&line),
         what: EntryKind::Key {
             revision: line.mod_revision,
-            bytes: line.value_bytes.unwrap_or(0),
         },
     }));
     entries.extend(page.folders.into_iter().map(|folder| TreeEntry {

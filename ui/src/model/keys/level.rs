@@ -21,6 +21,8 @@ const FEW: usize = 8;
 pub const FIRST_READ: usize = 200_000;
 /// A wanted entry that is not among this many is listed without those before it.
 const NEAR: usize = 1_000;
+/// Up to this many entries, subfolders are shown first. A longer listing grows page by page, in byte order.
+const GROUPED: usize = 500;
 
 /// The entries of one folder.
 #[derive(Debug, Clone)]
@@ -325,6 +327,31 @@ impl Level {
             .binary_search_by(|entry| key_id::order(&entry.name, name))
     }
 
+    /// Returns the row within this level that shows the entry with this index.
+    #[must_use]
+    pub fn row_of(&self, index: usize) -> usize {
+        let row = self
+            .grouped()
+            .and_then(|mut all| all.position(|it| it == index));
+        row.unwrap_or(index)
+    }
+
+    /// Returns the entry that a row within this level shows.
+    #[must_use]
+    pub fn entry_at(&self, row: usize) -> &TreeEntry {
+        let index = self.grouped().and_then(|mut all| all.nth(row));
+        &self.entries[index.unwrap_or(row)]
+    }
+
+    /// Returns the indexes of the subfolders and then those of the keys, if they are shown so.
+    fn grouped(&self) -> Option<impl Iterator<Item = usize>> {
+        let all = 0..self.entries.len();
+        let is_key = move |at: &usize| matches!(self.entries[*at].what, EntryKind::Key { .. });
+        let folders = all.clone().filter(move |at| !is_key(at));
+        let is_grouped = self.is_whole() && !self.has_earlier() && all.len() <= GROUPED;
+        is_grouped.then(|| folders.chain(all.filter(is_key)))
+    }
+
     /// Returns the entry under which `key` is listed (the key itself or a subfolder), and whether
     /// that entry is a folder.
     #[must_use]
@@ -344,7 +371,7 @@ impl Level {
         if let Some((count, at)) = &mut self.count
             && change.revision > *at
         {
-            if change.bytes.is_none() {
+            if change.is_gone {
                 *count = count.saturating_sub(1);
             } else if change.is_new {
                 *count += 1;
@@ -382,7 +409,7 @@ impl Level {
             if let Some(EntryKind::Folder {
                 is_capped: true, ..
             }) = then
-                && change.bytes.is_none()
+                && change.is_gone
             {
                 touched.doubts.push(name.to_owned());
             }

@@ -1,5 +1,4 @@
-//! The key list of the Keys screen: folders and keys in byte order, loaded in pages and updated by
-//! events.
+//! The key list of the Keys screen: folders and keys, loaded in pages and updated by events.
 //!
 //! [`level`] holds one folder's entries, [`tree`] the open folders and their rows ([`row`]).
 //! [`window`] selects the rows to render, and [`name`] formats key names. None of them does I/O:
@@ -21,8 +20,8 @@ pub struct KeyUpdate {
     /// See [`key_id`].
     pub key: String,
     pub revision: u64,
-    /// Size of the value; none when the key is gone.
-    pub bytes: Option<u64>,
+    /// The key was deleted, or has expired.
+    pub is_gone: bool,
     /// The key did not exist before.
     pub is_new: bool,
 }
@@ -38,7 +37,7 @@ impl KeyUpdate {
         Some(Self {
             key: key_id::of_change(change),
             revision: change.revision,
-            bytes: is_put.then(|| change.bytes.unwrap_or_default()),
+            is_gone: !is_put,
             is_new: is_put && change.previous_revision.is_none(),
         })
     }

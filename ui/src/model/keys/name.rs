@@ -2,29 +2,7 @@
 
 use conclave_shared::limits::KEY_BYTES;
 
-use crate::model::{invisible::visible, text::grouped};
-
-/// Labels up to this many characters are not split.
-const SHORT: usize = 28;
-/// Maximum length of the trailing segment that is exempt from truncation.
-const TAIL: usize = 24;
-
-/// Splits a label in two, so that the first part can be truncated. A flat list has no delimiter and
-/// splits at `/`.
-#[must_use]
-pub fn split(label: &str, delimiter: &str) -> (String, String) {
-    let label = visible(label);
-    if label.chars().count() <= SHORT {
-        return (label, String::new());
-    }
-    let delimiter = if delimiter.is_empty() { "/" } else { delimiter };
-    let body = label.strip_suffix(delimiter).unwrap_or(&label);
-    let segment = body.rfind(delimiter).unwrap_or_default();
-    let long = label.char_indices().rev().nth(TAIL - 1);
-    let long = long.map_or(0, |(at, _)| at);
-    let (head, tail) = label.split_at(segment.max(long));
-    (head.to_owned(), tail.to_owned())
-}
+use crate::model::text::grouped;
 
 /// Returns the offset at which labels start: after the prefix's last delimiter.
 #[must_use]
@@ -76,43 +54,6 @@ pub fn ttl_seconds(text: &str) -> Result<u64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_long_name_keeps_its_last_segment() {
-        let (head, tail) = split("services/billing/eu-north/instances/a-17", "/");
-        assert_eq!(
-            (head.as_str(), tail.as_str()),
-            ("services/billing/eu-north/instances", "/a-17")
-        );
-        let (head, tail) = split("some/very/long/path/to/a/folder/", "/");
-        assert_eq!(
-            (head.as_str(), tail.as_str()),
-            ("some/very/long/path/to/a", "/folder/")
-        );
-    }
-
-    #[test]
-    fn a_long_segment_keeps_its_end() {
-        let name = format!("{}end", "x".repeat(200));
-        for delimiter in ["/", ""] {
-            let (head, tail) = split(&name, delimiter);
-            assert_eq!(tail.chars().count(), TAIL);
-            assert!(tail.ends_with("xend"));
-            assert_eq!(format!("{head}{tail}"), name);
-        }
-        let keys = "🗝".repeat(60);
-        let (head, tail) = split(&keys, "/");
-        assert_eq!(format!("{head}{tail}"), keys);
-    }
-
-    #[test]
-    fn a_short_name_is_one_piece_and_hides_nothing() {
-        assert_eq!(
-            split("a\nb\0", "/"),
-            ("a‹LF›b‹U+0000›".to_owned(), String::new())
-        );
-        assert_eq!(split("", "/"), (String::new(), String::new()));
-    }
 
     #[test]
     fn a_label_starts_after_the_last_delimiter_of_what_is_listed() {

@@ -7,8 +7,8 @@ pub struct KeyRow {
     pub at: usize,
     /// The key's id or the folder's prefix. A placeholder has its level's prefix.
     pub name: String,
-    /// The displayed text; the first part may be truncated.
-    pub label: (String, String),
+    /// The displayed text.
+    pub label: String,
     /// Number of ancestor folders.
     pub depth: usize,
     /// Position within its folder, from 1.
@@ -33,10 +33,7 @@ pub struct RowFlags {
 /// A row's type and metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowKind {
-    Key {
-        revision: u64,
-        bytes: u64,
-    },
+    Key,
     Folder {
         count: u64,
         is_capped: bool,
@@ -59,7 +56,7 @@ impl KeyRow {
     #[must_use]
     pub fn id(&self) -> String {
         let kind = match self.kind {
-            RowKind::Key { .. } => 'k',
+            RowKind::Key => 'k',
             RowKind::Folder { .. } => 'f',
             RowKind::Earlier => 'e',
             RowKind::More { .. } => 'm',

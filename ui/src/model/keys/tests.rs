@@ -28,7 +28,7 @@ impl FakeKeys {
         KeyUpdate {
             key: key.to_owned(),
             revision: self.revision,
-            bytes: Some(bytes),
+            is_gone: false,
             is_new: before.is_none(),
         }
     }
@@ -39,7 +39,7 @@ impl FakeKeys {
         Some(KeyUpdate {
             key: key.to_owned(),
             revision: self.revision,
-            bytes: None,
+            is_gone: true,
             is_new: false,
         })
     }
@@ -134,9 +134,9 @@ fn node(keys: &[&str]) -> FakeKeys {
 fn written(tree: &Tree) -> Vec<String> {
     let write = |row: KeyRow| {
         let indent = "  ".repeat(row.depth);
-        let label = format!("{}{}", row.label.0, row.label.1);
+        let label = &row.label;
         match row.kind {
-            RowKind::Key { .. } => format!("{indent}{label}"),
+            RowKind::Key => format!("{indent}{label}"),
             RowKind::Folder {
                 count, is_capped, ..
             } => {
@@ -151,13 +151,13 @@ fn written(tree: &Tree) -> Vec<String> {
 }
 
 #[test]
-fn open_folders_show_their_keys_below_them() {
+fn open_folders_show_their_subfolders_and_then_their_keys() {
     let node = node(&["a", "b/1", "b/c/2", "b/c/3", "d//x", "e/"]);
     let tree = tree_of(&node, "/", &["b/", "b/c/", "d/", "d//", "e/"]);
     assert_eq!(
         written(&tree),
         [
-            "a", "b/ 3", "  1", "  c/ 2", "    2", "    3", "d/ 1", "  / 1", "    x", "e/ 1", "  "
+            "b/ 3", "  c/ 2", "    2", "    3", "  1", "d/ 1", "  / 1", "    x", "e/ 1", "  ", "a"
         ]
     );
     for (at, row) in tree.rows(0..tree.len()).iter().enumerate() {
@@ -168,7 +168,7 @@ fn open_folders_show_their_keys_below_them() {
         );
         assert_eq!(tree.rows(at..at + 1).first(), Some(row));
     }
-    let two = &tree.rows(4..5)[0];
+    let two = &tree.rows(2..3)[0];
     assert_eq!(tree.parent(two).as_deref(), Some("fb/c/"));
     assert_eq!((two.position, two.of), (1, Some(2)));
 }
@@ -231,6 +231,10 @@ fn revealing_opens_what_is_above_and_nothing_else() {
         ["a/ 2", "  b/ 1", "    c", "  x/ 1", "z/ 1"]
     );
     assert!(tree.position("ka/b/c").is_some());
+    for folder in ["a/b/", "a/x/"] {
+        tree.reveal_folder(folder);
+    }
+    assert_eq!(tree.open_folders(), ["a/", "a/b/"]);
     tree.toggle("a/");
     tree.toggle("a/");
     read_all(&mut tree, &node);
@@ -255,13 +259,13 @@ fn a_far_key_is_listed_without_the_keys_before_it() {
     assert_eq!(
         written(&tree),
         [
-            "a",
             "big/ 1100",
             "  ^^^",
             "  1090",
             "  1091",
             "  1092",
             "  ...",
+            "a",
             "z"
         ]
     );
@@ -271,7 +275,7 @@ fn a_far_key_is_listed_without_the_keys_before_it() {
     }
     tree.read_on("big/");
     read_all(&mut tree, &node);
-    assert_eq!(tree.position("kbig/1099"), Some(12));
+    assert_eq!(tree.position("kbig/1099"), Some(11));
     tree.read_earlier("big/");
     read_all(&mut tree, &node);
     assert_eq!(written(&tree), written(&tree_of(&node, "/", &["big/"])));
@@ -286,7 +290,7 @@ fn a_list_without_its_earlier_keys_follows_changes_and_reloads() {
     tree.refresh();
     read_all(&mut tree, &node);
     assert_eq!(
-        written(&tree)[2..6],
+        written(&tree)[1..5],
         ["  ^^^", "  1090", "  1090a", "  1092"]
     );
 }
@@ -294,7 +298,7 @@ fn a_list_without_its_earlier_keys_follows_changes_and_reloads() {
 #[test]
 fn a_key_outside_the_listed_range_moves_the_listing() {
     let (node, mut tree) = far_key();
-    for (key, position) in [("big/1098", 3), ("big/1050", 3), ("big/0007", 9)] {
+    for (key, position) in [("big/1098", 2), ("big/1050", 2), ("big/0007", 8)] {
         tree.reveal(key);
         read_all(&mut tree, &node);
         assert_eq!(tree.position(&format!("k{key}")), Some(position), "{key}");

@@ -13,10 +13,10 @@ use super::{
     KeyUpdate,
     entry::{EntryKind, TreeEntry},
     level::{Level, LevelChanges},
-    name::{label_from, split},
+    name::label_from,
     row::{KeyRow, RowFlags, RowKind},
 };
-use crate::model::key_id;
+use crate::model::{invisible::visible, key_id};
 
 /// A page to be fetched.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,6 +125,15 @@ impl Tree {
             }
             self.open.insert(entry.to_owned());
             (level, depth) = (entry.to_owned(), depth + 1);
+        }
+    }
+
+    /// As [`Self::reveal`], but a closed folder stays closed.
+    pub fn reveal_folder(&mut self, folder: &str) {
+        let was_open = self.is_open(folder);
+        self.reveal(folder);
+        if self.is_open(folder) != was_open {
+            self.toggle(folder);
         }
     }
 
@@ -321,7 +330,7 @@ impl Tree {
                 return None;
             }
             let (entry, is_folder) = current.entry_name(name);
-            let at = current.find(entry).ok()?;
+            let at = current.row_of(current.find(entry).ok()?);
             let above: usize = self
                 .open_below(&level)
                 .iter()
@@ -353,7 +362,7 @@ impl Tree {
         parent
     }
 
-    /// Returns a level's open, loaded folders with their indexes in it.
+    /// Returns a level's open, loaded folders with their rows in it, in that order.
     fn open_below(&self, prefix: &str) -> Vec<(usize, String)> {
         let Some(level) = self.levels.get(prefix) else {
             return Vec::new();
@@ -363,10 +372,13 @@ impl Tree {
         let own = |folder: &&String| {
             folder.len() > prefix.len() && level.entry_name(folder) == (folder.as_str(), true)
         };
-        below
-            .filter(own)
-            .filter_map(|folder| Some((level.find(folder).ok()?, folder.clone())))
-            .collect()
+        let mut open = Vec::new();
+        for folder in below.filter(own) {
+            if let Ok(index) = level.find(folder) {
+                open.push((level.row_of(index), folder.clone()));
+            }
+        }
+        open
     }
 
     fn len_of(&self, prefix: &str) -> usize {
@@ -429,7 +441,7 @@ impl Tree {
     }
 
     fn row(&self, level: &Level, position: usize, at: usize, depth: usize) -> KeyRow {
-        let TreeEntry { name, what } = &level.entries()[position];
+        let TreeEntry { name, what } = level.entry_at(position);
         let from = if depth == 0 {
             label_from(&self.root, &self.delimiter)
         } else {
@@ -438,15 +450,12 @@ impl Tree {
         KeyRow {
             at,
             name: name.clone(),
-            label: split(
-                &key_id::shown(name.get(from..).unwrap_or(name)),
-                &self.delimiter,
-            ),
+            label: visible(&key_id::shown(name.get(from..).unwrap_or(name))),
             depth,
             position: position + 1,
             of: None,
             kind: match *what {
-                EntryKind::Key { revision, bytes } => RowKind::Key { revision, bytes },
+                EntryKind::Key { .. } => RowKind::Key,
                 EntryKind::Folder {
                     count, is_capped, ..
                 } => {
@@ -467,7 +476,7 @@ impl Tree {
         KeyRow {
             at,
             name: prefix.to_owned(),
-            label: (String::new(), String::new()),
+            label: String::new(),
             depth,
             position: level.entries().len() + 1,
             of: level.size(),

@@ -3,18 +3,13 @@
 //! Rows have a fixed height and are positioned by index, so the list scrolls as if all were
 //! rendered. Only the active row is in the tab order.
 
-use conclave_shared::api::access::Permission;
 use leptos::{attr::custom::custom_attribute, html, prelude::*};
 use leptos_use_element_size::use_element_size;
 use wasm_bindgen::JsCast;
 use web_sys::{Element, KeyboardEvent, MouseEvent};
 
-use super::state::Keys;
+use super::{side::draft_dot, state::Keys};
 use crate::{
-    api::{
-        Login,
-        plans::{PlanJob, Plans},
-    },
     browser::copy,
     model::{
         key_id,
@@ -23,9 +18,9 @@ use crate::{
             tree::Tree,
         },
         plan::counted,
-        text::{grouped, size},
+        text::grouped,
     },
-    parts::{Icon, Rows, aria, toast},
+    parts::{DraftKind, Icon, Name, Rows, Span, aria, toast},
 };
 
 const EARLIER: &str = "Earlier keys skipped. List from the start";
@@ -47,15 +42,10 @@ pub(super) fn KeyList(keys: Keys, hidden: Signal<bool>) -> impl IntoView {
         keys.settle();
     });
     view! {
-        <div class="keys-table" hidden=hidden>
-            <div class="keys-heads" aria-hidden="true">
-                <span class="keys-name">"Name"</span>
-                <span>"Size"</span>
-                <span class="keys-revision">"Revision"</span>
-            </div>
             <div
                 node_ref=list
                 class="keys-list"
+                hidden=hidden
                 data-testid="key-list"
                 role="treegrid"
                 aria-label="Keys"
@@ -71,8 +61,8 @@ pub(super) fn KeyList(keys: Keys, hidden: Signal<bool>) -> impl IntoView {
                     </Rows>
                 </div>
             </div>
-        </div>
     }
+    .into_any()
 }
 
 /// Reads the row height from the CSS variable `--row`, in pixels.
@@ -85,50 +75,14 @@ fn row_height(list: &Element) -> Option<f64> {
 #[component]
 fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
     let KeyRow {
-        name,
-        kind,
-        depth,
-        label: (head, tail),
-        ..
+        name, kind, depth, ..
     } = row.get_untracked();
-    let is_more = matches!(kind, RowKind::Earlier | RowKind::More { .. });
     let class = match kind {
-        RowKind::Key { .. } => "key-row",
+        RowKind::Key => "key-row",
         RowKind::Folder { .. } => "folder-row",
         RowKind::Earlier | RowKind::More { .. } => "more-row",
     };
     let named = |own: &str| (class == own).then(|| name.clone());
-    let head = if head.is_empty() && tail.is_empty() {
-        "(empty name)".to_owned()
-    } else {
-        head
-    };
-    // The texts of the name, size and revision columns.
-    let texts = move || match &row.read().kind {
-        RowKind::Key { revision, bytes } => [String::new(), size(*bytes), grouped(*revision)],
-        RowKind::Folder {
-            count,
-            is_capped: true,
-            ..
-        } => [
-            String::new(),
-            format!("{}+ keys", grouped(*count)),
-            String::new(),
-        ],
-        RowKind::Folder { count, .. } => [String::new(), counted(*count), String::new()],
-        RowKind::Earlier => [EARLIER.to_owned(), String::new(), String::new()],
-        RowKind::More {
-            loaded,
-            of,
-            failure,
-            is_held,
-        } => [
-            more(*loaded, *of, failure.as_deref(), *is_held),
-            String::new(),
-            String::new(),
-        ],
-    };
-    let text = move |column: usize| move || std::mem::take(&mut texts()[column]);
     let mark = move || row.read().mark;
     let flash = move || {
         Some(mark().flash)
@@ -143,7 +97,7 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             data-key=named("key-row")
             data-prefix=named("folder-row")
             data-level=named("more-row")
-            title=(!is_more).then(|| key_id::label(&name))
+            title=move || tooltip(&row.read())
             aria-expanded=move || match row.read().kind { RowKind::Folder { is_open, .. } => Some(aria(is_open)), _ => None }
             {..custom_attribute("aria-level", (depth + 1).to_string())}
             aria-posinset=move || row.read().position.to_string()
@@ -162,68 +116,60 @@ fn ListRow(keys: Keys, row: Memo<KeyRow>) -> impl IntoView {
             }
             on:click=move |event| on_click(keys, &row.get_untracked(), &event)
         >
-            <span class="keys-name mono" role="gridcell">
-                {(class == "folder-row").then(|| view! { <Icon name="chevron-right" /> })}
-                <span class="keys-head">{(!is_more).then_some(head)} {text(0)}</span>
-                <span class="keys-tail">{(!is_more).then_some(tail)}</span>
-                {key_id::is_binary(&name).then(|| view! { <span class="keys-binary">"binary"</span> })}
-            </span>
-            <span class="keys-note" role="gridcell">{text(1)}</span>
-            <span class=if class == "folder-row" { "keys-tools" } else { "keys-revision" } role="gridcell">
-                {text(2)}
-                {named("folder-row").map(|prefix| view! { <FolderButtons keys prefix row /> })}
-            </span>
+            <span class="keys-name" role="gridcell">{content(row)}</span>
         </div>
     }
 }
 
-#[component]
-fn FolderButtons(keys: Keys, prefix: String, row: Memo<KeyRow>) -> impl IntoView {
-    let (plans, name) = (Plans::from_context(), key_id::label(&prefix));
-    let button = move |testid: &'static str,
-                       icon: &'static str,
-                       label: String,
-                       run: Box<dyn Fn(&str)>| {
-        let click = move |event: MouseEvent| {
-            event.stop_propagation();
-            let row = row.get_untracked();
-            keys.go(&row.id());
-            run(&row.name);
-        };
-        let tabindex = move || if row.read().mark.is_active { "0" } else { "-1" };
-        view! {
-            <button type="button" class="icon-button" data-testid=testid title=label.clone() aria-label=label tabindex=tabindex on:click=click>
-                <Icon name=icon />
-            </button>
-        }
-        .into_any()
-    };
-    move || {
-        let mut all = vec![if keys.is_narrow.get() {
-            button(
-                "folder-open",
-                "folder",
-                format!("Details of {name}"),
-                Box::new(move |it| keys.show_folder(it, None)),
-            )
-        } else {
-            button(
-                "folder-open",
-                "history",
-                format!("History of {name}"),
-                Box::new(move |it| keys.show_folder(it, Some("history"))),
-            )
-        }];
-        if Login::of_tab().allows(Permission::Write(&prefix)) {
-            all.push(button(
-                "folder-delete",
-                "trash",
-                format!("Delete all keys in {name}"),
-                Box::new(move |it| plans.open(PlanJob::delete(it))),
-            ));
-        }
-        all.into_any()
+fn tooltip(row: &KeyRow) -> String {
+    let name = key_id::label(&row.name);
+    match &row.kind {
+        RowKind::Key => name,
+        RowKind::Folder {
+            count,
+            is_capped: true,
+            ..
+        } => format!("{name} ({}+ keys)", grouped(*count)),
+        RowKind::Folder { count, .. } => format!("{name} ({})", counted(*count)),
+        RowKind::Earlier => EARLIER.to_owned(),
+        RowKind::More {
+            loaded,
+            of,
+            failure,
+            is_held,
+        } => more(*loaded, *of, failure.as_deref(), *is_held),
     }
+}
+
+fn content(row: Memo<KeyRow>) -> AnyView {
+    let KeyRow {
+        name, kind, label, ..
+    } = row.get_untracked();
+    let is_folder = match kind {
+        RowKind::Key => false,
+        RowKind::Folder { .. } => true,
+        _ => return view! { <Span class="cut" text=move || tooltip(&row.read()) /> }.into_any(),
+    };
+    let text = if label.is_empty() {
+        "(empty name)".to_owned()
+    } else {
+        label
+    };
+    let mut parts = vec![view! { <Name text /> }.into_any()];
+    if is_folder {
+        let arrow = view! { <span class="keys-arrow"><Icon name="chevron-right" /></span> };
+        parts.insert(0, arrow.into_any());
+    }
+    if key_id::is_binary(&name) {
+        parts.push(view! { <Span class="badge" text="binary" /> }.into_any());
+    }
+    // A closed folder stands for the keys in it.
+    let has_draft = move |id: &str| match row.read().kind {
+        RowKind::Folder { is_open, .. } => !is_open && key_id::text(id).starts_with(&name),
+        _ => id == name,
+    };
+    parts.push(draft_dot(DraftKind::Key, Box::new(has_draft)));
+    parts.into_any()
 }
 
 fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> String {
@@ -242,7 +188,7 @@ fn more(loaded: u64, of: Option<u64>, failure: Option<&str>, is_held: bool) -> S
 /// Runs the row's default action.
 fn act(keys: Keys, row: &KeyRow) {
     match row.kind {
-        RowKind::Key { .. } => keys.route.open("key", Some(&row.name)),
+        RowKind::Key => keys.route.open("key", Some(&row.name)),
         RowKind::Folder { is_open, .. } => keys.select(&row.name, is_open),
         RowKind::Earlier => keys.read_earlier(&row.name),
         RowKind::More { .. } => keys.read_on(&row.name),
@@ -253,7 +199,7 @@ fn on_click(keys: Keys, row: &KeyRow, event: &MouseEvent) {
     keys.go(&row.id());
     keys.focus();
     // A folder's arrow leaves the pane as it is.
-    if let Ok(Some(_)) = event_target::<Element>(event).closest(".icon") {
+    if let Ok(Some(_)) = event_target::<Element>(event).closest(".keys-arrow") {
         keys.toggle(&row.name);
     } else {
         act(keys, row);

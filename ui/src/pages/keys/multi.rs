@@ -6,29 +6,81 @@ mod pane;
 
 use conclave_shared::api::multi::MultiKey;
 use leptos::prelude::*;
+use leptos_use_media_query::use_media_query;
 
-use super::{Pane, Spaces};
+use super::{
+    Frame,
+    path::{Breadcrumb, MULTI_ROOT, ROOT},
+    side::{draft_dot, root_link},
+};
 use crate::{
-    api::{LiveResource, Login, multi},
-    model::{access::ListedNames, invisible::visible, text::count},
-    parts::{Button, Check, Field, Line, LoadStatus, Rows, Span, Title, ViewState},
+    api::{Live, LiveResource, Login, multi},
+    model::{
+        access::ListedNames,
+        address::{Address, Screen},
+        invisible::visible,
+        text::count,
+    },
+    parts::{
+        Button, Check, DraftKind, Field, Line, LoadStatus, Name, Rows, Span, ViewState, href,
+        link_to,
+    },
 };
 
 /// Behind a load balancer, a read may reach a node that lacks the change which the hash has announced.
 const CHECK_MS: u32 = 10_000;
 
 #[component]
-pub(super) fn MultiKeys() -> impl IntoView {
+pub(super) fn MultiKeys(creating: RwSignal<Option<String>>) -> impl IntoView {
     let (selected, hash) = (ViewState::from_context().param("key"), multi::hash());
+    let is_narrow = use_media_query(super::NARROW);
+    let pane = move || match selected.get() {
+        Some(key) => view! { <pane::MultiPane key hash /> }.into_any(),
+        None if is_narrow.get() => ().into_any(),
+        None => introduction(),
+    };
+    let all = href(&Address::of(Screen::Keys));
+    let side = vec![
+        root_link("space-agreed", ROOT.into(), all.into(), None, ().into_any()),
+        root(Some(Signal::derive(move || selected.read().is_none()))),
+        view! { <MultiList hash /> }.into_any(),
+    ];
+    view! { <Frame creating side=side.into_any()>{pane}</Frame> }
+}
+
+/// The root of the multi-master keys, with the number of conflicts. See [`root_link`] for `is_current`.
+pub(super) fn root(is_current: Option<Signal<bool>>) -> AnyView {
+    let live = Live::from_context();
+    let text = move || {
+        let conflicts = live
+            .status
+            .get()
+            .and_then(|it| Some(it.multi.as_ref()?.conflicts));
+        let conflicts = conflicts.filter(|it| *it > 0);
+        conflicts.map_or_else(String::new, |it| count(it, "conflict", "conflicts"))
+    };
+    let conflicts = view! { <Span class="keys-count warn" text /> }.into_any();
+    let target = link_to(Screen::Keys, "space", "multi");
+    root_link(
+        "space-multi",
+        MULTI_ROOT.into(),
+        target.into(),
+        is_current,
+        conflicts,
+    )
+}
+
+fn introduction() -> AnyView {
     view! {
-        <div class="screen keys" data-open=move || selected.read().is_some()>
-            <Title text="Keys"><Spaces is_multi=true /></Title>
-            <div class="keys-panes">
-                <MultiList hash />
-                <Pane>{move || selected.get().map(|key| view! { <pane::MultiPane key hash /> })}</Pane>
-            </div>
-        </div>
+        <section class="pane">
+            <header class="pane-head"><Breadcrumb id="" testid="folder-name" is_multi=true /></header>
+            <Line
+                class="pane-note quiet"
+                text="Every node reads and writes these keys without a majority. Select a key to see its values, or type a name to create one."
+            />
+        </section>
     }
+    .into_any()
 }
 
 #[component]
@@ -59,36 +111,11 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
         Some((keys, _)) if keys.is_empty() && conflicts.read().is_some() => {
             "No key has a conflict."
         }
-        Some((keys, _)) if keys.is_empty() => {
-            "No multi-master key matches. Every node reads and writes these keys without a majority."
-        }
+        Some((keys, _)) if keys.is_empty() => "No multi-master key matches.",
         _ => "",
     };
-    let row = move |line: Memo<(String, u64)>| {
-        let key = move || line.get().0;
-        let values = move || {
-            Some(line.read().1)
-                .filter(|it| *it > 1)
-                .map(|it| count(it, "value", "values"))
-        };
-        view! {
-            <li>
-                <a
-                    data-testid="multi-row"
-                    data-row=""
-                    data-noscroll
-                    data-key=key
-                    aria-current=move || (selected.get() == Some(key())).then_some("true")
-                    href=move || route.link("key", Some(&key()))
-                >
-                    <Span class="mono cut" text=move || visible(&key()) />
-                    <span class="badge" data-tone="warn" hidden=move || values().is_none()>{values}</span>
-                </a>
-            </li>
-        }
-    };
     view! {
-        <div class="keys-left">
+        <div class="multi-side">
             <div class="toolbar multi-filters">
                 <Field label="Starts with" testid="multi-prefix" kind="search" value=typed />
                 <Check
@@ -100,7 +127,7 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
             </div>
             <LoadStatus loaders=vec![*page] />
             <ul class="multi-list" aria-label="Multi-master keys">
-                <Rows each=move || listed().unwrap_or_default().0 key=|line| line.0.clone() children=row />
+                <Rows each=move || listed().unwrap_or_default().0 key=|line| line.0.clone() children=move |line| row(route, selected, line) />
             </ul>
             <Line class="quiet" testid="multi-empty" text=note />
             <div class="toolbar">
@@ -115,4 +142,30 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
             </div>
         </div>
     }
+}
+
+fn row(route: ViewState, selected: Memo<Option<String>>, line: Memo<(String, u64)>) -> AnyView {
+    let key = move || line.get().0;
+    let values = move || match line.read().1 {
+        0 | 1 => String::new(),
+        values => count(values, "value", "values"),
+    };
+    view! {
+        <li>
+            <a
+                class="mono"
+                data-testid="multi-row"
+                data-row=""
+                data-noscroll
+                data-key=key
+                aria-current=move || (selected.get() == Some(key())).then_some("true")
+                href=move || route.link("key", Some(&key()))
+            >
+                <Name text=move || visible(&key()) />
+                <Span class="keys-count warn" text=values />
+                {draft_dot(DraftKind::MultiKey, Box::new(move |id| id == key()))}
+            </a>
+        </li>
+    }
+    .into_any()
 }

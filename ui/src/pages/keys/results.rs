@@ -6,6 +6,8 @@ use leptos::prelude::*;
 
 use super::{
     list::KeyList,
+    path::ROOT,
+    side::root_link,
     state::{Keys, scope},
 };
 use crate::{
@@ -77,9 +79,10 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     );
     let is_nothing = move || search.is_done() && !search.found().has_failed() && !is_list();
     view! {
+        {move || prefix.read().is_none().then(|| top_row(keys, root))}
         <div class="keys-summary">
             <MessageLine class="keys-scope" testid="matches-count" role="status" text=heading />
-            <Show when=move || has_tree.get() && !is_list()><Summary keys /></Show>
+            <Show when=move || has_tree.get() && !is_list() && prefix.read().is_some()><Summary keys /></Show>
             <Button
                 class="link-button"
                 testid="search-prefix"
@@ -87,7 +90,6 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
                 hidden=move || !has_tree.get() || !is_list()
                 on_click=move || route.open("only", prefix.get_untracked().as_deref())
             />
-            <Button class="link-button" testid="folder-top" label="Folder details" hidden=is_list on_click=move || keys.show_folder(names::folder_of(&root.get_untracked()), None) />
         </div>
         <ul class="keys-matches" hidden=move || !is_list()>
             <Rows each=move || matches.get() key=|it| format!("{} {}", it.is_multi, it.id) children=move |key| line(keys, key) />
@@ -97,24 +99,52 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     }
 }
 
-fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
-    let link = move || href(&key.read().address(keys.route.address.get()));
-    let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt /> };
-    view! { <li><a class="mono" data-testid="key-match" data-noscroll href=link>{text}</a></li> }
+/// The root of the tree. A token for some prefixes has one of them as its root.
+fn top_row(keys: Keys, root: Memo<String>) -> AnyView {
+    let label = move || match root.read().as_str() {
+        "" => ROOT.to_owned(),
+        other => visible(other),
+    };
+    let count = move || {
+        keys.look(|tree| tree.top()?.count().map(grouped))
+            .unwrap_or_default()
+    };
+    let target = move || {
+        href(&names::address_of(
+            keys.route.address.get(),
+            Some(&root.read()),
+        ))
+    };
+    let is_current = move || keys.shown_folder().is_some_and(|it| it == *root.read());
+    let count = view! { <Span class="keys-count" testid="key-total" text=count /> }.into_any();
+    root_link(
+        "folder-top",
+        Signal::derive(label),
+        Signal::derive(target),
+        Some(Signal::derive(is_current)),
+        count,
+    )
 }
 
-/// Summarizes the listing and its loading progress.
+fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
+    let link = move || href(&key.read().address(keys.route.address.get()));
+    let is_open =
+        move || !key.read().is_multi && keys.selected.read().as_ref() == Some(&key.read().id);
+    let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt /> };
+    view! { <li><a class="mono" data-testid="key-match" data-noscroll aria-current=move || is_open().then_some("true") href=link>{text}</a></li> }
+}
+
+/// Says how many keys start with the search text.
 #[component]
 fn Summary(keys: Keys) -> impl IntoView {
     let root = move || scope(&keys.route.address.read()).0;
     let plans = Plans::from_context();
-    let around = move |word: &'static str| move || if root().is_empty() { "" } else { word };
     let count = move || keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0));
     view! {
         <p class="keys-scope" data-testid="key-scope">
-            <Span text=around("Keys starting with ") />
+            <Span text="Keys starting with " />
             <bdi class="mono">{move || visible(&root())}</bdi>
-            <Span text=move || format!("{}{}{}", around(": ")(), keys.look(loaded), around(". ")()) />
+            <Span text=move || keys.look(|tree| Some(format!(": {}. ", counted(tree.top()?.count()?)))).unwrap_or_default() />
             <Button
                 class="link-button keys-erase"
                 testid="prefix-delete"
@@ -125,25 +155,6 @@ fn Summary(keys: Keys) -> impl IntoView {
                 on_click=move || plans.open(PlanJob::delete(&untrack(root)))
             />
         </p>
-    }
-}
-
-/// Describes the loading progress of the open folders.
-fn loaded(tree: &Tree) -> String {
-    let Some(count) = tree.top().and_then(|top| top.count()) else {
-        return "loading keys".to_owned();
-    };
-    let Some(level) = tree.unfinished() else {
-        return counted(count);
-    };
-    let Some(all) = level.count() else {
-        return format!("{}; loading {}", counted(count), level.prefix());
-    };
-    let loaded = format!("{} of {} loaded", grouped(level.loaded()), grouped(all));
-    if level.prefix() == tree.root() {
-        loaded
-    } else {
-        format!("{}; in {}: {loaded}", counted(count), level.prefix())
     }
 }
 

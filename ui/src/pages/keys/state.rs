@@ -15,7 +15,7 @@ use crate::{
     model::{
         access::ListedNames,
         address::Address,
-        key_id,
+        folder::names,
         keys::{
             KeyUpdate,
             tree::{PageRequest, Tree},
@@ -100,17 +100,12 @@ pub(super) fn scope(address: &Address) -> (String, String) {
         address.get("prefix"),
         address.get("key").or(address.get("folder")),
     );
-    let delimiter = if address.get("view") == Some("flat") {
-        ""
-    } else {
-        address.get("delimiter").unwrap_or("/")
-    };
-    (prefix, delimiter.to_owned())
+    (prefix, names::delimiter(address).to_owned())
 }
 
 impl Keys {
     /// Starts loading the listing that the URL specifies.
-    pub(super) fn start() -> Self {
+    pub(super) fn start(creating: RwSignal<Option<String>>) -> Self {
         let (route, live) = (ViewState::from_context(), Live::from_context());
         let address = route.address.get_untracked();
         let open = address.get("open").unwrap_or_default();
@@ -137,7 +132,7 @@ impl Keys {
             route,
             changed: RwSignal::new(0),
             selected: route.param("key"),
-            creating: RwSignal::new(None),
+            creating,
             folder: Memo::new(move |_| {
                 let address = route.address.read();
                 let folder = address
@@ -151,7 +146,7 @@ impl Keys {
         keys.change(|_| ());
         live.on_news(move |news| keys.apply_events(news));
         Effect::new(move || keys.list_anew(&route.address.get()));
-        Effect::new(move || keys.reveal(keys.selected.get()));
+        Effect::new(move || keys.reveal());
         Effect::new(move || {
             Login::of_tab().token.track();
             keys.change(|inner| inner.tree.retry());
@@ -165,32 +160,18 @@ impl Keys {
         self.inner.try_get_value()
     }
 
-    /// Returns how the name of a new key starts: with the folder that the user is in, or the search text.
-    pub(super) fn new_name(self) -> String {
-        let (root, delimiter) = scope(&self.route.address.get_untracked());
-        let delimiter = if delimiter.is_empty() {
-            "/"
-        } else {
-            &delimiter
-        };
-        let of_key = self.selected.get_untracked().map(|id| {
-            let name = key_id::text(&id);
-            name[..name.rfind(delimiter).map_or(0, |at| at + delimiter.len())].to_owned()
-        });
-        // On a narrow screen, a tap opens a folder without selecting it.
-        let tapped = || {
-            let inner = self.inner()?;
-            let inner = inner.borrow();
-            inner
-                .tree
-                .open_folders()
-                .into_iter()
-                .find(|it| inner.active.0.strip_prefix('f') == Some(it))
-        };
-        of_key
-            .or_else(|| self.folder.get_untracked())
-            .or_else(tapped)
-            .unwrap_or(root)
+    /// Returns the folder that the pane shows. Without a selection, that is the listed folder.
+    pub(super) fn shown_folder(self) -> Option<String> {
+        let address = self.route.address.get();
+        if address.get("key").is_some() {
+            return None;
+        }
+        self.folder.get().or_else(|| {
+            let root = scope(&address).0;
+            let is_folder = root.ends_with('/') && !self.look(Tree::is_empty);
+            let top = || Login::of_tab().listed_prefix(ListedNames::Keys, None, None);
+            (!self.is_narrow.get()).then(|| if is_folder { root } else { top() })
+        })
     }
 
     /// Reads the tree with reactive tracking.
@@ -258,16 +239,22 @@ impl Keys {
             inner.anchor = (String::new(), 0.0);
             inner.scroll(0.0);
         });
-        self.reveal(self.selected.get_untracked());
+        untrack(|| self.reveal());
     }
 
-    /// Opens a key's parent folders and scrolls to it once it is loaded.
-    fn reveal(self, key: Option<String>) {
-        let Some(key) = key else { return };
+    /// Opens the folders above the selected key or folder, and scrolls to its row once it is loaded.
+    fn reveal(self) {
+        let (key, folder) = (self.selected.get(), self.folder.get());
         self.change(|inner| {
-            if key.starts_with(inner.tree.root()) {
+            let is_listed = |name: &String| name.starts_with(inner.tree.root());
+            let is_below = |name: &String| is_listed(name) && name != inner.tree.root();
+            let (key, folder) = (key.filter(is_listed), folder.filter(is_below));
+            if let Some(key) = key {
                 inner.tree.reveal(&key);
                 inner.goal = Some(ScrollTarget::Row(format!("k{key}")));
+            } else if let Some(folder) = folder.filter(|_| !inner.tree.delimiter().is_empty()) {
+                inner.tree.reveal_folder(&folder);
+                inner.goal = Some(ScrollTarget::Row(format!("f{folder}")));
             }
         });
     }

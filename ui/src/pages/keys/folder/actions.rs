@@ -1,71 +1,78 @@
-//! What can be done with a whole folder: export, import, copy, rename and delete.
+//! What can be done with a folder or its selected keys: export, import, copy, rename and delete.
 
 use std::collections::BTreeSet;
 
 use conclave_shared::{api::access::Permission, plan::Plan};
 use leptos::prelude::*;
 
-use super::{OpenFolder, differences::ChosenKeys, import};
+use super::{OpenFolder, import};
 use crate::{
     api::{
         Login, folders,
         plans::{PlanJob, read_folder},
     },
-    browser::{TaskScope, download},
+    browser::download,
     model::{failure::UserMessage, folder::names, plan::counted},
     pages::keys::plan_form::{COPY, PlanForm, RENAME, dialog},
-    parts::{Button, Field, Line, ProblemBox},
+    parts::{Button, Field, Line, Menu, ProblemBox, Span},
 };
 
 const IMPORT: &str = "Import";
 
-fn export_button(
+/// The download of a folder or of some of its keys.
+#[derive(Clone, Copy)]
+pub(super) struct Export {
     folder: OpenFolder,
-    chosen: ChosenKeys,
-    hidden: Signal<bool>,
+    is_running: RwSignal<bool>,
     problem: RwSignal<UserMessage>,
-) -> AnyView {
-    let (scope, is_exporting) = (TaskScope::current(), RwSignal::new(false));
-    let export = move || {
-        if is_exporting.get_untracked() {
+}
+
+impl Export {
+    pub(super) fn new(folder: OpenFolder) -> Self {
+        Self {
+            folder,
+            is_running: RwSignal::default(),
+            problem: RwSignal::default(),
+        }
+    }
+
+    /// Without `selected` keys, exports the whole folder.
+    fn run(self, selected: BTreeSet<String>) {
+        if self.is_running.get_untracked() {
             return;
         }
-        is_exporting.set(true);
-        problem.set(UserMessage::default());
-        scope.spawn(async move {
-            let prefix = folder.prefix();
-            match folders::export(&prefix, &chosen.get_untracked()).await {
+        self.is_running.set(true);
+        self.problem.set(UserMessage::default());
+        self.folder.scope.spawn(async move {
+            let prefix = self.folder.prefix();
+            match folders::export(&prefix, &selected).await {
                 Ok(bytes) => download(&(names::export_stem(&prefix) + ".jsonl"), &bytes),
-                Err(why) => problem.set(why.message().prefixed("Not exported. ")),
+                Err(why) => self.problem.set(why.message().prefixed("Not exported. ")),
             }
-            is_exporting.set(false);
+            self.is_running.set(false);
         });
-    };
-    let label = move || match chosen.read().len() as u64 {
-        _ if is_exporting.get() => "Exporting…".to_owned(),
-        0 => "Export".to_owned(),
-        keys => format!("Export {}", counted(keys)),
-    };
-    view! { <Button icon="download" label testid="folder-export" hidden on_click=export /> }
+    }
+
+    pub(super) fn status(self) -> AnyView {
+        view! {
+            <Line class="waiting" role="status" text=move || if self.is_running.get() { "Exporting…" } else { "" } />
+            <ProblemBox testid="folder-problem" text=self.problem />
+        }
         .into_any()
+    }
 }
 
-fn delete_chosen(chosen: ChosenKeys) -> PlanJob {
-    let ids = Vec::from_iter(chosen.get_untracked());
-    PlanJob::delete_chosen(ids).on_done(move || chosen.update(BTreeSet::clear))
+fn read_only() -> Option<String> {
+    Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
 }
 
-/// While keys are chosen, the buttons are for those.
-pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>, chosen: ChosenKeys) -> AnyView {
-    let open = RwSignal::new("");
-    let problem = RwSignal::new(UserMessage::default());
-    let is_whole = move || chosen.read().is_empty();
-    let (hidden, off) = (
-        Signal::derive(move || is_empty.get() || folder.prefix().is_empty() || !is_whole()),
-        folder.denied,
-    );
-    let read_only =
-        || Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX");
+/// "New key" and the menu.
+pub(super) fn toolbar(
+    folder: OpenFolder,
+    export: Export,
+    creating: RwSignal<Option<String>>,
+) -> AnyView {
+    let (open, route, off) = (RwSignal::new(""), folder.route, folder.denied);
     let shown = move || {
         let verb = open.get();
         untrack(|| match verb {
@@ -74,26 +81,72 @@ pub(super) fn toolbar(folder: OpenFolder, is_empty: Signal<bool>, chosen: Chosen
             _ => dialog(folder.scope, open, copy_form(folder, verb)),
         })
     };
+    let is_flat = move || names::delimiter(&route.address.read()).is_empty();
+    let switch = move || route.go(&names::other_view(&route.address.get_untracked()), true);
+    let select = move || {
+        route.set("tab", "");
+        folder.is_selecting.set(true);
+    };
+    let whole = (!folder.prefix().is_empty()).then(|| view! {
+        <hr />
+        <Button label="Copy to…" testid="folder-copy" writes=true off=read_only on_click=move || open.set(COPY) />
+        <Button label="Rename…" testid="folder-rename" writes=true off on_click=move || open.set(RENAME) />
+        <hr />
+        <Button class="danger" label="Delete folder…" testid="folder-erase" writes=true off on_click=move || folder.plans.open(PlanJob::delete(&folder.prefix())) />
+    }.into_any());
     view! {
-        <div class="toolbar">
-            {export_button(folder, chosen, is_empty, problem)}
-            <Button
-                class="danger-button"
-                label=move || format!("Delete {}…", counted(chosen.read().len() as u64))
-                testid="chosen-delete"
-                writes=true
-                off=read_only
-                hidden=is_whole
-                on_click=move || folder.scope.run(&mut || folder.plans.open(delete_chosen(chosen)))
-            />
-            <Button label="Choose none" hidden=is_whole on_click=move || chosen.update(BTreeSet::clear) />
-            <Button icon="upload" label="Import…" testid="folder-import" hidden=move || !is_whole() writes=true off on_click=move || open.set(IMPORT) />
-            <Button label="Copy…" testid="folder-copy" writes=true off=read_only hidden on_click=move || open.set(COPY) />
-            <Button label="Rename…" testid="folder-rename" writes=true off hidden on_click=move || open.set(RENAME) />
-            <Button class="danger-button" label="Delete…" testid="folder-erase" writes=true off hidden on_click=move || folder.plans.open(PlanJob::delete(&folder.prefix())) />
+        <div class="toolbar push">
+            <Button class="primary" icon="plus" label="New key" testid="key-new" writes=true off=read_only on_click=move || creating.set(Some(folder.prefix())) />
+            <Menu label="More" testid="folder-menu">
+                <Button label=move || if is_flat() { "Show as folders" } else { "Show as flat list" } testid="folder-view" on_click=switch />
+                <Button label="Select keys" testid="folder-select" on_click=select />
+                <hr />
+                <Button label="Import…" testid="folder-import" writes=true off on_click=move || open.set(IMPORT) />
+                <Button label="Export" testid="folder-export" on_click=move || export.run(BTreeSet::new()) />
+                {whole}
+            </Menu>
         </div>
-        <ProblemBox testid="folder-problem" text=problem />
         {shown}
+    }
+    .into_any()
+}
+
+/// The foot of the pane while keys are being selected.
+pub(super) fn selection(folder: OpenFolder, export: Export) -> AnyView {
+    let selected = folder.selected;
+    let needs_keys = move || {
+        selected
+            .read()
+            .is_empty()
+            .then(|| "Select keys first.".to_owned())
+    };
+    let delete = move || {
+        let job = PlanJob::delete_chosen(Vec::from_iter(selected.get_untracked()));
+        folder
+            .plans
+            .open(job.on_done(move || selected.update(BTreeSet::clear)));
+    };
+    let end = move || {
+        selected.update(BTreeSet::clear);
+        folder.is_selecting.set(false);
+        folder.focus("[data-testid=folder-menu]");
+    };
+    view! {
+        <footer class="pane-foot">
+            <Span text=move || format!("{} selected", counted(selected.read().len() as u64)) />
+            <div class="toolbar push">
+                <Button label="Export" testid="chosen-export" off=needs_keys on_click=move || export.run(selected.get_untracked()) />
+                <Button
+                    class="danger-button"
+                    label="Delete…"
+                    testid="chosen-delete"
+                    writes=true
+                    off=move || read_only().or_else(needs_keys)
+                    on_click=move || folder.scope.run(&mut || delete())
+                />
+                <Button label="Done" testid="chosen-done" on_click=end />
+            </div>
+        </footer>
     }
     .into_any()
 }

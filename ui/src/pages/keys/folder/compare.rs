@@ -37,7 +37,8 @@ type FolderComparison = LiveResource<Vec<Arc<ComparedValues>>>;
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
     if folder.prefix().is_empty() {
-        return view! { <Line class="quiet" text="The top folder contains all others. Select one of them to compare it." /> }.into_any();
+        return view! { <Line class="quiet" text="Open a folder to compare it with another." /> }
+            .into_any();
     }
     let typed = RwSignal::new(String::new());
     let submit = move |event: SubmitEvent| {

@@ -1,62 +1,39 @@
-//! The Keys tab: the space that a folder takes, and its keys with the start of their values.
+//! The Keys tab: a folder's subfolders, and its keys with the start of their values.
 
-use conclave_shared::api::folders::Usage;
 use leptos::prelude::*;
 
 use super::{
-    OpenFolder, actions,
-    differences::{ChosenKeys, checkbox, last_change},
+    OpenFolder,
+    differences::{checkbox, last_change},
     status,
 };
 use crate::{
-    api::{LiveResource, folders},
-    model::{
-        folder::{
-            names,
-            rows::{FolderKey, FolderPage, SpaceBar, bars},
-        },
-        plan::counted,
-        text::{count, size},
+    api::{Live, LiveResource, folders},
+    browser::monotonic_ms,
+    model::folder::{
+        names,
+        rows::{FolderKey, FolderPage, Subfolder},
     },
-    parts::{Age, Button, Line, Rows, Span, href},
+    parts::{Age, Button, Icon, Line, Name, Rows, Span, href},
 };
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
-    let usage = folder.load::<Usage>(async |prefix, _| folders::usage(prefix).await);
-    let total = |usage: &Usage| match usage.keys {
-        0 => "This folder has no keys. History shows those that were deleted.".to_owned(),
-        keys => format!(
-            "{}, {}. Names and values take {}.",
-            counted(keys),
-            count(usage.folder_count, "subfolder", "subfolders"),
-            size(usage.bytes)
-        ),
-    };
-    let chosen = ChosenKeys::default();
-    let contents = folder.by_param("start", move |start| {
-        let start = start.unwrap_or_default();
-        let page = folder.load::<FolderPage>(async move |prefix, known| {
-            folders::page(prefix, &start, known).await
-        });
-        vec![
-            status(vec![*usage, *page]),
-            view! { <Line class="quiet" testid="folder-total" text=move || usage.look(total) /> }.into_any(),
-            view! { <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div> }.into_any(),
-            table(folder, page, chosen),
-        ]
-        .into_any()
+    let range = Memo::new(move |_| {
+        let address = folder.route.address.read();
+        let text = |name| address.get(name).unwrap_or_default();
+        [names::delimiter(&address), text("start"), text("listed")].map(str::to_owned)
     });
-    let is_empty = Signal::derive(move || usage.look(|it| it.keys == 0));
-    vec![
-        actions::toolbar(folder, is_empty, chosen),
-        contents.into_any(),
-    ]
-    .into_any()
+    let shown = move || {
+        let range = range.get();
+        untrack(|| table(folder, range))
+    };
+    shown.into_any()
 }
 
 /// A link to a subfolder or a key.
-fn link(folder: OpenFolder, id: String, is_folder: bool) -> AnyView {
-    let name = names::relative(&folder.prefix(), &id);
+pub(super) fn link(folder: OpenFolder, id: String, is_folder: bool) -> AnyView {
+    let text = names::relative(&folder.prefix(), &id);
+    let name = if is_folder { "folder" } else { "file" };
     let target = move || {
         if is_folder {
             href(&names::address_of(folder.route.address.get(), Some(&id)))
@@ -64,83 +41,96 @@ fn link(folder: OpenFolder, id: String, is_folder: bool) -> AnyView {
             folder.route.link("key", Some(&id))
         }
     };
-    view! { <a class="mono" href=target>{name}</a> }.into_any()
+    view! { <a class="with-icon plain mono" data-kind=name data-noscroll href=target><Icon name /><Name text /></a> }.into_any()
 }
 
-fn chart(folder: OpenFolder, usage: LiveResource<Usage>, of_folders: bool) -> AnyView {
-    let (title, testid) = if of_folders {
-        ("Largest subfolders", "space-folder")
-    } else {
-        ("Largest keys", "space-key")
+/// `range` is as in [`folders::page`].
+fn table(folder: OpenFolder, range: [String; 3]) -> AnyView {
+    let is_first = range[1].is_empty();
+    let page = folder
+        .load::<FolderPage>(async move |prefix, known| folders::page(prefix, &range, known).await);
+    let has_rows = move || page.look(|it| it.folders.len() + it.keys.len() > 0);
+    let is_last = move || !page.look(|it| it.next.is_some());
+    let note = move || match page.has_data() && !has_rows() {
+        true if is_first => "This folder has no keys. History shows those that were deleted.",
+        true => "There are no further keys.",
+        false => "",
     };
-    let bar = move |bar: Memo<SpaceBar>| {
-        view! {
-            <li data-testid=testid style=("--share", move || format!("{}%", bar.read().percent))>
-                {link(folder, bar.get().id, of_folders)}
-                <Span class="quiet" text=move || bar.get().amount />
-            </li>
-        }
-    };
-    // A few keys are all in sight in the table.
-    let is_useful = move |it: &Usage| {
-        if of_folders {
-            it.folder_count > 0
-        } else {
-            it.keys > it.largest.len() as u64
-        }
+    let turn = move |start: Option<String>| {
+        let address = folder.route.address.get_untracked();
+        let last = page.look(|it| Some(it.folders.last()?.prefix.clone()));
+        let listed = last
+            .as_deref()
+            .or(address.get("listed"))
+            .filter(|_| start.is_some());
+        let next = address.clone().with("start", start.as_deref());
+        folder.route.go(&next.with("listed", listed), false);
+        folder.focus("#folder-keys");
     };
     view! {
-        <div class="keys-section" hidden=move || !usage.look(is_useful)>
-            <h3>{title}</h3>
-            <ol><Rows each=move || usage.look(|it| bars(it, of_folders)) key=|bar| bar.id.clone() children=bar /></ol>
-        </div>
-    }
-    .into_any()
-}
-
-fn table(folder: OpenFolder, page: LiveResource<FolderPage>, chosen: ChosenKeys) -> AnyView {
-    let is_first = folder.route.address.read().get("start").is_none();
-    let next = move || page.look(|it| it.next.clone());
-    let turn = move |start: Option<String>| folder.show("start", start.as_deref(), "#folder-keys");
-    view! {
-        <table class="folder-table" aria-label="Keys of the folder" hidden=move || page.look(|it| it.keys.len()) == 0>
-            <thead><tr><th>"Name"</th><th>"Value"</th><th>"Size"</th><th>"Last change"</th></tr></thead>
-            <tbody><Rows each=move || page.look(|it| it.keys.clone()) key=|key| key.id.clone() children=move |key| row(folder, key, chosen) /></tbody>
+        {status(vec![*page])}
+        <Line class="quiet" testid="folder-empty" text=note />
+        <table class="table folder-table" aria-label="Keys of the folder" hidden=move || !has_rows()>
+            <thead><tr><th>"Name"</th><th>"Value"</th><th>"Last change"</th></tr></thead>
+            <tbody>
+                <Rows each=move || page.look(|it| it.folders.clone()) key=|it| it.prefix.clone() children=move |it| subfolder_row(folder, it) />
+                <Rows each=move || page.look(|it| it.keys.clone()) key=|it| it.id.clone() children=move |it| key_row(folder, page, it) />
+            </tbody>
         </table>
-        <div class="toolbar">
+        <div class="toolbar" hidden=move || is_first && is_last()>
             <Button label="First keys" hidden=is_first on_click=move || turn(None) />
-            <Button label="Next keys" testid="folder-next" hidden=move || next().is_none() on_click=move || turn(next()) />
+            <Button label="Next keys" testid="folder-next" hidden=is_last on_click=move || turn(page.look(|it| it.next.clone())) />
         </div>
     }
     .into_any()
 }
 
-fn row(folder: OpenFolder, key: Memo<FolderKey>, chosen: ChosenKeys) -> AnyView {
-    let cell = |content: AnyView| view! { <td>{content}</td> }.into_any();
-    let span = |class, text: String| view! { <Span class text /> }.into_any();
-    let facts = move || {
-        let key = key.get();
-        let value = key.start.map_or_else(
-            |why| span("badge", why.to_owned()),
-            |text| span("mono", text),
-        );
-        let written = match key.written {
-            Some((moment_ms, author)) => vec![
-                view! { <Age moment_ms /> }.into_any(),
-                span("quiet", format!(" by {author}")),
-            ]
-            .into_any(),
-            None => last_change(key.id, key.revision),
-        };
-        vec![
-            cell(value),
-            cell(span("quiet", size(key.bytes))),
-            cell(written),
-        ]
-        .into_any()
+fn row(testid: &'static str, name: Vec<AnyView>, value: AnyView, change: AnyView) -> AnyView {
+    view! { <tr data-testid=testid><th scope="row"><div>{name}</div></th><td>{value}</td><td>{change}</td></tr> }.into_any()
+}
+
+fn subfolder_row(folder: OpenFolder, subfolder: Memo<Subfolder>) -> AnyView {
+    let name = link(folder, subfolder.get().prefix, true);
+    let amount = view! { <Span text=move || subfolder.get().amount /> }.into_any();
+    row("folder-child", vec![name], amount, ().into_any())
+}
+
+fn key_row(folder: OpenFolder, page: LiveResource<FolderPage>, key: Memo<FolderKey>) -> AnyView {
+    let (id, now) = (key.get().id, Live::from_context().now);
+    let check = move || {
+        folder.is_selecting.get().then(|| {
+            let id = key.get_untracked().id;
+            checkbox(
+                folder.selected,
+                id.clone(),
+                names::relative(&folder.prefix(), &id),
+            )
+        })
     };
-    let id = key.get().id;
-    let check = checkbox(chosen, id.clone(), names::relative(&folder.prefix(), &id));
-    view! { <tr data-testid="folder-key"><td><div class="folder-difference">{check} {link(folder, id, false)}</div></td> {facts}</tr> }
-        .into_any()
+    let expiry = move || {
+        now.track();
+        key.read()
+            .expiry((monotonic_ms() as u64).saturating_sub(page.read_ms()))
+    };
+    let badge = move || {
+        let expires = key.read().ttl_ms.is_some() || key.read().has_lease;
+        expires
+            .then(|| view! { <span class="badge"><Icon name="clock" /><Span text=expiry /></span> })
+    };
+    let value = move || {
+        let key = key.get();
+        let class = if key.start.is_ok() { "mono" } else { "quiet" };
+        let lock = (key.start == Err("secret")).then(|| view! { <Icon name="locks" /> }.into_any());
+        view! { {lock} <Span class text=key.preview() /> }.into_any()
+    };
+    // The rest of a TTL differs in each listing, and must not repeat the look-up of the author.
+    let version = Memo::new(move |_| (key.read().revision, key.get().written));
+    let change = move || match version.get() {
+        (_, Some((moment_ms, author))) => {
+            view! { <Age moment_ms /> <Span text=format!(" by {author}") /> }.into_any()
+        }
+        (revision, None) => last_change(key.get_untracked().id, revision),
+    };
+    let name = vec![check.into_any(), link(folder, id, false), badge.into_any()];
+    row("folder-key", name, value.into_any(), change.into_any())
 }

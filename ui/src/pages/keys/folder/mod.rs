@@ -1,4 +1,4 @@
-//! The pane of a folder, with the tabs Keys, History and Compare.
+//! The pane of a folder, with the tabs Keys, History, Compare and Space.
 
 mod actions;
 mod compare;
@@ -6,24 +6,30 @@ mod contents;
 mod differences;
 mod history;
 mod import;
+mod space;
 
 use conclave_shared::{api::access::Permission, plan::is_reserved};
 use leptos::prelude::*;
 
+use super::{path::Breadcrumb, state::Keys};
 use crate::{
     api::{LiveResource, Loader, Login, plans::Plans},
-    browser::{TaskScope, after, focus},
+    browser::{TaskScope, after, focus, pause, spawn},
     model::{failure::ApiError, folder::names},
-    parts::{Button, LoadStatus, Tabs, ViewState, WhyOff},
+    parts::{LoadStatus, Tabs, ViewState, WhyOff},
 };
 
 const TABS: &[(&str, &str)] = &[
     ("folder-keys", "Keys"),
     ("folder-history", "History"),
     ("folder-compare", "Compare"),
+    ("folder-space", "Space"),
 ];
 /// The values of the URL's `tab`.
-const TAB_NAMES: [&str; 3] = ["", "history", "compare"];
+const TAB_NAMES: [&str; 4] = ["", "history", "compare", "space"];
+/// The tabs wait for the folder's first rows in the tree, in at most this many steps of about two frames.
+const ROW_CHECKS: u32 = 10;
+const ROW_CHECK_MS: u32 = 32;
 
 /// The folder that the pane shows. Cheap to copy.
 #[derive(Clone, Copy)]
@@ -35,6 +41,9 @@ struct OpenFolder {
     scope: TaskScope,
     /// The reason why the folder may not be changed.
     denied: Signal<Option<String>>,
+    /// The rows of the tab Keys have checkboxes.
+    is_selecting: RwSignal<bool>,
+    selected: differences::ChosenKeys,
 }
 
 impl OpenFolder {
@@ -90,24 +99,41 @@ fn status(loaders: Vec<Loader>) -> AnyView {
     view! { <LoadStatus loaders testid="folder-problem" /> }.into_any()
 }
 
+/// Becomes true once the tree has painted the folder's first rows. A tab's requests would delay them.
+fn after_tree(keys: Keys, folder: String) -> RwSignal<bool> {
+    let is_opening = move || untrack(|| keys.look(|tree| tree.is_opening(&folder)));
+    let is_ready = RwSignal::new(!is_opening());
+    if !is_ready.get_untracked() {
+        spawn(async move {
+            for _ in 0..ROW_CHECKS {
+                let has_rows = !is_opening();
+                pause(ROW_CHECK_MS).await;
+                if has_rows {
+                    break;
+                }
+            }
+            is_ready.set(true);
+        });
+    }
+    is_ready
+}
+
 #[component]
-pub(super) fn FolderPane(prefix: String) -> impl IntoView {
+pub(super) fn FolderPane(keys: Keys, prefix: String) -> impl IntoView {
     let (route, needed) = (ViewState::from_context(), prefix.clone());
     let denied = Signal::derive(move || {
         let reserved = is_reserved(needed.as_bytes()).then(|| names::RESERVED.to_owned());
         reserved.or_else(|| Login::of_tab().lacks(Permission::Write(&needed)))
     });
-    let title = if prefix.is_empty() {
-        "Top folder".into_any()
-    } else {
-        super::path::path_links(&prefix)
-    };
+    let is_ready = after_tree(keys, prefix.clone());
     let folder = OpenFolder {
         prefix: StoredValue::new(prefix),
         route,
         plans: Plans::from_context(),
         scope: TaskScope::current(),
         denied,
+        is_selecting: RwSignal::default(),
+        selected: RwSignal::default(),
     };
     let index = |tab: Option<&str>| {
         TAB_NAMES
@@ -115,20 +141,24 @@ pub(super) fn FolderPane(prefix: String) -> impl IntoView {
             .position(|it| Some(*it) == tab)
             .unwrap_or(0)
     };
-    let is_top = move || {
-        let prefix = folder.prefix();
-        prefix.is_empty() || !Login::of_tab().allows(Permission::Read(names::parent(&prefix)))
+    let tabs = [contents::tab, history::tab, compare::tab, space::tab];
+    let panel = move || {
+        is_ready
+            .get()
+            .then(|| folder.by_param("tab", move |tab| tabs[index(tab.as_deref())](folder)))
     };
+    let export = actions::Export::new(folder);
     view! {
-        <section class="folder" data-testid="folder-pane" aria-label="Folder">
-            <div class="folder-head">
-                <h2 class="mono" data-testid="folder-name">{title}</h2>
-                <Button class="quiet-button" icon="arrow-up" label="Parent folder" testid="folder-up" hidden=is_top on_click=move || folder.go(names::parent(&folder.prefix())) />
-            </div>
-            <WhyOff denied />
+        <section class="pane folder" data-testid="folder-pane" aria-label="Folder">
+            <header class="pane-head">
+                <Breadcrumb id=folder.prefix() testid="folder-name" />
+                {actions::toolbar(folder, export, keys.creating)}
+            </header>
+            <div class="pane-note"><WhyOff denied /> {export.status()}</div>
             <Tabs label="Folder" tabs=TABS selected=move || index(route.address.read().get("tab")) on_select=move |at: usize| route.set("tab", TAB_NAMES[at])>
-                {folder.by_param("tab", move |tab| [contents::tab, history::tab, compare::tab][index(tab.as_deref())](folder))}
+                {panel}
             </Tabs>
+            {move || folder.is_selecting.get().then(|| actions::selection(folder, export))}
         </section>
     }
     .into_any()

@@ -137,11 +137,9 @@ impl Keys {
         self.route.go(&self.toggled(folder), true);
     }
 
-    /// Opens a folder and shows its pane beside the list. A folder that is shown already, or whose
-    /// pane would replace the list, is only toggled.
+    /// Opens a folder and shows its pane. A folder that is shown already is only toggled.
     pub(in crate::pages::keys) fn select(self, folder: &str, is_open: bool) {
-        if self.is_narrow.get_untracked() || self.folder.read_untracked().as_deref() == Some(folder)
-        {
+        if self.folder.read_untracked().as_deref() == Some(folder) {
             return self.toggle(folder);
         }
         let address = if is_open {
@@ -151,12 +149,6 @@ impl Keys {
         };
         self.route
             .go(&names::address_of(address, Some(folder)), false);
-    }
-
-    /// Shows a tab of a folder's pane.
-    pub(in crate::pages::keys) fn show_folder(self, folder: &str, tab: Option<&str>) {
-        let address = names::address_of(self.route.address.get_untracked(), Some(folder));
-        self.route.go(&address.with("tab", tab), false);
     }
 
     /// Toggles a folder, and returns the address that has the open folders.

@@ -1,68 +1,17 @@
-//! The key list's header and search field.
+//! The search field above the tree.
 
-use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
-use super::{
-    Spaces,
-    state::{Keys, scope},
-};
+use super::state::Keys;
 use crate::{
-    api::Login,
     browser::{after, focus},
-    parts::{Button, Icon, Title, WhyOff},
+    parts::{Button, Icon},
 };
 
 /// Debounce delay for typing, in milliseconds.
 const TYPED_MS: u32 = 120;
 
-/// The title, the view switch and the "New key" button.
-#[component]
-pub(super) fn Head(keys: Keys) -> impl IntoView {
-    let route = keys.route;
-    let delimiter = move || scope(&route.address.read()).1;
-    let show = move |view: Option<&str>| {
-        let address = route.address.get_untracked();
-        let delimiter = address.get("delimiter").filter(|text| !text.is_empty());
-        route.go(
-            &address
-                .clone()
-                .with("delimiter", delimiter)
-                .with("view", view),
-            true,
-        );
-    };
-    let folders = move || match delimiter().as_str() {
-        "" | "/" => "Folders".to_owned(),
-        other => format!("Folders by {other}"),
-    };
-    let denied = Signal::derive(|| {
-        Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
-    });
-    view! {
-        <Title text="Keys">
-            <div class="toolbar">
-                <WhyOff denied />
-                <Spaces is_multi=false />
-                <div class="segments" role="group" aria-label="Show as">
-                    <Button testid="view-tree" label=folders pressed=move || !delimiter().is_empty() on_click=move || show(None) />
-                    <Button testid="view-flat" label="Flat" pressed=move || delimiter().is_empty() on_click=move || show(Some("flat")) />
-                </div>
-                <Button
-                    class="primary"
-                    testid="key-new"
-                    label="New key"
-                    writes=true
-                    off=denied
-                    on_click=move || keys.creating.set(Some(keys.new_name()))
-                />
-            </div>
-        </Title>
-    }
-}
-
-/// The search field.
 #[component]
 pub(super) fn Search(keys: Keys) -> impl IntoView {
     let prefix = keys.route.param("prefix");
@@ -112,7 +61,6 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
                 <input
                     type="text"
                     id="key-search"
-                    class="mono"
                     data-testid="key-search"
                     data-search=""
                     aria-label="Search names and values"
@@ -136,4 +84,5 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
                 />
             </div>
     }
+    .into_any()
 }
