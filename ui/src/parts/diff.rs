@@ -3,7 +3,7 @@
 use conclave_shared::plan::PlanValue;
 use leptos::{either::Either, prelude::*};
 
-use super::{Line, SecretSwitch};
+use super::{Line, SecretSwitch, SecretsShown};
 use crate::model::{
     text::count,
     value::{
@@ -32,16 +32,16 @@ pub(crate) fn ValueDiff(
 ) -> impl IntoView {
     let sides = || new.iter().chain(&old);
     let title = sides().find_map(|it| kubernetes::title(&it.bytes));
-    let has_secret =
-        use_context::<SecretValues>().is_some() || sides().any(|it| is_secret(&id, &it.bytes));
-    let is_shown = RwSignal::new(!has_secret);
+    let is_all_secret = use_context::<SecretValues>().is_some();
+    let has_secret = is_all_secret || sides().any(|it| is_secret(&id, &it.bytes));
+    let is_shown = use_context::<SecretsShown>().map_or_else(RwSignal::default, |it| it.0);
     let body = move || {
-        let compare = if is_shown.get() {
-            ValueComparison::of
+        let (old, new) = (old.as_ref(), new.as_ref());
+        let ValueComparison { notes, old, new } = if has_secret && !is_shown.get() {
+            ValueComparison::masked((!is_all_secret).then_some(id.as_str()), old, new)
         } else {
-            ValueComparison::masked
+            ValueComparison::of(old, new)
         };
-        let ValueComparison { notes, old, new } = compare(old.as_ref(), new.as_ref());
         view! {
             <Line class="diff-note" testid="diff-note" text=notes.join(" ") />
             {(old != new).then(|| line_diff(&old, &new))}

@@ -3,15 +3,29 @@
 use leptos::prelude::*;
 
 use super::{Button, Span};
+use crate::model::value::{highlight::coloured_lines, syntax::ValueFormat};
+
+const HIDDEN: &str = "Secrets are hidden.";
+/// Largest masked text that gets colours, bytes.
+const COLOURED_BYTES: usize = 32 << 10;
+
+/// The one switch of a key's pane. In this context, every diff follows it.
+#[derive(Clone, Copy)]
+pub(crate) struct SecretsShown(pub(crate) RwSignal<bool>);
 
 /// The button that shows a Secret's data, and hides it again.
 #[component]
-pub(crate) fn SecretSwitch(is_shown: RwSignal<bool>) -> impl IntoView {
+pub(crate) fn SecretSwitch(
+    is_shown: RwSignal<bool>,
+    /// Stands beside the button while the secrets are hidden.
+    #[prop(default = HIDDEN)]
+    hint: &'static str,
+) -> impl IntoView {
     let word = move |words: [&'static str; 2]| move || words[usize::from(is_shown.get())];
     view! {
         <div class="toolbar">
             <Button testid="secret-switch" label=word(["Show secret", "Hide secret"]) on_click=move || is_shown.set(!is_shown.get_untracked()) />
-            <Span class="hint" text=word(["The data is hidden.", ""]) />
+            <Span class="hint" text=word([hint, ""]) />
         </div>
     }
     .into_any()
@@ -22,6 +36,10 @@ pub(crate) fn SecretSwitch(is_shown: RwSignal<bool>) -> impl IntoView {
 pub(crate) fn SecretGate(
     masked: Signal<Option<String>>,
     #[prop(optional)] is_shown: RwSignal<bool>,
+    #[prop(default = HIDDEN)] hint: &'static str,
+    /// Colours the masked text.
+    #[prop(optional, into)]
+    format: Signal<Option<ValueFormat>>,
     children: ChildrenFn,
 ) -> impl IntoView {
     let is_secret = Memo::new(move |_| masked.read().is_some());
@@ -29,7 +47,7 @@ pub(crate) fn SecretGate(
     let switch = move || {
         is_secret
             .get()
-            .then(|| view! { <SecretSwitch is_shown /> }.into_any())
+            .then(|| view! { <SecretSwitch is_shown hint /> }.into_any())
     };
     let body = move || {
         if !is_hidden.get() {
@@ -37,10 +55,20 @@ pub(crate) fn SecretGate(
         }
         view! {
             <pre class="value-hex" data-testid="secret-masked" data-view="fields" tabindex="0" role="group" aria-label="Value without its secret data">
-                {move || masked.get().unwrap_or_default()}
+                {move || coloured(&masked.get().unwrap_or_default(), format.get())}
             </pre>
         }
         .into_any()
     };
     (switch, body).into_any()
+}
+
+fn coloured(text: &str, format: Option<ValueFormat>) -> AnyView {
+    let pieces = match format {
+        Some(format) if text.len() <= COLOURED_BYTES => coloured_lines(format, text, 0, usize::MAX),
+        _ => vec![("", text)],
+    };
+    let piece =
+        |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
+    pieces.into_iter().map(piece).collect_view().into_any()
 }

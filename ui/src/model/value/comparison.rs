@@ -21,16 +21,19 @@ pub struct ValueComparison {
 impl ValueComparison {
     #[must_use]
     pub fn of(old: Option<&PlanValue>, new: Option<&PlanValue>) -> Self {
-        Self::with(old, new, Self::compare_bytes)
+        Self::with(old, new, &Self::compare_bytes)
     }
 
-    /// Compares two versions of a Secret without showing their data.
+    /// Compares two versions of `key` without showing their secrets. Without a key, both are
+    /// secret as a whole.
     #[must_use]
-    pub fn masked(old: Option<&PlanValue>, new: Option<&PlanValue>) -> Self {
-        Self::with(old, new, |found, old, new, _| {
-            [found.old, found.new] = secret::masked_pair(&old.bytes, &new.bytes);
-            if found.old == found.new {
+    pub fn masked(key: Option<&str>, old: Option<&PlanValue>, new: Option<&PlanValue>) -> Self {
+        Self::with(old, new, &|found, old, new, _| {
+            let [old, new] = secret::masked_pair(key, &old.bytes, &new.bytes);
+            if old == new {
                 found.note("The values differ in a part that is not shown.");
+            } else {
+                found.compare_texts(&old, &new);
             }
         })
     }
@@ -38,7 +41,7 @@ impl ValueComparison {
     fn with(
         old: Option<&PlanValue>,
         new: Option<&PlanValue>,
-        compare: fn(&mut Self, &PlanValue, &PlanValue, bool),
+        compare: &dyn Fn(&mut Self, &PlanValue, &PlanValue, bool),
     ) -> Self {
         let (mut found, absent) = (Self::default(), PlanValue::default());
         let (before, after) = (old.unwrap_or(&absent), new.unwrap_or(&absent));

@@ -28,7 +28,7 @@ impl JsonError {
 ///
 /// The first syntax error.
 pub fn check(text: &str) -> Result<(), JsonError> {
-    read(text, |_, _| {})
+    read(text, &mut |_, _| {})
 }
 
 /// Re-indents with two spaces, leaving tokens unchanged. A trailing newline is kept but never
@@ -43,7 +43,7 @@ pub fn format(text: &str) -> Result<String, JsonError> {
     let mut depth = 0_usize;
     let mut is_fresh = false;
     let mut too_deep = None;
-    read(text, |start, token| {
+    read(text, &mut |start, token| {
         if too_deep.is_some() {
             return;
         }
@@ -93,7 +93,7 @@ pub(super) fn scalars(
     take: &mut dyn FnMut(&[&str], usize, &str),
 ) -> Result<(), JsonError> {
     let mut path = Vec::new();
-    read(text, |start, token| {
+    read(text, &mut |start, token| {
         let end = start + token.len();
         match (token, path.last_mut()) {
             ("{" | "[", _) => path.push(""),
@@ -104,6 +104,25 @@ pub(super) fn scalars(
             }
             _ => take(&path, start, token),
         }
+    })
+}
+
+/// Calls `take` for each name of a document, with the offset of its object, its own offset, and its
+/// text without escapes.
+pub(super) fn names(text: &str, take: &mut dyn FnMut(usize, usize, &str)) -> Result<(), JsonError> {
+    let (mut objects, mut previous) = (Vec::new(), 0..0);
+    read(text, &mut |start, token| {
+        match (token, objects.last()) {
+            ("{", _) => objects.push(start),
+            ("}", _) => objects.truncate(objects.len() - 1),
+            (":", Some(object)) => {
+                let quoted = &text[previous.clone()];
+                let name = serde_json::from_slice::<String>(quoted.as_bytes());
+                take(*object, previous.start, name.as_deref().unwrap_or(quoted));
+            }
+            _ => {}
+        }
+        previous = start..start + token.len();
     })
 }
 
@@ -123,7 +142,7 @@ enum JsonState {
 
 /// Calls `take` with each token's offset and text. Iterative, so deep nesting cannot overflow the
 /// stack.
-fn read(text: &str, mut take: impl FnMut(usize, &str)) -> Result<(), JsonError> {
+fn read(text: &str, take: &mut dyn FnMut(usize, &str)) -> Result<(), JsonError> {
     let bytes = text.as_bytes();
     let mut open = Vec::new();
     let mut next = JsonState::Value;
@@ -281,13 +300,18 @@ fn number(text: &str, start: usize) -> Result<usize, JsonError> {
 }
 
 fn fault(text: &str, at: usize, what: &'static str) -> JsonError {
+    let (line, column) = position(text, at);
+    JsonError { line, column, what }
+}
+
+/// Returns the line and the column of a byte.
+pub(super) fn position(text: &str, at: usize) -> (usize, usize) {
     let before = text.get(..at).unwrap_or(text);
     let last = before.rfind('\n').map_or(0, |end| end + 1);
-    JsonError {
-        line: before.matches('\n').count() + 1,
-        column: before[last..].chars().count() + 1,
-        what,
-    }
+    (
+        before.matches('\n').count() + 1,
+        before[last..].chars().count() + 1,
+    )
 }
 
 #[cfg(test)]

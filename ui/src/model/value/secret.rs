@@ -1,110 +1,36 @@
 //! Recognises values that have passwords or private keys, and describes them without their data.
 //!
-//! Everything is hidden that is not known to be harmless. That includes all annotations, because
-//! `kubectl apply` and other tools copy the data into them.
+//! In a JSON or YAML mapping, `masking` finds the parts to hide. Of any other secret value,
+//! everything is hidden that is not known to be harmless. That includes all annotations of a
+//! Kubernetes object, because `kubectl apply` and other tools copy the data into them.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
+    diff::{self, DiffOp},
     editing::{Draft, EditState},
     json, kubernetes,
-    record::beginning,
+    masking::{MaskedText, has_secret_data},
+    record::{KeyRecord, beginning},
+    secret_signs::{has_password_in_url, has_secret_field, is_named_like_secret},
 };
 
 /// Bytes of a masked value that are shown.
 const SHOWN_BYTES: usize = 256 << 10;
 
-/// Endings of a word that names a secret, as in `PGPASS`, and ordinary words that end so.
-const SECRET_ENDINGS: &str =
-    "pass pwd pw passphrase secret token credential apikey secretkey privatekey accesskey";
-const ORDINARY_WORDS: &str = "bypass compass proxypass";
-/// Endings of a field's name that mark its value as a secret.
-const SECRET_FIELDS: [&str; 9] = [
-    "password",
-    "passwd",
-    "passphrase",
-    "secret",
-    "token",
-    "apikey",
-    "secretkey",
-    "privatekey",
-    "accesskey",
-];
-
-/// Matches `db/password`, `API_KEY` and `clientSecret2`, but not `tokenizer`.
-fn is_named_like_secret(key: &str) -> bool {
-    let mut letters = String::new();
-    let mut rest = key.chars().peekable();
-    while let Some(letter) = rest.next() {
-        if !letter.is_ascii_alphabetic() {
-            continue;
-        }
-        letters.push(letter.to_ascii_lowercase());
-        if rest.peek().is_some_and(|next| {
-            next.is_ascii_lowercase() || (next.is_ascii_uppercase() && letter.is_ascii_uppercase())
-        }) {
-            continue;
-        }
-        let singular = letters.strip_suffix('s').unwrap_or(&letters);
-        let ends_with_any = |words: &str| {
-            words
-                .split(' ')
-                .any(|it| letters.ends_with(it) || singular.ends_with(it))
-        };
-        if ends_with_any(SECRET_ENDINGS) && !ends_with_any(ORDINARY_WORDS) {
-            return true;
-        }
-    }
-    letters.contains("password") || letters.contains("passwd")
-}
-
-/// Matches `postgres://app:hunter2@db`.
-fn has_password_in_url(text: &str) -> bool {
-    text.split("://").skip(1).any(|rest| {
-        let ends_authority = |it: char| it.is_whitespace() || matches!(it, '/' | '"' | '\'');
-        let authority = rest.split(ends_authority).next().unwrap_or_default();
-        let login = authority
-            .rsplit_once('@')
-            .and_then(|it| it.0.split_once(':'));
-        login.is_some_and(|(_, password)| !password.is_empty() && !password.starts_with("${"))
-    })
-}
-
-/// Matches `"password": "a"`, `api_key: a` and `DB_PASSWORD=a`, but not `secretName: a`,
-/// `token: 7`, `usePassword: true` or `password: ${DB}`.
-fn has_secret_field(text: &str) -> bool {
-    let is_filler = |it: char| matches!(it, ' ' | '\t' | '"' | '\'' | '\\');
-    text.match_indices([':', '=']).any(|(at, _)| {
-        let name = text[..at].trim_end_matches(is_filler);
-        let ends_with = |word: &&str| {
-            let mut letters = name.bytes().rev().filter(|it| !matches!(it, b'_' | b'-'));
-            let mut wanted = word.bytes().rev();
-            wanted.all(|it| {
-                letters
-                    .next()
-                    .is_some_and(|letter| letter.eq_ignore_ascii_case(&it))
-            })
-        };
-        let Some(word) = SECRET_FIELDS.into_iter().find(ends_with) else {
-            return false;
-        };
-        let rest = text[at + 1..].trim_start_matches([' ', '\t', '\\']);
-        let rest = rest.strip_prefix(['"', '\'']).unwrap_or(rest);
-        let ends_value = |it: char| is_filler(it) || matches!(it, ',' | '}' | '\r' | '\n');
-        let value = rest.split(ends_value).next().unwrap_or_default();
-        let is_count = word == "token" && value.bytes().all(|it| it.is_ascii_digit());
-        let is_no_data = ["", "true", "false", "null"]
-            .iter()
-            .any(|it| value.eq_ignore_ascii_case(it));
-        !(is_no_data || is_count || value.starts_with(['{', '[']) || value.starts_with("${"))
-    })
-}
-
-/// Returns true for what may be a secret: by its name, by a password or a private key in its text,
-/// or by its kind in protobuf, JSON or YAML. The kind may be at any depth, as in a list or a quoted
-/// manifest.
+/// Returns true for a value that is a secret, or has one in it.
 #[must_use]
 pub fn is_secret(key: &str, value: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(value);
+    is_all_secret(key, value)
+        || has_password_in_url(&text)
+        || has_secret_field(&text)
+        || has_secret_data(&text)
+}
+
+/// Returns true for what is secret as a whole: by its name, by a private key in its text, or by its
+/// kind in protobuf, JSON or YAML. The kind may be at any depth, as in a list or a quoted manifest.
+fn is_all_secret(key: &str, value: &[u8]) -> bool {
     let text = String::from_utf8_lossy(value);
     let is_filler = |it: char| it.is_ascii_whitespace() || matches!(it, '"' | '\'' | '\\' | ':');
     let names_secret = |rest: &str| {
@@ -118,35 +44,118 @@ pub fn is_secret(key: &str, value: &[u8]) -> bool {
         || text.split("kind").skip(1).any(names_secret)
         || text.contains("PRIVATE KEY-----")
         || text.contains("PRIVATE KEY BLOCK-----")
-        || has_password_in_url(&text)
-        || has_secret_field(&text)
 }
 
-/// Describes a Secret without its data; `None` for any other value.
+/// Describes a value without its secrets; `None` if it has none.
 #[must_use]
 pub fn masked(key: &str, value: &[u8]) -> Option<String> {
-    is_secret(key, value)
-        .then(|| beginning(&SecretMask::default().apply(value), SHOWN_BYTES).to_owned())
+    is_secret(key, value).then(|| {
+        let [_, text] = masked_pair(Some(key), &[], value);
+        beginning(&text, SHOWN_BYTES).to_owned()
+    })
 }
 
-/// As [`masked`], for the values of an editor. Typed text does not count, so that the field never
-/// disappears while the user types.
+/// Returns the values that decide whether an editor has a secret. Typed text does not count, so
+/// that the field never disappears while the user types.
 #[must_use]
-pub fn masked_edit(key: &str, state: &EditState) -> Option<String> {
+pub fn edited_records(state: &EditState) -> [Option<Arc<KeyRecord>>; 3] {
     let file = match &state.draft {
-        Some(Draft::File { content, .. }) => masked(key, &content.bytes),
+        Some(Draft::File { content, .. }) => Some(content),
         _ => None,
     };
-    file.or_else(|| masked(key, &state.opened()?.bytes))
-        .or_else(|| masked(key, &state.compared.as_ref()?.theirs.as_ref()?.bytes))
+    let theirs = state.compared.as_ref().and_then(|it| it.theirs.as_ref());
+    [file, state.opened(), theirs].map(Option::<&Arc<KeyRecord>>::cloned)
 }
 
-/// Describes two versions without their data. The lines of changed entries differ.
-pub(super) fn masked_pair(old: &[u8], new: &[u8]) -> [String; 2] {
+/// As [`masked`], for what an editor shows: the draft or else the opened value, and in a conflict
+/// the changes of both sides.
+#[must_use]
+pub fn masked_edit(key: &str, state: &EditState) -> Option<String> {
+    let records = edited_records(state);
+    records
+        .iter()
+        .flatten()
+        .find(|it| is_secret(key, &it.bytes))?;
+    let [_, opened, theirs] = records
+        .each_ref()
+        .map(|it| it.as_ref().map_or(&[][..], |it| &it.bytes));
+    let draft = state.draft.as_ref().map(|it| it.content(state.opened()).0);
+    let text = match (&draft, &state.compared) {
+        (Some(draft), Some(_)) => {
+            // One side that is hidden as a whole may have the same secret as the others.
+            let pairs = [(opened, theirs), (opened, draft), (theirs, draft)];
+            let key = Some(key).filter(|key| {
+                pairs
+                    .iter()
+                    .all(|it| masked_parts(key, it.0, it.1).is_some())
+            });
+            let [theirs, yours] =
+                [theirs, draft].map(|new| changed_lines(&masked_pair(key, opened, new)));
+            format!("Now on the cluster:\n{theirs}\nYours:\n{yours}")
+        }
+        (Some(draft), None) => masked_pair(Some(key), opened, draft)[1].clone(),
+        (None, _) => masked_pair(Some(key), &[], opened)[1].clone(),
+    };
+    Some(beginning(&text, SHOWN_BYTES).to_owned())
+}
+
+fn changed_lines([old, new]: &[String; 2]) -> String {
+    let mut text = String::new();
+    for row in diff::rows(old, new, 2) {
+        text += match row.kind {
+            DiffOp::Same => "  ",
+            DiffOp::Old => "- ",
+            DiffOp::New => "+ ",
+            DiffOp::Skipped(_) => "  …",
+        };
+        for piece in row.pieces {
+            text += piece.text.trim_end_matches(['\r', '\n']);
+        }
+        text.push('\n');
+    }
+    text
+}
+
+/// Describes two versions of `key` without their secrets. The lines of changed secrets differ.
+/// Without a key, both are secret as a whole.
+pub(super) fn masked_pair(key: Option<&str>, old: &[u8], new: &[u8]) -> [String; 2] {
+    let parts = key.and_then(|key| masked_parts(key, old, new));
     let mut mask = SecretMask::default();
-    let first = mask.apply(old);
-    mask.is_comparing = !old.is_empty();
-    [first, mask.apply(new)]
+    let mut describe = |side: usize, value: &[u8]| {
+        mask.is_comparing = side == 1 && !old.is_empty();
+        let Some(parts) = &parts else {
+            return mask.apply(value);
+        };
+        // While the same fields are masked, their order tells the items of a list apart.
+        let [before, after] = parts
+            .each_ref()
+            .map(|it| it.masks.iter().map(|it| &it.path));
+        let step = usize::from(before.eq(after));
+        let mut text = String::new();
+        for (at, shown) in parts[side].shown.iter().enumerate() {
+            text += shown;
+            if let Some(it) = parts[side].masks.get(at) {
+                text += mask.hide(&format!("{} {}", at * step, it.path), it.data.as_bytes());
+            }
+        }
+        text
+    };
+    [describe(0, old), describe(1, new)]
+}
+
+/// Masks only the secrets of two versions; `None` if either must be hidden as a whole.
+fn masked_parts(key: &str, old: &[u8], new: &[u8]) -> Option<[MaskedText; 2]> {
+    let mask = |value: &[u8]| {
+        let text = str::from_utf8(value)
+            .ok()
+            .filter(|_| !is_all_secret(key, value))?;
+        // Kubernetes stores JSON as one long line.
+        let formatted = kubernetes::title(value).and_then(|_| json::format(text).ok());
+        MaskedText::of(key, formatted.as_deref().unwrap_or(text))
+    };
+    let sides = [mask(old)?, mask(new)?];
+    let is_safe = |one: &MaskedText| !sides.iter().any(|other| one.is_betrayed_by(other));
+    sides.iter().all(is_safe).then_some(sides)
 }
 
 /// Replaces values with placeholders.
@@ -198,7 +207,11 @@ impl SecretMask {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::value::kubernetes::tests::{entry, field, object};
+    use crate::model::value::{
+        editing::{DraftMerge, KeyState},
+        kubernetes::tests::{entry, field, object},
+        record::RecordStamps,
+    };
 
     fn forms(password: &str) -> [Vec<u8>; 2] {
         let metadata = field(
@@ -250,7 +263,7 @@ mod tests {
             "ssh://git@host:22/repository",
             "-----BEGIN CERTIFICATE-----",
             r#"{"password":"","token":7,"secret":{"secretName":"db"},"usePassword":true}"#,
-            "secret:\n  name: db\npassword: ${DB}\nmax_tokens: many",
+            "secret:\n  name: db\npassword: ${DB}\nmax_tokens: 80",
         ] {
             assert!(!is_secret("db", value.as_bytes()), "{value}");
         }
@@ -259,7 +272,7 @@ mod tests {
     #[test]
     fn a_diff_names_the_changed_entry_and_shows_no_data() {
         for (old, new) in forms("hunter2").iter().zip(forms("hunter3")) {
-            let [old, new] = masked_pair(old, &new).map(|it| it.replace('"', ""));
+            let [old, new] = masked_pair(Some("copy"), old, &new).map(|it| it.replace('"', ""));
             assert!(!old.contains("hunter") && !new.contains("hunter"), "{new}");
             for line in [
                 "name: db",
@@ -269,6 +282,41 @@ mod tests {
                 assert!(new.contains(line), "{new}");
             }
         }
+    }
+
+    #[test]
+    fn an_editor_shows_its_draft_and_a_conflict_without_the_password() {
+        let record = |text: &str| {
+            Arc::new(KeyRecord::new(
+                text.into(),
+                String::new(),
+                RecordStamps::default(),
+            ))
+        };
+        let mut state = EditState {
+            found: KeyState::Present(record("pool: 1\npassword: hunter1")),
+            draft: Some(Draft::Text("pool: 2\npassword: hunter1".into())),
+            ..EditState::default()
+        };
+        assert_eq!(
+            masked_edit("db", &state).unwrap(),
+            "pool: 2\npassword: (hidden)"
+        );
+        state.compared = Some(DraftMerge {
+            theirs: Some(record("pool: 1\npassword: hunter2")),
+            revision: 2,
+            origin: String::new(),
+            chunks: Arc::default(),
+            taken: Vec::new(),
+        });
+        let shown = masked_edit("db", &state).unwrap();
+        assert!(
+            shown.contains("+ password: (hidden, new value)") && shown.contains("+ pool: 2"),
+            "{shown}"
+        );
+        assert!(!shown.contains("hunter"), "{shown}");
+        state.draft = Some(Draft::Text("pasword: hunter2".into()));
+        assert!(!masked_edit("db", &state).unwrap().contains("hunter"));
     }
 
     #[test]

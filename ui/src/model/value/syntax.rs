@@ -1,16 +1,211 @@
-//! Whether a save would break a value's JSON or YAML.
+//! The one rule for whether a value is JSON or YAML: by its name, else by its content type, else by
+//! its old value. The rule decides the colours, the marked line and the question before a save.
 //!
-//! Almost any text is valid YAML. So a value counts as YAML only if its name or content type says
-//! so, or if it has settings. A value that was already broken, or is a template, gets no warning.
+//! Almost any text is valid YAML, so an old value counts as YAML only if it has settings. There is
+//! no question for a template, for a value that was already broken, or for another format's ending.
 
-use granit_parser::{Event, Parser, ScalarStyle, ScanError, StructureStyle};
+use std::collections::BTreeSet;
 
-use super::record::{KeyRecord, ValueKind};
+use super::{
+    json,
+    record::{KeyRecord, beginning},
+    yaml::{self, NodeKind, YamlNode, without_mark},
+};
+use crate::model::invisible::visible;
 
-/// Endings of names whose text may look like YAML by chance.
-const OTHER_FORMATS: [&str; 7] = ["txt", "md", "ini", "properties", "tpl", "tmpl", "j2"];
+/// Endings of names whose text may look like JSON or YAML by chance.
+const OTHER_FORMATS: &str = "txt md ini properties env toml xml html csv sh hcl jsonc json5 jsonl \
+    ndjson tpl tmpl gotmpl j2 jinja jinja2 erb";
+/// Up to this many bytes, a text is fully checked at each keystroke. A larger one is checked only
+/// for JSON's syntax until it is saved.
+const CHECKED_WHILE_TYPING: usize = 64 << 10;
+/// Bytes of a field's name that a message quotes.
+const QUOTED_BYTES: usize = 60;
 
-/// The format that a save would break, with a sentence about the error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ValueFormat {
+    Json,
+    Yaml,
+}
+
+impl ValueFormat {
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Json => "JSON",
+            Self::Yaml => "YAML",
+        }
+    }
+
+    pub(super) fn by_name(name: &str) -> Option<Self> {
+        match ending(name).as_str() {
+            "json" => Some(Self::Json),
+            "yaml" | "yml" => Some(Self::Yaml),
+            _ => None,
+        }
+    }
+
+    /// Knows `application/ld+json; charset=utf-8` and `text/x-yaml`, but not `application/x-ndjson`.
+    fn by_content_type(content_type: &str) -> Option<Self> {
+        let essence = content_type.split(';').next().unwrap_or_default();
+        let essence = essence.trim().to_ascii_lowercase();
+        match essence.rsplit(['/', '+', '-']).next() {
+            Some("json") => Some(Self::Json),
+            Some("yaml" | "yml") => Some(Self::Yaml),
+            _ => None,
+        }
+    }
+}
+
+fn ending(name: &str) -> String {
+    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
+    ending.to_ascii_lowercase()
+}
+
+pub(super) fn has_other_ending(name: &str) -> bool {
+    let ending = ending(name);
+    OTHER_FORMATS.split(' ').any(|other| other == ending)
+}
+
+/// Chooses the content type of a new key.
+#[must_use]
+pub fn content_type(name: &str, text: &str) -> &'static str {
+    match ValueFormat::by_name(name) {
+        Some(ValueFormat::Json) => "application/json",
+        Some(ValueFormat::Yaml) => "application/yaml",
+        None if json::is_document(text) && !has_other_ending(name) => "application/json",
+        None => "text/plain",
+    }
+}
+
+/// The first fault of a text. Lines and columns count from 1, columns in characters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SyntaxFault {
+    pub line: usize,
+    pub column: usize,
+    /// A sentence without the position.
+    pub message: String,
+}
+
+impl SyntaxFault {
+    fn new(line: usize, column: usize, what: &str) -> Self {
+        let mut message = format!("{what}.");
+        if let Some(first) = message.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
+        Self {
+            line,
+            column,
+            message,
+        }
+    }
+
+    /// Describes the fault and its position.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let mut message = self.message.clone();
+        if !message
+            .get(1..)
+            .is_some_and(|rest| rest.starts_with(char::is_uppercase))
+            && let Some(first) = message.get_mut(..1)
+        {
+            first.make_ascii_lowercase();
+        }
+        format!("Line {}, column {}: {message}", self.line, self.column)
+    }
+}
+
+/// What the value before an edit was, judged by the format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OldValue {
+    /// The key is new or empty, so a template may become its first value.
+    Empty,
+    Valid,
+    /// Faults are marked, but a save does not ask.
+    Broken,
+    /// A template or another format, in which nothing is a fault.
+    Foreign,
+}
+
+/// What a key's text is expected to be.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SyntaxRule {
+    pub format: Option<ValueFormat>,
+    old: OldValue,
+    /// The old value begins with a byte order mark, so its readers accept one.
+    has_mark: bool,
+}
+
+impl SyntaxRule {
+    /// Finds the rule for the key `name`. This reads all of the old value.
+    #[must_use]
+    pub fn of(name: &str, old: Option<&KeyRecord>) -> Self {
+        let whole = old.map_or(Some(""), KeyRecord::text);
+        let text = without_mark(whole.unwrap_or_default());
+        let is_empty = text.trim().is_empty();
+        let by_type = old.and_then(|old| ValueFormat::by_content_type(&old.content_type));
+        // Some clients send every value as `application/json`.
+        let may_be_json =
+            || is_empty || text.trim_start().starts_with(['{', '[']) || json::check(text).is_ok();
+        let by_type = by_type.filter(|it| *it == ValueFormat::Yaml || may_be_json());
+        let is_other = has_other_ending(name);
+        let format = ValueFormat::by_name(name)
+            .or(by_type)
+            .or_else(|| json::is_document(text).then_some(ValueFormat::Json))
+            .or_else(|| {
+                let is_yaml = !is_other && yaml::nodes(text).is_ok_and(|it| has_settings(&it));
+                is_yaml.then_some(ValueFormat::Yaml)
+            });
+        let old = match format {
+            None => OldValue::Foreign,
+            _ if is_other => OldValue::Foreign,
+            _ if whole.is_none() => OldValue::Broken,
+            _ if is_empty => OldValue::Empty,
+            Some(format) => match check(format, text) {
+                Ok(false) => OldValue::Valid,
+                Err(_) if !is_template(format, text) => OldValue::Broken,
+                _ => OldValue::Foreign,
+            },
+        };
+        let has_mark = whole.is_some_and(|whole| whole.len() > text.len());
+        Self {
+            format,
+            old,
+            has_mark,
+        }
+    }
+
+    /// Returns the fault to mark while the user types.
+    #[must_use]
+    pub fn fault(self, text: &str) -> Option<SyntaxFault> {
+        let is_large = text.len() > CHECKED_WHILE_TYPING;
+        if text.is_empty() || (is_large && self.format == Some(ValueFormat::Yaml)) {
+            return None;
+        }
+        self.first_fault(text, is_large)
+    }
+
+    fn first_fault(self, whole: &str, is_quick: bool) -> Option<SyntaxFault> {
+        let format = self.format.filter(|_| self.old != OldValue::Foreign)?;
+        let text = without_mark(whole);
+        if self.old == OldValue::Empty && (text.trim().is_empty() || is_template(format, text)) {
+            return None;
+        }
+        if format == ValueFormat::Json && text.len() < whole.len() && !self.has_mark {
+            return Some(SyntaxFault::new(
+                1,
+                1,
+                "the text begins with a byte order mark",
+            ));
+        }
+        if is_quick {
+            return json::check(text).err().map(|it| json_fault(&it));
+        }
+        check(format, text).err()
+    }
+}
+
+/// The format that a save would break, with a sentence about the fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SyntaxLoss {
     Json(String),
@@ -21,166 +216,106 @@ impl SyntaxLoss {
     /// Checks `new`, which is `None` for binary data, as the successor of `old` under the key `name`.
     #[must_use]
     pub fn of(name: &str, old: Option<&KeyRecord>, new: Option<&str>) -> Option<Self> {
-        if let Some(old) = old.filter(|old| old.guess() == ValueKind::Json) {
-            return old.json_loss(new).map(Self::Json);
-        }
-        if !expects_yaml(name, old, new.unwrap_or_default()) {
-            return None;
-        }
-        match new {
-            Some(text) => shape(text).err().map(Self::Yaml),
-            None => Some(Self::Yaml("The file is not text.".to_owned())),
-        }
+        let rule = SyntaxRule::of(name, old);
+        let sentence = match (rule.old, new) {
+            (OldValue::Broken | OldValue::Foreign, _) => return None,
+            (_, Some(text)) => rule.first_fault(text, false)?.sentence(),
+            (_, None) => "The file is not text.".to_owned(),
+        };
+        Some(match rule.format? {
+            ValueFormat::Json => Self::Json(sentence),
+            ValueFormat::Yaml => Self::Yaml(sentence),
+        })
     }
 }
 
-fn expects_yaml(name: &str, old: Option<&KeyRecord>, new: &str) -> bool {
-    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
-    let ending = ending.to_ascii_lowercase();
-    let is_declared = matches!(ending.as_str(), "yaml" | "yml")
-        || old.is_some_and(|old| old.content_type.contains("yaml"));
-    match old.map_or(Some(""), KeyRecord::text) {
-        None => false,
-        Some("") => is_declared && !new.contains("{{") && !new.contains("{%"),
-        Some(text) => match shape(text) {
-            Ok(YamlShape::Settings) => is_declared || !OTHER_FORMATS.contains(&ending.as_str()),
-            Ok(YamlShape::Other) => is_declared,
-            Ok(YamlShape::Template) | Err(_) => false,
-        },
-    }
+fn json_fault(error: &json::JsonError) -> SyntaxFault {
+    SyntaxFault::new(error.line, error.column, error.what)
 }
 
-/// What a text that is valid YAML seems to be.
-enum YamlShape {
-    /// It has lines such as `name: value`.
-    Settings,
-    /// It has an unquoted `{{ … }}`, which YAML reads as a mapping whose key is a mapping.
-    Template,
-    /// Prose, a plain list, or a single value.
-    Other,
-}
-
-/// Reads a text's events, and builds no tree. An error is a sentence with the position.
-fn shape(text: &str) -> Result<YamlShape, String> {
-    let (mut depth, mut scalars) = (0_usize, 0_usize);
-    let [
-        mut has_setting,
-        mut has_prose,
-        mut is_phrase,
-        mut is_template,
-    ] = [false; 4];
-    // The style of the mapping that the previous event began.
-    let mut begun: Option<StructureStyle> = None;
-    for parsed in Parser::new_from_str(text) {
-        let (event, _) = parsed.map_err(|error| sentence(&error))?;
-        let first_key_of = begun.take();
-        match event {
-            Event::MappingStart { style, .. } => {
-                is_template |= first_key_of == Some(StructureStyle::Flow);
-                begun = Some(style);
-                depth += 1;
-            }
-            Event::SequenceStart { .. } => depth += 1,
-            Event::MappingEnd { .. } | Event::SequenceEnd { .. } => depth -= 1,
-            Event::Scalar { value, style, .. } => {
-                let is_omitted = matches!(style, ScalarStyle::Plain { implicit: true, .. });
-                let is_word = !value.contains([' ', '=']);
-                scalars += 1;
-                has_setting |= first_key_of == Some(StructureStyle::Block) && is_word;
-                has_prose |= depth == 0 && !is_omitted;
-                // The whole text is like "Note: call Ada".
-                is_phrase = scalars == 2 && depth == 1 && (is_omitted || !is_word);
-            }
-            _ => {}
-        }
-    }
-    Ok(if is_template {
-        YamlShape::Template
-    } else if has_setting && !has_prose && !is_phrase {
-        YamlShape::Settings
+/// Returns the first fault, or else whether the text has an unquoted `{{ … }}`, which YAML reads as
+/// a mapping whose key is a mapping.
+fn check(format: ValueFormat, text: &str) -> Result<bool, SyntaxFault> {
+    let mut names = FieldNames::default();
+    let mut has_placeholder = false;
+    if format == ValueFormat::Json {
+        json::names(text, &mut |object, at, name| names.add(object, at, name))
+            .map_err(|it| json_fault(&it))?;
     } else {
-        YamlShape::Other
-    })
+        let nodes = yaml::nodes(text).map_err(|error| {
+            // An error at the end of the text is reported for the line after it.
+            let (at, lines) = (error.marker(), text.split('\n').count());
+            SyntaxFault::new(at.line().min(lines), at.col() + 1, &error.info())
+        })?;
+        for key in nodes.iter().filter(|it| it.is_key) {
+            let mapping = key.parent.unwrap_or_default();
+            has_placeholder |= key.kind == NodeKind::Mapping && nodes[mapping].is_flow;
+            if key.kind == NodeKind::Scalar && key.text != "<<" {
+                names.add(mapping, key.range.start, &key.text);
+            }
+        }
+    }
+    names.repetition(text).map_or(Ok(has_placeholder), Err)
 }
 
-fn sentence(error: &ScanError) -> String {
-    let (line, column) = (error.marker().line(), error.marker().col() + 1);
-    format!("Line {line}, column {column}: {}.", error.info())
+/// Finds the first name that a mapping has twice.
+#[derive(Default)]
+struct FieldNames {
+    known: BTreeSet<String>,
+    /// Each name so far, after the number of its mapping, with its offset in the text.
+    all: Vec<(String, usize)>,
+    is_repeated: bool,
+}
+
+impl FieldNames {
+    fn add(&mut self, mapping: usize, offset: usize, name: &str) {
+        if !self.is_repeated {
+            let entry = format!("{mapping} {name}");
+            self.is_repeated = !self.known.insert(entry.clone());
+            self.all.push((entry, offset));
+        }
+    }
+
+    fn repetition(&self, text: &str) -> Option<SyntaxFault> {
+        let (entry, second) = self.all.last().filter(|_| self.is_repeated)?;
+        let (_, first) = self.all.iter().find(|it| it.0 == *entry)?;
+        let name = visible(beginning(entry.split_once(' ')?.1, QUOTED_BYTES));
+        let ((earlier, _), (line, column)) =
+            (json::position(text, *first), json::position(text, *second));
+        let what = format!("“{name}” is already set on line {earlier}");
+        Some(SyntaxFault::new(line, column, &what))
+    }
+}
+
+/// Looks for `{{` or `{%`. JSON may have them in strings, and `{{"a": 1}` is a typing error.
+fn is_template(format: ValueFormat, text: &str) -> bool {
+    let opens = |code: &str| code.contains("{{") || code.contains("{%");
+    match format {
+        ValueFormat::Yaml => opens(text),
+        ValueFormat::Json => {
+            let unescaped = text.replace("\\\\", "").replace("\\\"", "");
+            let mut outside = unescaped.split('"').step_by(2);
+            outside.any(|code| opens(code.trim_end().trim_end_matches('{')))
+        }
+    }
+}
+
+/// Returns true if YAML has lines such as `name: value`, and is not prose.
+fn has_settings(nodes: &[YamlNode<'_>]) -> bool {
+    let is_word = |node: &YamlNode<'_>| !node.text.contains([' ', '=']);
+    let has_setting = nodes.windows(2).any(|pair| {
+        let is_block = pair[0].kind == NodeKind::Mapping && !pair[0].is_flow;
+        is_block && pair[1].kind == NodeKind::Scalar && is_word(&pair[1])
+    });
+    let has_prose = nodes
+        .iter()
+        .any(|it| it.parent.is_none() && it.kind == NodeKind::Scalar);
+    // The whole text is like "Note: call Ada".
+    let is_phrase =
+        matches!(nodes, [_, _, value] if value.kind == NodeKind::Omitted || !is_word(value));
+    has_setting && !has_prose && !is_phrase
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{super::record::RecordStamps, *};
-
-    const BROKEN: &str = "name: a\nlimits: [1, 2\n  max";
-
-    fn loss(name: &str, old: &str, new: &str) -> Option<SyntaxLoss> {
-        let old = KeyRecord::new(old.into(), "text/plain".to_owned(), RecordStamps::default());
-        SyntaxLoss::of(name, Some(&old), Some(new))
-    }
-
-    #[test]
-    fn settings_that_stop_being_yaml_get_a_warning() {
-        for old in [
-            "replicas: 3",
-            "db:\r\n  host: a b\r\n",
-            "# Hosts\n- name: a\n- name: b\n",
-            "---\na: &x 1\nb: *x\n---\nc: !Ref d\n---\n",
-            "alert: down\ntext: \"{{ $labels.job }}\"\n",
-        ] {
-            assert!(
-                matches!(loss("app", old, BROKEN), Some(SyntaxLoss::Yaml(_))),
-                "{old}"
-            );
-            assert_eq!(loss("app", "a: 1", old), None, "{old}");
-        }
-        let Some(SyntaxLoss::Yaml(fault)) = loss("app", "a: 1", "a: 1\nb: c: d\n") else {
-            panic!("two keys in one line are an error");
-        };
-        assert!(fault.starts_with("Line 2, column "), "{fault}");
-    }
-
-    #[test]
-    fn other_text_gets_no_warning() {
-        for old in [
-            "",
-            "hello\nworld",
-            "Note: call Ada",
-            "Shopping:",
-            "Dear Ada: hello\nBest wishes: Bob",
-            "- milk\n- eggs",
-            "[db]\nhost = a\n",
-            "URL=http://a\nTEXT=b: c",
-            "---\ntitle: a\ndate: b\n---\nSome text.",
-            "name: {{ .Name }}\nport: 1",
-            "{% if a %}\nb: 1\n{% endif %}",
-            BROKEN,
-        ] {
-            assert_eq!(loss("app", old, BROKEN), None, "{old}");
-        }
-        assert_eq!(loss("mail.txt", "From: a\nTo: b", BROKEN), None);
-    }
-
-    #[test]
-    fn a_name_or_a_content_type_declares_yaml_but_not_for_a_template() {
-        assert!(SyntaxLoss::of("a.yaml", None, Some(BROKEN)).is_some());
-        assert!(loss("a.YML", "- milk", BROKEN).is_some());
-        let typed = KeyRecord::new(
-            Vec::new(),
-            "application/yaml".to_owned(),
-            RecordStamps::default(),
-        );
-        assert!(SyntaxLoss::of("a", Some(&typed), None).is_some());
-        let template = "{{- if .On }}\na: 1\n{{- end }}";
-        assert_eq!(SyntaxLoss::of("a.yaml", None, Some(template)), None);
-        assert_eq!(loss("a.yaml", template, BROKEN), None);
-    }
-
-    #[test]
-    fn json_must_stay_json() {
-        assert!(matches!(
-            loss("a.yaml", "{}", "a: 1"),
-            Some(SyntaxLoss::Json(_))
-        ));
-    }
-}
+#[path = "syntax_tests.rs"]
+mod tests;

@@ -1,0 +1,122 @@
+//! Reads YAML, and so JSON too, into a flat list of nodes that know their place in the text.
+
+use std::{borrow::Cow, ops::Range};
+
+use granit_parser::{Event, Parser, ScalarStyle, ScanError, StructureStyle};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NodeKind {
+    Scalar,
+    /// A value that is left out, as after `name:`.
+    Omitted,
+    Alias,
+    List,
+    Mapping,
+}
+
+/// A node. Its descendants follow it in the list, and a mapping's keys and values alternate.
+#[derive(Debug)]
+pub(super) struct YamlNode<'a> {
+    pub(super) kind: NodeKind,
+    /// A scalar's text, without quotes and escapes.
+    pub(super) text: Cow<'a, str>,
+    /// Its bytes in the source, without a tag or an anchor.
+    pub(super) range: Range<usize>,
+    /// `None` for the root of a document.
+    pub(super) parent: Option<usize>,
+    /// The index after its last descendant.
+    pub(super) after: usize,
+    /// The anchor that it defines, or that an alias refers to; 0 for none.
+    pub(super) anchor: usize,
+    pub(super) is_key: bool,
+    /// It is a list or a mapping in brackets.
+    pub(super) is_flow: bool,
+}
+
+/// Reads all documents of a text that has no byte order mark.
+pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
+    let mut nodes: Vec<YamlNode<'_>> = Vec::new();
+    // The open collections, each with the number of its children so far.
+    let mut open: Vec<(usize, usize)> = Vec::new();
+    let mut end = 0;
+    for parsed in Parser::new_from_str(text) {
+        let (event, span) = parsed?;
+        let mut range = span.byte_range().unwrap_or(end..end);
+        let (mut value, mut is_flow) = (Cow::Borrowed(""), false);
+        let is_list = matches!(event, Event::SequenceStart { .. });
+        let (kind, anchor) = match event {
+            Event::Scalar {
+                style: ScalarStyle::Plain { implicit: true, .. },
+                anchor_id,
+                ..
+            } => {
+                range = end..end;
+                (NodeKind::Omitted, anchor_id)
+            }
+            Event::Scalar {
+                value: decoded,
+                anchor_id,
+                ..
+            } => {
+                value = decoded;
+                (NodeKind::Scalar, anchor_id)
+            }
+            Event::Alias { anchor_id, .. } => (NodeKind::Alias, anchor_id),
+            Event::SequenceStart {
+                style, anchor_id, ..
+            }
+            | Event::MappingStart {
+                style, anchor_id, ..
+            } => {
+                is_flow = style == StructureStyle::Flow;
+                range.end = range.start;
+                (
+                    if is_list {
+                        NodeKind::List
+                    } else {
+                        NodeKind::Mapping
+                    },
+                    anchor_id,
+                )
+            }
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
+                if let Some((at, _)) = open.pop() {
+                    if nodes[at].is_flow && matches!(text.get(range.clone()), Some("]" | "}")) {
+                        end = range.end;
+                    }
+                    (nodes[at].range.end, nodes[at].after) = (end, nodes.len());
+                }
+                continue;
+            }
+            _ => continue,
+        };
+        // A block scalar's span includes the white space up to the next token.
+        let written = text.get(range.clone()).unwrap_or_default();
+        range.end = range.start + written.trim_ascii_end().len();
+        end = end.max(range.end);
+        let is_key = open.last_mut().is_some_and(|(parent, children)| {
+            *children += 1;
+            nodes[*parent].kind == NodeKind::Mapping && *children % 2 == 1
+        });
+        let (parent, at) = (open.last().map(|it| it.0), nodes.len());
+        if matches!(kind, NodeKind::List | NodeKind::Mapping) {
+            open.push((at, 0));
+        }
+        nodes.push(YamlNode {
+            kind,
+            text: value,
+            range,
+            parent,
+            after: at + 1,
+            anchor,
+            is_key,
+            is_flow,
+        });
+    }
+    Ok(nodes)
+}
+
+/// Returns a text without its byte order mark.
+pub(super) fn without_mark(text: &str) -> &str {
+    text.strip_prefix('\u{feff}').unwrap_or(text)
+}
