@@ -87,8 +87,10 @@ test('a folder of binary keys loads page by page, and is deleted in parts', asyn
     return having('key-row', '\\x809999').isVisible();
   });
   await visit('keys');
-  await having('folder-row', 'many/').hover();
-  await page.getByLabel('Delete all keys in many/').click();
+  await having('folder-row', 'many/').click();
+  await having('folder-name', 'many/').waitFor();
+  await by('folder-menu').click();
+  await by('folder-erase').click();
   await having('plan-parts', '2 parts').waitFor();
   await by('dialog').getByRole('textbox').fill('many/');
   await page.keyboard.press('Enter');

@@ -53,7 +53,7 @@ test('a bad change keeps its author and its place after many heartbeats', async 
 test('Events shows short values, and no screen shows a password before it is asked for', async (t) => {
   const { page, by, having, shows, write } = await withKeys(t, { 'db/pool': '40', 'db/Password': 'hunter1' }, '?folder=db/');
   const isHidden = async () => assert.doesNotMatch(await page.content(), /hunter/);
-  await shows('folder-key', /Password.*secret/);
+  await shows('folder-key', /Password.*Secret/);
   await isHidden();
   await write('db/', { Password: 'hunter2' });
   await write('db/', { pool: '1' });
@@ -68,7 +68,7 @@ test('Events shows short values, and no screen shows a password before it is ask
   await shows('diff', 'hunter2');
 });
 
-test('a new key starts in the open folder, or beside the open key', async (t) => {
+test('a new key starts in the open folder', async (t) => {
   const { page, by, select, read } = await withKeys(t, { 'prod/a': '1' }, '');
   await select('prod/');
   await by('key-new').click();
@@ -77,12 +77,13 @@ test('a new key starts in the open folder, or beside the open key', async (t) =>
   await by('key-create').click();
   await by('value-pane').waitFor();
   assert.deepEqual(await read('prod/'), { a: '1', 'db/retries': '' });
+  await by('path-link').last().click();
   await by('key-new').click();
   assert.equal(await by('key-name').inputValue(), 'prod/db/');
 });
 
 test('one key is renamed and copied, and chosen keys are exported and deleted', async (t) => {
-  const { page, by, having, shows, confirm, read } = await withKeys(t, { 'one/a': '1', 'one/ab': '2' }, '?key=one/a');
+  const { page, by, having, shows, more, confirm, read } = await withKeys(t, { 'one/a': '1', 'one/ab': '2' }, '?key=one/a');
   for (const [button, name, counts] of [['key-rename', 'one/b', '1 to add, 1 to delete'], ['key-copy', 'one/c', '1 to add']]) {
     await by('key-menu').click();
     await by(button).click();
@@ -91,11 +92,11 @@ test('one key is renamed and copied, and chosen keys are exported and deleted', 
     await confirm(counts);
     await page.locator('#value-key').filter({ hasText: name }).waitFor();
   }
-  await having('path-link', 'one/').click();
-  await shows('folder-total', '3 keys');
+  await having('path-link', 'one').click();
+  await more('folder-select');
   for (const name of ['ab', 'c']) await page.getByLabel(name, { exact: true }).check();
   await inspect(page, 'chosen keys');
-  const [download] = await Promise.all([page.waitForEvent('download'), by('folder-export').click()]);
+  const [download] = await Promise.all([page.waitForEvent('download'), by('chosen-export').click()]);
   const lines = readFileSync(await download.path(), 'utf8').trim().split('\n');
   assert.deepEqual(lines.map((line) => JSON.parse(line).key), ['one/ab', 'one/c']);
   await by('chosen-delete').click();
@@ -115,9 +116,9 @@ test('the editor is made higher at its corner', async (t) => {
 });
 
 test('import proposes the folder whose keys match, and reads .env files', async (t) => {
-  const { page, by, having, shows, confirm, read } = await withKeys(t, { 'envs/staging/db/host': 'new', 'live/db/host': 'old' }, '?folder=live/');
+  const { page, by, having, shows, more, confirm, read } = await withKeys(t, { 'envs/staging/db/host': 'new', 'live/db/host': 'old' }, '?folder=live/');
   const exported = await fetch(`${node.url}/api/keys?prefix=envs/staging/`, { headers: { accept: 'application/x-ndjson' } });
-  await by('folder-import').click();
+  await more('folder-import');
   await upload(page, 'saved.jsonl', Buffer.from(await exported.arrayBuffer()));
   await shows('import-summary', 'such as live/db/host');
   await inspect(page, 'import');
@@ -169,7 +170,8 @@ test('the preview of a copied password hides its value', async (t) => {
 
 test('a chosen key is deleted although it has a TTL', async (t) => {
   await must(siteAt(t), 'PUT', '/api/keys/brief/alive?ttl=1h', 'yes');
-  const { page, by, confirm, read } = await openKeys(siteAt(t), '?folder=brief/');
+  const { page, by, more, confirm, read } = await openKeys(siteAt(t), '?folder=brief/');
+  await more('folder-select');
   await page.getByLabel('alive', { exact: true }).check();
   await by('chosen-delete').click();
   await confirm('1 to delete');

@@ -123,6 +123,7 @@ test('Tab leaves a single line, and several lines directly after Esc', async () 
 
 test('Tab also indents in "New key", which the first Esc leaves open, and in a multi-master key', async () => {
   await visit('any');
+  await by('folder-top').click();
   await by('key-new').click();
   await by('key-value').fill('a:\n');
   await strike('Tab', 'Escape', 'Tab');
@@ -168,6 +169,7 @@ test('Undo removes a key that the save created', async () => {
   await save('first');
   await undo();
   await assert.rejects(record('fresh'), /404/);
+  await by('folder-top').click();
   await by('key-new').click();
   await by('key-name').fill('born');
   await by('key-create').click();
@@ -219,6 +221,7 @@ test('broken YAML is stored only after a warning, and other text without one', a
 
 test('"New key" and a multi-master key also warn of broken YAML', async () => {
   await visit('any');
+  await by('folder-top').click();
   await by('key-new').click();
   await by('key-name').fill('new.yaml');
   await by('key-value').fill('a: [1');

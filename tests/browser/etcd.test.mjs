@@ -132,7 +132,7 @@ for (const [form, secret] of Object.entries({ protobuf: protobufSecret, JSON: js
     await showsOnly('plan-key', changed);
     await page.keyboard.press('Escape');
     await go(`keys?folder=${form}/`);
-    await showsOnly('folder-key', 'secret');
+    await showsOnly('folder-key', 'Secret');
     await put('other/db', secret('hunter4'));
     await go(`keys?folder=${form}/&tab=compare&with=other/`);
     await showsOnly('folder-difference', changed);

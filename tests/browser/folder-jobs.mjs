@@ -44,6 +44,11 @@ export async function openKeys(site, query = '') {
     shows,
     row,
     choose: (buffer) => by('import-file').setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer }),
+    /** Chooses an action in the folder's menu. */
+    async more(testid) {
+      await by('folder-menu').click();
+      await by(testid).click();
+    },
     async select(folder) {
       await row(folder).click();
       await shows('folder-name', folder);
@@ -61,7 +66,9 @@ async function rollBack(site) {
   await write('prod/', GOOD);
   await write('prod/', { debug: 'on', pool: '99', tls: null }, 'deploy');
   await arrowTo(row('prod/'));
-  await press(row('prod/').getByTestId('folder-open'));
+  await page.keyboard.press('Enter');
+  await shows('folder-name', 'prod/');
+  await press(by('folder-keys'), 'ArrowRight');
   await shows('folder-revision', /deploy.*3 keys changed: debug, pool, tls/);
   await shows('folder-reach', /reaches back to \d{4}-/);
   await press(having('folder-point', 'ada'));
@@ -83,11 +90,11 @@ async function rollBack(site) {
 }
 
 async function undoRename(site) {
-  const { root, by, having, shows, select, confirm, write, read } = await openKeys(site);
+  const { root, by, having, shows, select, more, confirm, write, read } = await openKeys(site);
   await write('old/', GOOD);
   await select('old/');
-  await shows('folder-key', /host.*db1.*3 B.*ago by ada/);
-  await by('folder-rename').click();
+  await shows('folder-key', /host.*db1.*just now by ada/);
+  await more('folder-rename');
   await by('folder-target').fill(`${root}old/inner`);
   await shows('form-problem', 'contains the other');
   await by('folder-target').fill(`${root}new`);
@@ -98,15 +105,20 @@ async function undoRename(site) {
   await having('toast', `Rename ${root}old/ to ${root}new/`).getByTestId('toast-undo').click();
   await confirm('6 keys');
   assert.deepEqual([await read('old/'), await read('new/')], [GOOD, {}]);
-  await shows('folder-total', 'no keys');
+  await shows('folder-empty', 'no keys');
 }
 
 async function undoDeletion(site) {
   await keysOf(site).write('big/', Array.from({ length: 10_000 }, (_, at) => `value ${at}`));
   const { root, page, by, having, shows, row, confirm, list } = await openKeys(site);
   await arrowTo(row('big/'));
-  await press(row('big/').getByTestId('folder-delete'));
+  await page.keyboard.press('Enter');
+  await shows('folder-name', 'big/');
+  await press(by('folder-menu'));
+  await press(by('folder-erase'));
   await by('confirm-name').fill(`${root}big/`);
+  await shows('plan-key', 'to delete');
+  assert.doesNotMatch(await by('dialog').innerText(), /deleted/);
   await confirm('10,000 to delete');
   await shows('toast', '10,000 deleted.');
   assert.equal((await list('big/')).count, 0);
@@ -142,10 +154,10 @@ async function copyDifference(site) {
 }
 
 async function importFile(site) {
-  const { root, by, shows, select, choose, confirm, write, read } = await openKeys(site);
+  const { root, by, shows, select, more, choose, confirm, write, read } = await openKeys(site);
   await write('in/', { extra: '1' });
   await select('in/');
-  await by('folder-import').click();
+  await more('folder-import');
   await choose(Buffer.from('db:\n  id: 1\n'));
   await shows('form-problem', 'not a Conclave export, a JSON object or a .env file');
   await choose(Buffer.from('\ufeff{\r\n"db": {"id": 9007199254740993, "name": "Zoë"},\r\n"no": null, "list": [1.50, "\\u0041"]}\r\n', 'utf16le'));
@@ -161,14 +173,16 @@ async function importFile(site) {
 async function findSpace(site) {
   const { page, by, shows, write } = await openKeys(site);
   await write('var/', { 'a/small': '1', 'logs/huge': 'x'.repeat(500_000) });
-  await by('folder-top').click();
+  await by('folder-space').click();
   await shows('space-folder', 'var/');
-  await site.inspect?.(page, 'keys');
+  await site.inspect?.(page, 'space');
   for (const folder of ['var/', 'var/logs/']) {
     await by('space-folder').first().getByRole('link').click();
     await shows('folder-name', folder);
   }
-  await shows('folder-key', /huge.*488\.2 KiB/);
+  await shows('space-key', /huge.*488 KiB/);
+  await by('folder-keys').click();
+  await shows('folder-key', /huge.*Large value, 488 KiB/);
 }
 
 export const FOLDER_JOBS = [

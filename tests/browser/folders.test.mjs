@@ -6,7 +6,7 @@ import { after, afterEach, before } from 'node:test';
 import { inspect, launch, live, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { FOLDER_JOBS, keysOf, openKeys } from './folder-jobs.mjs';
-import { siteOf } from './jobs.mjs';
+import { must, siteOf } from './jobs.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
@@ -46,21 +46,43 @@ test('an export is that of the command, and is imported into another folder with
   const conclave = (args, input) =>
     execFileSync(process.env.CONCLAVE_BIN, [...args, '--addr', `localhost:${node.port}`], { input, stdio: 'pipe' });
   conclave(['apply', '-', 'applied/'], '{"db": {"id": 1}, "list": [1.50]}');
-  const { by, select, choose, confirm, write, read } = await openKeys(siteAt(t), '?folder=applied/');
-  const [download] = await Promise.all([page.waitForEvent('download'), by('folder-export').click()]);
+  const { by, select, more, choose, confirm, write, read } = await openKeys(siteAt(t), '?folder=applied/');
+  const [download] = await Promise.all([page.waitForEvent('download'), more('folder-export')]);
   const exported = readFileSync(await download.path());
   assert.equal(String(exported), String(conclave(['export', 'applied/'])));
   await write('twin/', { list: '1' });
   await select('twin/');
-  await by('folder-import').click();
+  await more('folder-import');
   await choose(exported);
   await by('folder-preview').click();
   await confirm('1 to add, 1 to change');
   for (const field of ['value', 'content_type']) assert.deepEqual(await read('twin/', field), await read('applied/', field));
 });
 
+test('a folder lists its children, subfolders first, and nothing of a value with a secret', async (t) => {
+  const site = siteAt(t);
+  await keysOf(site).write('kids/', { a: 'one', 'b/deep': 'two', 'b/er/est': '', c: '{"pool": 7, "password": "hunter2"}', d: 'a\0b', e: '' });
+  await must(site, 'PUT', '/api/keys/kids/f?ttl=10m', 'brief', 'on-call');
+  const { by, shows, more, row } = await openKeys(site, '?folder=kids/');
+  const hasRows = (...rows) =>
+    eventually(`the rows ${rows}`, async () => {
+      const texts = await page.locator('.folder-table tbody tr').allInnerTexts();
+      assert.deepEqual(texts.map((text) => text.replace(/\s+/g, ' ').replace(/ just now| by ada/g, '').trim()), rows);
+      return true;
+    });
+  const keys = ['c Secret', 'd Binary, 3 B', 'e Empty', 'f 9 min left brief by on-call'];
+  await hasRows('b/ 2 keys', 'a one', ...keys);
+  assert.doesNotMatch(await page.content(), /hunter2|"pool"/);
+  await more('folder-view');
+  await hasRows('a one', 'b/deep two', 'b/er/est Empty', ...keys);
+  await more('folder-view');
+  await by('folder-child').getByRole('link').click();
+  await shows('folder-name', 'kids/b/');
+  await row('kids/b/').and(page.locator('[aria-selected=true]')).waitFor();
+});
+
 test('a busy folder is followed with few requests, and its keys and revisions come in pages', async (t) => {
-  const { by, having, shows, confirm, write, list } = await openKeys(siteAt(t), '?folder=busy/');
+  const { by, having, shows, confirm, write, list } = await openKeys(siteAt(t), '?folder=busy/&tab=space');
   const began = Date.now();
   let scans = 0;
   page.on('request', (request) => {
@@ -70,7 +92,13 @@ test('a busy folder is followed with few requests, and its keys and revisions co
   await shows('folder-total', '103 keys');
   assert.ok(scans <= 2 + (Date.now() - began) / 1_000, `${scans} scans`);
   await shows('space-key', '12 B');
+  await write('busy/', { 'sub/a': '1' });
+  await by('folder-keys').click();
+  await shows('folder-child', /sub\/.*1 key/);
+  assert.equal(await by('folder-key').count(), 50);
   await by('folder-next').click();
+  await shows('folder-key', /^\s*199/);
+  assert.equal(await by('folder-child').count(), 0, 'a subfolder is listed once, on the first page');
   await having('folder-key', /^\s*199/).getByRole('link').click();
   await by('value-pane').waitFor();
   await page.goBack();
@@ -78,7 +106,7 @@ test('a busy folder is followed with few requests, and its keys and revisions co
   await by('folder-history').click();
   await by('folder-older').click();
   await having('folder-revision', 'added: 101').getByTestId('revision-undo').click();
-  assert.equal(await by('folder-revision').count(), 3);
+  assert.equal(await by('folder-revision').count(), 4);
   await confirm('1 key: 1 to delete');
   assert.equal((await list('busy/101')).count, 0);
   await by('folder-time').fill('2020-01-01T12:00');
@@ -88,22 +116,22 @@ test('a busy folder is followed with few requests, and its keys and revisions co
   await shows('changes-summary', 'At least 100 keys differ');
 });
 
-test('in data format 4, a folder is copied, and the top folder rolled back, in parts', async (t) => {
+test('in data format 4, a folder is copied, and all keys rolled back, in parts', async (t) => {
   const old = await startNode('old', ['-initial-format', '4']);
   t.after(() => page.goto('about:blank').then(old.stop));
   const { write, list } = keysOf(siteAt(t, old));
   await write('a/', Array(128).fill('v'));
   await write('a/', { last: 'v' });
-  const { by, having, shows, confirm } = await openKeys(siteAt(t, old), '?folder=a/');
-  await by('folder-copy').click();
+  const { by, having, shows, more, confirm } = await openKeys(siteAt(t, old), '?folder=a/');
+  await more('folder-copy');
   await by('folder-target').fill('b');
   await by('folder-preview').click();
   await shows('confirm', 'Copy in 2 parts');
   await confirm('129 keys: 129 to add');
   assert.equal((await list('b/')).count, 129);
 
-  await by('folder-up').click();
-  await shows('folder-name', 'Top folder');
+  await having('path-link', 'All keys').click();
+  await shows('folder-name', 'All keys');
   await by('folder-history').click();
   await having('folder-point', 'a/last').click();
   await by('folder-later').click();
@@ -116,9 +144,9 @@ test('in data format 4, a folder is copied, and the top folder rolled back, in p
 test('a rename keeps the bytes of a binary key, and is refused in the preview if a name gets too long', async (t) => {
   const name = '\xff'.repeat(4_090);
   await call(node, 'POST', '/api/txn', `{"then":[{"op":"put","key_base64":"${btoa(`bin/${name}`)}","value":"v"}]}`);
-  const { by, shows, confirm, list } = await openKeys(siteAt(t), '?folder=bin/');
+  const { by, shows, more, confirm, list } = await openKeys(siteAt(t), '?folder=bin/');
   const preview = async (target) => {
-    await by('folder-rename').click();
+    await more('folder-rename');
     await by('folder-target').fill(target);
     await by('folder-preview').click();
   };
@@ -131,16 +159,16 @@ test('a rename keeps the bytes of a binary key, and is refused in the preview if
 });
 
 test('the Keys tab shows a failure once, and recovers', async (t) => {
-  const reads = /\/api\/(usage|keys)\?.*prefix=failing/;
+  const reads = /\/api\/keys\?.*prefix=failing/;
   await keysOf(siteAt(t)).write('failing/', { a: '1' });
   let refusals = 0;
   await page.route(reads, (route) => route.fulfill({ status: 503, body: `refusal ${++refusals}` }));
   const { by, shows } = await openKeys(siteAt(t), '?folder=failing/');
-  await eventually('both reads are repeated', () => refusals >= 4);
+  await eventually('the read is repeated', () => refusals >= 2);
   assert.equal(await by('folder-problem').filter({ hasText: '503' }).count(), 1);
   await page.unroute(reads);
-  await shows('folder-key', '1 B');
-  await shows('folder-total', '1 key');
+  await shows('folder-key', /a.*1.*by ada/);
+  await by('folder-problem').waitFor({ state: 'detached' });
 });
 
 test('a listing from a node that is behind the stream is not shown', async (t) => {
@@ -158,7 +186,7 @@ test('a listing from a node that is behind the stream is not shown', async (t) =
     status = response.status();
     await route.fulfill({ response });
   };
-  await balanced.route(/\/api\/keys\?.*delimiter=/, toOtherNode, { times: 1 });
+  await balanced.route(/\/api\/keys\?.*delimiter=.*count=true/, toOtherNode, { times: 1 });
   await balanced.goto(`${leader.url}/ui/keys?prefix=n3/`);
   await live(balanced);
   assert.equal(await eventually('the first listing', () => status), 503);

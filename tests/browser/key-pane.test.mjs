@@ -275,7 +275,8 @@ test('the view of a value belongs to its key, and leaves a flat list flat', asyn
   await shows('value-fault', /./);
   await page.locator('[data-key="mode/b"]').click();
   await page.locator('#value-key').filter({ hasText: 'mode/b' }).waitFor();
-  for (const testid of ['view-text', 'view-flat']) assert.equal(await by(testid).getAttribute('aria-pressed'), 'true', testid);
+  assert.equal(await by('view-text').getAttribute('aria-pressed'), 'true');
+  assert.equal(new URL(page.url()).searchParams.get('view'), 'flat');
 });
 
 test('an author is recorded as typed, from a header without other characters than ASCII', async () => {

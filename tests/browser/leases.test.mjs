@@ -44,6 +44,7 @@ async function find(text, key) {
 }
 
 async function create(key, value) {
+  await by('folder-top').click();
   await by('key-new').click();
   await by('key-name').fill(key);
   await by('key-value').fill(value);
@@ -118,8 +119,9 @@ test('a key with a leading slash is created, browsed, found and deleted apart fr
   await by('key-search').fill('pods/default/');
   await shows('matches-count', '2 keys');
   await by('search-clear').click();
-  await page.locator('[data-prefix="/"]').hover();
-  await page.getByRole('button', { name: 'Delete all keys in /', exact: true }).click();
+  await page.locator('[data-prefix="/"]').click();
+  await by('folder-menu').click();
+  await by('folder-erase').click();
   await by('confirm-name').fill('/');
   await by('dialog').locator('[type=submit]').click();
   await shows('toast', '1 deleted.');

@@ -59,7 +59,7 @@ test('only equal values have no differences', async () => {
     [long(10, ' '), put('diff', long(99, ' ')), /….{0,70}pool=99/],
     ['\xff\x01', put('diff', '\xff\x02'), /offset 1.*ff 01.*ff 02/],
     ['a\nb\n', put('diff', 'a\r\nb\r\n'), 'from LF to CRLF'],
-    ['', remove('diff'), 'Its value was empty.'],
+    ['', remove('diff'), 'The old value is empty.'],
     ['1', put('diff', '1', { content_type: 'application/json' }), 'to application/json'],
     ['1', put('diff', '1'), 'No differences.'],
   ]) {

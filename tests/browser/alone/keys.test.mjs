@@ -83,6 +83,10 @@ async function openKeys(query = '', options = {}) {
   const { page } = opened;
   return {
     ...opened,
+    async switchView() {
+      await page.getByTestId('folder-menu').click();
+      await page.getByTestId('folder-view').click();
+    },
     key: (name) => page.locator(`[data-testid="key-row"][data-key=${css(name)}]`),
     folder: (prefix) => page.locator(`[data-testid="folder-row"][data-prefix=${css(prefix)}]`),
     scope: (pattern) => page.waitForFunction(
@@ -97,9 +101,9 @@ async function openKeys(query = '', options = {}) {
 const query = (page) => new URL(page.url()).searchParams;
 
 test('keys are a tree by the delimiter of the address, or a flat list', async () => {
-  const { page, complaints, close, key, folder, rows } = await openKeys();
+  const { page, complaints, close, key, folder, rows, switchView } = await openKeys();
   await folder('app/').waitFor();
-  assert.deepEqual((await rows()).toSorted(), ['app/', 'hostile/', 'lone', 'zoo/']);
+  assert.deepEqual(await rows(), ['app/', 'hostile/', 'zoo/', 'lone']);
   await folder('app/').click();
   await folder('app/config/').click();
   await key('app/config/b').waitFor();
@@ -108,7 +112,7 @@ test('keys are a tree by the delimiter of the address, or a flat list', async ()
     ['app/', 'app/config/', 'app/config/a', 'app/config/b', 'app/main'],
   );
   assert.equal(await folder('app/config/').getAttribute('aria-level'), '2');
-  assert.match(await folder('app/').textContent(), /3 keys/);
+  assert.deepEqual([(await folder('app/').textContent()).trim(), await folder('app/').getAttribute('title')], ['app/', 'app/ (3 keys)']);
 
   await key('app/config/b').click();
   await page.getByTestId('value-pane').waitFor();
@@ -121,24 +125,24 @@ test('keys are a tree by the delimiter of the address, or a flat list', async ()
   await key('app/config/b').waitFor();
   assert.equal(await key('app/config/b').getAttribute('aria-selected'), 'true');
 
-  await page.getByTestId('view-flat').click();
+  await page.getByTestId('folder-top').click();
+  await switchView();
   await key('zoo/ant').waitFor();
   assert.equal(query(page).get('view'), 'flat');
   assert.equal(await page.getByTestId('folder-row').count(), 0);
 
   await page.goto(`${node.url}/ui/keys?delimiter=.`);
   await folder('hostile/a/.').waitFor();
-  assert.equal(await page.getByTestId('view-tree').textContent(), 'Folders by .');
+  await page.getByTestId('folder-child').filter({ hasText: 'hostile/a/.' }).waitFor();
   assert.deepEqual(complaints, []);
   await close();
 });
 
-test('the screen opens on the top folder, and on a narrow page on the list alone', async () => {
+test('the screen opens on all keys, and on a narrow page on the list alone', async () => {
   const { page, complaints, close, key } = await openKeys();
   const pane = page.getByTestId('folder-pane');
-  await page.getByTestId('folder-name').filter({ hasText: 'Top folder' }).waitFor();
-  await page.getByTestId('space-folder').filter({ hasText: 'app/' }).waitFor();
-  assert.equal(await page.locator('.keys-unselected').isVisible(), false);
+  await page.getByTestId('folder-name').filter({ hasText: 'All keys' }).waitFor();
+  await page.getByTestId('folder-child').filter({ hasText: 'app/' }).waitFor();
   assert.equal(new URL(page.url()).search, '');
   await page.setViewportSize({ width: 360, height: 740 });
   await pane.waitFor({ state: 'detached' });
@@ -157,7 +161,7 @@ test('on a narrow page the pane takes the place of the list', async () => {
   await key('lone').click();
   const pane = page.locator('.keys-right');
   await page.getByTestId('value-pane').waitFor();
-  const verdict = await page.getByTestId('verdict').boundingBox();
+  const verdict = await page.locator('.top').boundingBox();
   assert.ok(verdict.y + verdict.height <= (await pane.boundingBox()).y, 'the verdict stays in sight');
   await noSidewaysScroll(page);
   const isBack = () => document.activeElement?.dataset.testid === 'pane-close';
@@ -173,7 +177,7 @@ test('on a narrow page the pane takes the place of the list', async () => {
 
 test('the scope is said, and the search asks the node', async () => {
   const { page, complaints, close, key, scope, rows } = await openKeys();
-  await scope(/^\d+ keys/);
+  await page.getByTestId('key-total').filter({ hasText: /^\d+$/ }).waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('app/con');
   await scope(/^Keys starting with app\/con: 2 keys/);
@@ -238,17 +242,16 @@ test('puts and deletes appear in place, and nothing else moves', async () => {
   await close();
 });
 
-test('a long name keeps its last segment, and is whole as title and in the clipboard', async () => {
+test('a long name keeps its end, and is whole as title and in the clipboard', async () => {
   const long = `services/${'very-long-segment/'.repeat(8)}instance-17`;
   await put(long, 'x');
   const { page, complaints, close, key } = await openKeys('?view=flat&prefix=services/', { permissions: ['clipboard-read'] });
   await key(long).waitFor();
   assert.equal(await key(long).getAttribute('title'), long);
-  const tail = key(long).locator('.keys-tail');
-  assert.equal(await tail.textContent(), '/instance-17');
-  const [head, row] = [key(long).locator('.keys-head'), await key(long).boundingBox()];
-  assert.ok(await head.evaluate((head) => head.scrollWidth > head.clientWidth), 'the beginning is cut');
-  const box = await tail.boundingBox();
+  const name = key(long).locator('.one-line');
+  assert.equal(await name.getAttribute('data-end'), 'nstance-17');
+  assert.ok(await name.evaluate(({ firstElementChild: start }) => start.scrollWidth > start.clientWidth), 'the middle is cut');
+  const [box, row] = [await name.boundingBox(), await key(long).boundingBox()];
   assert.ok(box.x + box.width <= row.x + row.width, 'the end is in sight');
   await key(long).focus();
   await page.keyboard.press('ControlOrMeta+c');
@@ -284,7 +287,9 @@ test('a new key is completed and checked while it is typed, and created once', a
   assert.match(made.headers.get('content-type'), /^application\/json/);
   assert.ok(Number(made.headers.get('conclave-ttl-ms')) > 7_000_000);
 
+  await page.getByTestId('path-link').last().click();
   await page.getByTestId('key-new').click();
+  assert.equal(await name.inputValue(), 'app/config/');
   await name.fill('lone');
   await page.getByTestId('key-open').click();
   await page.waitForFunction(() => new URL(location).searchParams.get('key') === 'lone');
@@ -294,7 +299,7 @@ test('a new key is completed and checked while it is typed, and created once', a
 });
 
 test('hostile names are listed, selected and deleted, and run nothing', async () => {
-  const { page, complaints, close, key, folder } = await openKeys('?view=flat&prefix=hostile/');
+  const { page, complaints, close, key, folder, switchView } = await openKeys('?view=flat&prefix=hostile/');
   let dialogs = 0;
   page.on('dialog', (dialog) => {
     dialogs += 1;
@@ -307,7 +312,8 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
     assert.equal(await key(name).getAttribute('title'), name.replace('\t', '‹tab›').replace('\n', '‹LF›'));
   }
   assert.equal(await page.locator('img').count(), 0);
-  await page.getByTestId('view-tree').click();
+  await page.getByTestId('path-link').nth(1).click();
+  await switchView();
   await folder('hostile/a/').waitFor();
   await page.goto(`${node.url}/ui/keys?key=${encodeURIComponent('hostile/a//b')}`);
   await key('hostile/a//b').waitFor();
@@ -324,7 +330,7 @@ test('hostile names are listed, selected and deleted, and run nothing', async ()
 
 test(`a list of ${MANY} keys`, async () => {
   const filled = await fill('bulk/', MANY);
-  const { page, complaints, close, folder, key, scope } = await openKeys();
+  const { page, complaints, close, folder, key } = await openKeys();
   await folder('bulk/').waitFor();
   const tasks = await longTasks(page);
   const firstRows = await page.evaluate(() => new Promise((resolve) => {
@@ -334,8 +340,7 @@ test(`a list of ${MANY} keys`, async () => {
     look();
   }));
   const loading = Date.now();
-  await scope(new RegExp(`of ${THOUSANDS},\\d{3} loaded|^${THOUSANDS},\\d{3} keys`));
-  await scope(new RegExp(`^${THOUSANDS},\\d{3} keys *(Delete.*)?$`));
+  await page.waitForFunction((rows) => document.querySelector('[data-testid="key-list"]').scrollHeight > rows * 32, MANY);
   const loaded = Date.now() - loading;
   const set = await key('bulk/000003').evaluate(({ ariaSetSize, ariaPosInSet }) => [ariaSetSize, ariaPosInSet]);
   assert.deepEqual(set, [String(MANY), '4']);
@@ -389,9 +394,9 @@ test(`a list of ${MANY} keys`, async () => {
   await is('bulk/000001');
   assert.equal(await page.locator('[role=row][tabindex="0"]').count(), 1);
   await page.keyboard.press('End');
-  await is('zoo/');
+  await is('lone');
   await page.keyboard.press('ArrowUp');
-  await page.waitForFunction(() => document.activeElement?.dataset.prefix !== 'zoo/');
+  await is('zoo/');
   await page.keyboard.press('Home');
   await is('app/');
   const most = await page.getByTestId('key-list').evaluate((list) => list.querySelectorAll('[role=row]').length);
@@ -455,10 +460,14 @@ test('the screen breaks no rule of accessibility and fits, in either theme', asy
   };
   await key('app/main').waitFor();
   await check('list');
+  await page.getByTestId('folder-top').click();
+  await page.getByTestId('folder-key').first().waitFor();
+  await check('folder');
   await page.getByTestId('key-new').click();
   await page.locator('dialog[open]').waitFor();
   await check('create');
   await page.keyboard.press('Escape');
+  await page.getByTestId('pane-close').click();
   await page.getByTestId('key-search').fill('app/');
   await page.getByTestId('prefix-delete').click();
   await page.locator('dialog[open]').waitFor();

@@ -47,8 +47,8 @@ impl ValueComparison {
         let (before, after) = (old.unwrap_or(&absent), new.unwrap_or(&absent));
         let (are_both, is_equal) = (old.is_some() && new.is_some(), before.bytes == after.bytes);
         match (old, new) {
-            (None, Some(_)) if is_equal => found.note("The key is added, with an empty value."),
-            (Some(_), None) if is_equal => found.note("The key is deleted. Its value was empty."),
+            (None, Some(_)) if is_equal => found.note("The new value is empty."),
+            (Some(_), None) if is_equal => found.note("The old value is empty."),
             _ if is_equal => {}
             _ => compare(&mut found, before, after, are_both),
         }
