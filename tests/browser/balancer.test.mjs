@@ -36,35 +36,32 @@ test('the files of the dashboard load while one node has those of another versio
 
 test('the list of outages stays with one node and names it, until that node dies', async (t) => {
   const leader = await cluster.waitForLeader();
-  const [cutOff, witness] = cluster.ids.filter((id) => id !== leader);
-  const outage = async () => (await cluster.api('GET', '/api/cluster/changes', undefined, witness)).changes.findLast((it) => it.kind === 'unreachable' && it.node === cutOff);
+  const cutOff = cluster.ids.find((id) => id !== leader);
+  const isOutage = async (id) => (await cluster.api('GET', '/api/cluster/changes', undefined, id)).changes.some((it) => it.kind === 'unreachable' && it.ongoing);
+  const outages = () => Promise.all(cluster.ids.map(isOutage));
   cluster.cut(cutOff);
   t.after(() => cluster.heal());
-  await eventually('the outage has begun', async () => (await outage())?.ongoing);
+  await eventually('every node has noted an outage', async () => (await outages()).every(Boolean));
   cluster.heal();
-  await eventually('the outage is over', async () => !(await outage()).ongoing);
+  await eventually('the outages are over', async () => !(await outages()).some(Boolean));
 
   const proxy = await startNginx(cluster.nodes, { isUnderPath: false });
   t.after(proxy.stop);
   const { page, close } = await open(browser, 'about:blank');
   t.after(close);
-  /** The node of each response. The page asks again after a response of another node. */
-  const responders = [];
-  page.on('response', async (response) => {
-    if (response.url().endsWith('/api/cluster/changes')) responders.push((await response.json().catch(() => ({}))).node);
-  });
   await page.goto(`${proxy.url}/ui/nodes`);
-  await shows(page, 'node-marks', /was unreachable|had no majority/);
+  await shows(page, 'node-marks', 'was unreachable');
   const source = page.getByTestId('node-marks-since');
   const [, chosen] = /^Seen by (\w+)/.exec(await source.textContent());
   await source.evaluate((line) => {
     globalThis.sources = new Set();
     new MutationObserver(() => globalThis.sources.add(line.textContent)).observe(line, { characterData: true, childList: true, subtree: true });
   });
-  responders.length = 0;
-  await eventually('two more reads, one of them repeated', () => responders.filter((id) => id === chosen).length >= 2 && new Set(responders).size > 1);
+  // Two reads, each of which passes the two other nodes.
+  let responses = 0;
+  await page.waitForResponse((response) => response.url().endsWith('/api/cluster/changes') && (responses += 1) === 6);
   assert.deepEqual((await page.evaluate(() => [...globalThis.sources])).filter((text) => !text.startsWith(`Seen by ${chosen} `)), []);
-  await shows(page, 'node-marks', /was unreachable|had no majority/);
+  await shows(page, 'node-marks', 'was unreachable');
 
   await cluster.kill(chosen);
   try {

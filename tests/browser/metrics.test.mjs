@@ -64,7 +64,7 @@ test('every chart says what the node measured', async () => {
   const shows = (id, name, expected) =>
     eventually(`${id}: ${name} is ${expected}`, async () => (await valueOf(page, id, name)) === String(expected));
   await shows('keys', 'keys', keys);
-  await shows('term', 'term', term);
+  await shows('term', 'current term', term);
   await shows('watchers', 'locks held', locks);
   for (const id of ['writes', 'reads', 'requests', 'commit', 'disk', 'answers', 'lag', 'bytes', 'memory']) {
     await eventually(`${id} has a line`, async () => (await lines(page, id)).some((d) => d.startsWith('M')));

@@ -56,7 +56,7 @@ const LOAD: &[Chart] = &[
         Unit::PerSecond,
         &[
             (SeriesName::RequestsPerS, "all"),
-            (SeriesName::ErrorsPerS, "server errors"),
+            (SeriesName::ErrorsPerS, "status 500 or above"),
         ],
         NO_SAMPLE,
     ),
@@ -93,7 +93,7 @@ const LATENCY: &[Chart] = &[
         "Disk sync and apply",
         Unit::Millis,
         &[
-            (SeriesName::FsyncP99Ms, "disk sync p99"),
+            (SeriesName::FsyncP99Ms, "fsync p99"),
             (SeriesName::ApplyP99Ms, "apply p99"),
         ],
         "No writes in this range.",
@@ -135,7 +135,7 @@ const REPLICATION: &[Chart] = &[
         "term",
         "Elections",
         Unit::Count,
-        &[(SeriesName::Term, "term")],
+        &[(SeriesName::Term, "current term")],
         NO_SAMPLE,
     ),
 ];

@@ -23,10 +23,12 @@ pub struct Plot {
 }
 
 impl Plot {
-    /// Draws a chart. `only` is the name of a line to show alone.
+    /// Draws a chart. `only` is the name of a line to show alone; one that the chart
+    /// lacks is ignored.
     #[must_use]
     pub fn of(chart: &Chart, data: &MetricsSeries, only: Option<&str>) -> Self {
         let lines = chart.lines(data);
+        let only = only.filter(|only| lines.iter().any(|line| line.name == *only));
         let is_shown = |line: &ChartLine<'_>| only.is_none_or(|only| only == line.name);
         let shown = lines.iter().filter(|line| is_shown(line));
         let max = shown

@@ -13,7 +13,7 @@ use crate::model::text::{count, size};
 #[must_use]
 pub fn notes(problems: &[MemberProblem], node: &str) -> String {
     let own = problems.iter().filter(|it| it.node == node);
-    let line = |it: &MemberProblem| it.cause.replace('`', "");
+    let line = |it: &MemberProblem| it.cause.clone();
     own.map(line).collect::<Vec<_>>().join("\n")
 }
 

@@ -7,7 +7,7 @@ use leptos::prelude::*;
 
 use super::{Nodes, denied};
 use crate::{
-    browser::{after, focus, time_of},
+    browser::{after, time_of},
     model::{
         member::MemberView,
         nodes::{
@@ -17,11 +17,13 @@ use crate::{
         },
         text::{age, count, grouped, size},
     },
-    parts::{Button, Fact, Fold, Icon, Line, ViewState, member_href},
+    parts::{Button, Fact, Fold, Icon, Line, Prose, ViewState, member_href},
 };
 
 /// Age above which a status is called old, milliseconds.
 const OLD_MS: u64 = 4_000;
+/// The height that a bar may cover at the top or the bottom of the window, pixels.
+const BAR_PX: f64 = 64.0;
 
 type OwnStatus = Memo<Option<Arc<NodeStatus>>>;
 
@@ -53,13 +55,10 @@ pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>
         let ms = nodes.live.now.get().saturating_sub(dated()?.1);
         (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
-    // The row of a linked member may be below the visible part of the table.
-    after(0, || {
-        focus("[data-testid=node-detail]");
-    });
+    after(0, || _ = reveal());
     view! {
-        <section tabindex="-1" data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
-            <Line class="warn" testid="node-note" text=note />
+        <section data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
+            <p class="warn" data-testid="node-note" hidden=move || note.read().is_empty()><Prose text=note /></p>
             <Line class="hint" text=move || outdated().unwrap_or_default() />
             <div class="nodes-facts" data-testid="node-facts">
                 <dl class="properties">
@@ -86,6 +85,21 @@ pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>
         </section>
     }
     .into_any()
+}
+
+/// Scrolls the open row and its details into sight. If they do not fit, the row is at the top.
+fn reveal() -> Option<()> {
+    let open = document()
+        .query_selector("tbody:has(.nodes-detail)")
+        .ok()??;
+    let height = window().inner_height().ok()?.as_f64()?;
+    if open.get_bounding_client_rect().bottom() > height - BAR_PX {
+        open.scroll_into_view_with_bool(false);
+    }
+    if open.get_bounding_client_rect().top() < BAR_PX {
+        open.scroll_into_view_with_bool(true);
+    }
+    Some(())
 }
 
 /// Returns the hint shown while there is no leader; otherwise empty.

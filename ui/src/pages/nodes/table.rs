@@ -9,7 +9,7 @@ use super::{Nodes, detail::NodeDetail};
 use crate::{
     api::Health,
     model::{member::MemberView, nodes::notes::notes, seats::NodeRole},
-    parts::{Icon, Line, Mark, Name, Rows, Span, ViewState, member_href},
+    parts::{Icon, Line, Mark, Name, Rows, Span, ViewState, aria, member_href},
 };
 
 const LABEL: &str = "Members of the cluster";
@@ -106,10 +106,10 @@ fn NodeLines(
                 on:click=click
             >
                 <th scope="row" class="nodes-name">
-                    <a class="with-icon plain" data-testid="node-open" data-noscroll href=move || route.link("node", toggled().as_deref())>
+                    <a class="with-icon plain" data-testid="node-open" data-noscroll aria-expanded=move || aria(is_open.get()) href=move || route.link("node", toggled().as_deref())>
                         <Mark role=move || row.read().seat />
                         <Name text=name.clone() />
-                        <span class="warn" data-testid="node-warning" role="img" aria-label="has a problem" title=note hidden=move || !has_warning()><Icon name="warn" /></span>
+                        <span class="warn" data-testid="node-warning" role="img" aria-label="has a problem" hidden=move || !has_warning()><Icon name="warn" /></span>
                     </a>
                 </th>
                 <td class="nodes-role"><Span testid="node-part" text=move || role().to_owned() /></td>
