@@ -72,10 +72,7 @@ fn NodeLines(
     };
     let note = Memo::new(move |_| notes(&problems.read(), &row.read().node));
     // The role already says that a member is unreachable.
-    let has_warning = move || {
-        let row = row.get();
-        row.seat != NodeRole::Unreachable && (row.has_slow_disk() || !note.read().is_empty())
-    };
+    let has_warning = move || !note.read().is_empty() && row.read().seat != NodeRole::Unreachable;
     let role = move || match health.verdict.get() {
         Some(verdict) if verdict.kind == "cut-off" && row.read().serving => "Cut off",
         _ => row.read().seat.word(),
