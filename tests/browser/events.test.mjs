@@ -298,17 +298,19 @@ test('the rows being read stay, however the log was stopped, while more events c
     await paused(opened.page);
     readers.push({ way, ...opened, place: await firstInView(opened.page) });
   }
-  const then = Array.from({ length: 5_000 }, (_, n) => ({ op: 'put', key: `load/${n}`, value: 'v' }));
-  // The first round is more than a following log keeps, the second more than a paused one does.
-  for (const [from, until] of [[0, 5], [5, 10]]) {
-    for (let sent = from; sent < until; sent += 1) await call(busy, 'POST', '/api/txn', { then });
+  let sent = 0;
+  // The first round is more than a following log keeps, and both are more than a paused one does.
+  for (const [transactions, length] of [[5, 5_000], [25, 1_000]]) {
+    const then = Array.from({ length }, (_, n) => ({ op: 'put', key: `load/${n}`, value: 'v' }));
+    for (let n = 0; n < transactions; n += 1) await call(busy, 'POST', '/api/txn', { then });
+    sent += transactions;
     for (const { way, page, place } of readers) {
-      await newBelow(page, until);
-      assert.deepEqual(await firstInView(page), place, `${way}, ${until} transactions`);
+      await newBelow(page, sent);
+      assert.deepEqual(await firstInView(page), place, `${way}, after ${sent} transactions`);
     }
   }
   for (const { page } of readers) {
-    await page.getByTestId('events-kept').filter({ hasText: /^40,06\d events; at this limit/ }).waitFor();
+    await page.getByTestId('events-kept').filter({ hasText: 'at this limit' }).waitFor();
     await page.getByTestId('events-pause').click();
     await following(page);
   }

@@ -116,7 +116,7 @@ test('no other key than the probe is written, and no probe that is not a counter
   await cluster.api('PUT', '/api/keys/app/limit', '200');
   await cluster.api('PUT', '/api/keys/lab/probe', 'precious');
   const { page, close } = await screen(leader, 'app/limit');
-  assert.ok(await page.getByTestId('lab-write').isDisabled());
+  assert.ok(await page.getByTestId('lab-write').isHidden());
   await page.getByTestId('lab-only-probe').getByRole('link').click();
   await page.getByTestId('lab-write').click();
   await says(page.getByTestId('lab-said'), /is not a counter, so it was not overwritten/);

@@ -40,11 +40,15 @@ struct LogState {
     top: RwSignal<f64>,
 }
 
-/// What was drawn last: the expanded row with its extra height, and the id and index of a rendered row.
+/// What was drawn last.
 #[derive(Clone, Copy, Default)]
 struct DrawnRows {
+    /// The height of a row.
+    row: f64,
+    /// The expanded row, and its extra height.
     open: Option<u64>,
     more: f64,
+    /// The id and the index of a rendered row.
     anchor: (u64, usize),
 }
 
@@ -172,8 +176,9 @@ impl LogState {
             more,
         };
         let height = f64::from(frame.client_height());
-        // Rows that were added or dropped above must not move those that are being read.
-        let kept = || self.top.get() + row * (index(last.anchor.0) as f64 - last.anchor.1 as f64);
+        // The rows being read stay when rows above are added or dropped, or a phone is turned.
+        let added = index(last.anchor.0) as f64 - last.anchor.1 as f64;
+        let kept = || row * (self.top.get() / last.row.max(ROW) + added);
         let top = match (pause, list.open) {
             // This does not track the offset: the first small step of a smooth scroll must stand.
             (None, _) => list.height() - height,
@@ -206,7 +211,12 @@ impl LogState {
         if top < NEAR && cleared == 0 && choice.feed.failure.read_untracked().is_none() {
             choice.feed.load_older();
         }
-        Some(DrawnRows { open, more, anchor })
+        Some(DrawnRows {
+            row,
+            open,
+            more,
+            anchor,
+        })
     }
 
     /// Counts the new rows of a paused log, and lists them if only `rest` pixels are left to read.

@@ -103,7 +103,7 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
         None => format!("at revision {}", grouped(read.state)),
     };
     let way = read.path(node, level);
-    let facts = [revision, way.clone(), read.waited()].join(", ");
+    let facts = format!("{revision}, {}", read.waited());
     let bound = read.bound(level).unwrap_or_default();
     let bound_class = match read.last_contact_ms {
         Some(NOTABLE_AGE_MS..) => "hint",
@@ -111,7 +111,9 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
     };
     let is_newest = behind == "newest";
     let value = match read.value {
-        Some(value) => view! { <Span class="mono cut" testid="lab-value" text=value /> }.into_any(),
+        Some(value) => {
+            view! { <Span class="mono cut lab-value" testid="lab-value" text=value /> }.into_any()
+        }
         None => view! { <Span class="quiet" text="no such key" /> }.into_any(),
     };
     view! {
@@ -120,8 +122,8 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
             <span class=if is_newest { "hint" } else { "badge" } data-tone=(!is_newest).then_some("warn") data-testid="lab-behind">{behind}</span>
         </span>
         <Span class=bound_class testid="lab-age" text=bound />
-        <span class="hint lab-detail" data-testid="lab-path" data-path=way title=format!("Server-Timing: {}", read.timing)>
-            {facts}
+        <span class="hint lab-detail" data-testid="lab-path" data-path=way.clone() title=format!("Server-Timing: {}", read.timing)>
+            <Name text=way.clone() /><br />{facts}
         </span>
     }
 }

@@ -52,7 +52,7 @@ pub(super) fn LabPage() -> impl IntoView {
                 <form class="toolbar lab-tools" on:submit=submit>
                     <Field class="lab-key" label="Key" testid="lab-key" placeholder=PROBE_KEY value=typed />
                     <Button class="primary" label="Read this key" testid="lab-read" hidden=move || lab.key.get().unwrap_or_default() == typed.get() />
-                    <Show when=move || lab.key.read().is_some()><write::WriteButton lab /></Show>
+                    <write::WriteButton lab />
                 </form>
             </Title>
             <Show when=move || lab.key.read().is_some() fallback=begin>

@@ -11,10 +11,10 @@ use crate::{
     parts::{Button, WhyOff, link_to},
 };
 
-/// The button that writes. It works only while the probe key is shown.
+/// The button that writes. It is there only while the probe key is shown.
 #[component]
 pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
-    let off = move || denied().or_else(|| (is_other(lab) || lab.is_busy.get()).then(String::new));
+    let off = move || denied().or_else(|| lab.is_busy.get().then(String::new));
     let write = move || {
         lab.is_busy.set(true);
         spawn(async move {
@@ -28,19 +28,19 @@ pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
             lab.is_busy.set(false);
         });
     };
-    view! { <Button label="Write a test value" testid="lab-write" writes=true off on_click=write /> }
+    view! { <Button label="Write a test value" testid="lab-write" hidden=move || is_other(lab) writes=true off on_click=write /> }
 }
 
-/// Says why the button is disabled.
+/// Says why the button is missing or disabled.
 #[component]
 pub(super) fn WriteNote(lab: Lab) -> impl IntoView {
     view! {
         <div class="push">
             <p class="hint" data-testid="lab-only-probe" hidden=move || !is_other(lab)>
-                "Test values are written only to "
+                "To write test values, open "
                 <a class="mono" href=|| link_to(Screen::Lab, "key", &probe_key())>{probe_key}</a> "."
             </p>
-            <WhyOff denied=Signal::derive(denied) />
+            <div hidden=move || is_other(lab)><WhyOff denied=Signal::derive(denied) /></div>
         </div>
     }
 }

@@ -110,7 +110,7 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
             </th>
             <td class="ls-hex mono"><Span text=move || hexadecimal(&id()) /></td>
             <td class="ls-first">
-                <div>{move || first.read().as_deref().map(key_link)} <Span class="hint" text=others /></div>
+                <div>{move || first.read().as_deref().map(key_link)} <Span text=others /></div>
             </td>
             <td class="ls-owner"><Name text=move || lease.get().owner.unwrap_or_default() /></td>
             <td class="ls-ttl"><Span text=move || exact_duration(lease.read().granted_ttl_ms) /></td>

@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use super::LocksScreen;
 use crate::{
     api::Login,
+    browser::{after, focus},
     model::{
         invisible::visible,
         leases::time_left,
@@ -29,11 +30,15 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
     };
     let acquired = move || page.locks.read().held(&lock.get()?, page.now.get());
     let left = move || page.locks.read().left(&lock.get()?, page.now.get());
+    // On a narrow screen the details are above a table that may be long.
+    after(0, || {
+        focus("#lock-heading");
+    });
     let denied = Signal::derive(move || Login::of_tab().lacks(Permission::Lock(&own.read_value())));
     view! {
         <section class="card lk-detail" data-testid="lock-queue" data-lock=name.clone() aria-label=format!("The lock {name}")>
             <header>
-                <h2 class="mono"><Name text=visible(&name) /></h2>
+                <h2 class="mono" id="lock-heading" tabindex="-1"><Name text=visible(&name) /></h2>
                 <a class="button icon-button" aria-label="Close lock details" data-noscroll href=move || route.link("lock", None)>
                     <Icon name="close" />
                 </a>

@@ -49,7 +49,7 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
                     <thead>
                         <tr>
                             <th scope="col">"Lock"</th>
-                            <th scope="col">"Holder"</th>
+                            <th scope="col" class="lk-holder">"Holder"</th>
                             <th scope="col" class="lk-waits">"Queue"</th>
                             <th scope="col" class="lk-time">"Acquired"</th>
                             <th scope="col" class="lk-time">"Expires"</th>
