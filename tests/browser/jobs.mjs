@@ -45,7 +45,7 @@ export async function morning(site, disturb) {
   await disturb();
 
   const page = await site.visit('');
-  await shows(page, 'recent-row', /delete.*flags\/checkout.*deploy/);
+  await shows(page, 'recent-row', /Deleted.*flags\/checkout.*deploy/);
   await press(page.getByTestId('nav-events'));
   const deletion = (text) => page.locator('[data-testid="event-row"][data-kind="delete"]').filter({ hasText: text }).last();
   assert.equal(await deletion('flags/checkout').locator('.ev-by').textContent(), 'deploy');

@@ -28,13 +28,13 @@ const SCREENS = [
   ['lab?key=app/flag', (n) => `value ${n}`],
   ['nodes?node=node0', () => 'Seen by node0'],
   ['metrics', () => 'Measured on node0'],
-  ['', (n) => `item-${n}`],
+  ['', (n) => `leased/${n}`],
 ];
 
 /** Notices of what the page has witnessed, and measurements of the moment. */
 const NOT_COMPARED = [
   '[data-testid=value-refreshed]', '[data-testid=lock-handed]', '[data-testid=rate]', '[data-testid=lab-path]',
-  '.ev-numbers', '.ov-figures dl', '[data-chart]', '[data-testid=moment]', '.ov-number',
+  '.ev-numbers', '.ov-load', '[data-chart]', '[data-testid=moment]', '.ov-number', '[data-testid=list-figure]',
 ].join();
 
 let node;

@@ -47,22 +47,27 @@ after(async () => {
 });
 
 test('a new page ranks earlier changes, adds new ones, and links to folders, writers and space', async () => {
-  await shows(page, 'activity-window', ': 2,300 changes');
+  await shows(page, 'busy-folder', 'prod/ 1,400');
   await write('ada', 'prod/', 1);
-  await shows(page, 'activity-window', ': 2,400 changes');
+  await shows(page, 'busy-folder', 'prod/ 1,500');
   assert.deepEqual(await ranking('folder'), ['prod/ 1,500', 'a&<b>/ 900']);
+  await press(page.getByRole('button', { name: 'Writers' }));
+  await shows(page, 'busy-writer', 'deploy');
   assert.deepEqual(await ranking('writer'), ['deploy 1,400', 'ada 1,000']);
   assert.equal(await page.getByRole('link', { name: 'ada 1,000' }).getAttribute('href'), '/ui/events?by=ada');
+  await press(page.getByRole('button', { name: 'Folders' }));
   await press(page.getByRole('link', { name: 'a&<b>/ 900' }));
   await shows(page, 'folder-revision', 'ada');
   await page.goBack();
-  await press(page.getByTestId('memory').filter({ hasText: /\d KiB of .*memory in use/ }));
+  await shows(page, 'memory', /\d KiB of .*memory in use/);
+  await press(page.getByRole('link', { name: 'Space by folder' }));
+  await page.getByRole('tab', { name: 'Space', selected: true }).waitFor();
   await shows(page, 'folder-total', '300 keys');
   await page.goBack();
 });
 
 test('the last backup has an age, and a failing one has its cause', async () => {
-  await shows(page, 'last-backup', /\d s ago$/);
+  await shows(page, 'last-backup', 'just now');
   renameSync(backups, join(folder, 'moved'));
   await page.getByTestId('bar-details-open').click();
   await shows(page, 'bar-details', /^The backups of node0 are failing: .*backups-/);
@@ -72,8 +77,8 @@ test('the window shrinks when the page cannot keep all changes', async () => {
   const began = Date.now();
   await write('import', 'bulk/', 52);
   await shows(page, 'busy-folder', 'bulk/ 5,000');
-  const text = await page.getByTestId('activity-window').textContent();
-  const seconds = Number(/^Last ([\d.]+) s: 5,000 changes$/.exec(text)?.[1]);
+  const text = await page.locator('.ov-activity > header > .hint').textContent();
+  const seconds = Number(/^Changes in ([\d.]+) s$/.exec(text)?.[1]);
   assert.ok(seconds <= (Date.now() - began) / 1_000 + 0.1, text);
 });
 

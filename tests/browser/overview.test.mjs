@@ -52,16 +52,20 @@ const beats = async (page, id) => Number(await chord(page, id).getAttribute('dat
 const hasRole = (page, id, role) => page.waitForSelector(`[data-testid="seat"][data-node="${id}"][data-role="${role}"]`);
 const hasAttribute = (page, id, name, value) =>
   page.waitForSelector(`[data-testid="${id}"][${name}="${value}"]`, { state: 'attached' });
+const line = (page, id, name) => seat(page, id).getByTestId(`seat-${name}`);
+const HEALTHY = /^Healthy All 3 voters are up\. The cluster survives 1 failure\.$/;
 const write = (n, via) => cluster.api('PUT', `/api/keys/jobs/${n}`, 'again', via);
 
 test('the first sentence says what the cluster can lose', async () => {
   const [leader] = await roles();
   for (const id of cluster.ids) {
     const { page, complaints, close } = await overview(id);
-    await says(page, 'headline', /^Healthy: 3 of 3 voters up, 1 may fail\.$/);
+    await says(page, 'headline', HEALTHY);
     assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'calm');
     assert.equal(await page.getByText(/healthy|voters up/i).filter({ visible: true }).count(), 1);
-    await page.getByTestId('seat').filter({ hasText: /Up to date(Disk|Slow) sync <?\d/ }).nth(2).waitFor();
+    await line(page, leader, 'role').getByText(/^Leader( for \d+ (s|min))?$/).waitFor();
+    assert.equal(await page.getByTestId('round-table').getByText(/Up to date|Disk sync/).count(), 0);
+    assert.equal(await page.getByTestId('demo-hint').isVisible(), false);
     assert.ok((await page.getByTestId('round-table').boundingBox()).height <= DESK.height / 2);
     await hasRole(page, leader, 'leader');
     assert.deepEqual(complaints, []);
@@ -79,7 +83,7 @@ test('seats stand in the order of names, and each acknowledgement is one tick on
   assert.equal(await page.getByTestId('chord').count(), 2, 'chords from the leader only');
   const before = await beats(page, other);
   await eventually('two more ticks', async () => (await beats(page, other)) >= before + 2);
-  const animation = await chord(page, other).locator('rect').evaluate((tick) => getComputedStyle(tick).animationName);
+  const animation = await chord(page, other).locator('circle').evaluate((tick) => getComputedStyle(tick).animationName);
   assert.match(animation, /^ov-beat-(odd|even)$/);
   // At most four a second: a sample of this node's heartbeats.
   const [from, begun] = [await beats(page, other), Date.now()];
@@ -95,7 +99,7 @@ test('a reader who wants no motion gets none', async () => {
   const { page, close } = await overview(shown, { reducedMotion: 'reduce' });
   await eventually('a tick', async () => (await beats(page, other)) > 0);
   const style = (locator, name) => locator.evaluate((element, name) => getComputedStyle(element)[name], name);
-  assert.equal(await style(chord(page, other).locator('rect'), 'animationName'), 'none');
+  assert.equal(await style(chord(page, other).locator('circle'), 'animationName'), 'none');
   assert.equal(await style(page.getByTestId('seal'), 'transitionDuration'), '0s');
   await close();
 });
@@ -109,16 +113,10 @@ test('a follower that is cut off: its ticks stop and its lag grows', async () =>
   try {
     for (let n = 0; n < 30; n += 1) await write(n, leader);
     await hasRole(page, cut, 'unreachable');
-    await says(page, 'headline', new RegExp(`^${cut} is unreachable\\. One more failure stops all writes\\.$`));
-    assert.equal(await page.getByTestId('headline').getAttribute('data-tone'), 'warn');
-    const lag = () => seat(page, cut).locator('.ov-arc').getAttribute('data-lag');
-    await eventually('a lag of 30', async () => Number(await lag()) >= 30);
-    const arc = seat(page, cut).locator('.ov-arc');
-    const share = Number((await arc.getAttribute('stroke-dasharray')).split(' ')[0]);
-    const expected = (Math.log10(Number(await lag()) + 1) / 3) * 100;
-    assert.ok(Math.abs(share - expected) < 2, `${share} is the logarithm's ${expected}`);
-    assert.match(await seat(page, cut).getByTestId('lag').textContent(), /^\d+ behind$/);
-    assert.match(await seat(page, cut).locator('.ov-label-role').textContent(), /^Unreachable \d/);
+    await page.getByTestId('bar-text').getByText(new RegExp(`^${cut} (is|has been) unreachable`)).waitFor();
+    assert.equal(await page.getByTestId('headline').isVisible(), false, 'the panel replaces the lead');
+    await line(page, cut, 'problem').getByText(/^[3-9]\d changes behind$/).waitFor();
+    assert.match(await line(page, cut, 'role').textContent(), /^Unreachable for \d+ s$/);
 
     const stopped = await beats(page, cut);
     const going = await beats(page, shown);
@@ -130,54 +128,53 @@ test('a follower that is cut off: its ticks stop and its lag grows', async () =>
     cluster.heal();
   }
   await hasRole(page, cut, 'follower');
-  await seat(page, cut).getByText('Up to date').waitFor();
-  await says(page, 'headline', /^Healthy: 3 of 3 voters up/);
+  await line(page, cut, 'problem').getByText('behind').waitFor({ state: 'detached' });
+  await says(page, 'headline', HEALTHY);
   assert.deepEqual(complaints, []);
   await close();
 });
 
-test('the picture says term, rate, and since when the leader leads', async () => {
+test('the picture has the rate of writes in its middle', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
-  const { term } = await cluster.status(leader);
-  await says(page, 'term', new RegExp(`^Term ${term}$`));
-  await says(page, 'reign', new RegExp(`^${leader} leader for (over )?[<\\d]`));
   // A TTL makes the leader append entries that change nothing.
   await cluster.api('PUT', '/api/keys/session?ttl=1h', 'value');
-  await says(page, 'rate', /^0\.\d writes\/s$/);
-  await says(page, 'rate', /^0 writes\/s$/);
+  await says(page, 'rate', /^0\.\d writes a second$/);
+  await says(page, 'rate', /^0 writes a second$/);
   await cluster.api('DELETE', '/api/keys/session');
   const writing = (async () => {
     for (let n = 0; n < 150; n += 1) await write(n % 60, leader);
   })();
-  await says(page, 'rate', /^(\d+\.\d|[1-9][\d,]*) writes\/s$/);
+  await says(page, 'rate', /^(\d+\.\d|[1-9][\d,]*) writes? a second$/);
   await writing;
   assert.deepEqual(complaints, []);
   await close();
 });
 
-test('the last eight events and the node\'s figures stand at the side', async () => {
+test('recent changes stand still under the pointer, and a busy client takes one row', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
-  for (let n = 0; n < 10; n += 1) await write(`seen-${n}`, leader);
-  await eventually('the newest eight', async () => {
-    const said = await page.locator('[data-testid="recent-row"] .ov-event-what').allTextContents();
-    const wanted = Array.from({ length: 8 }, (_, at) => `jobs/seen-${9 - at}`);
-    assert.deepEqual(said, wanted);
+  const lists = (names) => eventually(`the rows ${names}`, async () => {
+    assert.deepEqual((await page.getByTestId('recent-name').allTextContents()).slice(0, names.length), names);
     return true;
   });
+  const put = (key) => cluster.api('PUT', `/api/keys/${key}`, 'value', leader);
+  const names = ['a', 'b', 'c', 'd', 'e'];
+  for (const name of names.toReversed()) await put(name);
+  await lists(names);
   const newest = page.getByTestId('recent-row').first();
-  assert.match(await newest.textContent(), /^put/);
-  assert.equal(await newest.locator('a').getAttribute('href'), '/ui/keys?key=jobs%2Fseen-9');
-  await page.getByTestId('nav-keys').click();
-  await page.getByTestId('nav-overview').click();
-  await page.getByTestId('recent-row').nth(7).waitFor();
-  assert.equal(await page.locator('[data-testid="spark"]:visible').count(), 4, 'a follower has no figures of a leader');
-  for (const series of ['applied_per_s', 'watchers']) {
-    const figure = page.locator(`[data-testid="spark"][data-series="${series}"]`);
-    await eventually(`a line of ${series}`, async () => /^M/.test(await figure.locator('path').getAttribute('d')));
-    assert.match(await figure.locator('.ov-figure-now').textContent(), /^\d/);
-  }
+  assert.match(await newest.textContent(), /^Createda.*just now$/);
+  assert.equal(await newest.locator('a').getAttribute('href'), '/ui/keys?key=a');
+
+  await newest.hover();
+  await put('e');
+  for (let n = 0; n < 20; n += 1) await put(`busy/${n}`);
+  await page.getByText('Paused').waitFor();
+  assert.deepEqual(await page.getByTestId('recent-name').allTextContents(), names);
+  await page.mouse.move(0, 0);
+  await lists(['busy/19', 'e', 'a', 'b', 'c']);
+  assert.match(await newest.textContent(), /^Createdbusy\/19and more/);
+  assert.match(await page.getByTestId('recent-row').nth(1).textContent(), /^Changede/);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -187,7 +184,7 @@ test('the same facts stand in a table for screen readers, and the picture has wo
   const { page, complaints, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
   const words = await page.getByTestId('round-table').getAttribute('aria-label');
-  for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower), applied \\d`, 'm'));
+  for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower)\\.`, 'm'));
 
   assert.equal(await page.getByRole('table', { name: 'Members of the cluster' }).getByRole('row').count(), 4);
   const rows = page.getByTestId('node-row');
@@ -221,10 +218,10 @@ async function noOverlap(page, width) {
 test('at any width nothing overlaps and nothing scrolls sideways', async () => {
   const [, shown] = await roles();
   const { page, close } = await overview(shown);
-  for (const width of [360, 639, 640, 768, 1024, 1280, 1920, 2560]) {
+  for (const width of [360, 640, 768, 1024, 1280, 1920, 2560]) {
     await page.setViewportSize({ width, height: 900 });
     await noSidewaysScroll(page);
-    const isPicture = width >= 640;
+    const isPicture = width >= 768;
     await eventually(`${width} px drawn`, async () => (await page.getByTestId('round-table').isVisible()) === isPicture);
     if (!isPicture) {
       assert.ok(await page.getByTestId('node-row').first().isVisible(), 'the list stands for the picture');
@@ -250,6 +247,7 @@ function fakeStream(heartbeat) {
       for (const member of cluster.members) if (member.status) member.status.now_ms = now_ms;
       controller.enqueue(event('hb', { status: { ...status, now_ms }, cluster }));
     };
+    globalThis.tell = tell;
     tell();
     setInterval(tell, 1_000);
   };
@@ -257,6 +255,18 @@ function fakeStream(heartbeat) {
     (request.url ?? request).includes('/api/events')
       ? Promise.resolve(new Response(new ReadableStream({ start }), { headers: { 'content-type': 'text/event-stream' } }))
       : real(request, init);
+}
+
+/** Opens the screen on a stream of this heartbeat. */
+async function faked(t, heartbeat) {
+  const context = await browser.newContext({ viewport: DESK });
+  t.after(() => context.close());
+  await context.addInitScript(fakeStream, heartbeat);
+  await context.route('**/api/status', (route) => route.fulfill({ json: heartbeat.status }));
+  const page = await context.newPage();
+  await page.goto(`${cluster.nodes[0].url}/ui/`);
+  await page.getByTestId('seat').first().waitFor({ state: 'attached' });
+  return page;
 }
 
 /** What a leader of so many voters and learners would say: one voter is silent, one learner is behind. */
@@ -284,32 +294,72 @@ function large(status, voters, learners) {
   return { status: members[0].status, cluster };
 }
 
+/** What the first of these members would say as the leader of a healthy cluster. The last `replicas` only read. */
+function named(status, names, replicas = 0) {
+  const voters = names.length - replicas;
+  const all = names.map((node, at) => ({ node, id: at + 1, http: `localhost:${11_000 + at}`, raft: `localhost:${12_000 + at}`, voter: at < voters }));
+  const members = all.map((member, at) => {
+    const role = at === 0 ? 'leader' : member.voter ? 'follower' : 'learner';
+    const own = { ...status, node: member.node, id: member.id, role, leader: names[0], members: all, followers: [], non_voter: !member.voter };
+    own.read_replicas = all.slice(voters).map(({ id }) => id);
+    return { ...member, role, read_replica: !member.voter, reachable: true, state: 'ok', status: own, error: null, last_heard_ms: 0 };
+  });
+  const quorum = { voters, healthy: voters, can_lose: Math.floor((voters - 1) / 2) };
+  return { status: members[0].status, cluster: { leader: names[0], term: status.term, quorum, members } };
+}
+
+test('long names fit the picture and the list, and differ from each other', async (t) => {
+  const status = await cluster.status((await roles())[0]);
+  const zones = ['a', 'b', 'c'].map((zone) => `conclave-prod-eu-west-1${zone}`);
+  const page = await faked(t, named(status, zones));
+  assert.deepEqual(await page.getByTestId('seat-name').allTextContents(), zones);
+  const cases = [
+    [1, 0, () => 'W'.repeat(128)],
+    [2, 0, (n) => `${n}-conclave-production.storage.eu-west.example.com`],
+    [5, 0, (n) => `conclave-production-${n}.storage.eu-west.example.com`],
+    [7, 2, (n) => `conclave-production.storage.example.com:${12_100 + n}`],
+    [11, 4, (n) => `CONCLAVE-ZONE-${n % 3}-PRODUCTION-RACK-${Math.floor(n / 3)}-STORAGE`],
+  ];
+  for (const [count, replicas, name] of cases) {
+    const names = Array.from({ length: count }, (_, n) => name(n));
+    await page.evaluate((heartbeat) => Object.assign(globalThis, { heartbeat }).tell(), named(status, names, replicas));
+    await seat(page, names.at(-1)).waitFor();
+    for (const id of ['seat-name', 'row-name']) {
+      await eventually(`${count} different labels`, async () => new Set(await page.getByTestId(id).allTextContents()).size === count);
+    }
+    await noOverlap(page, DESK.width);
+  }
+  assert.equal(await page.getByTestId('seat-role').getByText('Read replica').count(), 4);
+  await page.setViewportSize(TELEPHONE);
+  await noSidewaysScroll(page);
+  assert.ok(await page.locator('.ov-members-frame').evaluate((list) => list.scrollWidth <= list.clientWidth));
+});
+
+test('a demo says how to kill its leader, and a slow disk is named', async (t) => {
+  const status = await cluster.status((await roles())[0]);
+  const page = await faked(t, named({ ...status, demo: true, slow_sync_ms: null }, cluster.ids));
+  await page.getByText('Try it: press k in the terminal to kill the leader.').waitFor();
+  await page.evaluate(() => {
+    globalThis.heartbeat.cluster.members[1].status.slow_sync_ms = 2_000;
+    globalThis.tell();
+  });
+  await line(page, 'node1', 'problem').getByText('Slow sync 2 s').waitFor();
+});
+
 test('more members than the picture has room for are shown as a table', async (t) => {
   const [leader] = await roles();
-  const heartbeat = large(await cluster.status(leader), 7, 5);
-  const context = await browser.newContext({ viewport: DESK });
-  t.after(() => context.close());
-  await context.addInitScript(fakeStream, heartbeat);
-  await context.route('**/api/status', (route) => route.fulfill({ json: heartbeat.status }));
-  const page = await context.newPage();
-  await page.goto(`${cluster.node(leader).url}/ui/`);
+  const page = await faked(t, large(await cluster.status(leader), 7, 5));
   await page.getByTestId('node-row').nth(11).waitFor();
   assert.equal(await page.getByTestId('seat').first().isVisible(), false);
 });
 
-test('seven voters and four learners sit without overlap, and a candidate has its mark', async () => {
+test('seven voters and four learners sit without overlap, and a candidate has its mark', async (t) => {
   const [leader] = await roles();
-  const heartbeat = large(await cluster.status(leader), 7, 4);
-  const context = await browser.newContext({ viewport: DESK });
-  await context.addInitScript(fakeStream, heartbeat);
-  await context.route('**/api/status', (route) => route.fulfill({ json: heartbeat.status }));
-  const page = await context.newPage();
-  await page.goto(`${cluster.node(leader).url}/ui/`);
-  await page.getByTestId('seat').nth(10).waitFor();
-  await says(page, 'headline', /^member-06 is unreachable\. 6 of 7 voters up, 2 more may fail\.$/);
+  const page = await faked(t, large(await cluster.status(leader), 7, 4));
+  await page.getByTestId('bar-text').getByText(/^member-06 (is|has been) unreachable/).waitFor();
   await hasRole(page, 'member-06', 'unreachable');
   await hasRole(page, 'member-08', 'learner');
-  for (const width of [640, 820, 1280, 2560]) {
+  for (const width of [768, 1280, 2560]) {
     await page.setViewportSize({ width, height: 900 });
     await noSidewaysScroll(page);
     await noOverlap(page, width);
@@ -327,17 +377,14 @@ test('seven voters and four learners sit without overlap, and a candidate has it
     cluster.members[2].status.role = 'follower';
   });
   await hasRole(page, 'member-00', 'candidate');
-  await says(page, 'reign', /^Electing, \d\.\d s$/);
-  await says(page, 'term', /^Term 9$/);
-  await says(page, 'headline', /^No leader: 6 of 7 voters are electing one\. Writes wait\.$/);
-  await context.close();
+  await says(page, 'rate', /^6 of 7 voters up, 4 needed$/);
 });
 
 test('the screen fits a desk and a telephone in both themes', async () => {
   const [, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
-  for (let n = 0; n < 8; n += 1) await write(n);
-  await eventually('events', async () => (await page.getByTestId('recent-row').count()) === 8);
+  await page.getByTestId('recent-row').first().waitFor();
+  await page.getByTestId('busy-folder').first().waitFor();
   for (const colorScheme of THEMES) {
     await page.emulateMedia({ colorScheme });
     for (const viewport of [DESK, TELEPHONE]) {
@@ -361,18 +408,16 @@ test('the screen breaks no rule of accessibility', async () => {
   }
 });
 
-test('an election is told with its term and its time, and its end moves the seal', async () => {
+test('an election moves the seal, and begins a tenure', async () => {
   const [leader, shown] = await roles();
   const { page, allow, close } = await overview(shown);
   await hasRole(page, leader, 'leader');
-  const { term } = await cluster.status(leader);
   allow(...FAULTS);
   await cluster.kill(leader);
   try {
     const next = await cluster.waitForLeader({ not: leader });
     await hasRole(page, next, 'leader');
-    await says(page, 'reign', new RegExp(`^${next} leader for [<\\d]`));
-    await eventually('a later term', async () => Number((await text(page, 'term')).slice('Term '.length)) > term);
+    await line(page, next, 'role').getByText(/^Leader for \d+ s$/).waitFor();
     await hasRole(page, leader, 'unreachable');
     // A new leader can be shown as unconfirmed for one poll, after it was already shown as leader.
     await hasAttribute(page, 'seal', 'data-shown', 'true');
@@ -389,8 +434,7 @@ test('a node that is cut off says so, and the picture agrees', async () => {
   allow(...FAULTS);
   cluster.cut(shown);
   try {
-    await says(page, 'headline', new RegExp(`^${shown} is cut off\\. ${leader} is the leader, the cluster works\\.$`));
-    await hasAttribute(page, 'headline', 'data-tone', 'warn');
+    await page.getByTestId('bar-text').getByText(`${shown} is cut off`).waitFor();
     await seat(page, shown).getByText('Cut off').waitFor();
     await hasRole(page, shown, 'unreachable');
     await hasRole(page, leader, 'leader');
@@ -399,7 +443,30 @@ test('a node that is cut off says so, and the picture agrees', async () => {
   } finally {
     cluster.heal();
   }
-  await says(page, 'headline', /^Healthy: 3 of 3 voters up/);
+  await says(page, 'headline', HEALTHY);
+  await close();
+});
+
+test('without a majority the picture counts the voters, and the old figures are folded', async () => {
+  const [shown, ...others] = await roles();
+  const { page, allow, close } = await overview(shown, { bypassCSP: true });
+  await says(page, 'requests', /^[\d.,]+ requests? a second on this node$/);
+  allow(...FAULTS);
+  for (const id of others) cluster.freeze(id);
+  try {
+    await says(page, 'rate', /^1 of 3 voters up, 2 needed$/);
+    await line(page, shown, 'role').getByText('Waiting for a majority').waitFor();
+    await line(page, others[0], 'role').getByText(/^Unreachable for \d+ s$/).waitFor();
+    await page.getByTestId('figures').waitFor();
+    assert.equal(await page.getByTestId('memory').isVisible(), false);
+    await page.getByTestId('figures').click();
+    await page.getByText('Before the outage').waitFor();
+    assert.deepEqual(await axe(page), []);
+  } finally {
+    for (const id of others) cluster.thaw(id);
+  }
+  await page.getByTestId('figures').waitFor({ state: 'detached' });
+  await page.getByTestId('memory').waitFor();
   await close();
 });
 
@@ -414,7 +481,9 @@ test('a node without keys says what to do, writes the first key, and when silent
     const hint = page.getByTestId('first-run');
     await hint.waitFor();
     assert.equal(await hint.locator('li').count(), 3);
-    await says(page, 'headline', /^Single node: no replicas yet\.$/);
+    await says(page, 'headline', /^Single node No replicas yet\.$/);
+    // The node is seconds old, and its chart already goes from edge to edge.
+    await page.locator('.ov-line[d^="M 0 "][d*=" 1000 "]').waitFor({ state: 'attached' });
     assert.match(await text(page, 'curl'), new RegExp(`^curl .* ${node.url}/api/keys/hello$`));
     await hint.getByTestId('copy').click();
     await page.getByText('Copied').waitFor();

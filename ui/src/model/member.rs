@@ -26,13 +26,6 @@ pub struct LogSpan {
     pub snapshot: u64,
 }
 
-/// A duration, exact or a lower bound.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Span {
-    pub ms: u64,
-    pub at_least: bool,
-}
-
 /// One member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberView {
@@ -59,8 +52,8 @@ pub struct MemberView {
     pub beats: u32,
     /// Committed entries that the member has not applied; `None` if unknown.
     pub lag: Option<u64>,
-    /// How long the oldest unapplied entry has been committed.
-    pub behind: Option<Span>,
+    /// The least time for which the oldest unapplied entry has been committed.
+    pub behind_ms: u64,
     /// Moment of its last acknowledgement, by the leader's clock.
     ack: Option<u64>,
 }
@@ -208,7 +201,7 @@ pub(super) fn view_of(
         last_contact,
         beats: old.map_or(0, |old| old.beats) + u32::from(acked),
         lag: None,
-        behind: None,
+        behind_ms: 0,
         ack: ack.or(last_ack),
     }
 }

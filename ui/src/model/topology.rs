@@ -14,7 +14,7 @@ use conclave_shared::{
     verdict::{differing_members, is_cut_off},
 };
 
-use crate::model::member::{MemberView, Span, view_of};
+use crate::model::member::{MemberView, view_of};
 use crate::model::nodes::Probe;
 use crate::model::order::sort;
 
@@ -43,8 +43,6 @@ pub struct Topology {
     pub commit: u64,
     /// `None` while the serving node has no leader.
     pub tenure: Option<TermInfo>,
-    /// Since when the serving node has had no leader.
-    pub leaderless: Option<u64>,
     /// Time of the last heartbeat.
     pub last_contact: u64,
     /// Time of each poll of the members, and the highest commit index reported.
@@ -61,7 +59,7 @@ impl Topology {
         self.last_contact = now;
         match status.role {
             // A removed node takes no part in elections.
-            Role::Removed => (self.tenure, self.leaderless) = (None, None),
+            Role::Removed => self.tenure = None,
             _ if is_cut_off(status) => self.update_leader(None, now, is_new),
             _ => self.update_leader(status.leader.as_deref(), now, is_new),
         }
@@ -140,10 +138,8 @@ impl Topology {
     fn update_leader(&mut self, leader: Option<&str>, now: u64, is_new: bool) {
         let Some(leader) = leader else {
             self.tenure = None;
-            self.leaderless = self.leaderless.or(Some(now));
             return;
         };
-        self.leaderless = None;
         let same = |tenure: &TermInfo| {
             tenure.leader == leader && (tenure.term == self.term || tenure.term == 0)
         };
@@ -176,10 +172,7 @@ impl Topology {
             member.lag = leads
                 .and(applied)
                 .map(|applied| self.commit.saturating_sub(applied));
-            member.behind = match (member.lag, applied) {
-                (Some(1..), Some(applied)) => behind(&self.samples, applied, polled_at),
-                _ => None,
-            };
+            member.behind_ms = applied.map_or(0, |it| behind_ms(&self.samples, it, polled_at));
         }
     }
 }
@@ -200,23 +193,10 @@ fn polled_at(status: &NodeStatus, cluster: &ClusterStatus) -> Option<u64> {
     Some(statuses.find(|own| own.node == status.node)?.now_ms)
 }
 
-/// Returns how long the entry after `applied` has been committed, interpolated between two samples.
-fn behind(samples: &VecDeque<(u64, u64)>, applied: u64, now: u64) -> Option<Span> {
-    let at = samples.iter().position(|(_, commit)| *commit > applied)?;
-    let (time, commit) = samples[at];
-    let Some((time_before, commit_before)) = at.checked_sub(1).map(|at| samples[at]) else {
-        return Some(Span {
-            ms: now.saturating_sub(time),
-            at_least: true,
-        });
-    };
-    let share = (applied - commit_before) as u128 * u128::from(time - time_before)
-        / u128::from(commit - commit_before);
-    let moment = time_before + u64::try_from(share).unwrap_or_default();
-    Some(Span {
-        ms: now.saturating_sub(moment),
-        at_least: false,
-    })
+/// Returns the time since a sample first had the entry after `applied` as committed.
+fn behind_ms(samples: &VecDeque<(u64, u64)>, applied: u64, now: u64) -> u64 {
+    let first = samples.iter().find(|(_, commit)| *commit > applied);
+    first.map_or(0, |(time, _)| now.saturating_sub(*time))
 }
 
 #[cfg(test)]
@@ -371,13 +351,6 @@ pub(crate) mod tests {
             "the leader had the most recent contact"
         );
         assert_eq!(silent.lag, Some(49));
-        assert_eq!(
-            silent.behind,
-            Some(Span {
-                ms: 59_000,
-                at_least: false
-            })
-        );
     }
 
     #[test]
@@ -423,19 +396,17 @@ pub(crate) mod tests {
     #[test]
     fn a_lag_in_time_is_taken_from_when_the_entry_was_committed() {
         let samples = VecDeque::from([(1_000, 100), (2_000, 200), (3_000, 200)]);
-        let span = |applied| behind(&samples, applied, 3_000).map(|span| (span.ms, span.at_least));
-        assert_eq!(span(150), Some((1_500, false)));
-        assert_eq!(span(50), Some((2_000, true)), "committed before this page");
-        assert_eq!(span(200), None);
+        let behind = |applied| behind_ms(&samples, applied, 3_000);
+        assert_eq!([50, 150, 200].map(behind), [2_000, 1_000, 0]);
     }
 
     #[test]
-    fn a_removed_node_knows_of_no_election() {
+    fn a_removed_node_has_no_leader() {
         let mut removed = at(1_000, 41);
         (removed.role, removed.leader) = (Role::Removed, None);
         let mut topology = Topology::default();
         observe(&mut topology, &removed);
-        assert_eq!((topology.tenure, topology.leaderless), (None, None));
+        assert_eq!(topology.tenure, None);
     }
 
     #[test]
@@ -464,10 +435,7 @@ pub(crate) mod tests {
         without.role = Role::Candidate;
         without.term = 9;
         observe(&mut topology, &without);
-        assert_eq!(
-            (topology.tenure.is_none(), topology.leaderless),
-            (true, Some(2_000))
-        );
+        assert_eq!(topology.tenure, None);
         assert_eq!(
             topology.nodes[0].lag, None,
             "the commit index is unknown without a leader"
@@ -475,7 +443,6 @@ pub(crate) mod tests {
         let mut after = at(4_000, 42);
         after.term = 9;
         observe(&mut topology, &after);
-        assert_eq!(topology.leaderless, None);
         let tenure = topology.tenure.clone().unwrap();
         assert_eq!(
             (tenure.since, tenure.at_least, tenure.term),

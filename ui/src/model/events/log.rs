@@ -8,7 +8,7 @@ use crate::model::news::LiveEvent;
 /// Id of the first row from the stream. Rows from the history count down from here.
 const FIRST_LIVE: u64 = 1 << 40;
 /// Rows that are kept however many events they have.
-pub const FEWEST_ROWS: usize = 8;
+const FEWEST_ROWS: usize = 8;
 /// A paused log keeps this multiple of its capacity: the paused rows, and the newest ones.
 const PAUSED_FACTOR: usize = 2;
 /// Averaging window of the rate, milliseconds.
@@ -113,21 +113,6 @@ impl ChangeLog {
                 .push_front(EventRow::new(FIRST_LIVE - self.earlier, events, 0));
         }
         self.next = next;
-    }
-
-    /// Returns the newest rows, newest first. A row is left out if a newer one repeats it.
-    #[must_use]
-    pub fn newest_distinct(&self) -> Vec<Arc<EventRow>> {
-        let mut found = Vec::<Arc<EventRow>>::new();
-        for row in self.rows.iter().rev() {
-            if found.len() == FEWEST_ROWS {
-                break;
-            }
-            if !found.iter().any(|newer| newer.repeats(row)) {
-                found.push(Arc::clone(row));
-            }
-        }
-        found
     }
 
     /// Returns true when no older page fits.

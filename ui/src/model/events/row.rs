@@ -105,7 +105,8 @@ impl EventRow {
     }
 
     /// Returns true for the same kind of change of the same keys by the same client, or of the same lock.
-    pub(super) fn repeats(&self, earlier: &Self) -> bool {
+    #[must_use]
+    pub fn repeats(&self, earlier: &Self) -> bool {
         match (&self.events[0], &earlier.events[0]) {
             (LiveEvent::Lock(one), LiveEvent::Lock(other)) => {
                 one.lock == other.lock && other.change != "broken"
@@ -200,7 +201,7 @@ pub fn verb_of(event: &LiveEvent) -> &'static str {
 /// The page's own words for who made a change. The node cannot search them.
 pub(super) const UNNAMED: &str = "an unnamed client";
 pub const EXPIRY: &str = "its TTL or lease";
-pub(super) const HELD_BY: &str = "Held by ";
+pub const HELD_BY: &str = "Held by ";
 
 /// Names a client by its label. Writes through version 0.3.0 may have none.
 #[must_use]

@@ -77,13 +77,13 @@ impl WriteActivity {
     }
 }
 
-/// Names a window that ends now: `Last 12 s`.
+/// Names the length of a window: `90 s`, `3 min`. It is rounded so that it stays close to the truth.
 #[must_use]
 pub fn window_text(ms: u64) -> String {
-    if ms >= WINDOW_MS {
-        format!("Last {} minutes", WINDOW_MS / 60_000)
-    } else {
-        format!("Last {}", age(ms.max(100)))
+    match ms {
+        ..60_000 => age(ms),
+        60_000..120_000 => format!("{} s", ms / 1_000),
+        _ => age(ms + 30_000),
     }
 }
 
@@ -186,6 +186,14 @@ mod tests {
         assert_eq!(
             folders(&keys.iter().map(String::as_str).collect::<Vec<_>>()),
             ["users/ 20"]
+        );
+    }
+
+    #[test]
+    fn a_window_is_named_by_its_nearest_unit() {
+        assert_eq!(
+            [14_900, 119_000, 170_000, WINDOW_MS].map(window_text),
+            ["14 s", "119 s", "3 min", "5 min"]
         );
     }
 

@@ -1,38 +1,56 @@
-//! Builds the SVG path of a sparkline.
+//! The small chart of the load: which samples it shows, and its SVG paths.
 
-/// Returns the SVG path, scaled to `width` by `height`, and the largest value. Zero is at the
-/// bottom; a missing point breaks the line.
+use conclave_shared::api::metrics::RANGE_S;
+
+/// The chart's size in its own units. The page stretches it.
+pub const WIDTH: usize = 1_000;
+pub const HEIGHT: u32 = 200;
+/// Most points of the chart.
+const POINTS: u64 = 60;
+
+/// Returns the range and the step to request from a node of this age, in seconds. A young node has
+/// a point for each second.
 #[must_use]
-#[expect(
-    clippy::cast_precision_loss,
-    reason = "a line has a few hundred points"
-)]
-pub fn path(points: &[Option<f64>], width: f64, height: f64) -> (String, f64) {
-    let most = points.iter().flatten().copied().fold(0.0, f64::max);
-    let step = width / (points.len().max(2) - 1) as f64;
-    // Leave a margin at the top and bottom, so that the stroke is not clipped.
-    let scale = if most > 0.0 {
-        (height - 2.0) / most
-    } else {
-        0.0
-    };
-    let floor = height - 1.0;
-    let mut path = String::new();
-    let mut command = 'M';
-    for (at, point) in points.iter().enumerate() {
-        let Some(value) = point else {
-            command = 'M';
-            continue;
-        };
-        let (x, y) = (at as f64 * step, value.mul_add(-scale, floor));
-        path.push_str(&format!("{command}{x:.1} {y:.1}"));
-        if command == 'M' {
-            // A lone point is a dot: a line with round ends and no length.
-            path.push_str("h0");
-        }
-        command = 'L';
+pub fn range_and_step(uptime_ms: u64) -> (u64, u64) {
+    let range = (uptime_ms / 1_000 + 5).min(RANGE_S);
+    (range, range.div_ceil(POINTS))
+}
+
+/// Returns the points from the first sample on.
+#[must_use]
+pub fn since_first(points: &[Option<f64>]) -> &[Option<f64>] {
+    &points[points.iter().take_while(|it| it.is_none()).count()..]
+}
+
+/// Returns the paths of the line and of the area below it. Zero is at the bottom; a missing point
+/// breaks both. A single point fills the width.
+#[must_use]
+pub fn paths(points: &[Option<f64>]) -> (String, String) {
+    if let [only] = points {
+        return paths(&[*only, *only]);
     }
-    (path, most)
+    // A few requests a second must not look like a peak.
+    let most = points.iter().flatten().copied().fold(2.0, f64::max);
+    let (mut line, mut area) = (String::new(), String::new());
+    let mut at = 0;
+    for run in points.split(Option::is_none) {
+        let (mut corners, left) = (
+            String::new(),
+            at * WIDTH / points.len().saturating_sub(1).max(1),
+        );
+        for value in run.iter().flatten() {
+            let y = HEIGHT - (value / most * f64::from(HEIGHT)) as u32;
+            corners += &format!(" {} {y}", at * WIDTH / (points.len() - 1));
+            at += 1;
+        }
+        if !run.is_empty() {
+            // `h0` makes a lone point a dot.
+            line += &format!("M{corners}h0");
+            area += &format!("M{corners}V{HEIGHT}H{left}z");
+        }
+        at += 1;
+    }
+    (line, area)
 }
 
 #[cfg(test)]
@@ -41,20 +59,28 @@ mod tests {
 
     #[test]
     fn the_highest_point_touches_the_top_and_zero_the_bottom() {
-        let (path, most) = path(&[Some(0.0), Some(4.0)], 10.0, 20.0);
-        assert_eq!(path, "M0.0 19.0h0L10.0 1.0");
-        assert!((most - 4.0).abs() < f64::EPSILON);
+        let (line, area) = paths(&[Some(0.0), Some(4.0)]);
+        assert_eq!(line, "M 0 200 1000 0h0");
+        assert_eq!(area, "M 0 200 1000 0V200H0z");
     }
 
     #[test]
     fn a_missing_point_breaks_the_line() {
-        let (path, _) = path(&[Some(1.0), None, Some(1.0)], 10.0, 20.0);
-        assert_eq!(path, "M0.0 1.0h0M10.0 1.0h0");
+        let (line, _) = paths(&[Some(1.0), None, Some(1.0)]);
+        assert_eq!(line, "M 0 100h0M 1000 100h0");
     }
 
     #[test]
-    fn nothing_and_zeroes_are_lines_too() {
-        assert_eq!(path(&[], 10.0, 20.0), (String::new(), 0.0));
-        assert_eq!(path(&[Some(0.0)], 10.0, 20.0).0, "M0.0 19.0h0");
+    fn the_first_sample_is_already_a_line() {
+        assert_eq!(paths(since_first(&[None, None])).0, "");
+        assert_eq!(paths(since_first(&[None, Some(8.0)])).0, "M 0 0 1000 0h0");
+    }
+
+    #[test]
+    fn the_step_grows_with_the_age_of_the_node() {
+        assert_eq!(
+            [0, 55_000, 56_000, 86_400_000].map(range_and_step),
+            [(5, 1), (60, 1), (61, 2), (900, 15)]
+        );
     }
 }

@@ -1,16 +1,20 @@
 //! Texts of the Overview screen.
 
+use conclave_shared::{majority, verdict::HealthVerdict};
+
 use crate::model::{
     member::MemberView,
     seats::NodeRole,
-    text::{age, grouped},
+    text::{age, count, grouped},
     topology::Topology,
 };
 
 /// Age above which a status is shown as old.
-pub const OLD_MS: u64 = 5_000;
+const OLD_MS: u64 = 5_000;
 /// Age above which a status is shown as very old.
-pub const VERY_OLD_MS: u64 = 30_000;
+const VERY_OLD_MS: u64 = 30_000;
+/// Time from which a lag is worth a word. Under load, every follower is a moment behind.
+const LAGGING_MS: u64 = 2_000;
 
 /// Returns the value of `data-age`; none while the last contact is recent.
 #[must_use]
@@ -25,29 +29,69 @@ pub const fn freshness(last_contact: Option<u64>, now: u64) -> Option<&'static s
     }
 }
 
-/// Formats a member's state and the time since the last contact: `Unreachable 38 s`.
+/// Formats a member's state and the time since the last contact: `Unreachable for 38 s`.
 #[must_use]
 pub fn role(member: &MemberView, now: u64) -> String {
     let word = member.seat.word();
     match (member.seat, member.last_contact) {
         (NodeRole::Unreachable, Some(last_contact)) => {
-            format!("{word} {}", age(now.saturating_sub(last_contact)))
+            format!("{word} for {}", age(now.saturating_sub(last_contact)))
         }
         _ => word.to_owned(),
     }
 }
 
-/// Returns how much of the lag arc is filled, in percent: a third at 10 entries, all at 1,000 or
-/// more.
+/// Returns a verdict as a title and the sentences after it.
 #[must_use]
-#[expect(clippy::cast_precision_loss, reason = "a logarithm of it")]
-pub fn arc(member: &MemberView) -> f64 {
-    match member.lag {
-        Some(lag) if member.seat != NodeRole::Leader => {
-            ((lag as f64 + 1.0).log10() / 3.0 * 100.0).min(100.0)
-        }
-        _ => 0.0,
+pub fn lead(verdict: &HealthVerdict, voters: usize) -> (String, String) {
+    let (label, headline) = (&verdict.label, verdict.headline.trim());
+    let rest = headline.strip_prefix(&format!("{label}: "));
+    let mut text = rest.unwrap_or(headline).to_owned();
+    if let (Some(_), Some((_, more))) = (rest, text.split_once(" may fail.")) {
+        let spare = voters.saturating_sub(majority::size(voters));
+        let failures = count(spare as u64, "failure", "failures");
+        text = format!("All {voters} voters are up. The cluster survives {failures}.{more}");
     }
+    // Other verdicts may begin with the name of a node, whose case must stay.
+    if let (Some(first), "healthy") = (text.get_mut(..1), verdict.kind) {
+        first.make_ascii_uppercase();
+    }
+    (label.clone(), text)
+}
+
+/// Returns what is wrong with a member's data, disk or lag, the worst first.
+#[must_use]
+pub fn problems(member: &MemberView) -> Vec<String> {
+    let mut problems = Vec::new();
+    if member.data_differs {
+        problems.push("Data differs".to_owned());
+    }
+    if member.has_slow_disk() {
+        problems.push(member.sync_text());
+    }
+    let is_late = member.behind_ms >= LAGGING_MS;
+    let is_far = member.status.as_ref().is_some_and(|(it, _)| it.behind);
+    if (is_late || is_far) && member.lag > Some(0) && !member.data_differs {
+        problems.push(member.lag_text());
+    }
+    problems
+}
+
+/// Returns the voters that are up as a figure, and the number that a majority needs.
+#[must_use]
+pub fn voters_up(members: &[MemberView]) -> (String, usize) {
+    let voters = members.iter().filter(|it| it.voter);
+    let all = voters.clone().count();
+    let up = voters.filter(|it| it.seat != NodeRole::Unreachable).count();
+    (format!("{up} of {all}"), majority::size(all))
+}
+
+/// Returns a rate as a figure, and the words after it: `4.2`, `writes a second`.
+#[must_use]
+pub fn rate(per_second: f64, noun: &str) -> (String, String) {
+    let figure = number(per_second);
+    let plural = if figure == "1" { "" } else { "s" };
+    (figure, format!("{noun}{plural} a second"))
 }
 
 /// Formats a number, with at most one decimal below ten and none above.
@@ -69,40 +113,25 @@ fn whole(number: f64) -> u64 {
     number.round() as u64
 }
 
-/// Describes the leader's tenure, or how long there has been no leader.
+/// Returns the leader's role, with its tenure if the start of that is known: `Leader for 12 min`.
 #[must_use]
-pub fn tenure(topology: &Topology, now: u64) -> String {
-    if let Some(tenure) = &topology.tenure {
-        let time = age(now.saturating_sub(tenure.since));
-        let over = if tenure.at_least { "over " } else { "" };
-        return format!("{} leader for {over}{time}", tenure.leader);
+pub fn leader(topology: &Topology, now: u64) -> String {
+    let known = topology.tenure.as_ref().filter(|it| !it.at_least);
+    match known.map(|it| now.saturating_sub(it.since)) {
+        Some(ms @ 1_000..) => format!("Leader for {}", age(ms)),
+        _ => "Leader".to_owned(),
     }
-    let Some(since) = topology.leaderless else {
-        return String::new();
-    };
-    format!("Electing, {}", age(now.saturating_sub(since)))
 }
 
-/// Shortens a name that would not fit into a label.
-#[must_use]
-pub fn clipped(name: &str) -> String {
-    const MOST: usize = 14;
-    if name.chars().count() <= MOST {
-        return name.to_owned();
-    }
-    name.chars().take(MOST - 1).chain(['…']).collect()
-}
-
-/// Returns the diagram's text alternative: the term, then a line per member.
+/// Returns the diagram's text alternative, with a line per member.
 #[must_use]
 pub fn picture(topology: &Topology, now: u64) -> String {
-    let mut text = format!("Cluster diagram. Term {}.", topology.term);
+    let mut text = "Cluster diagram.".to_owned();
     for member in &topology.nodes {
-        text.push_str(&format!("\n{}: {}", member.node, role(member, now)));
-        if let Some(log) = member.log {
-            text.push_str(&format!(", applied {}", grouped(log.applied)));
+        text += &format!("\n{}: {}.", member.node, role(member, now));
+        for problem in problems(member) {
+            text += &format!(" {problem}.");
         }
-        text.push_str(&format!(". {}. {}.", member.lag_text(), member.sync_text()));
     }
     text
 }
@@ -113,7 +142,7 @@ mod tests {
 
     use super::*;
     use crate::model::nodes::timeline::tests::leader_since;
-    use crate::model::{member::Span, seats::tests::status, topology::tests::cluster};
+    use crate::model::{seats::tests::status, topology::tests::cluster};
 
     fn topology(role: Role) -> Topology {
         let status = status(role, 3);
@@ -132,56 +161,51 @@ mod tests {
     }
 
     #[test]
-    fn a_lag_has_a_number_and_a_time() {
+    fn only_a_lasting_lag_is_a_problem() {
         let mut member = topology(Role::Leader).nodes.swap_remove(1);
-        assert_eq!(member.lag_text(), "Up to date");
-        member.lag = Some(1_204);
-        member.behind = Some(Span {
-            ms: 430,
-            at_least: false,
-        });
-        assert_eq!(member.lag_text(), "1,204 behind, 0.4 s");
-        member.lag = None;
-        assert_eq!(member.lag_text(), "Lag unknown");
-    }
-
-    #[test]
-    fn the_arc_grows_by_the_logarithm() {
-        let mut member = topology(Role::Leader).nodes.swap_remove(1);
-        let mut arc_of = |lag| {
-            member.lag = Some(lag);
-            arc(&member)
+        let mut after = |ms| {
+            (member.lag, member.behind_ms) = (Some(1_204), ms);
+            problems(&member)
         };
-        assert!(arc_of(0).abs() < 0.001);
-        assert!((arc_of(9) - 100.0 / 3.0).abs() < 0.001);
-        assert!((arc_of(99) - 200.0 / 3.0).abs() < 0.001);
-        assert!((arc_of(1_000_000) - 100.0).abs() < 0.001);
+        assert!(after(1_200).is_empty());
+        assert_eq!(after(3_000), ["1,204 changes behind"]);
     }
 
     #[test]
-    fn a_reign_is_as_long_as_is_known() {
-        let mut topology = topology(Role::Leader);
-        assert_eq!(tenure(&topology, 22_000), "node0 leader for over 12 s");
-        topology.learn(&[leader_since(1_000, true)]);
-        assert_eq!(tenure(&topology, 22_000), "node0 leader for over 21 s");
-    }
-
-    #[test]
-    fn an_election_has_a_duration() {
+    fn the_lead_says_what_the_cluster_survives() {
+        let of = |voters, joint| {
+            let mut status = status(Role::Leader, voters);
+            status.joint = joint;
+            let verdict = HealthVerdict::of(&status, &cluster(&status), &[]);
+            let (title, text) = lead(&verdict, status.members.len());
+            format!("{title}|{text}")
+        };
+        assert_eq!(of(1, false), "Single node|No replicas yet.");
         assert_eq!(
-            tenure(&topology(Role::Candidate), 11_200),
-            "Electing, 1.2 s"
+            of(2, false),
+            "No spare voter|2 of 2 voters up. One failure stops all writes."
         );
+        assert_eq!(
+            of(3, false),
+            "Healthy|All 3 voters are up. The cluster survives 1 failure."
+        );
+        assert!(of(6, true).ends_with("2 failures. A membership change is in progress."));
+    }
+
+    #[test]
+    fn a_tenure_is_shown_only_if_its_start_is_known() {
+        let mut topology = topology(Role::Leader);
+        assert_eq!(leader(&topology, 22_000), "Leader");
+        topology.learn(&[leader_since(1_000, false)]);
+        assert_eq!(leader(&topology, 1_100), "Leader");
+        assert_eq!(leader(&topology, 22_000), "Leader for 21 s");
     }
 
     #[test]
     fn the_picture_has_a_line_per_member() {
-        let message = picture(&topology(Role::Leader), 10_000);
-        assert_eq!(message.lines().count(), 4);
-        assert!(message.contains("node0: Leader, applied 41."), "{message}");
-        assert!(
-            message.contains("node2: Follower, applied 41. Up to date."),
-            "{message}"
+        assert_eq!(
+            picture(&topology(Role::Leader), 10_000),
+            "Cluster diagram.\nnode0: Leader.\nnode1: Follower.\nnode2: Follower."
         );
     }
 

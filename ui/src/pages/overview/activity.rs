@@ -9,17 +9,17 @@ use crate::{
     model::{
         address::Screen,
         invisible::visible,
-        overview::activity::{EVENTS, RANKS, Ranking, WINDOW_MS, WriteActivity, window_text},
-        text::{count, grouped},
+        overview::activity::{EVENTS, RANKS, WINDOW_MS, WriteActivity, window_text},
+        text::grouped,
     },
-    parts::{Line, Span, link_to},
+    parts::{Button, Line, Name, Span, link_to},
 };
 
 /// Events of one request for earlier changes.
 pub(super) const PAGE: usize = 1_000;
 
-#[component]
-pub(super) fn ActivityCard(shared: OverviewState) -> impl IntoView {
+/// Counts the changes of the last minutes, until the current owner is cleaned up.
+pub(super) fn follow(shared: OverviewState) -> Memo<WriteActivity> {
     let (changes, health) = (shared.changes, Health::from_context());
     load_window(shared);
     // Without a history, the page knows the changes since it was opened.
@@ -30,7 +30,7 @@ pub(super) fn ActivityCard(shared: OverviewState) -> impl IntoView {
             .unwrap_or_else(|| shared.now.get())
     });
     // The changes are counted once a second and after each request, not after each event.
-    let activity = Memo::new(move |_| {
+    Memo::new(move |_| {
         changes.is_loading.track();
         let unseen = health.age_ms.get().filter(|_| health.is_stale.get());
         let end = shared.now.get().saturating_sub(unseen.unwrap_or(0));
@@ -40,43 +40,40 @@ pub(super) fn ActivityCard(shared: OverviewState) -> impl IntoView {
             .unwrap_or(u64::MAX)
             .min(opened.get());
         WriteActivity::of(&changes.log.read_untracked(), since, end)
-    });
+    })
+}
+
+#[component]
+pub(super) fn ActivityCard(shared: OverviewState, activity: Memo<WriteActivity>) -> impl IntoView {
+    let (changes, health) = (shared.changes, Health::from_context());
+    let of_writers = RwSignal::new(false);
     let is_known = move || {
-        opened.get() > 0
+        shared.now.get() > 0
             && (changes.log.read().covered.is_some() || changes.failure.read().is_some())
     };
     let window = move || {
-        let Some(prefix) = readable_prefix().filter(|_| is_known()) else {
-            return String::new();
-        };
-        let (is_stale, activity) = (health.is_stale.get(), activity.read());
-        format!(
-            "{}{}: {}{}",
-            window_text(activity.window_ms),
-            if is_stale { " before the outage" } else { "" },
-            count(activity.changes, "change", "changes"),
-            if prefix.is_empty() {
-                ""
-            } else {
-                " to your keys"
-            }
-        )
+        let window = window_text(activity.read().window_ms);
+        match readable_prefix().filter(|_| is_known()) {
+            None => String::new(),
+            Some(_) if health.is_stale.get() => "Before the outage".to_owned(),
+            Some(prefix) if prefix.is_empty() => format!("Changes in {window}"),
+            Some(_) => format!("Changes to your keys in {window}"),
+        }
     };
-    let is_empty = move || activity.read().changes == 0;
     let note = move || match readable_prefix() {
         None => "This needs a token with read:PREFIX.",
-        Some(_) if !is_empty() => "",
+        Some(_) if activity.read().changes > 0 => "",
         Some(_) if is_known() => "No key has changed in this time.",
         Some(_) => "Loading…",
     };
-    let aside = view! { <Span class="ov-note" testid="activity-window" text=window /> };
+    let choice = move |label: &'static str, writers: bool| {
+        view! { <Button label pressed=move || of_writers.get() == writers on_click=move || of_writers.set(writers) /> }
+    };
+    let aside = view! { <div class="ov-switch push">{choice("Folders", false)}{choice("Writers", true)}</div> };
     view! {
-        <Card name="ov-activity" title="Activity" aside=aside.into_any()>
+        <Card name="ov-activity" title="Activity" note=window aside=aside.into_any()>
             <Line class="quiet" text=note />
-            <div class="ov-rankings" hidden=is_empty>
-                {ranking("Busiest folders", "busy-folder", activity, |it| &it.folders, folder_link)}
-                {ranking("Busiest writers", "busy-writer", activity, |it| &it.writers, |name| link_to(Screen::Events, "by", name))}
-            </div>
+            <ol>{(0..RANKS).map(|rank| ranked(rank, activity, of_writers)).collect_view()}</ol>
         </Card>
     }
 }
@@ -115,33 +112,36 @@ fn folder_link(folder: &str) -> String {
     }
 }
 
-fn ranking(
-    title: &'static str,
-    testid: &'static str,
-    activity: Memo<WriteActivity>,
-    pick: fn(&WriteActivity) -> &Ranking,
-    link: fn(&str) -> String,
-) -> AnyView {
+/// The folder or writer at one rank, with its number of changes.
+fn ranked(rank: usize, activity: Memo<WriteActivity>, of_writers: RwSignal<bool>) -> AnyView {
     let entry = move |rank: usize| {
-        pick(&activity.read())
-            .get(rank)
-            .cloned()
-            .unwrap_or_default()
-    };
-    let row = move |rank: usize| {
-        let name = move || match entry(rank).0.as_str() {
-            "" => "(top folder)".to_owned(),
-            name => visible(name),
+        let activity = activity.read();
+        let ranking = if of_writers.get() {
+            &activity.writers
+        } else {
+            &activity.folders
         };
-        view! {
-            <li data-testid=testid hidden=move || entry(rank).1 == 0>
-                <a href=move || link(&entry(rank).0) title=name>
-                    <Span class="ov-rank-name" text=name />
-                    <Span class="ov-rank-count" text=move || format!(" {}", grouped(entry(rank).1)) />
-                    <ShareBar percent=move || entry(rank).1 * 100 / entry(0).1.max(1) />
-                </a>
-            </li>
-        }.into_any()
+        ranking.get(rank).cloned().unwrap_or_default()
     };
-    view! { <div><h3>{title}</h3><ol>{(0..RANKS).map(row).collect_view()}</ol></div> }.into_any()
+    let name = move || match entry(rank).0.as_str() {
+        "" => "(no folder)".to_owned(),
+        name => visible(name),
+    };
+    let link = move || {
+        if of_writers.get() {
+            link_to(Screen::Events, "by", &entry(rank).0)
+        } else {
+            folder_link(&entry(rank).0)
+        }
+    };
+    view! {
+        <li data-testid=move || if of_writers.get() { "busy-writer" } else { "busy-folder" } hidden=move || entry(rank).1 == 0>
+            <a href=link>
+                <Name text=name />
+                <ShareBar percent=move || (entry(rank).1 * 100).checked_div(entry(0).1) />
+                <Span class="ov-count" text=move || format!(" {}", grouped(entry(rank).1)) />
+            </a>
+        </li>
+    }
+    .into_any()
 }

@@ -60,7 +60,7 @@ pub(super) fn FirstSteps() -> impl IntoView {
         move |step| view! { <span class="badge" hidden=move || !is_done(step)>"Done"</span> };
     view! {
         <Show when=move || done.get().is_some()>
-            <section class="ov-first" data-testid="first-run" aria-labelledby="ov-first">
+            <section class="card ov-first" data-testid="first-run" aria-labelledby="ov-first">
                 <div class="screen-head">
                     <h2 id="ov-first">"First steps"</h2>
                     <Button class="quiet-button" testid="first-close" label="Close" on_click=move || is_closed.set(true) />
@@ -119,7 +119,7 @@ fn FirstKey() -> impl IntoView {
     };
     view! {
         <Command testid="curl" text=curl />
-        <div class="ov-first-act">
+        <div>
             <Button
                 class="primary"
                 testid="first-key"

@@ -3,39 +3,44 @@
 
 use leptos::prelude::*;
 
-use super::{OverviewState, table::role_label};
+use super::{
+    OverviewState,
+    cluster::{role_label, short_names},
+};
 use crate::{
     api::http::member_origin,
     model::{
         member::{LogSpan, MemberView},
         overview::words,
-        text::{age, grouped},
+        text::grouped,
     },
     parts::{Mark, Rows, Span},
 };
 
+/// The width for a name in pixels. It fits the narrowest telephone.
+const NAME_ROOM: u32 = 250;
+
 #[component]
 pub(super) fn MemberTable(shared: OverviewState) -> impl IntoView {
+    let names = short_names(shared, NAME_ROOM.into());
     view! {
         <div class="ov-members-frame">
-            <table class="ov-members">
+            <table class="table ov-members">
                 <caption class="off-screen">"Members of the cluster, as the serving node sees them"</caption>
                 <thead>
                     <tr>
                         <th scope="col">"Node"</th>
                         <th scope="col">"Role"</th>
-                        <th scope="col">"Behind"</th>
-                        <th scope="col">"Disk"</th>
-                        <th scope="col">"Applied"</th>
-                        <th scope="col">"Last index"</th>
-                        <th scope="col">"Snapshot"</th>
-                        <th scope="col">"Last contact"</th>
+                        <th scope="col">"State"</th>
+                        <th scope="col" class="end">"Applied"</th>
+                        <th scope="col" class="end">"Last index"</th>
+                        <th scope="col" class="end">"Snapshot"</th>
                         <th scope="col">"Address"</th>
                     </tr>
                 </thead>
                 <tbody>
                     <Rows each=move || shared.topology.read().nodes.clone() key=|it| it.node.clone() let:member>
-                        <MemberLine shared member />
+                        <MemberLine shared names member />
                     </Rows>
                 </tbody>
             </table>
@@ -44,7 +49,11 @@ pub(super) fn MemberTable(shared: OverviewState) -> impl IntoView {
 }
 
 #[component]
-fn MemberLine(shared: OverviewState, member: Memo<MemberView>) -> impl IntoView {
+fn MemberLine(
+    shared: OverviewState,
+    names: Memo<Vec<String>>,
+    member: Memo<MemberView>,
+) -> impl IntoView {
     let node = member.get_untracked().node;
     let index = move |label: &'static str, pick: fn(LogSpan) -> u64| {
         let text = move || {
@@ -55,16 +64,12 @@ fn MemberLine(shared: OverviewState, member: Memo<MemberView>) -> impl IntoView 
                 .filter(|it| *it > 0)
                 .map_or("–".to_owned(), grouped)
         };
-        view! { <td class="ov-number" data-label=label>{text}</td> }
+        view! { <td class="ov-number end" data-label=label>{text}</td> }
     };
-    let contact = move || match member
-        .read()
-        .last_contact
-        .map(|at| shared.now.get().saturating_sub(at))
-    {
-        Some(..words::OLD_MS) => "Now".to_owned(),
-        Some(ms) => format!("{} ago", age(ms)),
-        None => "Unknown".to_owned(),
+    let problems = move || words::problems(&member.read()).join(", ");
+    let state = move || match problems() {
+        none if none.is_empty() => member.read().lag_text(),
+        problems => problems,
     };
     // No link while the table is visually hidden: its focus would be invisible.
     let dashboard = move || {
@@ -80,23 +85,17 @@ fn MemberLine(shared: OverviewState, member: Memo<MemberView>) -> impl IntoView 
             data-role=move || member.read().seat.as_str()
             data-reachable=move || member.read().seat.reachable()
             data-differs=move || member.read().data_differs
-            data-age=move || words::freshness(member.read().last_contact, shared.now.get())
         >
-            <th scope="row">
-                <span class="mono">{node.clone()}</span>
-                <span class="ov-you" hidden=move || !member.read().serving>"this node"</span>
-            </th>
-            <td class="ov-part">
+            <th scope="row" title=node.clone() aria-label=node.clone()>
                 <Mark role=move || member.read().seat />
-                <Span text=role_label(member, shared.now) />
-            </td>
-            <td class="ov-behind">{move || member.read().lag_text()}</td>
-            <td class="ov-sync">{move || member.read().sync_text()}</td>
+                <Span class="strong" testid="row-name" text=move || names.read().get(member.read().at).cloned().unwrap_or_default() />
+            </th>
+            <td class="ov-role">{role_label(member, shared.now)}</td>
+            <td class="ov-state" data-bad=move || !problems().is_empty()>{state}</td>
             {index("Applied", |log| log.applied)}
             {index("Last index", |log| log.last)}
             {index("Snapshot", |log| log.snapshot)}
-            <td class="ov-heard">{contact}</td>
-            <td class="ov-address mono"><a href=dashboard>{move || member.get().http}</a></td>
+            <td class="mono"><a href=dashboard>{move || member.get().http}</a></td>
         </tr>
     }
 }

@@ -1,65 +1,77 @@
-//! The newest changes.
-
-use std::sync::Arc;
+//! The newest changes. The list moves at a readable pace, and never under the pointer or the focus.
 
 use leptos::prelude::*;
 
-use super::{Card, OverviewState, activity::PAGE};
+use super::{Card, OverviewState, activity::PAGE, more};
 use crate::{
     model::{
-        address::{Address, Screen},
-        events::{log::FEWEST_ROWS, row::EventRow},
+        address::Screen,
         failure::UserMessage,
-        text::age,
+        overview::recent::{ROWS, RecentChange, newest},
     },
-    parts::{MessageLine, Rows, Span, href},
+    parts::{Age, MessageLine, Name, Rows, Span, href},
 };
+
+/// Shortest time for which the list stands still, milliseconds.
+const STILL_MS: u64 = 3_000;
+/// Matches the list while somebody may be about to open a row.
+const IN_USE: &str = ".ov-recent li:hover, .ov-recent li :focus-visible";
 
 #[component]
 pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
-    let (changes, now) = (shared.changes, shared.now);
-    let newest = Memo::new(move |_| changes.log.read().newest_distinct());
+    let changes = shared.changes;
+    let newest = Memo::new(move |_| newest(&changes.log.read()));
     // A few large revisions, or one busy key, can fill the first request.
     Effect::new(move || {
-        let is_short = newest.read().len() < FEWEST_ROWS;
+        let is_short = newest.read().len() < ROWS;
         if is_short && !changes.is_loading.get() && changes.failure.read().is_none() {
             changes.load_older_by(PAGE);
         }
     });
-    let row = move |row: Memo<Arc<EventRow>>| {
-        let row = row.get();
-        let (name, by, time_ms) = (row.name(), row.by(), row.time_ms);
-        let what = match (name.is_empty(), row.events.len()) {
-            (true, _) => row.words(),
-            (false, 1) if row.kind() != "lock" => name,
-            (false, _) => format!("{name} {}", row.words()),
-        };
-        view! {
-            <li data-testid="recent-row">
-                <a href=href(&row.target())>
-                    <Span class="ov-event-kind" text=row.kind() />
-                    <Span class="ov-event-what mono" text=what />
-                    <Span class="ov-event-by" text=by />
-                    <Span class="ov-event-age" text=move || format!("{} ago", age(now.get().saturating_sub(time_ms))) />
-                </a>
-            </li>
+    let (shown, status) = (RwSignal::new(Vec::new()), RwSignal::new(String::new()));
+    Effect::new(move |moved_ms: Option<u64>| {
+        let (newest, now, moved_ms) = (newest.get(), shared.now.get(), moved_ms.unwrap_or(0));
+        let is_new = *shown.read_untracked() != newest;
+        let is_held = is_new && matches!(document().query_selector(IN_USE), Ok(Some(_)));
+        status.set(if is_held { "Paused" } else { "" }.to_owned());
+        // Rows that are added at the end move nothing.
+        if is_new && newest.starts_with(&shown.read_untracked()) {
+            shown.set(newest);
+        } else if is_new && !is_held && now.abs_diff(moved_ms) >= STILL_MS {
+            shown.set(newest);
+            return now;
         }
-    };
+        moved_ms
+    });
     let note = move || match changes.failure.get() {
         Some(why) => why.message().prefixed("Earlier changes are not shown. "),
-        None if changes.log.read().covered.is_some() && changes.log.read().rows.is_empty() => {
+        None if changes.log.read().covered.is_some() && shown.read().is_empty() => {
             "No changes are kept. New changes appear here.".into()
         }
         None => UserMessage::default(),
     };
-    let aside = view! {
-        <Span class="ov-note" text="Without repeats" />
-        <a href=href(&Address::of(Screen::Events))>"All events"</a>
-    };
     view! {
-        <Card name="ov-recent" title="Recent changes" aside=aside.into_any()>
-            <ol><Rows each=move || newest.get() key=|row| row.key() children=row /></ol>
+        <Card name="ov-recent" title="Recent changes" note=status aside=more("All events", Screen::Events)>
+            <ol><Rows each=move || shown.get() key=|it| it.row.key() children=row /></ol>
             <MessageLine class="quiet" text=note />
         </Card>
     }
+}
+
+fn row(change: Memo<RecentChange>) -> AnyView {
+    let first = change.get();
+    view! {
+        <li data-testid="recent-row">
+            <a href=href(&first.row.target())>
+                <Span class="ov-verb" text=first.row.verb() />
+                <span class="ov-what">
+                    <Name testid="recent-name" text=first.row.name() />
+                    <Span class="cut" text=move || change.read().note() />
+                </span>
+                <span class="ov-by" hidden=first.by().is_empty()><Name text=first.by() /></span>
+                <Age moment_ms=first.row.time_ms />
+            </a>
+        </li>
+    }
+    .into_any()
 }
