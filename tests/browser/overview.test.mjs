@@ -300,7 +300,7 @@ function named(status, names, replicas = 0) {
   const all = names.map((node, at) => ({ node, id: at + 1, http: `localhost:${11_000 + at}`, raft: `localhost:${12_000 + at}`, voter: at < voters }));
   const members = all.map((member, at) => {
     const role = at === 0 ? 'leader' : member.voter ? 'follower' : 'learner';
-    const own = { ...status, node: member.node, id: member.id, role, leader: names[0], members: all, followers: [], non_voter: !member.voter };
+    const own = { ...status, node: member.node, id: member.id, role, leader: names[0], members: all, followers: [], quorum_ack_age_ms: 20, non_voter: !member.voter };
     own.read_replicas = all.slice(voters).map(({ id }) => id);
     return { ...member, role, read_replica: !member.voter, reachable: true, state: 'ok', status: own, error: null, last_heard_ms: 0 };
   });
