@@ -69,7 +69,7 @@ test('leases, events and the search lead to the binary key', async () => {
   await write([put(BINARY, 'leased', id)]);
   for (const screen of ['leases', 'events', 'keys?prefix=inode']) {
     await visit(screen);
-    await page.getByRole('link', { name: `${TWIN} (binary key)` }).first().click();
+    await page.getByRole('link').filter({ hasText: `${TWIN} (binary key)` }).first().click();
     await hasValue('leased');
   }
   await page.reload();

@@ -107,7 +107,7 @@ test('a text that is typed during a slow search is searched too', async () => {
 });
 
 test('results follow the keys, and a failed search is repeated', async () => {
-  const hits = (names) => eventually(`hits: ${names}`, async () => `${await page.getByTestId('key-match').allInnerTexts()}`.replace(/\s.*?(,|$)/g, '$1') === names);
+  const hits = (names) => eventually(`hits: ${names}`, async () => `${await page.getByTestId('key-match').allTextContents()}`.replace(/(old|new)-host/g, '') === names);
   for (const key of ['hosts/a', 'hosts/b']) await call(node, 'PUT', at(key), 'old-host');
   await page.goto(`${node.url}/ui/keys?prefix=old-host&key=hosts/a`);
   await hits('hosts/a,hosts/b');

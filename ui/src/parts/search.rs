@@ -2,11 +2,14 @@
 
 use leptos::prelude::*;
 
-use super::Span;
+use super::{Name, Span};
 use crate::{
     api::{Live, LiveResource, Loader, multi, search::SearchRequest},
     browser::pause,
-    model::search::{SearchGap, SearchOutcome, can_change},
+    model::{
+        folder::names::parent,
+        search::{SearchGap, SearchOutcome, can_change},
+    },
 };
 
 /// Pauses in typing after which names and values are searched, milliseconds.
@@ -108,10 +111,18 @@ impl KeySearch {
 
 /// A found key's name, above the matching part of its value.
 #[component]
-pub(crate) fn MatchText(label: String, excerpt: String) -> impl IntoView {
+pub(crate) fn MatchText(
+    mut label: String,
+    excerpt: String,
+    /// The key's folder has a line of its own.
+    #[prop(optional)]
+    is_narrow: bool,
+) -> impl IntoView {
+    let name = label.split_off(if is_narrow { parent(&label).len() } else { 0 });
     view! {
         <span class="match-text">
-            <Span text=label />
+            {is_narrow.then(|| view! { <Name text=label /> })}
+            <Name text=name />
             <Span class="cut mono" testid="match-excerpt" text=excerpt />
         </span>
     }

@@ -81,7 +81,7 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
     view! {
         {move || prefix.read().is_none().then(|| top_row(keys, root))}
         <div class="keys-summary">
-            <MessageLine class="keys-scope" testid="matches-count" role="status" text=heading />
+            <MessageLine testid="matches-count" role="status" text=heading />
             <Show when=move || has_tree.get() && !is_list() && prefix.read().is_some()><Summary keys /></Show>
             <Button
                 class="link-button"
@@ -130,7 +130,7 @@ fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
     let link = move || href(&key.read().address(keys.route.address.get()));
     let is_open =
         move || !key.read().is_multi && keys.selected.read().as_ref() == Some(&key.read().id);
-    let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt /> };
+    let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt is_narrow=true /> };
     view! { <li><a class="mono" data-testid="key-match" data-noscroll aria-current=move || is_open().then_some("true") href=link>{text}</a></li> }
 }
 
@@ -141,12 +141,12 @@ fn Summary(keys: Keys) -> impl IntoView {
     let plans = Plans::from_context();
     let count = move || keys.look(|tree| tree.top().and_then(|top| top.count()).unwrap_or(0));
     view! {
-        <p class="keys-scope" data-testid="key-scope">
+        <p data-testid="key-scope">
             <Span text="Keys starting with " />
             <bdi class="mono">{move || visible(&root())}</bdi>
             <Span text=move || keys.look(|tree| Some(format!(": {}. ", counted(tree.top()?.count()?)))).unwrap_or_default() />
             <Button
-                class="link-button keys-erase"
+                class="link-button"
                 testid="prefix-delete"
                 label="Delete these keys"
                 writes=true

@@ -16,7 +16,7 @@ use crate::{
         },
         text::{count, grouped},
     },
-    parts::{Button, Field, Line, Rows, Span, aria},
+    parts::{Age, Button, Field, Line, Rows, Span, aria},
 };
 
 const HOUR_MS: f64 = 3_600_000.0;
@@ -164,7 +164,7 @@ fn row(folder: OpenFolder, item: Memo<TimelineRevision>) -> AnyView {
         return view! { <li><Button class="folder-point quiet" testid="folder-folded" label on_click=move || folder.show("unfold", Some("true"), "#folder-history") /></li> }.into_any();
     }
     let label = view! {
-        <Span class="age" text=time(time_ms) />
+        <Age moment_ms=time_ms />
         <Span class="strong" text=author />
         <Span class="quiet" text=format!("revision {}", grouped(revision)) />
         <Span class="folder-what cut" text=move || item.read().summary(&folder.prefix()) />
