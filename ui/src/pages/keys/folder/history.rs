@@ -234,7 +234,7 @@ fn changes(folder: OpenFolder, since: String, only: Option<u64>) -> AnyView {
     };
     view! {
         <div class="folder-head folder-changes">
-            <h3 tabindex="-1" data-testid="folder-changes">{title}</h3>
+            <h2 tabindex="-1" data-testid="folder-changes">{title}</h2>
             <Button label="Show later changes" testid="folder-later" hidden=only.is_none() on_click=move || choose(folder, "since", &only.unwrap_or(0).to_string()) />
             <Button class="primary" label=only.map_or("Roll back to here", |_| "Roll back to before it") testid="folder-rollback" writes=true off on_click=roll_back />
         </div>
