@@ -107,7 +107,8 @@ pub(super) fn has_secret_data(text: &str) -> bool {
     (1..nodes.len()).any(|at| {
         let key = &nodes[at - 1];
         key.is_key
-            && (ends_like_secret(&key.text) || is_pair_value(&nodes, at, ends_like_secret))
+            && (ends_like_secret(&key.text)
+                || is_pair_value(&nodes, at, |it| is_name(it) && ends_like_secret(it)))
             && (at..nodes[at].after).any(holds_data)
     })
 }
@@ -143,7 +144,7 @@ fn is_pair_value(nodes: &[YamlNode<'_>], at: usize, is_secret: fn(&str) -> bool)
         let Some(node) = nodes[..nodes[mapping].after].get(child) else {
             break;
         };
-        if child != at && !node.is_key && is_name(&node.text) && is_secret(&node.text) {
+        if child != at && !node.is_key && is_secret(&node.text) {
             return true;
         }
         child = node.after;
@@ -154,9 +155,8 @@ fn is_pair_value(nodes: &[YamlNode<'_>], at: usize, is_secret: fn(&str) -> bool)
 /// Finds the password of `postgres://app:p@ss/word@db` or `app:password@tcp(db)`, and the token of
 /// `https://token@host`. As passwords have any characters, it reaches to the last `@`.
 fn login(text: &str) -> Option<Range<usize>> {
-    let end = text
-        .rfind('@')
-        .filter(|at| !text[*at..].starts_with("@sha256:"))?;
+    let mut signs = text.rmatch_indices('@').map(|it| it.0);
+    let end = signs.find(|at| !text[*at..].starts_with("@sha256:"))?;
     let scheme = text[..end].find("://").map(|at| at + 3);
     let start = scheme.unwrap_or(0);
     let first = text[start..end].find('@').map_or(end, |at| start + at);
@@ -165,7 +165,10 @@ fn login(text: &str) -> Option<Range<usize>> {
         (Some(_), Some(colon)) if colon <= first => colon..end,
         (Some(_), None) if text[start..first].contains('/') => return None,
         (Some(_), _) => start..end,
-        (None, _) => colon.filter(|at| !text[*at..].starts_with(' '))?..end,
+        (None, _) => {
+            let mut colons = text[..end].match_indices(':').map(|it| it.0 + 1);
+            colons.find(|at| !text[*at..].starts_with(char::is_whitespace))?..end
+        }
     };
     Some(range).filter(|it| !it.is_empty())
 }

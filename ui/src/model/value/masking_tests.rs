@@ -84,6 +84,14 @@ fn a_password_hides_only_itself() {
             "a: http://db:80/b\nc: d@e.org\npw: f",
             "a: http://db:80/b\nc: d@e.org\npw: §",
         ),
+        (
+            "a: {key: db password, value: b}\npw: c",
+            "a: {key: §, value: §}\npw: §",
+        ),
+        (
+            "a: 'to: u:b@db c@sha256:1'\npw: d",
+            "a: 'to: u:§@db c@sha256:1'\npw: §",
+        ),
         ("env:\n- API_KEY=a\n- MODE=b", "env:\n- §\n- MODE=b"),
         (
             "a: [--password, b, c, --pw d]\npw: e",
