@@ -302,7 +302,7 @@ pub(crate) mod tests {
         assert_eq!(text(None, None), "Disk sync unknown");
         assert_eq!(text(Some(40), None), "Disk sync <0.1 ms");
         assert_eq!(text(Some(1_250), None), "Disk sync 1.2 ms");
-        assert_eq!(text(Some(1_250), Some(6_000)), "Disk stalled 6.0 s");
+        assert_eq!(text(Some(1_250), Some(6_000)), "Disk stalled 6 s");
     }
 
     #[test]
