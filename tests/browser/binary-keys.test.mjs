@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { inspect, launch, live, open } from './browser.mjs';
+import { more } from './key-pane.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
@@ -53,7 +54,7 @@ test('binary and long keys are marked, and can be deleted and restored but not e
     await having('value-key-note', note).waitFor();
     assert.equal(await by('value-editor').isEditable(), false);
     await inspect(page, note);
-    await by('key-delete').click();
+    await more(page, 'key-delete');
     await by('confirm').click();
     await by('undo-delete').click();
     await hasValue(value);

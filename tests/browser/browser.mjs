@@ -51,12 +51,23 @@ export async function launch(flags = []) {
   return browser;
 }
 
+/** Runs in the page. */
+function declineName() {
+  try {
+    localStorage['conclave-claimant'] ??= '';
+  } catch {
+    // A blank page has no storage, and neither has one for which a test has turned it off.
+  }
+}
+
 /**
  * Opens a page in a fresh profile. `complaints` fills with errors of the console and the page, without
- * those that match a pattern of `allow`. The other options are those of a context.
+ * those that match a pattern of `allow`. Unless `asksName` is set, the profile has declined to give a
+ * name, so that the first save does not ask. The other options are those of a context.
  */
-export async function open(browser, url, { allow = [], ...options } = {}) {
+export async function open(browser, url, { allow = [], asksName = false, ...options } = {}) {
   const context = await browser.newContext({ reducedMotion: MOTION, ...options });
+  if (!asksName) await context.addInitScript(declineName);
   const page = await context.newPage();
   const allowed = [...allow];
   const complaints = [];

@@ -38,8 +38,8 @@ test('a bad change keeps its author and its place after many heartbeats', async 
   await keysOf(site).write('shop/', { pool: '1', tls: null }, 'hotfix');
   for (let n = 0; n < 220; n += 1) await must(site, 'PUT', '/api/keys/shop/alive?ttl=1h', 'yes', 'web-1');
   const { page, by, having, shows } = await openKeys(site, `?folder=shop/&tab=history&since=${revision}`);
-  await shows('folder-difference', /pool.*ago by hotfix/);
-  await shows('folder-difference', /tls.*deleted.*ago by hotfix/);
+  await shows('folder-difference', /pool.*just now by hotfix/);
+  await shows('folder-difference', /tls.*deleted.*just now by hotfix/);
   await shows('folder-folded', '220 writes of keys with a TTL or lease, by web-1');
   await by('nav-overview').click();
   await having('recent-row', 'hotfix').click();
@@ -102,17 +102,6 @@ test('one key is renamed and copied, and chosen keys are exported and deleted', 
   await by('chosen-delete').click();
   await confirm('2 to delete');
   assert.deepEqual(await read('one/'), { b: '1' });
-});
-
-test('the editor is made higher at its corner', async (t) => {
-  const { page } = await withKeys(t, { tall: '1' }, '?key=tall');
-  await page.getByTestId('value-author').getByText('ada').waitFor();
-  const { x, y, width, height } = await page.locator('.value-text').boundingBox();
-  await page.mouse.move(x + width - 4, y + height - 4);
-  await page.mouse.down();
-  await page.mouse.move(x + width - 4, y + height + 300);
-  await page.mouse.up();
-  assert.ok((await page.getByTestId('value-editor').boundingBox()).height > height + 250);
 });
 
 test('import proposes the folder whose keys match, and reads .env files', async (t) => {

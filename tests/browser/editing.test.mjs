@@ -82,6 +82,51 @@ test('the list of shortcuts names the one that saves', async () => {
   assert.doesNotMatch(await by('dialog').filter({ hasText: 'Save the value' }).textContent(), /No shortcut changes/);
 });
 
+test('the keyboard is in the editor after a hit in the palette or in the search of Keys', async () => {
+  await put('keys/hit/first-found', 'a: 1\nb: 2\n');
+  await put('keys/hit/second-found', 'two');
+  await put('keys/hit/password', 'hunter2');
+  await put('multi/keys/hit-shared', 'three');
+  const viaPalette = async (text, testid) => {
+    await strike('Control+k');
+    await by('palette-input').fill(text);
+    await strike('Enter');
+    await page.locator('#value-key', { hasText: text }).waitFor();
+    await focused(testid);
+  };
+  await page.goto(`${node.url}/ui/locks`);
+  await live(page);
+  await viaPalette('first-found', 'value-editor');
+  await page.keyboard.type('#');
+  assert.equal(await by('value-editor').inputValue(), '#a: 1\nb: 2\n');
+  await by('key-discard').click();
+  await viaPalette('hit/password', 'secret-switch');
+  await viaPalette('hit-shared', 'multi-edit');
+  await viaPalette('first-found', 'value-editor');
+  await by('value-history').click();
+  await by('key-search').fill('second-found');
+  await by('key-match').waitFor();
+  await strike('Enter');
+  await focused('key-match');
+  await strike('Enter');
+  await focused('value-editor');
+  assert.equal(await by('value-editor').inputValue(), 'two');
+});
+
+test('a fault stands on its line, and below the field while that line is out of sight', async () => {
+  await put('keys/long.yaml', `a: 1\n${'# note\n'.repeat(100)}`);
+  await visit('long.yaml');
+  await by('value-editor').press('Control+End');
+  await page.keyboard.type('a: 2');
+  const line = page.locator('[data-testid=value-fault-line][data-line="102"]');
+  await line.getByText('“a” is already set on line 1.').waitFor();
+  await page.locator('.value-text[data-told]').waitFor();
+  await strike('Control+Home');
+  await page.locator('.value-text:not([data-told])').waitFor();
+  await shows('value-fault', /^Line 102, column 1: “a” is already set/);
+  await by('key-discard').click();
+});
+
 test('Tab indents and saves nothing, and the browser undoes it', async () => {
   await put('keys/tab', 'name: a\n');
   await visit('tab');
@@ -116,7 +161,7 @@ test('Tab leaves a single line, and several lines directly after Esc', async () 
   await strike('Escape', 'b', 'Tab', 'Escape', 'Tab');
   await focused('key-save');
   await strike('Shift+Tab', 'Escape', 'Shift+Tab');
-  await focused('view-hex');
+  await focused('value-tab');
   assert.equal(await editor.inputValue(), 'a\nb  ');
   await by('key-discard').click();
 });
@@ -138,7 +183,7 @@ test('Tab also indents in "New key", which the first Esc leaves open, and in a m
   await focused('multi-save');
   assert.equal(await by('multi-editor').inputValue(), 'a:\n  ');
   await shows('tab-hint', 'Esc and then Tab');
-  await page.getByRole('button', { name: 'Discard changes' }).click();
+  await by('multi-discard').click();
 });
 
 test('Undo brings back the bytes, the type and the TTL, also from another screen', async () => {

@@ -3,6 +3,7 @@
 // A job gets a site: `visit(path)` opens a live page, and `send(method, path, body, client)` makes a
 // request as a client of that name.
 import assert from 'node:assert/strict';
+import { hasFact } from './key-pane.mjs';
 import { press, tabTo, type } from './keyboard.mjs';
 import { eventually } from './node.mjs';
 
@@ -74,7 +75,7 @@ export async function find(site) {
   await page.keyboard.type('Payments');
   await page.keyboard.press('Enter');
   await page.locator('#value-key').getByText(DATABASE).waitFor();
-  await shows(page, 'value-author', /^Changed .* ago by /);
+  await shows(page, 'value-author', /^Changed (just now|.* ago) by /);
   await type(page.getByTestId('key-search'), 'DATAB');
   await shows(page, 'key-match', DATABASE);
   return page;
@@ -98,7 +99,7 @@ export async function edit(site) {
     await append(' saved');
     await press(page.getByTestId('key-save'));
     await holds(`one\n${middle}two saved`);
-    await shows(page, 'value-version', /^2$/);
+    await hasFact(page, 'value-version', /^2$/);
 
     await append(' again');
     await must(site, 'PUT', at(key), `theirs\n${middle}two saved`, 'deploy');
@@ -106,8 +107,9 @@ export async function edit(site) {
     await press(page.getByTestId('key-save'));
     await press(page.getByTestId('save-merge'));
     await holds(`theirs\n${middle}two saved again`);
-    await shows(page, 'value-version', /^4$/);
+    await hasFact(page, 'value-version', /^4$/);
 
+    await press(page.getByTestId('key-menu'));
     await press(page.getByTestId('key-delete'));
     await press(page.getByTestId('confirm'));
     await page.getByTestId('value-deleted').waitFor();

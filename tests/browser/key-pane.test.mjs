@@ -1,7 +1,9 @@
 // The key pane on one node: its tabs, the diff before a save, the TTL, exact bytes and kept drafts.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { after, afterEach, before } from 'node:test';
 import { axe, inspect, launch, live, open } from './browser.mjs';
+import { hasFact, more } from './key-pane.mjs';
 import { press } from './keyboard.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
@@ -35,6 +37,7 @@ const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFo
 const focused = (testid) => by(testid).and(page.locator(':focus')).waitFor();
 const saved = () => page.waitForFunction(() => !document.title.startsWith('● '));
 const record = (key) => call(node, 'GET', `/api/keys/${key}?format=json`);
+const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
 const choose = (buffer) => by('value-replace').setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer });
 
 async function put(target, body, space = 'keys', headers = {}) {
@@ -65,10 +68,12 @@ test('value and Save are in sight, and the changes can be seen before the save',
   await by('value-editor').click();
   await by('value-editor').evaluate((editor) => editor.setSelectionRange(5, 7));
   await page.keyboard.insertText('99');
-  assert.ok((await bottomOf('value-editor')) < 800 && (await bottomOf('key-save')) < 900);
+  const [end, save] = [await bottomOf('value-editor'), await bottomOf('key-save')];
+  assert.ok(end > 800 && end < save && save < 900, `the value ends at ${end} px, and Save at ${save} px`);
+  await by('value-unsaved').waitFor();
   await page.setViewportSize({ width: 360, height: 740 });
-  const [value, facts] = [await by('value-editor').boundingBox(), await by('value-facts').boundingBox()];
-  assert.ok(value.y < 370 && value.y < facts.y, `the value starts at ${value.y} px`);
+  const value = await by('value-editor').boundingBox();
+  assert.ok(value.y < 370 && (await bottomOf('key-save')) < 740, `the value starts at ${value.y} px`);
   await by('value-changes').click();
   await shows('diff', /pool=10.*pool=99/);
   await inspect(page, 'changes');
@@ -86,21 +91,21 @@ test('a TTL is set and removed, and a draft stays a draft', async () => {
   await put('timed', 'stored');
   await visit('timed');
   await by('value-editor').fill('draft');
-  await by('ttl-change').click();
+  await more(page, 'ttl-change');
   await by('ttl-field').fill('soon');
   await page.keyboard.press('Enter');
   await shows('ttl-problem', 'Enter a TTL');
   await by('ttl-field').fill('10m');
   await page.keyboard.press('Enter');
-  await shows('value-ttl', /^in (9|10) m/);
+  await shows('value-ttl', /^Expires in (9|10) min/);
   assert.equal((await record('timed')).value, 'stored');
   await by('key-save').click();
   await saved();
   const { value, ttl_ms } = await record('timed');
   assert.ok(value === 'draft' && ttl_ms > 500_000);
-  await by('ttl-change').click();
+  await more(page, 'ttl-change');
   await by('ttl-remove').click();
-  await shows('value-ttl', 'never');
+  await shows('value-ttl', 'Never expires');
   assert.equal((await record('timed')).ttl_ms, undefined);
 });
 
@@ -128,12 +133,49 @@ test('a file or a merge that would break JSON asks first', async () => {
 test('a copy and an edit keep every line ending', async () => {
   await put('ends', 'A=1\r\nB=2\nC=3\rD=4\r\n');
   await visit('ends');
-  await by('copy-value').click();
-  assert.equal(await page.evaluate(() => navigator.clipboard.readText()), 'A=1\r\nB=2\nC=3\rD=4\r\n');
+  await more(page, 'copy-value');
+  await page.keyboard.press('Escape');
+  assert.equal(await clipboard(), 'A=1\r\nB=2\nC=3\rD=4\r\n');
   await by('value-editor').fill('A=1\nB=22\nC=3\nD=4\n');
   await by('key-save').click();
   await saved();
   assert.equal((await record('ends')).value, 'A=1\r\nB=22\nC=3\rD=4\r\n');
+});
+
+test('Copy value and Download take the draft, and never a mask', async () => {
+  const copied = async () => {
+    await more(page, 'copy-value');
+    await page.keyboard.press('Escape');
+    return clipboard();
+  };
+  await put('rescue.yaml', 'pool: 1\r\npassword: hunter2\r\n');
+  await visit('rescue.yaml');
+  await shows('secret-masked', '(hidden)');
+  await page.getByText('Show the secret to edit the value.').waitFor();
+  assert.equal(await by('value-editor').count(), 0);
+  assert.equal(await copied(), 'pool: 1\r\npassword: hunter2\r\n');
+  await by('secret-switch').click();
+  await by('value-editor').fill('pool: 2\npassword: hunter3\n');
+  const draft = 'pool: 2\r\npassword: hunter3\r\n';
+  assert.equal(await copied(), draft);
+  await by('secret-switch').click();
+  await shows('secret-masked', 'pool: 2');
+  await by('key-menu').click();
+  await shows('copy-curl', 'stored value');
+  const [download] = await Promise.all([page.waitForEvent('download'), by('value-download').click()]);
+  assert.equal(readFileSync(await download.path(), 'utf8'), draft);
+  await by('key-save').click();
+  await saved();
+  assert.equal((await record('rescue.yaml')).value, draft);
+
+  await put('rescue', 'old', 'multi/keys');
+  await visit('rescue', '&space=multi');
+  await by('multi-edit').click();
+  await by('multi-editor').fill('typed');
+  await by('value-unsaved').waitFor();
+  assert.equal(await copied(), 'typed');
+  await by('multi-discard').click();
+  await saved();
 });
 
 test('History says "No differences" only of equal values', async () => {
@@ -180,14 +222,15 @@ test('a write keeps the loaded versions and the chosen pair', async () => {
 test('a deletion leaves the focus on Undo, and spares a value written during the question', async () => {
   await put('doomed', 'one');
   await visit('doomed');
-  await by('key-delete').press('Enter');
+  await by('key-menu').press('Enter');
+  await press(by('key-delete'));
   await press(by('confirm'));
   await focused('undo-delete');
   await page.keyboard.press('Enter');
   await focused('value-tab');
-  await by('key-delete').click();
+  await more(page, 'key-delete');
   await put('doomed', 'two');
-  await shows('value-version', '2');
+  await hasFact(page, 'value-version', '2');
   await by('confirm').click();
   await shows('value-refused', 'Not deleted');
 });
@@ -271,20 +314,29 @@ test('the menu works with the keyboard, and gets the focus back', async () => {
 test('the view of a value belongs to its key, and leaves a flat list flat', async () => {
   for (const key of ['mode/a', 'mode/b']) await put(key, 'plain');
   await visit('mode/a', '&view=flat&prefix=mode/');
-  await by('view-json').click();
-  await shows('value-fault', /./);
+  await more(page, 'view-hex');
+  await by('value-hex').waitFor();
   await page.locator('[data-key="mode/b"]').click();
   await page.locator('#value-key').filter({ hasText: 'mode/b' }).waitFor();
-  assert.equal(await by('view-text').getAttribute('aria-pressed'), 'true');
+  await by('value-editor').waitFor();
   assert.equal(new URL(page.url()).searchParams.get('view'), 'flat');
 });
 
-test('an author is recorded as typed, from a header without other characters than ASCII', async () => {
+test('the first save asks for a name, which is recorded as typed, from a header of only ASCII', async () => {
   await put('signed', 'old');
   await visit('signed');
-  await page.evaluate(() => localStorage.setItem('conclave-claimant', 'Zoë 山'));
+  await page.evaluate(() => localStorage.removeItem('conclave-claimant'));
   await by('value-editor').fill('new');
-  const [request] = await Promise.all([page.waitForRequest((it) => it.method() === 'PUT'), by('key-save').click()]);
+  await by('key-save').click();
+  await focused('user-name');
+  await page.keyboard.press('Escape');
+  assert.equal((await record('signed')).value, 'old');
+  await by('key-save').click();
+  await by('user-name').fill('Zoë 山');
+  const [request] = await Promise.all([page.waitForRequest((it) => it.method() === 'PUT'), page.keyboard.press('Enter')]);
   assert.match(request.headers()['conclave-client'], /^[ -~]+$/);
   await shows('value-author', 'by Zoë 山/dashboard');
+  await by('value-editor').fill('newer');
+  await by('key-save').click();
+  await eventually('a save without a question', async () => (await record('signed')).value === 'newer');
 });

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { axe, eachLook, FAULTS, launch, live, noSidewaysScroll, open } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
+import { more } from './key-pane.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { artefacts, test } from './test.mjs';
 
@@ -77,20 +78,25 @@ test('a value shows as JSON, text and bytes, with its stamps and the holder of i
   const lock = await cluster.api('POST', '/api/locks/app%2Fconfig', { owner: 'job-7', ttl_ms: 600_000 }, 'node0');
   const { page, editor, complaints, close } = await openKey('app/config');
   assert.equal(await editor.inputValue(), value);
-  assert.equal(await page.getByTestId('view-json').getAttribute('aria-pressed'), 'true');
+  await page.getByTestId('value-colours').locator('.name', { hasText: 'big' }).waitFor();
+  await says(page, 'value-author', /^Changed just now by /);
+  await says(page, 'value-ttl', /^Expires in (1 h|59 min)$/);
+  await page.getByTestId('value-details').click();
+  await page.getByTestId('value-size').waitFor();
   await says(page, 'value-size', new RegExp(`^${Buffer.byteLength(value)} B$`));
   await says(page, 'value-guess', /^JSON \(application\/json\)$/);
-  await says(page, 'value-revision', new RegExp(`^${grouped(revision)}$`));
-  await says(page, 'value-created', new RegExp(`s ago \\(revision ${grouped(revision)}\\)$`));
+  await says(page, 'value-revision', new RegExp(`^\\w+, \\d\\d:\\d\\d, by .* \\(revision ${grouped(revision)}\\)$`));
+  await says(page, 'value-created', new RegExp(`^\\w+, \\d\\d:\\d\\d \\(revision ${grouped(revision)}\\)$`));
   await says(page, 'value-version', /^1$/);
-  const left = await says(page, 'value-ttl', /^in (1 h 0 m|59 m \d+ s)$/);
-  await eventually('the time left ticks', async () => (await page.getByTestId('value-ttl').textContent()) !== left);
   await says(page, 'value-lock', new RegExp(`^job-7, token ${grouped(lock.token)}$`));
-  await page.getByTestId('view-hex').click();
+  await more(page, 'view-hex');
   await says(page, 'value-hex', /^00000000 {2}7b 22 62 69 67/);
-  await page.getByTestId('view-text').click();
+  await more(page, 'view-text');
   assert.equal(await editor.inputValue(), value);
   assert.match(page.url(), /as=text/);
+  await put('app/config', value, { more: '&ttl=59s' });
+  const left = await says(page, 'value-ttl', /^Expires in \d+ s$/);
+  await eventually('the time left ticks', async () => (await page.getByTestId('value-ttl').textContent()) !== left);
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -102,7 +108,7 @@ test('a large value shows its first 64 KiB until all of it is asked for', async 
   const { page, editor, complaints, close } = await openKey('large');
   assert.equal((await editor.inputValue()).length, 64 << 10);
   assert.equal(await editor.getAttribute('readonly'), '');
-  assert.equal(await page.getByTestId('load-all').textContent(), 'Load all (320.3 KiB)');
+  assert.equal(await page.getByTestId('load-all').textContent(), 'Load all (320 KiB)');
   await page.getByTestId('load-all').click();
   await page.waitForFunction(() => document.querySelector('[data-testid="value-editor"]').value.length > 70_000);
   assert.equal(await editor.inputValue(), value);
@@ -118,8 +124,9 @@ test('bytes are shown, taken and replaced as such, never edited as text', async 
   await says(page, 'value-guess', /^PNG image \(image\/png\)$/);
   await says(page, 'value-hex', /^00000000 {2}89 50 4e 47/);
   assert.equal(await editor.count(), 0);
-  assert.ok(await page.getByTestId('view-text').isDisabled());
   await page.getByTestId('key-menu').click();
+  await page.getByTestId('view-strings').waitFor();
+  assert.ok(await page.getByTestId('view-text').isHidden());
   const [download] = await Promise.all([page.waitForEvent('download'), page.getByTestId('value-download').click()]);
   assert.equal(download.suggestedFilename(), 'seal.bin');
   assert.deepEqual(readFileSync(await download.path()), bytes);
@@ -168,19 +175,19 @@ test('without a leader the node shows its own copy, says so, and reads again whe
 });
 
 test('JSON is checked while it is typed, and formatted without being read', async () => {
-  await put('json', '{"id":9007199254740993,"price":1.10,"b":1,"a":2,"a":3}', { type: 'application/json' });
+  await put('json', '{"id":9007199254740993,"price":1.10,"b":1,"a":2}', { type: 'application/json' });
   const { page, editor, complaints, close } = await openKey('json');
-  await page.getByTestId('value-format').click();
-  const formatted = '{\n  "id": 9007199254740993,\n  "price": 1.10,\n  "b": 1,\n  "a": 2,\n  "a": 3\n}';
+  await more(page, 'value-format');
+  const formatted = '{\n  "id": 9007199254740993,\n  "price": 1.10,\n  "b": 1,\n  "a": 2\n}';
   assert.equal(await editor.inputValue(), formatted);
   assert.ok(await page.getByTestId('key-save').isDisabled(), 'a view makes no draft');
   await editor.fill(formatted.replace('  "b"', '"b"'));
-  await page.getByTestId('value-format').click();
+  await more(page, 'value-format');
   await page.getByTestId('key-save').click();
   await saved(page);
   assert.equal((await get('json')).text, formatted);
   await editor.fill('{\n  "id": 1,\n}');
-  await says(page, 'value-fault', /^Line 3, column 1: expected a quoted name\.$/);
+  await says(page, 'value-fault', /^Line 3, column 1: Expected a quoted name\.$/);
   assert.equal(await editor.getAttribute('aria-invalid'), 'true');
   await page.getByTestId('key-save').click();
   await page.getByTestId('confirm').click();
@@ -270,10 +277,8 @@ test('a change underneath is told in the editor before any save, and by itself w
   await two.editor.fill('one\ntheirs\n');
   await two.page.getByTestId('key-save').click();
   await saved(two.page);
-  const text = await says(one.page, 'value-changed', /^dashboard wrote revision [\d,]+ .* ago\./);
+  await says(one.page, 'value-changed', /^dashboard wrote revision [\d,]+ just now\./);
   assert.equal(await one.editor.inputValue(), 'one\nmine\n');
-  const ticks = async () => (await one.page.getByTestId('value-changed').textContent()) !== text;
-  await eventually('its age ticks', ticks);
   await one.page.getByTestId('show-difference').click();
   await one.page.getByTestId('value-compare').waitFor();
   await one.page.getByTestId('compare-back').click();
@@ -329,7 +334,7 @@ test('what was deleted underneath is created again only when the writer says so'
   const { page, editor, complaints, close } = await openKey('gone', { allow: [REFUSALS] });
   await editor.fill('mine\n');
   await cluster.api('DELETE', target('gone'));
-  await says(page, 'value-changed', /^\w+ at \S+ deleted the key at revision [\d,]+ .* ago\./);
+  await says(page, 'value-changed', /^\w+ at \S+ deleted the key at revision [\d,]+ just now\./);
   await page.getByTestId('key-save').click();
   await says(page, 'compare-head', /^The key was deleted at revision [\d,]+\. Recreate it\?$/);
   await page.getByTestId('save-mine').click();
@@ -395,7 +400,7 @@ test('a leader that freezes during a save costs no text and writes it once', asy
 test('a deletion names what it deletes, and can be undone with bytes, type and time to live', async () => {
   const { revision } = await put('doomed/<b>', '{"a": 1}\n', { type: 'application/x-thing', more: '&ttl=10m' });
   const { page, complaints, close } = await openKey('doomed/<b>', { allow: [REFUSALS] });
-  await page.getByTestId('key-delete').click();
+  await more(page, 'key-delete');
   const dialog = page.getByTestId('value-pane').getByTestId('dialog');
   await dialog.getByTestId('confirm').waitFor();
   const asked = await dialog.textContent();
@@ -410,7 +415,7 @@ test('a deletion names what it deletes, and can be undone with bytes, type and t
   assert.ok(now.ttl > 500_000 && now.ttl < 600_000, `${now.ttl} ms left`);
   await says(page, 'value-revision', /\d/);
   // Not over somebody else's.
-  await page.getByTestId('key-delete').click();
+  await more(page, 'key-delete');
   await dialog.getByTestId('confirm').click();
   await page.getByTestId('undo-delete').waitFor();
   let created;
@@ -438,7 +443,7 @@ test('a deletion of what has changed meanwhile is refused', async () => {
     if (route.request().method() === 'DELETE') await written;
     await route.fallback();
   });
-  await page.getByTestId('key-delete').click();
+  await more(page, 'key-delete');
   await page.getByTestId('confirm').click();
   await put('kept', 'two');
   released();
@@ -549,6 +554,8 @@ test('the pane breaks no rule of accessibility and fits a telephone, in both the
   };
   await page.getByTestId('history-difference').waitFor();
   await check('history');
+  await page.getByTestId('value-details').click();
+  await check('details');
   await page.getByTestId('value-tab').click();
   await check('view');
   await editor.fill('{"a": 3}\n');
@@ -558,7 +565,7 @@ test('the pane breaks no rule of accessibility and fits a telephone, in both the
   await check('compare');
   await page.getByTestId('compare-back').click();
   await page.getByTestId('key-discard').click();
-  await page.getByTestId('key-delete').click();
+  await more(page, 'key-delete');
   await page.getByTestId('confirm').waitFor();
   await check('delete');
   await close();

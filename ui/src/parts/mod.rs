@@ -1,9 +1,11 @@
 //! Shared components, which depend on no particular screen.
 
 mod button;
+mod colours;
 mod dialog;
 mod diff;
 mod drafts;
+mod editor_focus;
 mod field;
 mod fold;
 mod key_changes;
@@ -22,9 +24,11 @@ mod trouble;
 mod view_state;
 
 pub(crate) use button::{Button, Command, CopyButton, WhyOff};
+pub(crate) use colours::{colour_spans, coloured};
 pub(crate) use dialog::Dialog;
 pub(crate) use diff::{Pieces, ValueDiff};
 pub(crate) use drafts::{DraftKind, UnsavedDraft, UnsavedDrafts};
+pub(crate) use editor_focus::EditorFocus;
 pub(crate) use field::{Check, Field, SearchBox};
 pub(crate) use fold::Fold;
 pub(crate) use key_changes::{ChangeDiff, KeyChanges};

@@ -2,12 +2,10 @@
 
 use leptos::prelude::*;
 
-use super::{Button, Span};
-use crate::model::value::{highlight::coloured_lines, syntax::ValueFormat};
+use super::{Button, Span, coloured};
+use crate::model::value::syntax::ValueFormat;
 
 const HIDDEN: &str = "Secrets are hidden.";
-/// Largest masked text that gets colours, bytes.
-const COLOURED_BYTES: usize = 32 << 10;
 
 /// The one switch of a key's pane. In this context, every diff follows it.
 #[derive(Clone, Copy)]
@@ -61,14 +59,4 @@ pub(crate) fn SecretGate(
         .into_any()
     };
     (switch, body).into_any()
-}
-
-fn coloured(text: &str, format: Option<ValueFormat>) -> AnyView {
-    let pieces = match format {
-        Some(format) if text.len() <= COLOURED_BYTES => coloured_lines(format, text, 0, usize::MAX),
-        _ => vec![("", text)],
-    };
-    let piece =
-        |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
-    pieces.into_iter().map(piece).collect_view().into_any()
 }

@@ -16,7 +16,7 @@ use crate::{
         key_id,
         search::{KeyMatch, begins_words},
     },
-    parts::{ViewState, toast},
+    parts::{EditorFocus, ViewState, toast},
 };
 
 /// Selector for the screen's buttons that also appear in the palette.
@@ -71,7 +71,12 @@ impl PaletteItem {
     /// Runs the command. Call it after the palette has closed, so that the page can take the focus.
     pub(super) fn run(self, layers: Overlays) {
         match self.action {
-            PaletteAction::Go(address) => ViewState::from_context().go(&address, false),
+            PaletteAction::Go(address) => {
+                if let Some(key) = address.get("key") {
+                    EditorFocus::from_context().request(key);
+                }
+                ViewState::from_context().go(&address, false);
+            }
             PaletteAction::Theme(theme) => layers.choose_theme(theme),
             PaletteAction::CopyLink => toast(
                 match copy(&window().location().href().unwrap_or_default()) {

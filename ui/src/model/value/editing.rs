@@ -4,12 +4,12 @@
 //! on the revision that the user saw. A save is reported as applied or refused only when the
 //! cluster confirms it.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use super::{
-    json,
     merge::{Chunk, Side, chunks, merged},
     record::{KeyRecord, RecordStamps},
+    syntax,
 };
 use crate::model::news::KeyEvent;
 
@@ -42,18 +42,23 @@ impl Draft {
         Self::File { name, content }
     }
 
-    /// Returns the bytes and the content type that a save over `opened` writes.
+    /// Returns the bytes and the content type that a save over `opened` writes to the key `name`.
     #[must_use]
-    pub fn content(&self, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
-        let (bytes, content_type) = match (self, opened) {
-            (Self::File { content, .. }, _) => (content.bytes.clone(), &*content.content_type),
-            (Self::Text(text), Some(opened)) => (opened.edited(text), &*opened.content_type),
-            (Self::Text(text), None) if json::is_document(text) => {
-                (text.as_bytes().to_vec(), "application/json")
-            }
-            (Self::Text(text), None) => (text.as_bytes().to_vec(), "text/plain"),
+    pub fn content(&self, name: &str, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
+        let content_type = match (self, opened) {
+            (Self::File { content, .. }, _) => content.content_type.as_str(),
+            (Self::Text(_), Some(opened)) => &opened.content_type,
+            (Self::Text(text), None) => syntax::content_type(name, text),
         };
-        (bytes, content_type.to_owned())
+        (self.bytes(opened), content_type.to_owned())
+    }
+
+    pub(super) fn bytes(&self, opened: Option<&Arc<KeyRecord>>) -> Vec<u8> {
+        match (self, opened) {
+            (Self::File { content, .. }, _) => content.bytes.clone(),
+            (Self::Text(text), Some(opened)) => opened.edited(text),
+            (Self::Text(text), None) => text.as_bytes().to_vec(),
+        }
     }
 }
 
@@ -152,6 +157,26 @@ impl EditState {
             (None, KeyState::Present(record)) => record.text(),
             (None, KeyState::Absent(_)) => Some(""),
             (None, _) => None,
+        }
+    }
+
+    /// Returns the bytes of the draft, or else of the opened value. A typed draft has only `\n`.
+    #[must_use]
+    pub fn shown_bytes(&self) -> &[u8] {
+        match (&self.draft, self.opened()) {
+            (Some(Draft::Text(text)), _) => text.as_bytes(),
+            (Some(Draft::File { content, .. }), _) => &content.bytes,
+            (None, Some(record)) => &record.bytes,
+            (None, None) => &[],
+        }
+    }
+
+    /// As [`Self::shown_bytes`], but with the line endings that a save writes.
+    #[must_use]
+    pub fn exact_bytes(&self) -> Cow<'_, [u8]> {
+        match &self.draft {
+            Some(draft) => draft.bytes(self.opened()).into(),
+            None => self.shown_bytes().into(),
         }
     }
 
@@ -438,216 +463,4 @@ impl EditState {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
-        let stamps = RecordStamps {
-            revision,
-            ..RecordStamps::default()
-        };
-        Arc::new(KeyRecord::new(text.into(), "text/plain".to_owned(), stamps))
-    }
-
-    fn change(revision: u64) -> RemoteEdit {
-        RemoteEdit {
-            event: KeyEvent::Put,
-            revision,
-            origin: "n3".to_owned(),
-            wall_time_ms: 1,
-        }
-    }
-
-    fn opened(text: &str, revision: u64) -> EditState {
-        let mut editing = EditState::default();
-        editing.arrived(Ok(record(text, revision)));
-        editing
-    }
-
-    fn needs_read(editing: &mut EditState, change: RemoteEdit) -> bool {
-        editing.on_change(change);
-        editing.is_behind()
-    }
-
-    #[test]
-    fn an_untouched_value_follows_the_cluster() {
-        let mut editing = opened("a", 5);
-        assert!(needs_read(&mut editing, change(6)));
-        editing.arrived(Ok(record("b", 6)));
-        assert_eq!(editing.text(), Some("b"));
-        assert_eq!(
-            editing.change,
-            Some(change(6)),
-            "the reader is told who it was"
-        );
-        assert!(!needs_read(&mut editing, change(6)), "once");
-    }
-
-    #[test]
-    fn a_change_that_is_heard_before_the_first_read_ends_is_read() {
-        let mut editing = EditState::default();
-        editing.on_change(change(6));
-        editing.arrived(Ok(record("a", 5)));
-        assert!(editing.is_behind());
-        editing.arrived(Ok(record("b", 6)));
-        assert!(!editing.is_behind());
-        assert_eq!(editing.text(), Some("b"));
-    }
-
-    #[test]
-    fn what_changed_under_a_draft_is_read_once_the_draft_is_gone() {
-        let mut editing = opened("a", 5);
-        editing.typed("mine");
-        assert!(!needs_read(&mut editing, change(7)));
-        editing.discard();
-        assert!(editing.is_behind());
-        editing.arrived(Ok(record("theirs", 7)));
-        assert!(!editing.is_behind());
-        assert_eq!(editing.text(), Some("theirs"));
-    }
-
-    #[test]
-    fn what_the_news_tell_is_gone_is_not_read_again() {
-        let mut editing = opened("a", 5);
-        let deleted = RemoteEdit {
-            event: KeyEvent::Delete,
-            ..change(6)
-        };
-        assert!(!needs_read(&mut editing, deleted.clone()));
-        assert_eq!(editing.found, KeyState::Absent(6));
-        assert_eq!(editing.change, Some(deleted));
-        assert!(needs_read(&mut editing, change(7)), "it was created again");
-    }
-
-    #[test]
-    fn a_key_that_came_back_behind_its_deletion_is_read_again() {
-        let deleted = |record| Deletion {
-            record,
-            until_ms: 0,
-        };
-        for (newest, is_back) in [(6, false), (7, true)] {
-            let mut editing = opened("a", 5);
-            editing.saving = SaveState::Sent;
-            assert!(!needs_read(&mut editing, change(newest)));
-            assert_eq!(editing.gone(6, deleted(record("a", 5))), is_back);
-        }
-    }
-
-    #[test]
-    fn a_draft_stays_and_its_writer_is_told() {
-        let mut editing = opened("a", 5);
-        editing.typed("mine");
-        assert!(!needs_read(&mut editing, change(6)));
-        editing.arrived(Ok(record("b", 6)));
-        assert_eq!(editing.text(), Some("mine"));
-        assert_eq!(
-            editing.known_revision(),
-            5,
-            "a save must name what its writer has seen"
-        );
-        assert_eq!(editing.change, Some(change(6)));
-    }
-
-    #[test]
-    fn a_change_that_no_news_told_of_is_found_by_a_read() {
-        let mut editing = opened("a", 5);
-        editing.typed("mine");
-        editing.arrived(Ok(record("a", 5)));
-        assert_eq!(editing.change, None);
-        editing.arrived(Err(9));
-        assert_eq!(
-            editing.change.as_ref().map(|c| (c.event, c.revision)),
-            Some((KeyEvent::Delete, 9))
-        );
-    }
-
-    #[test]
-    fn a_file_is_edited_and_checked_as_text_and_costs_no_typed_text() {
-        let file = |bytes: &[u8]| Draft::file("f".to_owned(), bytes.to_vec(), "a/b".to_owned());
-        let loss = |editing: &EditState| editing.opened().unwrap().json_loss(editing.text());
-        let mut editing = opened("{}", 5);
-        editing.typed("mine");
-        editing.chose(file(b"[1,\r\n"));
-        assert_eq!(editing.text(), Some("[1,\n"));
-        assert!(loss(&editing).is_some());
-        editing.typed("[1,\n2]");
-        assert_eq!(editing.draft, Some(file(b"[1,\r\n2]")));
-        assert_eq!(loss(&editing), None);
-        editing.chose(file(b"\xff"));
-        assert!(loss(&editing).is_some());
-        editing.discard();
-        editing.fetch_back();
-        assert_eq!(editing.text(), Some("mine"));
-    }
-
-    #[test]
-    fn typing_it_back_leaves_nothing_unsaved() {
-        let mut editing = opened("a", 5);
-        editing.typed("ab");
-        assert!(editing.is_needed());
-        editing.typed("a");
-        assert!(!editing.is_needed());
-    }
-
-    #[test]
-    fn what_is_typed_during_a_save_is_a_draft_over_what_was_saved() {
-        let mut editing = opened("a", 5);
-        editing.typed("b");
-        let sent = editing.draft.clone();
-        editing.saving = SaveState::Sent;
-        editing.typed("bc");
-        assert!(
-            !needs_read(&mut editing, change(6)),
-            "its own write, or another's: the answer will tell"
-        );
-        editing.saved(record("b", 6), sent.as_ref());
-        assert_eq!((editing.text(), editing.known_revision()), (Some("bc"), 6));
-        assert_eq!(editing.change, None);
-    }
-
-    #[test]
-    fn a_conflict_is_merged_over_their_revision() {
-        let mut editing = opened("a\nb\nc\n", 5);
-        editing.typed("A\nb\nc\n");
-        editing.compare(Ok(record("a\nb\nC\n", 8)));
-        let text = editing.merged().unwrap();
-        assert_eq!(text, "A\nb\nC\n");
-        editing.edit(&text);
-        assert_eq!(
-            (editing.text(), editing.known_revision()),
-            (Some("A\nb\nC\n"), 8)
-        );
-    }
-
-    #[test]
-    fn taking_theirs_keeps_mine_to_be_fetched_back() {
-        let mut editing = opened("a\n", 5);
-        editing.typed("mine\n");
-        editing.compare(Ok(record("theirs\n", 8)));
-        assert_eq!(editing.merged(), None, "undecided");
-        editing.take_theirs();
-        assert_eq!(
-            (editing.text(), editing.known_revision()),
-            (Some("theirs\n"), 8)
-        );
-        editing.fetch_back();
-        assert_eq!(
-            (editing.text(), editing.known_revision()),
-            (Some("mine\n"), 8)
-        );
-    }
-
-    #[test]
-    fn what_was_deleted_underneath_is_created_again_only_if_still_absent() {
-        let mut editing = opened("a\n", 5);
-        editing.typed("mine\n");
-        editing.compare(Err(9));
-        let compared = editing.compared.clone().unwrap();
-        assert_eq!((compared.theirs, compared.revision), (None, 9));
-        editing.edit("mine\n");
-        assert_eq!(
-            (editing.text(), editing.known_revision()),
-            (Some("mine\n"), 0)
-        );
-    }
-}
+mod tests;

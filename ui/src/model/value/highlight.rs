@@ -147,8 +147,7 @@ fn is_yaml_literal(text: &str) -> bool {
 }
 
 /// Returns the pieces of JSON.
-#[must_use]
-pub fn pieces(text: &str) -> Vec<(&'static str, &str)> {
+fn pieces(text: &str) -> Vec<(&'static str, &str)> {
     let is_literal = |letter: char| letter.is_ascii_alphanumeric() || "+-.".contains(letter);
     let mut found = Vec::new();
     let mut rest = text;

@@ -26,7 +26,7 @@ pub fn takes_tab(text: &str) -> bool {
 #[must_use]
 pub fn hint(text: &str) -> &'static str {
     if takes_tab(text) {
-        "Tab indents. To leave the field, press Esc and then Tab."
+        "Tab indents. Esc and then Tab leaves."
     } else {
         ""
     }

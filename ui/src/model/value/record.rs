@@ -136,16 +136,6 @@ impl KeyRecord {
         line_ends::written(text, original.unwrap_or_default()).into_bytes()
     }
 
-    /// Says what is wrong if a text, or binary data, would replace this JSON with something else.
-    #[must_use]
-    pub fn json_loss(&self, new: Option<&str>) -> Option<String> {
-        match new {
-            _ if self.guess != ValueKind::Json => None,
-            Some(text) => Some(json::check(text).err()?.sentence()),
-            None => Some("The file is not text.".to_owned()),
-        }
-    }
-
     /// Returns the remaining TTL; 0 once it has elapsed.
     #[must_use]
     pub fn ttl_left_ms(&self, now_ms: u64) -> Option<u64> {

@@ -79,7 +79,7 @@ pub fn masked_edit(key: &str, state: &EditState) -> Option<String> {
     let [_, opened, theirs] = records
         .each_ref()
         .map(|it| it.as_ref().map_or(&[][..], |it| &it.bytes));
-    let draft = state.draft.as_ref().map(|it| it.content(state.opened()).0);
+    let draft = state.draft.as_ref().map(|it| it.bytes(state.opened()));
     let text = match (&draft, &state.compared) {
         (Some(draft), Some(_)) => {
             // One side that is hidden as a whole may have the same secret as the others.

@@ -5,21 +5,24 @@ use leptos::prelude::*;
 
 use super::{
     state::Keys,
-    value::{forms::FormDrafts, undo::UndoableSave},
+    value::{forms::FormDrafts, text_area::TextArea, undo::UndoableSave},
 };
 use crate::{
     api::{
         self, LiveResource, Login,
         write::{ApiWrite, WritePhase},
     },
-    browser::{capture_tab, focus, indent_by_key, pause},
+    browser::{focus, pause},
     model::{
         failure::{ApiError, UserMessage},
         invisible::visible,
         key_id,
         keys::name::{name_problem, ttl_seconds},
         text::grouped,
-        value::{indentation, json, syntax::SyntaxLoss},
+        value::{
+            indentation,
+            syntax::{self, SyntaxLoss, SyntaxRule},
+        },
     },
     parts::{Button, Dialog, Field, Line, MessageLine, Rows, Span, toast},
 };
@@ -44,7 +47,8 @@ struct CreateForm {
     message: RwSignal<UserMessage>,
     is_ttl_invalid: RwSignal<bool>,
     is_busy: RwSignal<bool>,
-    /// The value that was last reported as invalid YAML. Submitting it again creates the key.
+    /// The name under which the present value was reported as invalid. Submitting the same again
+    /// creates the key.
     warned: RwSignal<Option<String>>,
 }
 
@@ -83,7 +87,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 <h2>"New key"</h2>
                 <Line class="hint" text=note />
                 <NameField form />
-                <ValueField value />
+                <ValueField form />
                 <Field
                     label="Expires after (optional)"
                     testid="key-ttl"
@@ -103,26 +107,26 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
 }
 
 #[component]
-fn ValueField(value: RwSignal<String>) -> impl IntoView {
+fn ValueField(form: CreateForm) -> impl IntoView {
+    const HINT: &str = "create-tab-hint";
+    let value = form.value;
+    let text = Memo::new(move |_| value.get());
+    let rule = Memo::new(move |_| SyntaxRule::of(&form.name.read(), None));
+    let typed = move |typed: String| {
+        value.set(typed);
+        // The warning was about the earlier text.
+        if form.warned.write().take().is_some() {
+            form.message.set(UserMessage::default());
+        }
+    };
     view! {
-        <label class="field">
+        <div class="field value-new">
             <span class="label">"Value"</span>
-            <textarea
-                class="mono"
-                data-testid="key-value"
-                aria-describedby="create-tab-hint"
-                rows="5"
-                spellcheck="false"
-                autocapitalize="off"
-                on:keydown=indent_by_key
-                on:blur=move |event| capture_tab(&event)
-                on:pointerdown=move |event| capture_tab(&event)
-                prop:value=move || value.get()
-                on:input=move |event| value.set(event_target_value(&event))
-            ></textarea>
-        </label>
-        <Line class="hint" id="create-tab-hint" testid="tab-hint" text=move || indentation::hint(&value.read()) />
+            <TextArea text rule label="Value".to_owned() testid="key-value" hint=HINT on_input=typed />
+            <Line class="hint" id=HINT testid="tab-hint" text=move || indentation::hint(&value.read()) />
+        </div>
     }
+    .into_any()
 }
 
 #[component]
@@ -167,7 +171,7 @@ impl CreateForm {
     }
 
     fn is_warned(self) -> bool {
-        self.warned.get() == Some(self.value.get())
+        self.warned.get() == Some(self.name.get())
     }
 
     fn follow_name(self) {
@@ -224,14 +228,9 @@ impl CreateForm {
 
     fn create(self) {
         let (name, value) = (self.name.get_untracked(), self.value.get_untracked());
-        let kind = if json::is_document(&value) {
-            "application/json"
-        } else {
-            "text/plain"
-        };
         let mut write = ApiWrite::put(&key_id::of(name.as_bytes()))
             .cas(0)
-            .content_type(kind)
+            .content_type(syntax::content_type(&name, &value))
             .body_text(&value);
         let ttl = self.ttl.get_untracked();
         let seconds = Some(ttl.trim())
@@ -244,12 +243,16 @@ impl CreateForm {
             None => {}
         }
         if !untrack(|| self.is_warned())
-            && let Some(SyntaxLoss::Yaml(fault)) = SyntaxLoss::of(&name, None, Some(&value))
+            && let Some(loss) = SyntaxLoss::of(&name, None, Some(&value))
         {
-            self.warned.set(Some(value));
+            let (format, fault) = match loss {
+                SyntaxLoss::Json(fault) => ("JSON", fault),
+                SyntaxLoss::Yaml(fault) => ("YAML", fault),
+            };
+            self.warned.set(Some(name));
             return self
                 .message
-                .set(format!("This is not valid YAML. {fault}").into());
+                .set(format!("This is not valid {format}. {fault}").into());
         }
         self.is_busy.set(true);
         self.message.set(UserMessage::default());

@@ -20,7 +20,7 @@ use crate::{
         plan::counted,
         text::grouped,
     },
-    parts::{DraftKind, Icon, Name, Rows, Span, aria, toast},
+    parts::{DraftKind, EditorFocus, Icon, Name, Rows, Span, aria, toast},
 };
 
 const EARLIER: &str = "Earlier keys skipped. List from the start";
@@ -237,6 +237,11 @@ fn on_key(keys: Keys, event: &KeyboardEvent) {
         ("Enter" | " ", _) => {
             act(keys, &row);
             keys.focus();
+            // During a search, the row of a key is a hit.
+            let is_search = keys.route.address.read_untracked().get("prefix").is_some();
+            if is_search && matches!(row.kind, RowKind::Key) {
+                EditorFocus::from_context().request(&row.name);
+            }
         }
         ("ArrowRight", Some(true)) => {
             keys.step("ArrowDown");

@@ -79,31 +79,3 @@ fn link(name: &str, target: Box<dyn Fn(Address) -> Address + Send>) -> AnyView {
     let target = move || href(&target(route.address.get()));
     view! { <a class="cut plain" data-testid="path-link" title=name.to_owned() href=target>{name.to_owned()}</a> }.into_any()
 }
-
-pub(super) fn path_links(id: &str) -> AnyView {
-    let (route, text, shown) = (
-        ViewState::from_context(),
-        key_id::text(id),
-        visible(&key_id::shown(id)),
-    );
-    let mut folders = text
-        .match_indices('/')
-        .map(|(at, _)| &text[..=at])
-        .filter(|it| *it != id);
-    let part = |name: &str| match folders
-        .next()
-        .filter(|it| untrack(|| Login::of_tab().allows(Permission::Read(it))))
-    {
-        Some(folder) => {
-            let folder = folder.to_owned();
-            let target = move || href(&names::address_of(route.address.get(), Some(&folder)));
-            view! { <a data-testid="path-link" href=target>{name.to_owned()}</a> }.into_any()
-        }
-        None => name.to_owned().into_any(),
-    };
-    shown
-        .split_inclusive('/')
-        .map(part)
-        .collect_view()
-        .into_any()
-}

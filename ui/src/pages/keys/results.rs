@@ -24,7 +24,7 @@ use crate::{
         search::{KeyMatch, SearchGap},
         text::{count, grouped},
     },
-    parts::{Button, Icon, KeySearch, Line, MatchText, MessageLine, Rows, Span, href},
+    parts::{Button, EditorFocus, Icon, KeySearch, Line, MatchText, MessageLine, Rows, Span, href},
 };
 
 /// Maximum number of matches by the start of the name, by the rest of it, and by the value.
@@ -127,11 +127,12 @@ fn top_row(keys: Keys, root: Memo<String>) -> AnyView {
 }
 
 fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
+    let focus = EditorFocus::from_context();
     let link = move || href(&key.read().address(keys.route.address.get()));
     let is_open =
         move || !key.read().is_multi && keys.selected.read().as_ref() == Some(&key.read().id);
     let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt is_narrow=true /> };
-    view! { <li><a class="mono" data-testid="key-match" data-noscroll aria-current=move || is_open().then_some("true") href=link>{text}</a></li> }
+    view! { <li><a class="mono" data-testid="key-match" data-noscroll aria-current=move || is_open().then_some("true") href=link on:click=move |_| focus.request(&key.read_untracked().id)>{text}</a></li> }
 }
 
 /// Says how many keys start with the search text.

@@ -7,7 +7,7 @@ use crate::{
     api::{Live, Loader},
     model::{
         news::KeyEvent,
-        text::{age, grouped},
+        text::{ago, grouped},
         value::editing::{Draft, EditState, KeyState, RemoteEdit, SaveState},
     },
     parts::{Button, Span, ViewState},
@@ -149,7 +149,7 @@ fn ChangeBars(work: KeyEditor) -> impl IntoView {
         let end = if is_behind { " Loading it…" } else { "" };
         match change().map_or(0, |change| change.wall_time_ms) {
             0 => format!(".{end}"),
-            moment => format!(" {} ago.{end}", age(now.get().saturating_sub(moment))),
+            moment => format!(" {}.{end}", ago(now.get().saturating_sub(moment))),
         }
     };
     let is_gone = move || change().is_some_and(|change| change.event != KeyEvent::Put);

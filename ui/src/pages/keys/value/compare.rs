@@ -59,7 +59,7 @@ pub(super) fn Compare(
             }
         });
         Some(view! {
-            <div class="value-compare" data-testid="value-compare">
+            <div class="value-page" data-testid="value-compare">
                 <h3 data-testid="compare-head">{head}</h3>
                 <SecretGate masked is_shown>{body.read_value()()}</SecretGate>
                 <Resolutions work compared />
@@ -250,7 +250,7 @@ fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
         <Button class="primary" label="Save merge" testid="save-merge" writes=true off=move || work.write_off().or_else(undecided) on_click=save />
     };
     view! {
-        <div class="value-actions">
+        <div class="toolbar">
             {(!is_binary && over > 0).then_some(merge)}
             <Button label=mine testid="save-mine" writes=true off=move || work.write_off() on_click=move || write::save_over(work, over) />
             <Button label="Edit merge" testid="edit-merge" hidden=is_binary off=undecided on_click=edit />

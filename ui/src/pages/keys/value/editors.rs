@@ -20,7 +20,7 @@ use crate::{
             record::KeyRecord,
         },
     },
-    parts::{DraftKind, UnsavedDraft, UnsavedDrafts},
+    parts::{DraftKind, EditorFocus, UnsavedDraft, UnsavedDrafts},
 };
 
 /// The keys that are open or have unsaved state, each with the owner of its signals.
@@ -55,6 +55,7 @@ pub(in crate::pages) fn start() {
     };
     provide_context(editors);
     let forms = FormDrafts::start();
+    EditorFocus::start();
     let drafts = UnsavedDrafts::from_context();
     Effect::new(move || {
         let mut all = editors.drafts();

@@ -3,9 +3,10 @@
 use conclave_shared::{KeyVersion, ReadLevel};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, questions::PaneQuestion, reading, write::clock};
+use super::{editors::KeyEditor, reading, showing::ValueView, write::clock};
 use crate::{
     api::{Health, Live, LiveResource, multi, values},
+    browser::{clock_of, day_of},
     model::{
         address::Screen,
         events::row::author,
@@ -14,13 +15,16 @@ use crate::{
         text::{age, grouped, size},
         value::{
             editing::KeyState,
-            kubernetes,
             record::{KeyRecord, LineEndings},
+            syntax::ValueFormat,
         },
     },
-    pages::keys::path::path_links,
-    parts::{Button, Fact, Line, ViewState, link_to},
+    parts::{Button, Fact, Line, Span, ViewState, link_to},
 };
+
+/// The time and the author of the opened version. The outer `None` means that there is nothing to
+/// say yet, the inner one that the history no longer has the change.
+pub(super) type LastChange = Signal<Option<Option<(u64, String)>>>;
 
 /// Looks up the change of a key at a revision. The history may no longer have it.
 fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LiveResource<Option<KeyVersion>> {
@@ -41,33 +45,29 @@ fn lock_holder(key: String) -> LiveResource<Option<(String, u64)>> {
         .on_signal(move || is_alone.with(|_| ()))
 }
 
-/// The key's name and its last change.
-#[component]
-pub(super) fn Head(work: KeyEditor) -> impl IntoView {
-    let (live, key) = (Live::from_context(), work.key());
+pub(super) fn last_change(work: KeyEditor) -> LastChange {
     let last = version_at(work, |record| record.revision);
-    let changed = move || {
-        let (found, revision) = (last.get()?, work.state.read().known_revision());
-        if found.is_none() && work.state.read().opened().is_some() {
-            return Some("Changed before the history starts: author and time unknown".to_owned());
-        }
-        let version = Option::as_ref(&found).filter(|it| it.revision == revision)?;
-        let ago = age(live.now.get().saturating_sub(version.wall_time_ms));
-        Some(format!(
-            "Changed {ago} ago by {}",
-            author(version.client.as_deref())
-        ))
+    Signal::derive(move || {
+        let (found, revision) = (last.get()?, work.state.read().opened()?.revision);
+        let Some(version) = Option::as_ref(&found) else {
+            return Some(None);
+        };
+        let by = author(version.client.as_deref()).to_owned();
+        (version.revision == revision).then_some(Some((version.wall_time_ms, by)))
+    })
+}
+
+/// Says when the key expires. The id of a lease must follow the text. Empty without a value.
+pub(super) fn expiry(work: KeyEditor, now: Signal<u64>) -> String {
+    let Some(record) = work.state.read().opened().cloned() else {
+        return String::new();
     };
-    let object = move || kubernetes::title(&work.state.read().opened()?.bytes);
-    let name = path_links(&key);
-    let note = key_id::why_not_editable(&key).unwrap_or_default();
-    view! {
-        <div class="value-head">
-            <h2 class="value-key mono" id="value-key" tabindex=(!note.is_empty()).then_some("0")><bdi>{name}</bdi></h2>
-            <Line testid="value-object" text=move || object().unwrap_or_default() />
-            <Line testid="value-key-note" text=note />
-            <Line class="quiet" testid="value-author" text=move || changed().unwrap_or_default() />
-        </div>
+    now.track();
+    match record.ttl_left_ms(clock()) {
+        None if record.lease.is_some() => "With lease ".to_owned(),
+        None => "Never".to_owned(),
+        Some(0) => "About now".to_owned(),
+        Some(left) => format!("In {}", age(left)),
     }
 }
 
@@ -113,21 +113,21 @@ pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
             on_click=move || route.open("space", Some("multi"))
         />
     }
+    .into_any()
 }
 
-/// The read levels, and the source and age of the value that is shown.
+/// The choice of the read level, and the source and age of the value that is shown.
 #[component]
-pub(super) fn LevelSwitch(work: KeyEditor) -> impl IntoView {
+fn Level(work: KeyEditor) -> impl IntoView {
     let route = ViewState::from_context();
     let chosen = route.param("level");
     let choice = move |level: ReadLevel| {
         let served = move || work.source.get().map(|source| source.level);
-        let pressed = move || chosen.get().or_else(served).as_deref() == Some(level.as_str());
-        let choose = move || match chosen.get_untracked().as_deref() == Some(level.as_str()) {
-            true => work.read(),
-            false => route.set("level", level.as_str()),
+        let is_selected = move || {
+            let shown = chosen.get().or_else(served);
+            shown.as_deref().unwrap_or("default") == level.as_str()
         };
-        view! { <Button class="mono" label=level.as_str() pressed on_click=choose /> }
+        view! { <option prop:selected=is_selected>{level.as_str()}</option> }
     };
     let health = Health::from_context();
     let source = move || {
@@ -155,49 +155,45 @@ pub(super) fn LevelSwitch(work: KeyEditor) -> impl IntoView {
             },
         )
     };
-    let key = work.key();
-    let (compare, is_binary) = (
-        link_to(Screen::Lab, "key", key_id::text(&key)),
-        key_id::is_binary(&key),
-    );
     view! {
-        <div class="toolbar">
-            <span class="hint">"Read level"</span>
-            <div class="segments" role="group" aria-label="Read level" data-testid="value-levels">
-                {ReadLevel::ALL.map(choice)}
-            </div>
-            <Line class="hint" testid="value-source" text=move || source().unwrap_or_default() />
-            <a class="hint" data-testid="value-compare-nodes" hidden=is_binary href=compare>"Compare on all nodes"</a>
+        <div>
+            <dt>"Read level"</dt>
+            <dd class="toolbar">
+                <select aria-label="Read level" data-testid="value-levels" on:change=move |event| route.set("level", &event_target_value(&event))>
+                    {ReadLevel::ALL.map(choice)}
+                </select>
+                <Span class="hint" testid="value-source" text=move || source().unwrap_or_default() />
+            </dd>
         </div>
     }
     .into_any()
 }
 
-/// The opened record's metadata.
+/// The tab "Details". The read level is there also without a value, because a level may refuse.
 #[component]
-pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
-    let now = Live::from_context().now;
-    let of = move |text: fn(&KeyRecord) -> String| {
+pub(super) fn Details(shown: ValueView, last: LastChange) -> impl IntoView {
+    let (work, now) = (shown.work, Live::from_context().now);
+    let of = move |text: Box<dyn Fn(&KeyRecord) -> String + Send + Sync>| {
         Signal::derive(move || {
-            work.state
-                .read()
-                .opened()
-                .map(|record| text(record))
-                .unwrap_or_default()
+            let record = work.state.read().opened().cloned();
+            record.map(|it| text(&it)).unwrap_or_default()
         })
     };
-    let (creation, created_at) = (
-        version_at(work, |it| it.create_revision),
-        of(|it| grouped(it.create_revision)),
-    );
-    let created = move || match creation.look(|it| Some(it.as_ref()?.wall_time_ms)) {
-        Some(moment_ms) => format!(
-            "{} ago (revision {})",
-            age(now.get().saturating_sub(moment_ms)),
-            created_at.get()
-        ),
-        None => format!("revision {}", created_at.get()),
+    let moment = move |ms: u64| format!("{}, {}", day_of(ms, now.get()), clock_of(ms));
+    let changed = move |record: &KeyRecord| {
+        let known = last.get().flatten();
+        dated(
+            known.map(|(ms, by)| format!("{}, by {by}", moment(ms))),
+            record.revision,
+        )
     };
+    let creation = version_at(work, |it| it.create_revision);
+    let created = move |record: &KeyRecord| {
+        let known = creation.look(|it| Some(it.as_ref()?.wall_time_ms));
+        dated(known.map(moment), record.create_revision)
+    };
+    let expires =
+        move |it: &KeyRecord| expiry(work, now.into()) + it.lease.as_deref().unwrap_or_default();
     let holder = lock_holder(work.key());
     let lock = move || {
         let (owner, token) = holder.look(Clone::clone)?;
@@ -208,68 +204,41 @@ pub(super) fn Facts(work: KeyEditor) -> impl IntoView {
         Some(view! {
             <div>
                 <dt>"Lock (same name)"</dt>
-                <dd class="mono" data-testid="value-lock"><a href=href>{holder}</a></dd>
+                <dd data-testid="value-lock"><a href=href>{holder}</a></dd>
             </div>
         })
     };
     view! {
-        <dl class="value-facts" data-testid="value-facts">
-            <Fact class="mono" label="Size" testid="value-size" value=of(|it| size(it.bytes.len() as u64)) />
-            <Fact class="mono" label="Content" testid="value-guess" value=of(content) />
-            <Fact class="mono" label="Revision" testid="value-revision" value=of(|it| grouped(it.revision)) />
-            <Fact class="mono" label="Created" testid="value-created" value=created />
-            <Fact class="mono" label="Version" testid="value-version" value=of(|it| grouped(it.version)) />
-            <Expiry work />
+        <dl class="properties value-facts" data-testid="value-facts">
+            <Fact label="Size" testid="value-size" value=of(Box::new(|it| size(it.bytes.len() as u64))) />
+            <Fact label="Content" testid="value-guess" value=of(Box::new(move |it| content(it, shown.rule.get().format))) />
+            <Fact label="Last change" testid="value-revision" value=of(Box::new(changed)) />
+            <Fact label="Created" testid="value-created" value=of(Box::new(created)) />
+            <Fact label="Version" testid="value-version" value=of(Box::new(|it| grouped(it.version))) />
+            <Fact label="Expires" value=of(Box::new(expires)) />
             {lock}
+            <Level work />
         </dl>
     }
+    .into_any()
 }
 
-/// The remaining TTL, or a link to the lease. A TTL would take the key from its lease's owner.
-#[component]
-fn Expiry(work: KeyEditor) -> impl IntoView {
-    let now = Live::from_context().now;
-    let lease = Memo::new(move |_| work.state.read().opened()?.lease.clone());
-    let left = move || {
-        now.track();
-        let state = work.state.read();
-        match state.opened().and_then(|it| it.ttl_left_ms(clock())) {
-            None if lease.read().is_some() => "with lease ".to_owned(),
-            None => "never".to_owned(),
-            Some(0) => "about now".to_owned(),
-            Some(left) => format!("in {}", age(left)),
-        }
-    };
-    let link = |id: String| {
-        let href = link_to(Screen::Leases, "lease", &id);
-        view! { <a data-testid="value-lease" href=href>{id}</a> }
-    };
-    view! {
-        <div>
-            <dt>"Expires"</dt>
-            <dd>
-                <span class="mono" data-testid="value-ttl">{left} {move || lease.get().map(link)}</span>
-                <Button
-                    class="link-button"
-                    label="Change TTL…"
-                    testid="ttl-change"
-                    hidden=move || lease.read().is_some() || work.is_read_only()
-                    writes=true
-                    off=move || work.write_off()
-                    on_click=move || work.ask(PaneQuestion::Ttl)
-                />
-            </dd>
-        </div>
+/// Names a revision, after its time if the history still has that.
+fn dated(time: Option<String>, revision: u64) -> String {
+    match time {
+        Some(time) => format!("{time} (revision {})", grouped(revision)),
+        None => format!("Revision {}", grouped(revision)),
     }
 }
 
-fn content(record: &KeyRecord) -> String {
+fn content(record: &KeyRecord, format: Option<ValueFormat>) -> String {
     let ends = match record.ends() {
         LineEndings::Lf => "",
         LineEndings::CrLf => ", CRLF",
         LineEndings::Mixed => ", mixed line endings",
     };
-    let guess = record.guess().word();
+    let format = format.filter(|_| record.text().is_some_and(|it| !it.is_empty()));
+    let guess = format.map_or(record.guess().word(), ValueFormat::word);
     match record.content_type.as_str() {
         "" => format!("{guess}{ends}"),
         declared => format!("{guess}{ends} ({declared})"),

@@ -1,8 +1,9 @@
-//! The value pane: one key's value, history and editor.
+//! The value pane: one key's value, history and details.
 //!
-//! `editors` and `forms` keep unsaved state, `reading` follows the key, `write` changes it, and
-//! `undo` takes a save back. The components are `facts` (metadata and freshness), `bars` (notices),
-//! `editor`, `menu`, `compare` (conflicts), `history` and `questions` (dialogs).
+//! `editors` and `forms` keep unsaved state, `showing` how the value is shown, `reading` follows the
+//! key, `write` changes it, and `undo` takes a save back. The components are `bars` (notices),
+//! `editor` with its `text_area`, `foot`, `menu`, `facts` (details), `compare` (conflicts), `history`
+//! and `questions` (dialogs).
 
 mod bars;
 mod compare;
@@ -11,12 +12,14 @@ mod editor;
 mod editors;
 mod facts;
 pub(super) mod focus;
+pub(super) mod foot;
 pub(super) mod forms;
 mod history;
 mod menu;
 pub(super) mod questions;
 mod reading;
-mod text_area;
+pub(super) mod showing;
+pub(super) mod text_area;
 pub(super) mod undo;
 mod write;
 
@@ -27,16 +30,27 @@ use web_sys::KeyboardEvent;
 pub(in crate::pages) use editors::start;
 
 use crate::{
-    api::Login,
+    api::{Loader, Login},
     model::{
         failure::UserMessage,
-        value::{editing::KeyState, secret},
+        key_id,
+        value::{editing::KeyState, kubernetes},
     },
-    parts::{Line, ProblemBox, Tabs, ViewState},
+    pages::keys::path::Breadcrumb,
+    parts::{EditorFocus, Line, ProblemBox, Tabs, ViewState},
 };
-use editors::KeyEditor;
+use showing::ValueView;
 
-const TABS: &[(&str, &str)] = &[("value-tab", "Value"), ("value-history", "History")];
+const TABS: &[(&str, &str)] = &[
+    ("value-tab", "Value"),
+    ("value-history", "History"),
+    ("value-details", "Details"),
+];
+/// The value of the parameter `past` that opens each tab.
+const TAB_PARAMS: [&str; 3] = ["", "open", "details"];
+const VALUE: usize = 0;
+const HISTORY: usize = 1;
+const DETAILS: usize = 2;
 
 #[component]
 pub(super) fn ValuePane(key: String) -> impl IntoView {
@@ -58,6 +72,16 @@ pub(super) fn if_readable(
     }
 }
 
+/// Returns whether a key press is Ctrl+S, and then keeps it from the browser.
+pub(super) fn takes_save_key(event: &KeyboardEvent) -> bool {
+    let is_s = (event.ctrl_key() || event.meta_key()) && event.key().eq_ignore_ascii_case("s");
+    let is_save = is_s && !event.alt_key() && !event.shift_key();
+    if is_save {
+        event.prevent_default();
+    }
+    is_save
+}
+
 fn pane(key: &str) -> AnyView {
     let work = editors::open(key);
     work.question.set(None);
@@ -73,75 +97,83 @@ fn pane(key: &str) -> AnyView {
         KeyState::Failed(_) => "failed",
     });
     let press = move |event: KeyboardEvent| {
-        let is_save =
-            (event.ctrl_key() || event.meta_key()) && event.key().eq_ignore_ascii_case("s");
-        if is_save && !event.alt_key() && !event.shift_key() {
-            event.prevent_default();
-            if work.question.read_untracked().is_none() {
-                write::save(work);
-            }
+        if takes_save_key(&event) && work.question.read_untracked().is_none() {
+            write::save(work);
         }
     };
+    let shown = ValueView::new(work);
     view! {
         <section
-            class="value"
+            class="pane value"
             data-testid="value-pane"
             aria-labelledby="value-key"
             data-state=move || state.get()
-            data-unsaved=move || work.state.read().draft.is_some()
+            data-unsaved=move || shown.has_draft.get()
             on:keydown=press
         >
-            <facts::Head work />
-            <menu::KeyMenu work />
-            <bars::Bars work loader />
-            <Panels work state />
+            <header class="pane-head">
+                <Breadcrumb id=key testid="value-key" />
+                <foot::UnsavedMark is_shown=shown.has_draft />
+                <div class="toolbar push"><menu::KeyMenu shown /></div>
+            </header>
+            <Panels shown state loader />
             {move || work.question.get().map(|question| questions::dialog(work, question))}
         </section>
     }
     .into_any()
 }
 
-/// The two tabs. The one that is left is only hidden, so it keeps its cursor or its loaded versions.
+/// The tabs and the foot. A tab that is left is only hidden, so it keeps its cursor or its loaded
+/// versions.
 #[component]
-fn Panels(work: KeyEditor, state: Memo<&'static str>) -> impl IntoView {
-    let route = ViewState::from_context();
+fn Panels(shown: ValueView, state: Memo<&'static str>, loader: Loader) -> impl IntoView {
+    let (work, route) = (shown.work, ViewState::from_context());
     let past = route.param("past");
-    let is_history = move || past.read().is_some();
+    let tab = Memo::new(move |_| match past.read().as_deref() {
+        None => VALUE,
+        Some("details") => DETAILS,
+        Some(_) => HISTORY,
+    });
     let is_read = Memo::new(move |_| matches!(state.get(), "here" | "absent"));
-    let has_history = Memo::new(move |had| had == Some(&true) || (is_history() && is_read.get()));
+    let has_history =
+        Memo::new(move |had| had == Some(&true) || (tab.get() == HISTORY && is_read.get()));
     let is_compared = Memo::new(move |_| work.state.read().compared.is_some());
-    // A save from the History tab can end in a conflict, which must be seen.
+    // A save from another tab can end in a conflict, which must be seen.
     Effect::new(move |earlier: Option<()>| {
         if is_compared.get() && earlier.is_some() {
             route.set("past", "");
         }
     });
-    let is_shown = RwSignal::new(false);
-    let masked = Signal::from(Memo::new(move |_| {
-        secret::masked_edit(&work.key(), &work.state.read())
-    }));
+    let reveal = move || {
+        route.set("past", "");
+        shown.is_diff.set(false);
+        state.get() != "loading"
+    };
+    EditorFocus::from_context().serve(work.key(), Box::new(reveal));
     let body = move || {
-        is_read.get().then(|| {
-            if is_compared.get() {
-                view! { <compare::Compare work masked is_shown /> }.into_any()
-            } else {
-                view! { <editor::Editor work masked is_shown /> }.into_any()
-            }
+        is_read.get().then(|| match is_compared.get() {
+            true => view! { <compare::Compare work masked=shown.masked is_shown=shown.is_secret_shown /> }.into_any(),
+            false => view! { <editor::Editor shown /> }.into_any(),
         })
     };
+    let object = move || kubernetes::title(&work.state.read().opened()?.bytes);
+    let last = facts::last_change(work);
     view! {
-        <Tabs label="Key" tabs=TABS selected=move || usize::from(is_history()) on_select=move |at: usize| route.set("past", ["", "open"][at])>
-            <Line class="quiet" text=move || if state.get() == "loading" { "Loading value…" } else { "" } />
+        <Tabs label="Key" tabs=TABS selected=tab on_select=move |at: usize| route.set("past", TAB_PARAMS[at])>
+            <bars::Bars work loader />
+            <Line testid="value-object" text=move || object().unwrap_or_default() />
+            <Line class="quiet" testid="value-key-note" text=key_id::why_not_editable(&work.key()).unwrap_or_default() />
+            <Line class="waiting" text=move || if state.get() == "loading" { "Loading value…" } else { "" } />
             {move || (state.get() == "absent").then(|| view! { <facts::Absence work /> }.into_any())}
-            <div class="tab-panel" hidden=is_history>
-                {body}
-                {move || (state.get() == "here").then(|| view! { <facts::Facts work /> }.into_any())}
-                <facts::LevelSwitch work />
-                <editor::NameQuestion />
-            </div>
-            <div class="tab-panel" hidden=move || !is_history()>
+            <div class="value-fill" hidden=move || tab.get() != VALUE>{body}</div>
+            <div class="value-page" hidden=move || tab.get() != HISTORY>
                 {move || has_history.get().then(|| view! { <history::Versions work /> }.into_any())}
             </div>
+            <div class="value-page" hidden=move || tab.get() != DETAILS><facts::Details shown last /></div>
         </Tabs>
+        <footer class="pane-foot" hidden=move || tab.get() == DETAILS || is_compared.get()>
+            <foot::Foot shown last is_editor_shown=Signal::derive(move || is_read.get() && tab.get() == VALUE) />
+        </footer>
     }
+    .into_any()
 }

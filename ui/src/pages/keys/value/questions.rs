@@ -1,4 +1,4 @@
-//! The value pane's dialogs: confirmations, and the change of the TTL.
+//! The value pane's dialogs: confirmations, the user's name, and the change of the TTL.
 
 use std::sync::Arc;
 
@@ -6,6 +6,8 @@ use leptos::prelude::*;
 
 use super::{editors::KeyEditor, write};
 use crate::{
+    api::{Login, write::USER_NAME},
+    browser::{store, stored},
     model::{
         key_id,
         keys::name::ttl_seconds,
@@ -24,6 +26,9 @@ pub(super) enum PaneQuestion {
         over: u64,
         fault: SyntaxLoss,
     },
+    Name {
+        over: u64,
+    },
     Restore {
         revision: u64,
         over: u64,
@@ -35,6 +40,7 @@ pub(super) enum PaneQuestion {
 pub(super) fn dialog(work: KeyEditor, question: PaneQuestion) -> AnyView {
     let (label, class, body, run): (_, _, _, Box<dyn Fn() + Send + Sync>) = match question {
         PaneQuestion::Ttl(record) => return ttl_dialog(work, record),
+        PaneQuestion::Name { over } => return name_dialog(work, over),
         PaneQuestion::Delete(record) => (
             "Delete key",
             "danger-button",
@@ -45,7 +51,7 @@ pub(super) fn dialog(work: KeyEditor, question: PaneQuestion) -> AnyView {
             "Save anyway",
             "primary",
             syntax_warning(fault),
-            Box::new(move || write::save_unchecked(work, over)),
+            Box::new(move || write::save_signed(work, over)),
         ),
         PaneQuestion::Restore {
             revision,
@@ -91,7 +97,7 @@ pub(in crate::pages::keys) fn warning(
 pub(in crate::pages::keys) fn syntax_warning(fault: SyntaxLoss) -> AnyView {
     match fault {
         SyntaxLoss::Json(text) => {
-            let note = "This key held valid JSON. Programs that read it may break.";
+            let note = "Programs that read this key as JSON may break.";
             warning("This is not valid JSON", text, note)
         }
         SyntaxLoss::Yaml(text) => {
@@ -110,6 +116,37 @@ fn deletion(key: &str, record: &KeyRecord) -> AnyView {
             <Fact label="Size" class="mono" value=size(record.bytes.len() as u64) />
         </dl>
         <Line class="quiet" text="If somebody changes it first, nothing is deleted. You can undo for 10 seconds." />
+    }
+    .into_any()
+}
+
+/// Returns whether the user has yet to give or decline a name.
+pub(super) fn is_name_wanted() -> bool {
+    stored(USER_NAME).is_none() && untrack(|| Login::of_tab().name()).is_none()
+}
+
+fn name_dialog(work: KeyEditor, over: u64) -> AnyView {
+    let (name, close) = (RwSignal::new(String::new()), move || {
+        work.question.set(None)
+    });
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        store(USER_NAME, name.get_untracked().trim());
+        close();
+        write::save_unchecked(work, over);
+    };
+    view! {
+        <Dialog label="Your name" on_close=close>
+            <form novalidate on:submit=submit>
+                <h2>"Who is making this change?"</h2>
+                <Field label="Your name (optional)" testid="user-name" autofocus=true value=name />
+                <Line class="quiet" text="History and Events show it beside your changes. This browser asks only once." />
+                <div class="dialog-actions">
+                    <Button label="Cancel" on_click=close />
+                    <Button label="Save" class="primary" testid="user-name-save" writes=true off=move || work.write_off() />
+                </div>
+            </form>
+        </Dialog>
     }
     .into_any()
 }

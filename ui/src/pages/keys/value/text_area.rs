@@ -1,34 +1,39 @@
-//! The text field of a value, with line numbers and colours for JSON.
+//! The text field of a value, with line numbers, colours, and a fault on its line.
 //!
 //! The colours are a second layer behind a field whose own text is transparent. That layer has only
 //! the lines that are visible.
 
 use leptos::{html, prelude::*};
 
-use super::editors::KeyEditor;
 use crate::{
-    browser::{capture_tab, indent_by_key},
-    model::{
-        key_id,
-        value::{highlight::pieces, indentation, json::JsonError},
+    browser::{after, capture_tab, indent_by_key, listen},
+    model::value::{
+        highlight::coloured_lines,
+        marked_line::MarkedLine,
+        syntax::{SyntaxFault, SyntaxRule},
     },
-    parts::{Line, aria},
+    parts::{Icon, Line, Span, aria, colour_spans},
 };
 
 /// Largest text that gets colours, bytes.
 const COLOURED_BYTES: usize = 64 << 10;
 /// Height of a line in pixels, as in the style sheet, and the lines that fill any screen.
-const LINE_PX: usize = 20;
+const LINE_PX: usize = 22;
 const LINES: usize = 150;
 
 #[component]
-pub(super) fn TextArea(
-    work: KeyEditor,
+pub(in crate::pages::keys) fn TextArea(
     text: Memo<String>,
-    is_json: Memo<bool>,
-    /// The text is only the beginning of the value, and cannot be edited.
-    is_part: Memo<bool>,
-    fault: Memo<Option<JsonError>>,
+    rule: Memo<SyntaxRule>,
+    label: String,
+    testid: &'static str,
+    /// The id of the hint about the Tab key.
+    hint: &'static str,
+    #[prop(into)] on_input: Callback<String>,
+    #[prop(optional, into)] is_read_only: Signal<bool>,
+    /// The text is only the beginning of the value, so it is not checked.
+    #[prop(optional, into)]
+    is_part: Signal<bool>,
 ) -> impl IntoView {
     let field = NodeRef::<html::Textarea>::new();
     // The scroll offset from the left and from the top, pixels.
@@ -39,75 +44,138 @@ pub(super) fn TextArea(
         let visible = (first.get() + 1..=count.get()).take(LINES);
         visible.fold(String::new(), |all, line| all + &line.to_string() + "\n")
     };
-    let is_coloured = Memo::new(move |_| is_json.get() && text.read().len() <= COLOURED_BYTES);
+    let format = move || {
+        rule.get()
+            .format
+            .filter(|_| text.read().len() <= COLOURED_BYTES)
+    };
     let colours = move || {
-        coloured(
+        Some(colour_spans(coloured_lines(
+            format()?,
             &text.read(),
             first.get(),
-            if is_coloured.get() { LINES } else { 0 },
+            LINES,
+        )))
+    };
+    let marked = Memo::new(move |_| {
+        let text = text.read();
+        let rule = Some(rule.get()).filter(|_| !is_part.get())?;
+        Some(MarkedLine::of(&text, rule.fault(&text)?))
+    });
+    show_text(field, text);
+    let is_told = is_message_in_sight(field, marked, scrolled);
+    let sentence = move || {
+        marked
+            .read()
+            .as_ref()
+            .map(|it| it.fault.sentence())
+            .unwrap_or_default()
+    };
+    let note_scroll = move || {
+        scrolled.set(
+            field
+                .get_untracked()
+                .map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())),
         )
     };
-    Effect::new(move || {
-        // Setting the same text again would move the cursor, and end an input method's composition.
-        if let Some(field) = field.get().filter(|field| field.value() != *text.read()) {
-            field.set_value(&text.read());
-        }
-    });
-    let is_read_only = move || is_part.get() || work.is_read_only();
-    let hint = move || {
-        if is_read_only() {
-            ""
-        } else {
-            indentation::hint(&text.read())
-        }
-    };
+    let fault_id = format!("{testid}-fault");
+    let described_by = format!("{fault_id} {hint}");
     view! {
         <div
             class="value-text"
-            data-coloured=move || is_coloured.get()
+            data-coloured=move || format().is_some()
+            data-told=move || is_told.get()
             style=("--digits", move || count.get().to_string().len().to_string())
-            style=("--lines", move || count.get().to_string())
             style=("--first", move || first.get().to_string())
             style=("--left", move || format!("{}px", scrolled.get().0))
             style=("--scrolled", move || format!("{}px", scrolled.get().1))
         >
-            <div
-                class="value-numbers"
-                aria-hidden="true"
-                data-fault=move || fault.read().is_some()
-                style=("--fault", move || fault.get().map_or(0, |fault| fault.line).to_string())
-            >
-                <pre>{numbers}</pre>
-            </div>
+            <div class="value-numbers" aria-hidden="true"><pre>{numbers}</pre></div>
+            {move || marked.get().map(marked_line)}
             <div class="value-colours" data-testid="value-colours" aria-hidden="true"><pre>{colours}</pre></div>
             <textarea
                 node_ref=field
                 class="value-field mono"
-                data-testid="value-editor"
-                aria-label=format!("Value of {}", key_id::label(&work.key()))
-                aria-describedby="value-fault value-tab-hint"
-                aria-invalid=move || aria(fault.read().is_some())
+                data-testid=testid
+                aria-label=label
+                aria-describedby=described_by
+                aria-invalid=move || aria(marked.read().is_some())
                 spellcheck="false"
                 autocapitalize="off"
                 autocomplete="off"
                 wrap="off"
-                readonly=is_read_only
-                on:scroll=move |_| scrolled.set(field.get_untracked().map_or((0, 0), |it| (it.scroll_left(), it.scroll_top())))
+                readonly=move || is_read_only.get()
+                on:scroll=move |_| note_scroll()
+                on:focus=move |_| note_scroll()
                 on:keydown=indent_by_key
                 on:blur=move |event| capture_tab(&event)
                 on:pointerdown=move |event| capture_tab(&event)
-                on:input=move |event| work.update(|state| state.typed(&event_target_value(&event)))
+                on:input=move |event| on_input.run(event_target_value(&event))
             ></textarea>
         </div>
-        <Line class="hint" id="value-tab-hint" testid="tab-hint" text=hint />
+        <div class="value-fault" id=fault_id><Line testid="value-fault" role="status" text=sentence /></div>
     }
+    .into_any()
 }
 
-/// Colours `count` lines of a text, after the first `skipped`.
-fn coloured(text: &str, skipped: usize, count: usize) -> impl IntoView + use<> {
-    let lines = text.split_inclusive('\n').skip(skipped);
-    let visible: String = lines.take(count).collect();
-    let piece =
-        |(class, text): (&'static str, &str)| view! { <span class=class>{text.to_owned()}</span> };
-    pieces(&visible).into_iter().map(piece).collect_view()
+/// Keeps the field's text equal to `text`. The cursor starts at the top.
+fn show_text(field: NodeRef<html::Textarea>, text: Memo<String>) {
+    Effect::new(move |was_filled: Option<bool>| {
+        let Some(field) = field.get() else {
+            return false;
+        };
+        // Setting the same text again would move the cursor, and end an input method's composition.
+        if field.value() != *text.read() {
+            field.set_value(&text.read());
+        }
+        if was_filled != Some(true) {
+            drop(field.set_selection_range(0, 0));
+        }
+        true
+    });
+}
+
+/// Returns whether all of the fault's message can be seen on its line. If not, the style sheet
+/// shows the fault below the field.
+fn is_message_in_sight(
+    field: NodeRef<html::Textarea>,
+    marked: Memo<Option<MarkedLine>>,
+    scrolled: RwSignal<(i32, i32)>,
+) -> RwSignal<bool> {
+    let is_in_sight = RwSignal::new(true);
+    let fits = move || {
+        let frame = field.get_untracked()?.parent_element()?;
+        let message = frame.query_selector(".value-why").ok()??;
+        let [outer, inner] = [frame, message].map(|it| it.get_bounding_client_rect());
+        let is_across = outer.left() <= inner.left() && inner.right() <= outer.right();
+        Some(is_across && outer.top() <= inner.top() && inner.bottom() <= outer.bottom())
+    };
+    let measure =
+        move || is_in_sight.set(marked.read_untracked().is_none() || fits() == Some(true));
+    listen(&window(), "resize", Box::new(move |_| measure()));
+    Effect::new(move || {
+        marked.with(|_| ());
+        scrolled.track();
+        after(0, measure);
+    });
+    is_in_sight
+}
+
+/// The band behind a faulty line. An invisible copy of the line places the underline and the message.
+fn marked_line(MarkedLine { fault, parts }: MarkedLine) -> AnyView {
+    let SyntaxFault { line, message, .. } = fault;
+    let rest = parts.map(|[before, word, after]| {
+        view! {
+            <div>
+                <pre>{before}<u>{word}</u>{after}</pre>
+                <span class="value-why"><Icon name="warn" /><Span text=message /></span>
+            </div>
+        }
+    });
+    view! {
+        <div class="value-faulty" data-testid="value-fault-line" data-line=line.to_string() aria-hidden="true" style=("--fault", line.to_string())>
+            {rest}
+        </div>
+    }
+    .into_any()
 }

@@ -6,7 +6,12 @@ use std::sync::Arc;
 use conclave_shared::{ErrorCode, limits};
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, menu::FILE_BYTES, questions::PaneQuestion, undo::UndoableSave};
+use super::{
+    editors::KeyEditor,
+    menu::FILE_BYTES,
+    questions::{PaneQuestion, is_name_wanted},
+    undo::UndoableSave,
+};
 use crate::{
     api::{
         Live,
@@ -74,7 +79,19 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
         Some(fault) => work
             .question
             .set(Some(PaneQuestion::InvalidSyntax { over, fault })),
-        None => save_unchecked(work, over),
+        None => save_signed(work, over),
+    }
+}
+
+/// Before the first save, asks for the name under which changes appear. A token has its own name.
+pub(super) fn save_signed(work: KeyEditor, over: u64) {
+    let is_ready = work
+        .state
+        .with_untracked(|it| it.draft.is_some() && !it.is_writing());
+    if is_ready && is_name_wanted() {
+        work.question.set(Some(PaneQuestion::Name { over }));
+    } else {
+        save_unchecked(work, over);
     }
 }
 
@@ -89,7 +106,7 @@ pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
     let Some((draft, base, opened)) = now else {
         return;
     };
-    let (bytes, content_type) = draft.content(opened.as_ref());
+    let (bytes, content_type) = draft.content(&work.key(), opened.as_ref());
     let write = ApiWrite::put(&work.key())
         .cas(over)
         .content_type(&content_type)
@@ -319,10 +336,7 @@ pub(super) fn look(work: KeyEditor) {
         };
         let mut undoable = None;
         work.update(|state| {
-            let (bytes, _) = match &state.draft {
-                Some(draft) => draft.content(state.opened()),
-                None => Default::default(),
-            };
+            let bytes = state.exact_bytes().into_owned();
             let draft = state.draft.clone();
             state.saving = SaveState::Idle;
             match read {
