@@ -129,21 +129,12 @@ fn to_json(body: &impl Serialize) -> String {
     serde_json::to_string(body).unwrap_or_default()
 }
 
-/// Reads the changes of leader, quorum and members that the node has seen.
+/// Reads the changes of leader, quorum and members that one node has seen.
 ///
 /// # Errors
 ///
 /// If there is no response.
-pub(crate) async fn timeline() -> Result<ClusterTimeline, ApiError> {
-    FetchRequest::get("/api/cluster/changes").json().await
-}
-
-/// As [`timeline`], but stays with one node behind a load balancer.
-///
-/// # Errors
-///
-/// If there is no response.
-pub(crate) async fn timeline_of_one_node(live: Live) -> Result<ClusterTimeline, ApiError> {
+pub(crate) async fn timeline(live: Live) -> Result<ClusterTimeline, ApiError> {
     same_node::read(live, "/api/cluster/changes", |it: &ClusterTimeline| {
         &it.node
     })

@@ -34,7 +34,7 @@ struct ListedRow {
 pub(super) fn EarlierOutages() -> impl IntoView {
     let live = Live::from_context();
     let timeline = LiveResource::of(String::new(), async move |_, _| {
-        members::timeline_of_one_node(live).await
+        members::timeline(live).await
     })
     .every(|_| EVERY_MS)
     .on_events(|event| matches!(event, LiveEvent::Leader(_)));

@@ -6,7 +6,7 @@ use super::{
     Card, Figure, OverviewState, members::MemberTable, more, readable_prefix, table::RoundTable,
 };
 use crate::{
-    api::{Health, LiveResource, members},
+    api::{Health, Live, LiveResource, members},
     model::{
         address::Screen,
         failure::ApiError,
@@ -24,8 +24,9 @@ pub(super) fn ClusterCard(shared: OverviewState) -> impl IntoView {
         Some(tenure) if tenure.at_least && !health.is_stale.get() => tenure.term.to_string(),
         _ => String::new(),
     });
+    let live = Live::from_context();
     LiveResource::new(unseen, async move |term, _| {
-        learn_tenure(shared, term).await
+        learn_tenure(live, shared, term).await
     });
     let figure = Memo::new(move |_| figure(shared, health));
     view! {
@@ -66,11 +67,11 @@ fn figure(shared: OverviewState, health: Health) -> (String, String) {
 }
 
 /// Reads the start of the leader's tenure from the node's timeline.
-async fn learn_tenure(shared: OverviewState, term: &str) -> Result<(), ApiError> {
+async fn learn_tenure(live: Live, shared: OverviewState, term: &str) -> Result<(), ApiError> {
     if term.is_empty() {
         return Ok(());
     }
-    let timeline = members::timeline().await?;
+    let timeline = members::timeline(live).await?;
     shared.topology.write().learn(&timeline.changes);
     Ok(())
 }
