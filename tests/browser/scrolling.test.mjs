@@ -46,8 +46,7 @@ test('the event log keeps a scroll that a new event overtakes', async () => {
   await log.getByText('k199').waitFor();
 
   await scrollWithoutEvent(log, 500);
-  await put('z1');
-  await page.getByTestId('events-below').waitFor();
+  await addRow(log, 'z1');
   assert.equal(await offsetOf(log), 500);
 
   await scrollWithoutEvent(log, 1_000_000);

@@ -10,7 +10,17 @@ import { test } from '../test.mjs';
 import { timeAppearance } from '../timing.mjs';
 
 const WRITES = 500;
-const SCREENS = ['overview', 'nodes', 'keys', 'locks', 'leases', 'events', 'lab', 'metrics'];
+/** Each screen, and a text that it shows once it has its data. */
+const SCREENS = {
+  overview: 'walk/',
+  nodes: 'node2',
+  keys: 'walk/',
+  locks: 'No locks are held',
+  leases: 'No leases',
+  events: 'walk/',
+  lab: 'Choose a key',
+  metrics: 'Measured on',
+};
 /** A page shows a leader within this time of its node's knowing it, milliseconds. */
 const SHOWN_WITHIN_MS = 1_000;
 /** Longest wait for a write while leaders come and go. */
@@ -72,12 +82,12 @@ function startWriter(via) {
 
 /** Goes through all screens by the navigation; none may be blank. */
 async function everyScreen(page) {
-  for (const screen of SCREENS) {
+  for (const [screen, text] of Object.entries(SCREENS)) {
     await page.evaluate((screen) => document.querySelector(`[data-testid="nav-${screen}"]`).click(), screen);
-    await page.waitForFunction((screen) => {
+    await page.waitForFunction(([screen, text]) => {
       const main = document.querySelector('main');
-      return location.pathname.endsWith(screen === 'overview' ? '/ui/' : screen) && main.querySelector('h1') && main.innerText.length > 60;
-    }, screen);
+      return location.pathname.endsWith(screen === 'overview' ? '/ui/' : screen) && main.querySelector('h1') && main.innerText.includes(text);
+    }, [screen, text]);
   }
 }
 

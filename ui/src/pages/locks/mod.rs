@@ -20,7 +20,7 @@ use crate::{
         locks::{etcd::EtcdQueues, list::LockTable},
         news::{Interest, LiveEvent},
     },
-    parts::{SearchBox, Title, ViewState},
+    parts::{SearchBox, Title, ViewState, WhyOff},
 };
 
 /// The shortest pause between two reads of the list, in milliseconds.
@@ -99,6 +99,7 @@ pub(super) fn LocksPage() -> impl IntoView {
                 </div>
                 {move || page.selected.get().map(|name| view! { <queue::Queue page name /> })}
             </div>
+            <Show when=move || page.selected.read().is_none()><WhyOff denied=take::lacks_locks /></Show>
             {move || page.force.get().map(|name| view! { <force::ForceDialog page name /> })}
         </div>
     }

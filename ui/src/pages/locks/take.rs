@@ -38,7 +38,7 @@ pub(super) fn TakeButton(page: LocksScreen) -> impl IntoView {
 }
 
 /// Returns why the token may take no lock at all.
-fn lacks_locks() -> Option<String> {
+pub(super) fn lacks_locks() -> Option<String> {
     Login::of_tab().lacks_any(|it| matches!(it, Permission::Lock(_)), "lock:PREFIX")
 }
 
