@@ -179,10 +179,10 @@ test('Tab also indents in "New key", which the first Esc leaves open, and in a m
 
   await put('multi/keys/lines', 'a:\n');
   await editMulti('lines');
+  await shows('tab-hint', 'Esc and then Tab');
   await strike('Control+End', 'Tab', 'Escape', 'Tab');
   await focused('multi-save');
   assert.equal(await by('multi-editor').inputValue(), 'a:\n  ');
-  await shows('tab-hint', 'Esc and then Tab');
   await by('multi-discard').click();
 });
 

@@ -52,7 +52,7 @@ test('the value that a mistake replaced can be compared and restored', async () 
   await shows('history-replaced', 'Its author and time are unknown.');
   assert.equal(await by('history-row').count(), 2);
   const cells = await by('history-row').last().locator('th, td').allTextContents();
-  assert.deepEqual(cells.slice(3, 7), ['earlier value', '7 B', 'unknown', 'unknown']);
+  assert.deepEqual(cells.slice(3, 7), ['Earlier value', '7 B', 'unknown', 'unknown']);
   await inspect(page, 'a replaced value');
 
   await by('history-restore').last().click();

@@ -178,6 +178,17 @@ test('Copy value and Download take the draft, and never a mask', async () => {
   await saved();
 });
 
+test('the question before a save quotes nothing of a hidden value', async () => {
+  await put('tokens.json', '{}');
+  await visit('tokens.json');
+  await choose(Buffer.from('{"sk_live_1":"a","sk_live_1":"b"}'));
+  await by('key-save').click();
+  await shows('dialog', /not valid JSON.*Line 1, column 18\./);
+  assert.doesNotMatch(await page.content(), /sk_live/);
+  await page.keyboard.press('Escape');
+  await by('key-discard').click();
+});
+
 test('History says "No differences" only of equal values', async () => {
   const large = 'a line of text\n'.repeat(5_000);
   const pairs = [['a', 'a'], ['a\n', 'a\r\n'], [Buffer.of(255, 1), Buffer.of(255, 2)], [`${large}1`, `${large}2`], ['', null]];

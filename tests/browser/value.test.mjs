@@ -462,7 +462,7 @@ test('the history lists versions, compares any two, and restores one', async () 
   const rows = page.getByTestId('history-row');
   await rows.nth(3).waitFor();
   const shown = await rows.evaluateAll((all) => all.map((row) => [...row.querySelectorAll('th, td')].slice(3, 5).map((cell) => cell.textContent)));
-  assert.deepEqual(shown, [['put', '2 B'], ['delete', ''], ['put', '14 B'], ['put', '14 B']]);
+  assert.deepEqual(shown, [['Created', '2 B'], ['Deleted', ''], ['Changed', '14 B'], ['Created', '14 B']]);
   assert.match(await rows.nth(0).textContent(), /node2/);
   await says(page, 'history-end', /Complete history/);
   await rows.nth(2).getByRole('radio').nth(1).check();

@@ -102,6 +102,18 @@ pub fn restore_warning(
     ))
 }
 
+/// Says what a version did to its key, in the words of Events.
+#[must_use]
+pub fn verb(version: &KeyVersion) -> &'static str {
+    match (version.change.as_str(), &version.record) {
+        (REPLACED, _) => "Earlier value",
+        ("expire", _) => "Expired",
+        (_, None) => "Deleted",
+        (_, Some(record)) if record.version == 1 => "Created",
+        (_, Some(_)) => "Changed",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{super::record::RecordStamps, *};

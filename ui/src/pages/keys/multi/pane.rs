@@ -274,7 +274,12 @@ fn record(text: &str, content_type: &str) -> KeyRecord {
 fn MultiQuestion(editor: MultiEditor) -> impl IntoView {
     let close = move || editor.is_asking.set(false);
     let (label, body) = if let Some(fault) = editor.syntax_loss() {
-        ("Save anyway", syntax_warning(fault))
+        let is_secret = |it: MultiDraft| {
+            !it.original.is_empty() && secret::is_secret(&it.seen.key, it.original.as_bytes())
+        };
+        let is_hidden =
+            untrack(|| !editor.is_secret_shown.get() && editor.draft().is_some_and(is_secret));
+        ("Save anyway", syntax_warning(fault, is_hidden))
     } else {
         let text = "The values shown are deleted, and multi-master keys have no history.";
         (

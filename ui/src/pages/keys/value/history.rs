@@ -12,7 +12,7 @@ use crate::{
         plan::value_of,
         text::{grouped, size},
         value::versions::{
-            append, is_replaced, join, next_page, replaced_revision, replaced_version,
+            append, is_replaced, join, next_page, replaced_revision, replaced_version, verb,
         },
     },
     parts::{Age, Button, Line, MessageLine, Rows, ValueDiff},
@@ -122,6 +122,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
         }
     };
     let size = version.record.as_ref().map(|record| size(length(record)));
+    let change = verb(&version);
     let (is_known, moment_ms) = (!is_replaced(&version), version.wall_time_ms);
     let when = match is_known {
         true => view! { <Age moment_ms /> }.into_any(),
@@ -154,7 +155,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
             {pick(list.older, "older")}
             {pick(list.newer, "newer")}
             <th scope="row" class="mono">{grouped(revision)}</th>
-            <td>{version.change}</td>
+            <td>{change}</td>
             <td class="mono">{size}</td>
             <td>{when}</td>
             <td>{by}</td>

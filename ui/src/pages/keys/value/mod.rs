@@ -117,7 +117,7 @@ fn pane(key: &str) -> AnyView {
                 <div class="toolbar push"><menu::KeyMenu shown /></div>
             </header>
             <Panels shown state loader />
-            {move || work.question.get().map(|question| questions::dialog(work, question))}
+            {move || work.question.get().map(|question| questions::dialog(shown, question))}
         </section>
     }
     .into_any()

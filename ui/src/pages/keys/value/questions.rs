@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 
-use super::{editors::KeyEditor, write};
+use super::{editors::KeyEditor, showing::ValueView, write};
 use crate::{
     api::{Login, write::USER_NAME},
     browser::{store, stored},
@@ -37,7 +37,8 @@ pub(super) enum PaneQuestion {
     Ttl(Arc<KeyRecord>),
 }
 
-pub(super) fn dialog(work: KeyEditor, question: PaneQuestion) -> AnyView {
+pub(super) fn dialog(shown: ValueView, question: PaneQuestion) -> AnyView {
+    let work = shown.work;
     let (label, class, body, run): (_, _, _, Box<dyn Fn() + Send + Sync>) = match question {
         PaneQuestion::Ttl(record) => return ttl_dialog(work, record),
         PaneQuestion::Name { over } => return name_dialog(work, over),
@@ -50,7 +51,7 @@ pub(super) fn dialog(work: KeyEditor, question: PaneQuestion) -> AnyView {
         PaneQuestion::InvalidSyntax { over, fault } => (
             "Save anyway",
             "primary",
-            syntax_warning(fault),
+            syntax_warning(fault, untrack(|| shown.is_hidden())),
             Box::new(move || write::save_signed(work, over)),
         ),
         PaneQuestion::Restore {
@@ -94,16 +95,27 @@ pub(in crate::pages::keys) fn warning(
     view! { <h2>{title}</h2> <Line text /> <Line class="quiet" text=note /> }.into_any()
 }
 
-pub(in crate::pages::keys) fn syntax_warning(fault: SyntaxLoss) -> AnyView {
-    match fault {
-        SyntaxLoss::Json(text) => {
-            let note = "Programs that read this key as JSON may break.";
-            warning("This is not valid JSON", text, note)
-        }
-        SyntaxLoss::Yaml(text) => {
-            let note = "Programs that read this key as YAML may break.";
-            warning("This is not valid YAML", text, note)
-        }
+/// Of a value that is hidden, it gives only the fault's position: the message may quote the value.
+pub(in crate::pages::keys) fn syntax_warning(fault: SyntaxLoss, is_hidden: bool) -> AnyView {
+    let (title, text, note) = match fault {
+        SyntaxLoss::Json(text) => (
+            "This is not valid JSON",
+            text,
+            "Programs that read this key as JSON may break.",
+        ),
+        SyntaxLoss::Yaml(text) => (
+            "This is not valid YAML",
+            text,
+            "Programs that read this key as YAML may break.",
+        ),
+    };
+    match text.split_once(':').filter(|_| is_hidden) {
+        Some((position, _)) => warning(
+            title,
+            format!("{position}. Show the secret to see the fault."),
+            note,
+        ),
+        None => warning(title, text, note),
     }
 }
 

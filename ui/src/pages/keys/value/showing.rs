@@ -90,12 +90,16 @@ impl ValueView {
         }
     }
 
+    /// Returns whether a mask stands in place of the value.
+    pub(super) fn is_hidden(self) -> bool {
+        self.masked.read().is_some() && !self.is_secret_shown.get()
+    }
+
     /// Returns whether the field is shown, and holds JSON.
     pub(super) fn can_format(self) -> bool {
         let is_json = self.rule.get().format == Some(ValueFormat::Json);
-        let is_hidden = self.masked.read().is_some() && !self.is_secret_shown.get();
         let is_compared = self.work.state.read().compared.is_some();
-        is_json && self.mode.get() == ValueMode::Text && !is_hidden && !is_compared
+        is_json && self.mode.get() == ValueMode::Text && !self.is_hidden() && !is_compared
     }
 
     /// Formats a draft. Without a draft, it only changes the view.
