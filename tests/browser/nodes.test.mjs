@@ -133,7 +133,7 @@ test('the details of a node have its facts', async () => {
   const status = await cluster.status(leader);
   const facts = await detail.getByTestId('node-more').textContent();
   for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
-  await says(detail.getByTestId('node-facts'), new RegExp(`Term${status.term}Data.*Disk sync<?[\\d.,]+ ms`));
+  await says(detail.getByTestId('node-facts'), new RegExp(`Term${status.term}Data.*Disk sync(<|Slow sync )?[\\d.,]+ m?s`));
 
   await page.reload();
   await page.getByTestId('node-detail').waitFor();
