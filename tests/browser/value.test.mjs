@@ -187,7 +187,7 @@ test('JSON is checked while it is typed, and formatted without being read', asyn
   await saved(page);
   assert.equal((await get('json')).text, formatted);
   await editor.fill('{\n  "id": 1,\n}');
-  await says(page, 'value-fault', /^Line 3, column 1: Expected a quoted name\.$/);
+  await says(page, 'value-fault', /^Line 3, column 1: expected a quoted name\.$/);
   assert.equal(await editor.getAttribute('aria-invalid'), 'true');
   await page.getByTestId('key-save').click();
   await page.getByTestId('confirm').click();

@@ -60,7 +60,7 @@ pub(super) fn Compare(
         });
         Some(view! {
             <div class="value-page" data-testid="value-compare">
-                <h3 data-testid="compare-head">{head}</h3>
+                <h2 data-testid="compare-head">{head}</h2>
                 <SecretGate masked is_shown>{body.read_value()()}</SecretGate>
                 <Resolutions work compared />
             </div>

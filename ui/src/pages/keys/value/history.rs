@@ -169,7 +169,7 @@ fn difference(list: VersionList) -> Option<AnyView> {
     let [old, new] = [list.version(older)?, list.version(newer)?].map(|it| it.record.map(value_of));
     let shown = view! {
         <div class="value-difference" data-testid="history-difference">
-            <h3>{format!("From revision {} to {}", grouped(older), grouped(newer))}</h3>
+            <h2>{format!("From revision {} to {}", grouped(older), grouped(newer))}</h2>
             <ValueDiff id=list.work.key() old new />
         </div>
     };
