@@ -7,7 +7,7 @@ use super::http::{FetchRequest, is_https, page_origin};
 use crate::{
     browser::{forget, listen, spawn_apart, store, stored},
     model::{
-        access::{BrowserToken, ListedNames, is_private},
+        access::{BrowserToken, ListedNames, is_private, lack_of},
         failure::{ApiError, UserMessage},
         news::Interest,
     },
@@ -147,7 +147,7 @@ impl Login {
 
     /// Returns why the token does not allow something, with reactive tracking; `None` if it does.
     pub(crate) fn lacks(self, needed: Permission<&str>) -> Option<String> {
-        (!self.allows(needed)).then(|| format!("Not allowed: this needs a token with {needed}."))
+        (!self.allows(needed)).then(|| lack_of(needed))
     }
 
     /// As [`Self::lacks`], for any permission of a kind, such as `write:PREFIX`.
@@ -165,7 +165,8 @@ impl Login {
     pub(crate) fn check_listing(self, names: ListedNames, prefix: &str) -> Result<(), ApiError> {
         match self.token.get_untracked() {
             Some(token) if !token.may_list(names, prefix) => Err(ApiError::NotAllowed(format!(
-                "Not allowed: this needs read:{prefix}. {}",
+                "{} {}",
+                lack_of(Permission::Read(prefix)),
                 token.summary()
             ))),
             _ => Ok(()),

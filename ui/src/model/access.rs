@@ -43,6 +43,18 @@ fn ability(permission: &Permission) -> String {
     }
 }
 
+/// Names the permission that a token lacks.
+#[must_use]
+pub fn lack_of(needed: Permission<&str>) -> String {
+    let needed = match needed {
+        Permission::Read("") => "read access to all keys".to_owned(),
+        Permission::Write("") => "write access to all keys".to_owned(),
+        Permission::Lock("") => "access to all locks".to_owned(),
+        _ => needed.to_string(),
+    };
+    format!("Not allowed: this needs a token with {needed}.")
+}
+
 /// What a listing contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListedNames {

@@ -174,7 +174,7 @@ fn DraftCopies() -> impl IntoView {
     };
     view! {
         <div class="trouble-drafts" hidden=move || !drafts.is_any()>
-            <p>"Unsaved changes do not move to another node. Copy them first:"</p>
+            <p>"Drafts stay on this page. Copy them before you continue:"</p>
             <ul>{move || drafts.list.get().into_iter().map(row).collect_view()}</ul>
         </div>
     }

@@ -106,6 +106,18 @@ fn a_dead_node_is_told_once_with_its_duration_and_address() {
 }
 
 #[test]
+fn a_dead_read_replica_costs_no_vote() {
+    let mut scene = Scene::of(4).without("node3", REFUSED);
+    let replica = scene.member("node3");
+    (replica.address.voter, replica.read_replica) = (false, true);
+    assert_eq!(
+        told(&scene.story()),
+        "Read replica node3 has been unreachable for 9 s | Reads and writes work. | \
+         Start it again, or remove it. | Its address is localhost:11003."
+    );
+}
+
+#[test]
 fn an_unknown_duration_is_left_out() {
     let scene = Scene::of(3).without("node2", REFUSED);
     let scene = scene.with("node0", |it| it.followers.retain(|it| it.node != "node2"));
@@ -267,7 +279,7 @@ fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
         ),
         (
             other(|it| it.behind = true),
-            "node1 is cut off from the leader",
+            "node1 is behind, and has old data",
         ),
         (
             other(|it| it.non_voter = true),

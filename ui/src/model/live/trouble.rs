@@ -108,7 +108,7 @@ impl<'a> PageView<'a> {
                 "lost",
                 "Node unreachable",
                 format!("{node} is unreachable."),
-                format!("Start {node}, or check the connection to it."),
+                format!("Start {node}, or check the network."),
             ),
         };
         let (tone, headline) = match self.alternative().filter(|it| is_confirmed_leader(it)) {
