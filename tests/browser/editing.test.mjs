@@ -111,6 +111,12 @@ test('the keyboard is in the editor after a hit in the palette or in the search 
   await strike('Enter');
   await focused('value-editor');
   assert.equal(await by('value-editor').inputValue(), 'two');
+  // The start of a name is found in the tree.
+  await by('key-search').fill('hit/first');
+  await shows('key-scope', 'hit/first: 1 key');
+  await by('key-row').filter({ hasText: 'first-found' }).press('Enter');
+  await page.locator('#value-key', { hasText: 'first-found' }).waitFor();
+  await focused('value-editor');
 });
 
 test('a fault stands on its line, and below the field while that line is out of sight', async () => {

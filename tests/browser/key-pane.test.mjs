@@ -270,7 +270,8 @@ test('a multi-master key is found by its name, and its draft survives another sc
 
 test('"New key" keeps its text until the key is created or the user cancels', async () => {
   await visit('long');
-  const begin = () => page.getByRole('button', { name: 'New key' }).click();
+  await by('folder-top').click();
+  const begin = () => by('key-new').click();
   for (const end of ['Cancel', 'Create key']) {
     await begin();
     assert.equal(await by('key-value').inputValue(), '');
