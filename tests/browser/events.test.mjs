@@ -168,10 +168,12 @@ test('filters stand in the address, the node applies them, and what they left ou
 test('a row says when, what, which key, the size and by whom, and opens to what changed', async () => {
   const { page, complaints, close } = await eventsPage();
   const key = 'row/<b>"ключ"</b>';
-  await put(key, 'one\ntwo\n');
+  // A row would replace the size of a short value by the value.
+  const start = 'a line that makes the value long\n';
+  await put(key, `${start}two\n`);
   const headers = { 'conclave-client': 'editor' };
   const url = `${node.url}/api/keys?key=${encodeURIComponent(key)}`;
-  const answer = await fetch(url, { method: 'PUT', body: 'one\nthree\n', headers });
+  const answer = await fetch(url, { method: 'PUT', body: `${start}three\n`, headers });
   const { revision } = await answer.json();
   const row = page.locator(`[data-testid="event-row"][data-revision="${revision}"]`);
   await row.waitFor();

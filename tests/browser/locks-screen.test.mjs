@@ -330,7 +330,7 @@ test(`of two tabs never both hold, in ${HAND_OVERS} hand-overs, and tokens rise`
 
 test('the dialog offers the open lock, says what is wrong with a name, and gives the focus back', async () => {
   const { page, complaints, close } = await locksPage('?lock=offered');
-  await page.getByTestId('lock-new').press('Enter');
+  await page.getByTestId('lock-new').click();
   assert.equal(await page.getByTestId('lock-name').inputValue(), 'offered');
   for (const [name, reason] of [['', 'Enter a lock name'], ['x'.repeat(257), 'the limit is 256']]) {
     await page.getByTestId('lock-name').fill(name);
