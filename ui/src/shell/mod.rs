@@ -101,7 +101,7 @@ fn follow_screen(screen: Memo<Screen>) {
         if earlier.is_some() {
             after(0, || {
                 // A field that the user has already entered keeps the focus.
-                focus("main:not(:has(input:focus)) h1");
+                focus("main:not(:has(input:focus, textarea:focus)) h1");
             });
         }
     });
