@@ -10,7 +10,7 @@ use crate::{
     model::value::{
         highlight::coloured_lines,
         marked_line::MarkedLine,
-        syntax::{SyntaxFault, SyntaxRule},
+        syntax::{SyntaxFault, SyntaxRule, ValueFormat},
     },
     parts::{Icon, Line, Span, aria, colour_spans},
 };
@@ -40,23 +40,12 @@ pub(in crate::pages::keys) fn TextArea(
     let scrolled = RwSignal::new((0, 0));
     let first = Memo::new(move |_| usize::try_from(scrolled.get().1).unwrap_or(0) / LINE_PX);
     let count = Memo::new(move |_| text.read().bytes().filter(|byte| *byte == b'\n').count() + 1);
-    let numbers = move || {
-        let visible = (first.get() + 1..=count.get()).take(LINES);
-        visible.fold(String::new(), |all, line| all + &line.to_string() + "\n")
-    };
     let format = move || {
         rule.get()
             .format
             .filter(|_| text.read().len() <= COLOURED_BYTES)
     };
-    let colours = move || {
-        Some(colour_spans(coloured_lines(
-            format()?,
-            &text.read(),
-            first.get(),
-            LINES,
-        )))
-    };
+    let colours = move || Some(colours(format()?, &text.read(), first.get()));
     let marked = Memo::new(move |_| {
         let text = text.read();
         let rule = Some(rule.get()).filter(|_| !is_part.get())?;
@@ -64,13 +53,7 @@ pub(in crate::pages::keys) fn TextArea(
     });
     show_text(field, text);
     let is_told = is_message_in_sight(field, marked, scrolled);
-    let sentence = move || {
-        marked
-            .read()
-            .as_ref()
-            .map(|it| it.fault.sentence())
-            .unwrap_or_default()
-    };
+    let sentence = move || marked.get().map_or(String::new(), |it| it.fault.sentence());
     let note_scroll = move || {
         scrolled.set(
             field
@@ -90,7 +73,7 @@ pub(in crate::pages::keys) fn TextArea(
             style=("--left", move || format!("{}px", scrolled.get().0))
             style=("--scrolled", move || format!("{}px", scrolled.get().1))
         >
-            <div class="value-numbers" aria-hidden="true"><pre>{numbers}</pre></div>
+            <div class="value-numbers" aria-hidden="true"><pre>{move || numbers(first.get(), count.get())}</pre></div>
             {move || marked.get().map(marked_line)}
             <div class="value-colours" data-testid="value-colours" aria-hidden="true"><pre>{colours}</pre></div>
             <textarea
@@ -116,6 +99,16 @@ pub(in crate::pages::keys) fn TextArea(
         <div class="value-fault" id=fault_id><Line testid="value-fault" role="status" text=sentence /></div>
     }
     .into_any()
+}
+
+/// Returns the visible line numbers: those after the first `skipped` of `count` lines.
+fn numbers(skipped: usize, count: usize) -> String {
+    let visible = (skipped + 1..=count).take(LINES);
+    visible.fold(String::new(), |all, line| all + &line.to_string() + "\n")
+}
+
+fn colours(format: ValueFormat, text: &str, skipped: usize) -> AnyView {
+    colour_spans(coloured_lines(format, text, skipped, LINES))
 }
 
 /// Keeps the field's text equal to `text`. The cursor starts at the top.
