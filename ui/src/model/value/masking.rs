@@ -19,6 +19,8 @@ use super::{
 const DOUBTFUL_FIELDS: &str = "authorization encryptionkey signingkey masterkey licensekey keydata";
 /// Fields of a mapping among which the `name` of a `value` is looked for.
 const PAIR_FIELDS: usize = 16;
+/// Lists ask of each value whether it is secret, so a text of more bytes is not parsed for that.
+const PARSED_BYTES: usize = 256 << 10;
 /// The most bytes that the search for repeated secrets may read.
 const SEARCHED_BYTES: usize = 1 << 28;
 
@@ -93,6 +95,9 @@ impl MaskedText {
 /// Returns true if JSON or YAML has data in a field such as `db_pass` or `credentials`, or in the
 /// `value` beside `name: DB_PASSWORD`. Fields such as `secretName` only refer to a secret.
 pub(super) fn has_secret_data(text: &str) -> bool {
+    if text.len() > PARSED_BYTES {
+        return false;
+    }
     let lower = text.to_ascii_lowercase();
     let mut signs = "pass pw secret token credential key".split(' ');
     if !signs.any(|sign| lower.contains(sign)) {
