@@ -8,21 +8,19 @@ use std::ops::Range;
 use super::{
     json,
     secret_signs::{
-        assigns_secret, ends_like_secret, has_password_in_url, has_secret_field, is_data,
-        is_named_like_secret,
+        ends_like_secret, has_password_in_url, has_secret_field, is_data, is_doubtful, is_name,
+        is_named_like_secret, secret_assignments,
     },
     syntax::{ValueFormat, has_other_ending},
     yaml::{self, NodeKind, YamlNode, without_mark},
 };
 
-/// Endings of names that do not make a value secret, but are masked in a value that is.
-const DOUBTFUL_FIELDS: &str = "authorization encryptionkey signingkey masterkey licensekey keydata";
 /// Fields of a mapping among which the `name` of a `value` is looked for.
 const PAIR_FIELDS: usize = 16;
 /// Lists ask of each value whether it is secret, so a text of more bytes is not parsed for that.
 const PARSED_BYTES: usize = 256 << 10;
 /// The most bytes that the search for repeated secrets may read.
-const SEARCHED_BYTES: usize = 1 << 28;
+const SEARCHED_BYTES: usize = 1 << 26;
 
 /// One masked part of a text.
 #[derive(Debug, Default)]
@@ -124,17 +122,11 @@ fn is_understood(node: &YamlNode<'_>) -> bool {
         let name = &node.text;
         node.kind == NodeKind::Scalar
             && !name.contains('=')
-            && !assigns_secret(name)
+            && secret_assignments(name).is_empty()
             && login(name).is_none()
     } else {
         node.parent.is_some() || matches!(node.kind, NodeKind::Mapping | NodeKind::Omitted)
     }
-}
-
-/// Matches `DB_PASSWORD` and `--token`, which can name a secret but have no room for one.
-fn is_name(text: &str) -> bool {
-    text.bytes()
-        .all(|it| it.is_ascii_alphanumeric() || b"_-./".contains(&it))
 }
 
 /// Matches the `value` of `{name: DB_PASSWORD, value: a}`.
@@ -185,6 +177,7 @@ fn has_cut_login(text: &str) -> bool {
         let is_port = |it: char| it.is_ascii_digit() || "${%<".contains(it);
         !rest.contains('@')
             && !authority.starts_with(['[', '$', '{'])
+            && !authority.contains("${")
             && authority
                 .split_once(':')
                 .is_some_and(|it| !it.1.starts_with(is_port))
@@ -237,10 +230,12 @@ impl SecretSearch<'_> {
                 && is_name(&before.text)
                 && is_named_like_secret(&before.text);
         }
-        let letters = before.text.to_ascii_lowercase().replace(['_', '-'], "");
+
         is_named_like_secret(&before.text)
-            || DOUBTFUL_FIELDS.split(' ').any(|it| letters.ends_with(it))
-            || is_pair_value(self.nodes, at, is_named_like_secret)
+            || is_doubtful(&before.text, &self.nodes[at].text)
+            || is_pair_value(self.nodes, at, |it| {
+                is_named_like_secret(it) || is_doubtful(it, "")
+            })
     }
 
     /// Masks a node as one, so that neither the names below it nor their number show.
@@ -252,11 +247,11 @@ impl SecretSearch<'_> {
                 return None;
             }
             data = data + &node.text + "\0";
-            if node.kind == NodeKind::Scalar && !node.is_key && !node.text.starts_with("${") {
+            if node.kind == NodeKind::Scalar && !node.is_key {
                 let is_sure = !before.is_key
-                    || ends_like_secret(&before.text)
+                    || (ends_like_secret(&before.text) && !before.text.starts_with("existing"))
                     || is_pair_value(nodes, inner, ends_like_secret);
-                self.hidden.push((node.text.trim().to_owned(), is_sure));
+                self.remember(&node.text, is_sure);
             }
         }
         let (node, before) = (&nodes[at], &nodes[at - 1]);
@@ -307,14 +302,20 @@ impl SecretSearch<'_> {
         if login.is_none() && has_cut_login(value) {
             return None;
         }
-        let mut is_whole =
-            (!is_name(value) && is_named_like_secret(&rest)) || value.starts_with("Bearer ");
+        let assigned = secret_assignments(value);
+        for (name, secret) in &assigned {
+            self.remember(secret, ends_like_secret(name));
+        }
+        // What seems to be a login may span a name, as in `db:5432 --password a@b`.
+        let has_words = login
+            .clone()
+            .is_some_and(|it| value[it].contains(char::is_whitespace));
+        let mut is_whole = !assigned.is_empty()
+            || (!is_name(value) && is_named_like_secret(if has_words { value } else { &rest }))
+            || value.starts_with("Bearer ");
         if let Some(login) = login {
             let password = &value[login.clone()];
-            if !password.starts_with("${") {
-                self.hidden
-                    .push((password.to_owned(), value[..login.start].ends_with(':')));
-            }
+            self.remember(password, value[..login.start].ends_with(':'));
             // Escapes and folded lines make the text differ from what is written.
             match self.text.get(node.range.clone())?.find(value) {
                 Some(quote) if !is_whole && !has_cut_login(&value[login.end..]) => {
@@ -325,10 +326,29 @@ impl SecretSearch<'_> {
             }
         }
         if is_whole {
-            self.hidden.push((value.to_owned(), false));
+            self.remember(value, false);
             self.mask(at, node.range.clone(), value.to_owned())?;
         }
         Some(())
+    }
+
+    /// Notes a hidden text, so that it can be looked for elsewhere. Of `${NAME:-a}`, that is the `a`.
+    fn remember(&mut self, secret: &str, is_sure: bool) {
+        let secret = match secret.strip_prefix("${") {
+            Some(inner) => inner
+                .split_once(':')
+                .unwrap_or_default()
+                .1
+                .trim_matches(['-', '}']),
+            None => secret.trim(),
+        };
+        if self
+            .hidden
+            .last()
+            .is_none_or(|last| last.0 != secret || last.1 != is_sure)
+        {
+            self.hidden.push((secret.to_owned(), is_sure));
+        }
     }
 
     fn mask(&mut self, mut at: usize, range: Range<usize>, data: String) -> Option<()> {
@@ -358,7 +378,11 @@ impl SecretSearch<'_> {
                     .find(['\n', '\r'])
                     .map_or(gap.len(), |at| last + at);
                 let comments = &gap[first..last];
-                if assigns_secret(comments)
+                let assigned = secret_assignments(comments);
+                if has_secret_field(comments)
+                    || assigned
+                        .iter()
+                        .any(|it| ends_like_secret(it.0) && is_data(it.1))
                     || comments.split_whitespace().any(|it| login(it).is_some())
                 {
                     return None;
@@ -366,7 +390,7 @@ impl SecretSearch<'_> {
                 let line = gap[..first].contains('\n').then_some(0..0);
                 let start = self.text[..from].rfind('\n').unwrap_or(0);
                 let is_beside = self.roles[line.unwrap_or(start..from)].contains(&ByteRole::Hidden);
-                if is_beside || is_named_like_secret(comments) {
+                if is_beside || !assigned.is_empty() || is_named_like_secret(comments) {
                     let sign = if comments.starts_with("# ") { 2 } else { 1 };
                     self.roles[from + first + sign..from + last].fill(ByteRole::Hidden);
                 }

@@ -92,6 +92,26 @@ fn a_password_hides_only_itself() {
             "a: 'to: u:b@db c@sha256:1'\npw: d",
             "a: 'to: u:§@db c@sha256:1'\npw: §",
         ),
+        (
+            "a: Server=tcp:db;Password=b@c\nd: db:1 --pw e@f",
+            "a: §\nd: §",
+        ),
+        (
+            "a: redis://u:secret@db:1/b?c=d",
+            "a: redis://u:§@db:1/b?c=d",
+        ),
+        (
+            "pw: a\nauth: dTpodW50\nkey: app\nb: [APP_KEY=base64:c]",
+            "pw: §\nauth: §\nkey: app\nb: [§]",
+        ),
+        (
+            "#  - secretName: a\n# db_pass:\n#   b\npassword: c",
+            "# §\npassword: §",
+        ),
+        (
+            "existingSecret: shop\na: http://shop-${B:c}/d",
+            "existingSecret: §\na: http://shop-${B:c}/d",
+        ),
         ("env:\n- API_KEY=a\n- MODE=b", "env:\n- §\n- MODE=b"),
         (
             "a: [--password, b, c, --pw d]\npw: e",
@@ -116,7 +136,9 @@ fn all_is_hidden_if_a_secret_may_stand_elsewhere() {
         "kind: Secret\ndata: {a: b}",
         "a: 1\npem: |\n  -----BEGIN PRIVATE KEY-----",
         "a: 1\n# password: b",
-        "# db_pass:\n#   a\npassword: b",
+        "# db_pass: a\npassword: b",
+        "env: [DB_PASSWORD=hunter2]\ntest: ping -phunter2",
+        "password: ${DB:-hunter2}\ntest: ping -phunter2\npw: a",
         "a: 1 # was redis://:b@db",
         "# The default is swordfish.\npassword: swordfish",
         "a: hunter2\npassword: hunter2",

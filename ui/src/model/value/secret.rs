@@ -51,7 +51,7 @@ fn is_all_secret(key: &str, value: &[u8]) -> bool {
 pub fn masked(key: &str, value: &[u8]) -> Option<String> {
     is_secret(key, value).then(|| {
         let [_, text] = masked_pair(Some(key), &[], value);
-        beginning(&text, SHOWN_BYTES).to_owned()
+        shortened(&text)
     })
 }
 
@@ -96,7 +96,16 @@ pub fn masked_edit(key: &str, state: &EditState) -> Option<String> {
         (Some(draft), None) => masked_pair(Some(key), opened, draft)[1].clone(),
         (None, _) => masked_pair(Some(key), &[], opened)[1].clone(),
     };
-    Some(beginning(&text, SHOWN_BYTES).to_owned())
+    Some(shortened(&text))
+}
+
+fn shortened(text: &str) -> String {
+    let note = if text.len() > SHOWN_BYTES {
+        "\n… Showing only the beginning."
+    } else {
+        ""
+    };
+    [beginning(text, SHOWN_BYTES), note].concat()
 }
 
 fn changed_lines([old, new]: &[String; 2]) -> String {

@@ -1,5 +1,7 @@
 //! The names and patterns by which a secret is known in any text.
 
+use super::record::beginning;
+
 /// Endings of a word that names a secret, as in `PGPASS`, and ordinary words that end so.
 const SECRET_ENDINGS: [&str; 13] = [
     "pass",
@@ -29,6 +31,11 @@ const SECRET_FIELDS: [&str; 9] = [
     "privatekey",
     "accesskey",
 ];
+/// Endings of the names that are always doubtful.
+const DOUBTFUL_FIELDS: &str =
+    "authorization accountkey encryptionkey signingkey masterkey licensekey keydata";
+/// Bytes of an assigned value that are looked at.
+const ASSIGNED_BYTES: usize = 64;
 
 fn has_secret_ending(letters: &str) -> bool {
     let singular = letters.strip_suffix('s').unwrap_or(letters);
@@ -111,12 +118,42 @@ pub(super) fn has_secret_field(text: &str) -> bool {
     })
 }
 
-/// Matches a secret's name before `:` or `=`, whatever follows.
-pub(super) fn assigns_secret(text: &str) -> bool {
-    text.split([':', '=']).rev().skip(1).any(|before| {
-        let name = before.split_whitespace().next_back();
-        is_named_like_secret(name.unwrap_or_default())
-    })
+/// Matches a field that does not make a value secret, but is masked in a value that is: one such as
+/// `signing_key`, or any `key` or `auth` whose value is not a plain word.
+pub(super) fn is_doubtful(name: &str, value: &str) -> bool {
+    let letters = name.to_ascii_lowercase().replace(['_', '-'], "");
+    let is_opaque = value.len() >= 8
+        && value.contains(|it: char| it.is_ascii_digit() || it.is_ascii_uppercase());
+    DOUBTFUL_FIELDS.split(' ').any(|it| letters.ends_with(it))
+        || (is_opaque && (letters.ends_with("key") || letters.ends_with("auth")))
+}
+
+/// Matches `DB_PASSWORD` and `--token`, which can name a secret but have no room for one.
+pub(super) fn is_name(text: &str) -> bool {
+    text.chars().all(|it| is_in_name(it) || it == '/')
+}
+
+const fn is_in_name(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-' | '.')
+}
+
+/// Finds each `name=value` and `name: value` in any text whose name may be that of a secret.
+pub(super) fn secret_assignments(text: &str) -> Vec<(&str, &str)> {
+    let is_filler = |it: char| " \t\"'\\".contains(it);
+    let mut found = Vec::new();
+    for (at, _) in text.match_indices([':', '=']) {
+        let before = text[..at].trim_end_matches(is_filler);
+        let name = &before[before.trim_end_matches(is_in_name).len()..];
+        let rest = beginning(text[at + 1..].trim_start_matches(is_filler), ASSIGNED_BYTES);
+        let value = rest
+            .split(|it| is_filler(it) || ";&,}\r\n".contains(it))
+            .next()
+            .unwrap_or_default();
+        if is_named_like_secret(name) || is_doubtful(name, value) {
+            found.push((name, value));
+        }
+    }
+    found
 }
 
 /// Returns false for an empty value, a switch, a number and a placeholder.

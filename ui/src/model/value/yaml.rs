@@ -42,8 +42,11 @@ pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
     for parsed in Parser::new_from_str(text) {
         let (event, span) = parsed?;
         let mut range = span.byte_range().unwrap_or(end..end);
-        let (mut value, mut is_flow) = (Cow::Borrowed(""), false);
-        let is_list = matches!(event, Event::SequenceStart { .. });
+        let (mut decoded, mut is_flow) = (Cow::Borrowed(""), false);
+        let collection = match event {
+            Event::SequenceStart { .. } => NodeKind::List,
+            _ => NodeKind::Mapping,
+        };
         let (kind, anchor) = match event {
             Event::Scalar {
                 style: ScalarStyle::Plain { implicit: true, .. },
@@ -54,11 +57,9 @@ pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
                 (NodeKind::Omitted, anchor_id)
             }
             Event::Scalar {
-                value: decoded,
-                anchor_id,
-                ..
+                value, anchor_id, ..
             } => {
-                value = decoded;
+                decoded = value;
                 (NodeKind::Scalar, anchor_id)
             }
             Event::Alias { anchor_id, .. } => (NodeKind::Alias, anchor_id),
@@ -70,14 +71,7 @@ pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
             } => {
                 is_flow = style == StructureStyle::Flow;
                 range.end = range.start;
-                (
-                    if is_list {
-                        NodeKind::List
-                    } else {
-                        NodeKind::Mapping
-                    },
-                    anchor_id,
-                )
+                (collection, anchor_id)
             }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 if let Some((at, _)) = open.pop() {
@@ -94,17 +88,14 @@ pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
         let written = text.get(range.clone()).unwrap_or_default();
         range.end = range.start + written.trim_ascii_end().len();
         end = end.max(range.end);
-        let is_key = open.last_mut().is_some_and(|(parent, children)| {
-            *children += 1;
-            nodes[*parent].kind == NodeKind::Mapping && *children % 2 == 1
-        });
+        let is_key = count_child(&nodes, &mut open);
         let (parent, at) = (open.last().map(|it| it.0), nodes.len());
         if matches!(kind, NodeKind::List | NodeKind::Mapping) {
             open.push((at, 0));
         }
         nodes.push(YamlNode {
             kind,
-            text: value,
+            text: decoded,
             range,
             parent,
             after: at + 1,
@@ -114,6 +105,14 @@ pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
         });
     }
     Ok(nodes)
+}
+
+/// Counts a child of the innermost open collection, and returns true if it is a key.
+fn count_child(nodes: &[YamlNode<'_>], open: &mut [(usize, usize)]) -> bool {
+    open.last_mut().is_some_and(|(parent, children)| {
+        *children += 1;
+        nodes[*parent].kind == NodeKind::Mapping && *children % 2 == 1
+    })
 }
 
 /// Returns a text without its byte order mark.
