@@ -34,7 +34,7 @@ const SCREENS = [
 /** Notices of what the page has witnessed, and measurements of the moment. */
 const NOT_COMPARED = [
   '[data-testid=value-refreshed]', '[data-testid=lock-handed]', '[data-testid=rate]', '[data-testid=lab-path]',
-  '.ev-numbers', '.ov-load', '[data-chart]', '[data-testid=moment]', '.ov-number', '[data-testid=list-figure]',
+  '.ev-numbers', '.ov-load', '[data-chart]', '.ov-number', '[data-testid=list-figure]',
 ].join();
 
 let node;
