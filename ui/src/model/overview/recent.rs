@@ -17,6 +17,26 @@ pub const ROWS: usize = 5;
 /// A client with more writes than this in a minute to one top folder has one row for that folder.
 const BUSY_WRITES: usize = 10;
 const BUSY_WITHIN_MS: u64 = 60_000;
+/// Time between two moves of the list while changes keep arriving, milliseconds.
+const STILL_MS: u64 = 2_000;
+
+/// Limits how often the list moves. After a quiet time it may move twice at once.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Pace {
+    due_ms: u64,
+}
+
+impl Pace {
+    /// Returns true if the list may move now, and counts that move.
+    pub fn allows_move(&mut self, now_ms: u64) -> bool {
+        // A longer wait means that the clock was set back.
+        if (1..=STILL_MS).contains(&self.due_ms.saturating_sub(now_ms)) {
+            return false;
+        }
+        self.due_ms = self.due_ms.clamp(now_ms.saturating_sub(STILL_MS), now_ms) + STILL_MS;
+        true
+    }
+}
 
 /// One row of the list.
 #[derive(Debug, Clone, PartialEq)]
@@ -153,6 +173,15 @@ mod tests {
                 "Changed|app/|2 keys|deploy",
                 "Created|a||ada"
             ]
+        );
+    }
+
+    #[test]
+    fn the_list_moves_at_once_only_after_a_quiet_time() {
+        let mut pace = Pace::default();
+        assert_eq!(
+            [50, 50, 50, 51, 52, 53, 54, 10].map(|second| pace.allows_move(second * 1_000)),
+            [true, true, false, false, true, false, true, true]
         );
     }
 

@@ -7,13 +7,11 @@ use crate::{
     model::{
         address::Screen,
         failure::UserMessage,
-        overview::recent::{ROWS, RecentChange, newest},
+        overview::recent::{Pace, ROWS, RecentChange, newest},
     },
     parts::{Age, MessageLine, Name, Rows, Span, href},
 };
 
-/// Shortest time for which the list stands still, milliseconds.
-const STILL_MS: u64 = 3_000;
 /// Matches the list while somebody may be about to open a row.
 const IN_USE: &str = ".ov-recent li:hover, .ov-recent li :focus-visible";
 
@@ -29,19 +27,17 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
         }
     });
     let (shown, status) = (RwSignal::new(Vec::new()), RwSignal::new(String::new()));
-    Effect::new(move |moved_ms: Option<u64>| {
-        let (newest, now, moved_ms) = (newest.get(), shared.now.get(), moved_ms.unwrap_or(0));
+    Effect::new(move |pace: Option<Pace>| {
+        let (newest, now, mut pace) = (newest.get(), shared.now.get(), pace.unwrap_or_default());
         let is_new = *shown.read_untracked() != newest;
         let is_held = is_new && matches!(document().query_selector(IN_USE), Ok(Some(_)));
         status.set(if is_held { "Paused" } else { "" }.to_owned());
         // Rows that are added at the end move nothing.
-        if is_new && newest.starts_with(&shown.read_untracked()) {
+        let only_grows = newest.starts_with(&shown.read_untracked());
+        if is_new && (only_grows || (!is_held && pace.allows_move(now))) {
             shown.set(newest);
-        } else if is_new && !is_held && now.abs_diff(moved_ms) >= STILL_MS {
-            shown.set(newest);
-            return now;
         }
-        moved_ms
+        pace
     });
     let note = move || match changes.failure.get() {
         Some(why) => why.message().prefixed("Earlier changes are not shown. "),
