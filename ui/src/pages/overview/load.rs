@@ -39,20 +39,22 @@ pub(super) fn follow() -> LiveResource<MetricsSeries> {
 #[component]
 pub(super) fn LoadCard(series: LiveResource<MetricsSeries>) -> impl IntoView {
     let live = Live::from_context();
-    let figure = move || {
-        series.look(|it| {
-            let Some(last) = requests(it).iter().rev().flatten().next() else {
-                return Default::default();
-            };
-            let (figure, unit) = words::rate(*last, "request");
-            let is_serving = live.status.get().is_some_and(|own| own.node == it.node);
-            let node = if is_serving { "this node" } else { &it.node };
-            (figure, format!("{unit} on {node}"))
-        })
+    let measured = move || {
+        let series = series.get()?;
+        let last = requests(&series).iter().rev().flatten().next()?;
+        let (figure, unit) = words::rate(*last, "request");
+        let is_serving = live.status.get().is_some_and(|own| own.node == series.node);
+        let node = if is_serving {
+            "this node"
+        } else {
+            &series.node
+        };
+        Some((figure, format!("{unit} on {node}")))
     };
+    let figure = move || measured().unwrap_or_else(|| ("–".into(), "no sample yet".into()));
     let window = move || {
         series.look(|it| match requests(it).len() as u64 {
-            0 => "No samples yet".to_owned(),
+            0 => String::new(),
             steps => format!("Last {}", window_text(steps * it.step_ms)),
         })
     };
