@@ -165,6 +165,7 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
   await visit('nodes?node=node1', etcd);
   const port = address.split(':')[1];
   await shows('node-facts', new RegExp(`etcd API.*${port}`));
+  await by('node-more-open').click();
   await shows('node-more', 'Data format5');
   await find('config', '/config');
   await hasFact(page, 'value-guess', 'JSON (application/octet-stream)');
