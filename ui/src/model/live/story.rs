@@ -52,7 +52,10 @@ impl TroubleStory {
         let mut advice = sentences(&verdict.advice, &names);
         match verdict.kind {
             "no-quorum" => story.tell_lost_majority(&mut advice, since),
-            "electing" => advice.insert(0, "Wait for the election."),
+            // Differing secrets replace the advice, and waiting does not help then.
+            "electing" if verdict.advice.starts_with("An election") => {
+                advice.insert(0, "Wait for the election.");
+            }
             "suspended" => {
                 // The reason's first sentence has the ids of clusters. Its second is the way out.
                 story.details.push(verdict.advice.clone());
