@@ -14,11 +14,12 @@ use crate::{
     workspace::Workspace,
 };
 
-const SOURCES: [&str; 5] = [
+const SOURCES: [&str; 6] = [
     "ui",
     "shared",
     "assets",
     "Trunk.toml",
+    ".cargo/config.toml",
     "tests/tools/xtask/compress.mjs",
 ];
 
