@@ -12,27 +12,75 @@ import { eventually, startNode } from './node.mjs';
 
 const SCREENS = {
   overview: '',
-  nodes: 'nodes?node=node0',
-  keys: 'keys?key=config/prod/payments/database',
-  folder: 'keys?prefix=config/&open=config/prod/%0Aconfig/prod/payments/&folder=config/prod/&tab=history',
+  nodes: 'nodes',
+  member: 'nodes?node=node0',
+  keys: 'keys?key=config/prod/payments/application.yaml',
+  folder: 'keys?folder=config/prod/payments/',
+  history: 'keys?folder=config/prod/&tab=history',
   locks: 'locks',
   leases: 'leases',
   events: 'events',
   lab: 'lab?key=features/new-checkout',
   metrics: 'metrics',
 };
-const IN_MANUAL = { keys: 'keys.png', folder: 'folder.png', events: 'events.png', lab: 'read-levels.png' };
-const STATES = ['empty', 'healthy', 'cut-off', 'electing'];
+/** The state and the file of each screen that the manual shows. */
+const IN_MANUAL = {
+  keys: ['healthy', 'keys.png'],
+  folder: ['healthy', 'folder.png'],
+  events: ['healthy', 'events.png'],
+  lab: ['cut-off', 'read-levels.png'],
+  nodes: ['degraded', 'nodes.png'],
+};
+const STATES = ['empty', 'healthy', 'cut-off', 'degraded', 'outage'];
 const THEMES = ['light', 'dark'];
 const DESK = { width: 1440, height: 900 };
-const TELEPHONE = { width: 360, height: 740 };
+const TELEPHONE = { width: 390, height: 844 };
 const LOCK_TTL_MS = 3_600_000;
 /** For a page to hear of its cluster: a heartbeat comes every two seconds. */
 const HEARD_MS = 2_500;
+/** For a node to notice that a member is gone. */
+const NOTICED_MS = 6_000;
 /** For a change of theme or width to be drawn. */
 const DRAWN_MS = 150;
 /** For the charts in the README to have a dozen points. */
 const TRAFFIC_MS = 60_000;
+
+const APPLICATION_YAML = `# Payments service, production
+server:
+  port: 8080
+  shutdown: graceful
+
+spring:
+  datasource:
+    url: jdbc:postgresql://db-prod.internal:5432/payments
+    username: payments
+    hikari:
+      maximum-pool-size: 60  # raised for the January sale
+      connection-timeout: 2500
+
+payments:
+  capture: automatic
+  retries:
+    attempts: 3
+    backoff: "250ms"
+  three-d-secure: true
+  providers:
+    - cards
+    - sepa
+    - wallets
+`;
+const PAYMENTS = {
+  'app.env': 'PORT=8080\nREGION=eu-west-1\nTZ=UTC\n',
+  'application.yaml': APPLICATION_YAML,
+  'canary-percent': '10',
+  'circuit-breaker-thresholds.json': '{ "failureRate": 0.25, "window": "30s", "halfOpenCalls": 5 }',
+  image: 'registry.example.com/payments:4.18.2',
+  'log-level?ttl=45m': 'debug',
+  'providers/cards': 'on',
+  'providers/sepa': 'on',
+  'queues/refunds': '4',
+  'webhook-secret': 'only-an-example',
+};
 
 const options = process.argv.slice(2).filter((argument) => argument.startsWith('--'));
 const [folder] = process.argv.slice(2).filter((argument) => !argument.startsWith('--'));
@@ -44,12 +92,12 @@ const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 /** The pictures of one screen in one state: file names by theme and size. */
 function namesOf(screen, state) {
   if (isForReadme) {
-    if (state !== (screen === 'lab' ? 'cut-off' : 'healthy')) return [];
-    if (screen === 'overview') return THEMES.map((theme) => ({ theme, size: DESK, name: `overview-${theme}.png` }));
-    return IN_MANUAL[screen] ? [{ theme: 'light', size: DESK, name: IN_MANUAL[screen] }] : [];
+    if (screen === 'overview' && state === 'healthy') return THEMES.map((theme) => ({ theme, size: DESK, name: `overview-${theme}.png` }));
+    const [shownState, name] = IN_MANUAL[screen] ?? [];
+    return state === shownState ? [{ theme: 'light', size: DESK, name }] : [];
   }
   const all = THEMES.map((theme) => ({ theme, size: DESK, name: `${screen}-${state}-${theme}.png` }));
-  for (const theme of THEMES) all.push({ theme, size: TELEPHONE, name: `${screen}-${state}-${theme}-360.png` });
+  for (const theme of THEMES) all.push({ theme, size: TELEPHONE, name: `${screen}-${state}-${theme}-390.png` });
   return all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
 }
 
@@ -84,6 +132,7 @@ async function fill(cluster) {
       await put(`services/${service}/${region}`, JSON.stringify({ host: `${service}.${region}.example`, port: 8080 + at }), at);
     }
   }
+  for (const [name, value] of Object.entries(PAYMENTS)) await send(cluster.nodes[0], 'terraform', 'PUT', `/config/prod/payments/${name}`, value);
   await put('features/new-checkout', 'on', 0);
   await put('features/dark-mode', 'off', 1);
   await put('motd', 'Welcome back. The nightly import runs at 02:00.', 2);
@@ -130,7 +179,8 @@ async function takeState(browser, node, state) {
     await live(page);
     await page.evaluate(() => document.fonts.ready);
     if (screen === 'events' && state === 'healthy') await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
-    if (screen === 'folder' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'hotfix' }).last().click();
+    if (screen === 'keys' && state === 'healthy') await page.getByTestId('value-editor').fill(`${APPLICATION_YAML}\nserver:\n  max-connections: 4096\n`);
+    if (screen === 'history' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'hotfix' }).last().click();
     await page.mouse.move(0, 0);
     if (isForReadme && screen === 'overview') {
       await traffic(node);
@@ -175,10 +225,19 @@ async function takeCluster(browser) {
       cluster.heal();
       await cluster.caughtUp(shown.id);
     }
-    if (wanted('electing')) {
-      for (const { id } of cluster.nodes.filter((node) => node !== shown)) await cluster.kill(id);
+    const others = cluster.ids.filter((id) => id !== shown.id);
+    await cluster.kill(others[0]);
+    if (wanted('degraded')) {
+      await cluster.waitForLeader({ not: others[0] });
+      await change(shown);
+      await pause(NOTICED_MS);
+      await takeState(browser, shown, 'degraded');
+    }
+    if (wanted('outage')) {
+      await cluster.kill(others[1]);
       await eventually('it has lost its leader', hasLost);
-      await takeState(browser, shown, 'electing');
+      await pause(NOTICED_MS);
+      await takeState(browser, shown, 'outage');
     }
   } finally {
     await cluster.stop();
