@@ -71,6 +71,8 @@ test('a phone browses, searches, reaches multi-master keys, and comes back', asy
   await by('pane-close').click();
   await having('folder-name', 'config/prod/payments/').waitFor();
   await by('pane-close').click();
+  // The tree takes the focus after one timer, which must not fall between the two steps of `fill`.
+  await page.evaluate(() => new Promise((resolve) => setTimeout(resolve)));
 
   await by('key-search').fill('staging');
   await having('key-match', OTHER).click();

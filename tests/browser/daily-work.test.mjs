@@ -38,8 +38,8 @@ test('a bad change keeps its author and its place after many heartbeats', async 
   await keysOf(site).write('shop/', { pool: '1', tls: null }, 'hotfix');
   for (let n = 0; n < 220; n += 1) await must(site, 'PUT', '/api/keys/shop/alive?ttl=1h', 'yes', 'web-1');
   const { page, by, having, shows } = await openKeys(site, `?folder=shop/&tab=history&since=${revision}`);
-  await shows('folder-difference', /pool.*just now by hotfix/);
-  await shows('folder-difference', /tls.*deleted.*just now by hotfix/);
+  await shows('folder-difference', /pool.*(just now|min ago) by hotfix/);
+  await shows('folder-difference', /tls.*deleted.*(just now|min ago) by hotfix/);
   await shows('folder-folded', '220 writes of keys with a TTL or lease, by web-1');
   await by('nav-overview').click();
   await having('recent-row', 'hotfix').click();

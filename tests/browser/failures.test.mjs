@@ -109,7 +109,8 @@ test('without a majority anywhere the page says that no node can commit, and sta
     assert.equal(await barText(page), 'No majority: writes are refused');
     assert.match(await page.getByTestId('bar-details').textContent(), new RegExp(`^${follower} reaches 1 of 3 voters\\.`));
     assert.ok(await page.getByTestId('bar-recover').isHidden(), 'nodes that run need no recovery');
-    assert.equal(await page.locator('[data-testid="bar-node"][data-reachable="true"]').count(), 2);
+    const reached = page.locator('[data-testid="bar-node"][data-reachable="true"]');
+    await eventually('the browser reaches both others', async () => (await reached.count()) === 2);
     assert.equal(await page.locator('main h1').textContent(), 'Nodes');
   } finally {
     cluster.heal();

@@ -164,7 +164,10 @@ test('the Keys tab shows a failure once, and recovers', async (t) => {
   let refusals = 0;
   await page.route(reads, (route) => route.fulfill({ status: 503, body: `refusal ${++refusals}` }));
   const { by, shows } = await openKeys(siteAt(t), '?folder=failing/');
-  await eventually('the read is repeated', () => refusals >= 2);
+  // The tree's reads are refused too, and come before those of the tab.
+  await shows('folder-problem', '503');
+  const refusedSoFar = refusals;
+  await eventually('the read is repeated', () => refusals > refusedSoFar);
   assert.equal(await by('folder-problem').filter({ hasText: '503' }).count(), 1);
   await page.unroute(reads);
   await shows('folder-key', /a.*1.*by ada/);

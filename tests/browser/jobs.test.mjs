@@ -162,7 +162,7 @@ longTest('the addresses of release 0.3.0 still open', async (t) => {
     ['keys?open=config%2F', '[data-prefix="config/prod/"]'],
     ['keys?prefix=config%2F&view=flat', '[data-key="config/prod/payments/database"]'],
     ['keys?prefix=config%2F&delimiter=y', '[data-prefix="config/prod/pay"]'],
-    ['keys?key=users%2F1&level=stale', '[aria-pressed=true]:has-text("stale")'],
+    ['keys?key=users%2F1&level=stale', '[data-testid=value-level]:has-text("stale")'],
     ['keys?key=users%2F1&past=open', '[data-testid=history-restore]'],
     ['keys?space=multi&key=released', '[data-testid=multi-value]'],
     ['locks?lock=released', '[data-testid=lock-queue]'],

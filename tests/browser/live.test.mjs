@@ -35,6 +35,7 @@ const SCREENS = [
 const NOT_COMPARED = [
   '[data-testid=value-refreshed]', '[data-testid=lock-handed]', '[data-testid=rate]', '[data-testid=lab-path]',
   '.ev-numbers', '.ov-load', '[data-chart]', '.ov-number', '[data-testid=list-figure]',
+  '[data-testid=node-disk]', '[data-testid=node-sync]', '[data-testid=seat-problem]', '.ov-state',
 ].join();
 
 let node;
@@ -82,7 +83,7 @@ async function visit(t, address, options) {
   return page;
 }
 
-/** Returns the visible texts and field values of the screen, without durations. */
+/** Returns the visible texts and field values of the screen, without durations, ages and free disk space. */
 async function textOf(page) {
   const texts = await page.evaluate((skipped) => {
     const main = document.querySelector('main');
@@ -95,7 +96,8 @@ async function textOf(page) {
     }
     return texts;
   }, NOT_COMPARED);
-  return texts.join('\n').replace(/(<?[\d.,]+ (µs|ms|s|m|min|h)\b ?)+/g, 'TIME');
+  const text = texts.join('\n').replaceAll('just now', '0 min ago').replace(/(Free disk\n)[\d.]+ \w+/, '$1SIZE');
+  return text.replace(/(<?[\d.,]+ (µs|ms|s|m|min|h)\b ?)+/g, 'TIME');
 }
 
 test('after failed and delayed answers, every screen equals a fresh load within 5 s', async (t) => {

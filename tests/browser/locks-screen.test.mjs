@@ -76,7 +76,7 @@ test('a lock is shown with its holder, its token and the time left, and its toke
   const held = await claim('shown/1', 'job-7');
   await queue('shown/1', 'job-8');
   const { page, complaints, close } = await locksPage();
-  await row(page, 'shown/1').waitFor();
+  await row(page, 'shown/1').getByText('1 waiting').waitFor();
   const { holder } = await lock('shown/1');
   const cells = await row(page, 'shown/1').locator('> *').allTextContents();
   assert.deepEqual(cells, ['shown/1', 'job-7', '1 waiting', 'just now', 'within 1 min', held.token.toLocaleString('en'), '']);

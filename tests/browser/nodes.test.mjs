@@ -73,8 +73,8 @@ test('every member has a row with its role, lag, version and its own dashboard',
     await has(row(page, id), 'data-reachable', 'true');
     const part = row(page, id).getByTestId('node-part');
     await says(part, status.role === 'leader' ? /^Leader$/ : /^Follower$/);
+    for (const hasText of [http, status.version]) await row(page, id).filter({ hasText }).waitFor();
     const text = await row(page, id).textContent();
-    for (const said of [http, status.version]) assert.ok(text.includes(said), `${said} in ${text}`);
     assert.equal(text.match(/Leader|Follower/g).length, 1, text);
     await says(row(page, id).getByTestId('node-applied'), /^Up to date$/);
     const link = row(page, id).getByTestId('node-dashboard');
@@ -131,8 +131,9 @@ test('the details of a node have its facts', async () => {
   await page.waitForURL(`**/ui/nodes?node=${leader}`);
   const detail = page.getByTestId('node-detail');
   const status = await cluster.status(leader);
-  const facts = await detail.getByTestId('node-more').textContent();
-  for (const said of [status.state_hash.hash, status.cluster_id, status.env]) assert.ok(facts.includes(said), `${said} in ${facts}`);
+  for (const hasText of [status.state_hash.hash, status.cluster_id, status.env]) {
+    await detail.getByTestId('node-more').filter({ hasText }).waitFor({ state: 'attached' });
+  }
   await says(detail.getByTestId('node-facts'), new RegExp(`Term${status.term}Data.*Disk sync(<|Slow sync )?[\\d.,]+ m?s`));
 
   await page.reload();
@@ -238,7 +239,8 @@ test('earlier outages are listed by day, five at first, and repeats are merged',
   await page.goto(`${cluster.node(leader).url}/ui/nodes`);
   const rows = page.getByTestId('node-marks').locator('li');
   const lines = () => rows.evaluateAll((all) => all.map((it) => [...it.children].map((cell) => cell.textContent.trim()).join('|')));
-  await rows.nth(4).waitFor();
+  // Until the page has the node's clock, every day is today.
+  await says(rows.first(), /^10 Mar 2020/);
   assert.deepEqual(await lines(), [
     '10 Mar 2020|12:05|node2 was unreachable 3 times in 5 min|Away for 21 s in all. Show each',
     '|11:00|node0 was unreachable|Away for 3 s',

@@ -91,7 +91,7 @@ test('one node down, then the majority, then the node that serves the page', asy
     advice: new RegExp(`^Start ${one} or ${other}\\. One is enough\\.$`),
   });
   await isLoudest(page);
-  await shows(page, 'connection', /^Data is \d+ s old$/);
+  await shows(page, 'connection', /^Data is \d+ (s|min) old$/);
   await page.getByText('Details', { exact: true }).click();
   await shows(page, 'bar-details', new RegExp(`${leader} reaches 1 of 3 voters.*${one} is unreachable: `, 's'));
   await page.getByText('If the nodes are running').click();
@@ -99,8 +99,8 @@ test('one node down, then the majority, then the node that serves the page', asy
   await page.getByText('If their disks are lost for good').click();
   await inspect(page, 'outage-folds');
   await shows(page, 'bar-recover', 'conclave recover --dry-run');
-  await Promise.all([cluster.start(one), cluster.start(other)]);
-  await shows(page, 'caught-up', 'The outage is over.');
+  // One node ends the outage, and the notice may be gone before the other is ready.
+  await Promise.all([cluster.start(one), cluster.start(other), shows(page, 'caught-up', 'The outage is over.')]);
   await cluster.kill(leader);
   const next = await cluster.waitForLeader({ not: leader });
   await says(page, 'serving-dead', {

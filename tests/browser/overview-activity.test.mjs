@@ -8,7 +8,7 @@ import { after, afterEach, before } from 'node:test';
 import { launch, open } from './browser.mjs';
 import { shows } from './jobs.mjs';
 import { press } from './keyboard.mjs';
-import { startNode } from './node.mjs';
+import { eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
 
 const folder = mkdtempSync(join(tmpdir(), 'conclave-browser-'));
@@ -77,9 +77,13 @@ test('the window shrinks when the page cannot keep all changes', async () => {
   const began = Date.now();
   await write('import', 'bulk/', 52);
   await shows(page, 'busy-folder', 'bulk/ 5,000');
-  const text = await page.locator('.ov-activity > header > .hint').textContent();
-  const seconds = Number(/^Changes in ([\d.]+) s$/.exec(text)?.[1]);
-  assert.ok(seconds <= (Date.now() - began) / 1_000 + 0.1, text);
+  // The count is reached two revisions before the last one.
+  await eventually('the window begins within these writes', async () => {
+    const text = await page.locator('.ov-activity > header > .hint').textContent();
+    const seconds = Number(/^Changes in ([\d.]+) s$/.exec(text)?.[1]);
+    assert.ok(seconds <= (Date.now() - began) / 1_000 + 0.1, text);
+    return true;
+  });
 });
 
 test('a node with -securing warns that it needs no token, and passes the flag on to a new node', async () => {

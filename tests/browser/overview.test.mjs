@@ -182,7 +182,7 @@ test('recent changes stand still under the pointer, and a busy client takes one 
 test('the same facts stand in a table for screen readers, and the picture has words', async () => {
   const [leader, shown] = await roles();
   const { page, complaints, close } = await overview(shown);
-  await hasRole(page, leader, 'leader');
+  for (const id of cluster.ids) await hasRole(page, id, id === leader ? 'leader' : 'follower');
   const words = await page.getByTestId('round-table').getAttribute('aria-label');
   for (const id of cluster.ids) assert.match(words, new RegExp(`^${id}: (Leader|Follower)\\.`, 'm'));
 
@@ -190,9 +190,10 @@ test('the same facts stand in a table for screen readers, and the picture has wo
   const rows = page.getByTestId('node-row');
   const facts = await rows.evaluateAll((rows) => rows.map(({ dataset: { node, role, reachable } }) => [node, role, reachable]));
   assert.deepEqual(facts, cluster.ids.map((id) => [id, id === leader ? 'leader' : 'follower', 'true']));
-  const { applied_index: applied } = await cluster.status(leader);
-  await eventually('the applied index', async () =>
-    (await rows.first().locator('[data-label="Applied"]').textContent()) === applied.toLocaleString('en'));
+  await eventually('the applied index', async () => {
+    const { applied_index: applied } = await cluster.status(leader);
+    return (await rows.first().locator('[data-label="Applied"]').textContent()) === applied.toLocaleString('en');
+  });
   assert.deepEqual(complaints, []);
   await close();
 });
@@ -269,6 +270,11 @@ async function faked(t, heartbeat) {
   return page;
 }
 
+/** Returns the leader's status as the base of faked ones, without the troubles of this machine's disk. */
+async function baseStatus() {
+  return { ...(await cluster.status(await cluster.waitForLeader())), slow_sync_ms: null, disk_stalled_ms: null };
+}
+
 /** What a leader of so many voters and learners would say: one voter is silent, one learner is behind. */
 function large(status, voters, learners) {
   const all = Array.from({ length: voters + learners }, (_, at) => ({
@@ -309,7 +315,7 @@ function named(status, names, replicas = 0) {
 }
 
 test('long names fit the picture and the list, and differ from each other', async (t) => {
-  const status = await cluster.status((await roles())[0]);
+  const status = await baseStatus();
   const zones = ['a', 'b', 'c'].map((zone) => `conclave-prod-eu-west-1${zone}`);
   const page = await faked(t, named(status, zones));
   assert.deepEqual(await page.getByTestId('seat-name').allTextContents(), zones);
@@ -336,8 +342,7 @@ test('long names fit the picture and the list, and differ from each other', asyn
 });
 
 test('a demo says how to kill its leader, and a slow disk is named', async (t) => {
-  const status = await cluster.status((await roles())[0]);
-  const page = await faked(t, named({ ...status, demo: true, slow_sync_ms: null }, cluster.ids));
+  const page = await faked(t, named({ ...(await baseStatus()), demo: true }, cluster.ids));
   await page.getByText('Try it: press k in the terminal to kill the leader.').waitFor();
   await page.evaluate(() => {
     globalThis.heartbeat.cluster.members[1].status.slow_sync_ms = 2_000;
@@ -347,15 +352,13 @@ test('a demo says how to kill its leader, and a slow disk is named', async (t) =
 });
 
 test('more members than the picture has room for are shown as a table', async (t) => {
-  const [leader] = await roles();
-  const page = await faked(t, large(await cluster.status(leader), 7, 5));
+  const page = await faked(t, large(await baseStatus(), 7, 5));
   await page.getByTestId('node-row').nth(11).waitFor();
   assert.equal(await page.getByTestId('seat').first().isVisible(), false);
 });
 
 test('seven voters and four learners sit without overlap, and a candidate has its mark', async (t) => {
-  const [leader] = await roles();
-  const page = await faked(t, large(await cluster.status(leader), 7, 4));
+  const page = await faked(t, large(await baseStatus(), 7, 4));
   await page.getByTestId('bar-text').getByText(/^member-06 (is|has been) unreachable/).waitFor();
   await hasRole(page, 'member-06', 'unreachable');
   await hasRole(page, 'member-08', 'learner');

@@ -49,7 +49,7 @@ test('the status line is on every screen and says who answers, who leads and how
     assert.equal((await line.boundingBox()).height, 40 - 1, screen);
     assert.equal(await line.getByTestId('node-name').textContent(), 'node0');
     assert.equal(await line.getByTestId('leader').textContent(), 'node0');
-    assert.equal(await line.getByTestId('connection').textContent(), 'Live');
+    await line.getByTestId('connection').filter({ hasText: /^Live$/ }).waitFor();
     await page.getByTestId(screen ? 'verdict' : 'headline').getByText('Single node').waitFor();
     await line.getByTestId('verdict').waitFor({ state: screen ? 'visible' : 'hidden' });
     assert.equal(await line.getByTestId('env').textContent(), (await call(node, 'GET', '/api/status')).env);

@@ -99,6 +99,8 @@ test('a value shows as JSON, text and bytes, with its stamps and the holder of i
   await eventually('the time left ticks', async () => (await page.getByTestId('value-ttl').textContent()) !== left);
   assert.deepEqual(complaints, []);
   await close();
+  // Its expiry would be a revision in the middle of a later test.
+  await cluster.api('DELETE', target('app/config'));
 });
 
 test('a large value shows its first 64 KiB until all of it is asked for', async () => {

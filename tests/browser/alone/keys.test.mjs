@@ -340,7 +340,11 @@ test(`a list of ${MANY} keys`, async () => {
     look();
   }));
   const loading = Date.now();
-  await page.waitForFunction((rows) => document.querySelector('[data-testid="key-list"]').scrollHeight > rows * 32, MANY);
+  await page.waitForFunction((rows) => {
+    const list = document.querySelector('[data-testid="key-list"]');
+    return list.scrollHeight > rows * 32 && Number(list.ariaRowCount) > rows;
+  }, MANY);
+  await key('bulk/000003').and(page.locator(':not([aria-setsize="-1"])')).waitFor();
   const loaded = Date.now() - loading;
   const set = await key('bulk/000003').evaluate(({ ariaSetSize, ariaPosInSet }) => [ariaSetSize, ariaPosInSet]);
   assert.deepEqual(set, [String(MANY), '4']);

@@ -131,7 +131,7 @@ test('a page lives through a killed leader, a cut, a refused stream and a hidden
     await page.getByTestId('bar').waitFor();
     await page.waitForFunction(() => /cut off|cannot/i.test(document.querySelector('[data-testid="bar-text"]')?.textContent));
     await page.waitForFunction(() => /\d+ s old/.test(document.querySelector('[data-testid="connection"]')?.textContent));
-    await eventually('links to the nodes that the browser reaches', async () => (await page.getByTestId('bar-node').count()) === 2);
+    await eventually('links to the nodes that the browser reaches', async () => (await page.locator('[data-testid=bar-node][href]').count()) === 2);
     const target = await page.getByTestId('bar-node').first().getAttribute('href');
     assert.match(target, /^http:\/\/localhost:\d+\/ui\/events/);
     await everyScreen(page);
