@@ -231,9 +231,10 @@ impl ChildProcess {
 pub(crate) struct IsolatedProcess(Child, ChildGuard);
 
 impl IsolatedProcess {
-    /// Takes the result of [`command`].
-    pub(crate) fn start(mut command: Command) -> io::Result<Self> {
-        let mut child = command.env_clear().process_group(0).spawn()?;
+    /// Takes the result of [`command`], and the only variables that the process gets.
+    pub(crate) fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
+        command.env_clear().envs(variables.iter().copied());
+        let mut child = command.process_group(0).spawn()?;
         ChildGuard::start(&mut child).map(|guard| Self(child, guard))
     }
 

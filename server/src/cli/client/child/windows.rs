@@ -148,7 +148,7 @@ impl ChildProcess {
 pub(crate) struct IsolatedProcess(Box<dyn ChildWrapper>);
 
 impl IsolatedProcess {
-    pub(crate) fn start(mut command: Command) -> io::Result<Self> {
+    pub(crate) fn start(mut command: Command, variables: &[(&str, &str)]) -> io::Result<Self> {
         // Winsock needs the first, and temporary files need the others.
         let is_needed = |name: &OsString| {
             ["SystemRoot", "TMP", "TEMP"]
@@ -157,6 +157,7 @@ impl IsolatedProcess {
         };
         command
             .env_clear()
+            .envs(variables.iter().copied())
             .envs(std::env::vars_os().filter(|(name, _)| is_needed(name)));
         CommandWrap::from(command)
             .wrap(CreationFlags(DETACHED_PROCESS))

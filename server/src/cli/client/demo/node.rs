@@ -72,11 +72,11 @@ impl DemoNode {
         let log = File::options().create(true).append(true).open(self.log());
         command
             .arg(&self.folder)
-            .env(IN_DEMO, self.has_keyboard.to_string())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log.map_err(ToolError::system)?);
-        self.process = Some(IsolatedProcess::start(command).map_err(ToolError::system)?);
+        let process = IsolatedProcess::start(command, &[(IN_DEMO, &self.has_keyboard.to_string())]);
+        self.process = Some(process.map_err(ToolError::system)?);
         Ok(())
     }
 
