@@ -22,6 +22,7 @@ const EFFECTS: [&str; 7] = [
 ];
 const ALL_WORKS: &str = "Reads and writes work.";
 const CHECK_THE_NETWORK: &str = "If it is running, check the network.";
+const DEMO_KEYS: &str = "Press Enter in the demo's terminal, or c if you have cut it off.";
 
 /// A problem as the panel tells it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -198,7 +199,10 @@ impl TroubleStory {
             false => ("Start it again, or remove it.", ""),
         };
         step.clone_into(&mut self.step);
-        let note = format!("Its address is {}. {note}", member.address.http);
+        let note = match members.iter().flat_map(|it| &it.status).any(|it| it.demo) {
+            true => DEMO_KEYS.to_owned(),
+            false => format!("Its address is {}. {note}", member.address.http),
+        };
         note.trim_end().clone_into(&mut self.step_note);
     }
 }

@@ -106,6 +106,13 @@ fn a_dead_node_is_told_once_with_its_duration_and_address() {
 }
 
 #[test]
+fn the_demo_names_the_key_that_brings_a_node_back() {
+    let scene = Scene::of(3).without("node2", REFUSED);
+    let story = scene.with("node0", |it| it.demo = true).story();
+    assert!(story.step_note.starts_with("Press Enter in the demo's"));
+}
+
+#[test]
 fn a_dead_read_replica_costs_no_vote() {
     let mut scene = Scene::of(4).without("node3", REFUSED);
     let replica = scene.member("node3");
