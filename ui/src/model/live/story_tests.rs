@@ -247,6 +247,14 @@ fn ids_of_secrets_and_clusters_are_details() {
 }
 
 #[test]
+fn waiting_is_the_step_only_if_the_election_can_succeed() {
+    let electing = Scene::of(3).with("node0", |it| it.quorum_ack_age_ms = None);
+    assert_eq!(electing.story().step, "Wait for the election.");
+    let distrusted = electing.with("node1", |it| it.secret_id = Some("0123".to_owned()));
+    assert!(distrusted.story().step.starts_with("Give all members"));
+}
+
+#[test]
 fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
     let own = |change| Scene::of(3).with("node0", change);
     let other = |change| Scene::of(3).with("node1", change);
