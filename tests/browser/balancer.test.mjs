@@ -59,7 +59,10 @@ test('the list of outages stays with one node and names it, until that node dies
   });
   // Two reads, each of which passes the two other nodes.
   let responses = 0;
-  await page.waitForResponse((response) => response.url().endsWith('/api/cluster/changes') && (responses += 1) === 6);
+  await page.waitForResponse((response) => {
+    if (response.url().endsWith('/api/cluster/changes')) responses += 1;
+    return responses === 6;
+  });
   assert.deepEqual((await page.evaluate(() => [...globalThis.sources])).filter((text) => !text.startsWith(`Seen by ${chosen} `)), []);
   await shows(page, 'node-marks', 'was unreachable');
 

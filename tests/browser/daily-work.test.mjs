@@ -83,7 +83,7 @@ test('a new key starts in the open folder', async (t) => {
 });
 
 test('one key is renamed and copied, and chosen keys are exported and deleted', async (t) => {
-  const { page, by, having, shows, more, confirm, read } = await withKeys(t, { 'one/a': '1', 'one/ab': '2' }, '?key=one/a');
+  const { page, by, having, more, confirm, read } = await withKeys(t, { 'one/a': '1', 'one/ab': '2' }, '?key=one/a');
   for (const [button, name, counts] of [['key-rename', 'one/b', '1 to add, 1 to delete'], ['key-copy', 'one/c', '1 to add']]) {
     await by('key-menu').click();
     await by(button).click();

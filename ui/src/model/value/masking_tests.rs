@@ -1,3 +1,5 @@
+//! Tests of what is masked in a file, and of when all of it stays hidden.
+
 use conclave_shared::plan::PlanValue;
 
 use super::super::{

@@ -236,7 +236,7 @@ fn json_fault(error: &json::JsonError) -> SyntaxFault {
 /// Returns the first fault, or else whether the text has an unquoted `{{ … }}`, which YAML reads as
 /// a mapping whose key is a mapping.
 fn check(format: ValueFormat, text: &str) -> Result<bool, SyntaxFault> {
-    let mut names = FieldNames::default();
+    let mut names = DuplicateFinder::default();
     let mut has_placeholder = false;
     if format == ValueFormat::Json {
         json::names(text, &mut |object, at, name| names.add(object, at, name))
@@ -260,14 +260,14 @@ fn check(format: ValueFormat, text: &str) -> Result<bool, SyntaxFault> {
 
 /// Finds the first name that a mapping has twice.
 #[derive(Default)]
-struct FieldNames {
+struct DuplicateFinder {
     known: BTreeSet<String>,
     /// Each name so far, after the number of its mapping, with its offset in the text.
     all: Vec<(String, usize)>,
     is_repeated: bool,
 }
 
-impl FieldNames {
+impl DuplicateFinder {
     fn add(&mut self, mapping: usize, offset: usize, name: &str) {
         if !self.is_repeated {
             let entry = format!("{mapping} {name}");

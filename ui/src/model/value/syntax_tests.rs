@@ -1,3 +1,5 @@
+//! Tests of the rule for JSON and YAML, and of the faults that it finds.
+
 use super::{
     super::record::RecordStamps,
     ValueFormat::{Json, Yaml},

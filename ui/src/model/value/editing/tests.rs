@@ -1,3 +1,5 @@
+//! Tests of the editor's states: drafts, saves and conflicts.
+
 use super::*;
 
 fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
