@@ -64,6 +64,9 @@ impl TroubleStory {
             }
             _ => {}
         }
+        // Recovery stops a node, and one without a disk would lose its copy of the data.
+        let mut statuses = members.iter().flat_map(|it| &it.status);
+        story.offers_recovery &= statuses.any(|it| it.disk.is_some());
         story.choose_step(&advice);
         if verdict.kind == "degraded" {
             story.tell_absence(members);

@@ -84,7 +84,21 @@ fn no_majority() -> Scene {
     let scene = Scene::of(3)
         .without("node1", REFUSED)
         .without("node2", REFUSED);
-    scene.with("node0", |it| it.quorum_ack_age_ms = Some(9_000))
+    scene.with("node0", |it| {
+        it.quorum_ack_age_ms = Some(9_000);
+        it.disk = Some(DiskStatus {
+            state: DiskState::Ok,
+            free_bytes: 2,
+            reserve_bytes: 1,
+        });
+    })
+}
+
+#[test]
+fn recovery_is_offered_only_with_a_disk() {
+    assert!(no_majority().story().offers_recovery);
+    let in_memory = no_majority().with("node0", |it| it.disk = None);
+    assert!(!in_memory.story().offers_recovery);
 }
 
 #[test]
