@@ -85,9 +85,21 @@ impl MaskedText {
                 &all
             };
             let is_telling = secret.len() >= if is_data(secret) { 4 } else { 6 };
-            is_telling && shown.contains(secret) && (*is_sure || !self.values.contains(secret))
+            let is_shown = match is_word && secret.len() < 6 {
+                true => has_word(shown, secret),
+                false => shown.contains(secret),
+            };
+            is_telling && is_shown && (*is_sure || !self.values.contains(secret))
         })
     }
+}
+
+/// Finds `test` in `a test` and in the option `-ptest`, but not in `latest`.
+fn has_word(text: &str, word: &str) -> bool {
+    let mut parts = text.split(|it: char| !it.is_ascii_alphabetic() && it != '-');
+    parts.any(|part| {
+        part.split('-').any(|it| it == word) || (part.starts_with('-') && part.ends_with(word))
+    })
 }
 
 /// Returns true if JSON or YAML has data in a field such as `db_pass` or `credentials`, or in the

@@ -21,6 +21,24 @@ fn diff(old: &str, new: &str) -> ValueComparison {
 }
 
 #[test]
+fn likely_secrets_beside_a_password_are_masked_too() {
+    let text = "password: hunter2\nslack_webhook: https://chat.example/T0/Xy12\nsalt: 9fA3c1\n\
+        jwt_key: correcthorsebattery\npool: 5";
+    assert_eq!(
+        shown(text).replace("(hidden)", "§"),
+        "password: §\nslack_webhook: §\nsalt: §\njwt_key: §\npool: 5"
+    );
+}
+
+#[test]
+fn a_short_password_within_another_word_is_not_a_repetition() {
+    assert!(shown("image: app:latest\npassword: test").contains("app:latest"));
+    for command in ["ping -ptest", "login test", "a-test"] {
+        assert!(!shown(&format!("run: {command}\npassword: test")).contains("test"));
+    }
+}
+
+#[test]
 fn a_password_hides_only_itself() {
     for (text, expected) in [
         (

@@ -32,8 +32,8 @@ const SECRET_FIELDS: [&str; 9] = [
     "accesskey",
 ];
 /// Endings of the names that are always doubtful.
-const DOUBTFUL_FIELDS: &str =
-    "authorization accountkey encryptionkey signingkey masterkey licensekey keydata";
+const DOUBTFUL_FIELDS: &str = "authorization accountkey encryptionkey signingkey masterkey \
+    licensekey keydata webhook webhookurl salt";
 /// Bytes of an assigned value that are looked at.
 const ASSIGNED_BYTES: usize = 64;
 
@@ -122,8 +122,9 @@ pub(super) fn has_secret_field(text: &str) -> bool {
 /// `signing_key`, or any `key` or `auth` whose value is not a plain word.
 pub(super) fn is_doubtful(name: &str, value: &str) -> bool {
     let letters = name.to_ascii_lowercase().replace(['_', '-'], "");
-    let is_opaque = value.len() >= 8
-        && value.contains(|it: char| it.is_ascii_digit() || it.is_ascii_uppercase());
+    let is_mixed = value.contains(|it: char| it.is_ascii_digit() || it.is_ascii_uppercase());
+    let is_long_word = value.len() >= 16 && value.bytes().all(|it| it.is_ascii_alphabetic());
+    let is_opaque = (value.len() >= 8 && is_mixed) || is_long_word;
     DOUBTFUL_FIELDS.split(' ').any(|it| letters.ends_with(it))
         || (is_opaque && (letters.ends_with("key") || letters.ends_with("auth")))
 }
