@@ -36,6 +36,12 @@ test('"New key" asks before it stores broken JSON under a name that ends in .jso
   await by('key-create').click();
   await shows('create-said', /not valid JSON.*Line 1, column 9/);
   await assert.rejects(record('limits.json'), /404/);
+  // The warning is about the name too, so another name takes it away.
+  await by('key-name').fill('limits.txt');
+  await by('create-said').filter({ hasText: 'not valid' }).waitFor({ state: 'hidden' });
+  await by('key-name').fill('limits.json');
+  await by('key-create').click();
+  await shows('create-said', /not valid JSON/);
   await by('key-create').click();
   await shows('toast', 'Created limits.json');
   const { value, content_type } = await record('limits.json');

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use super::{
     json,
-    record::{KeyRecord, beginning},
+    record::{KeyRecord, RecordStamps, beginning},
     yaml::{self, NodeKind, YamlNode, without_mark},
 };
 use crate::model::invisible::visible;
@@ -216,7 +216,13 @@ impl SyntaxLoss {
     /// Checks `new`, which is `None` for binary data, as the successor of `old` under the key `name`.
     #[must_use]
     pub fn of(name: &str, old: Option<&KeyRecord>, new: Option<&str>) -> Option<Self> {
-        let rule = SyntaxRule::of(name, old);
+        // A new key is judged by the content type that it will get.
+        let is_new = old.is_none_or(|it| it.bytes.is_empty() && it.content_type.is_empty());
+        let typed = is_new.then(|| {
+            let chosen = content_type(name, new.unwrap_or_default());
+            KeyRecord::new(Vec::new(), chosen.to_owned(), RecordStamps::default())
+        });
+        let rule = SyntaxRule::of(name, typed.as_ref().or(old));
         let sentence = match (rule.old, new) {
             (OldValue::Broken | OldValue::Foreign, _) => return None,
             (_, Some(text)) => rule.first_fault(text, false)?.sentence(),

@@ -1,7 +1,6 @@
 //! Tests of the rule for JSON and YAML, and of the faults that it finds.
 
 use super::{
-    super::record::RecordStamps,
     ValueFormat::{Json, Yaml},
     *,
 };
@@ -23,6 +22,14 @@ fn loss(name: &str, old: &str, new: &str) -> Option<SyntaxLoss> {
 
 fn fault(name: &str, text: &str) -> Option<String> {
     Some(SyntaxRule::of(name, None).fault(text)?.sentence())
+}
+
+#[test]
+fn a_new_key_that_will_be_stored_as_json_is_checked_as_json() {
+    let twice = Some(r#"{"a":1,"a":2}"#);
+    assert!(SyntaxLoss::of("app/limits", None, twice).is_some());
+    assert_eq!(SyntaxLoss::of("app/limits.txt", None, twice), None);
+    assert_eq!(SyntaxLoss::of("app/limits", None, Some("{a")), None);
 }
 
 #[test]

@@ -178,6 +178,11 @@ impl CreateForm {
         Effect::new(move || {
             self.name.track();
             self.exists.set(0);
+            // A warning about the syntax was for the name before.
+            if self.warned.get_untracked().is_some() {
+                self.warned.set(None);
+                self.message.set(UserMessage::default());
+            }
         });
         LiveResource::<()>::new(self.name.into(), async move |name, _| {
             self.look_up(name).await
