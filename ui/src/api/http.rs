@@ -301,7 +301,7 @@ impl HttpReply {
         let tag = self.header("etag").unwrap_or_default();
         etag::revision(&tag).ok_or_else(|| {
             ApiError::Malformed(format!(
-                "the ETag `{tag}` has no revision. Check the proxy."
+                "the ETag “{tag}” has no revision. Check the proxy."
             ))
         })
     }

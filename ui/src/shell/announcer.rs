@@ -4,6 +4,7 @@ use leptos::prelude::*;
 
 use crate::{
     api::{Health, Live},
+    model::live::story::TroubleStory,
     parts::Line,
 };
 
@@ -33,7 +34,10 @@ pub(super) fn Announcer() -> impl IntoView {
         let verdict = health.trouble();
         let label = verdict.as_ref().map(|it| it.label.clone());
         if label != last.flatten() {
-            message.set(verdict.map(|it| it.headline).unwrap_or_default());
+            let cluster = live.cluster.get_untracked();
+            let story = verdict.map(|it| TroubleStory::of(&it, cluster.as_deref(), ""));
+            let text = story.map(|it| format!("{}. {}", it.headline, it.consequence));
+            message.set(text.unwrap_or_default());
         }
         label
     });

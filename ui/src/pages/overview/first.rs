@@ -73,7 +73,7 @@ pub(super) fn FirstSteps() -> impl IntoView {
                     </li>
                     <li data-done=move || is_done(2)>
                         <a href=link_to(Screen::Nodes, "add", "true")>"Add two more nodes"</a>
-                        ": then any one node may fail. " {mark(2)}
+                        ": then the cluster survives 1 failure. " {mark(2)}
                     </li>
                 </ol>
                 <Show when=move || !is_done(0)>
