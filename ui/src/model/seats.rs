@@ -137,11 +137,7 @@ pub(crate) mod tests {
             memory: None,
             multi: None,
             leader_contact_age_ms: None,
-            followers: if leads {
-                (1..voters).map(follower).collect()
-            } else {
-                Vec::new()
-            },
+            followers: (1..voters).filter(|_| leads).map(follower).collect(),
             members: (0..voters).rev().map(member).collect(),
             read_replicas: Vec::new(),
             non_voter: false,

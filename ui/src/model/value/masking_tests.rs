@@ -38,114 +38,117 @@ fn a_short_password_within_another_word_is_not_a_repetition() {
     }
 }
 
+/// Texts, each with what is shown of it. `§` stands for a mask.
+const MASKED_TEXTS: &[(&str, &str)] = &[
+    (
+        r#"{"host":"db","password":"a\"b","pool":4}"#,
+        r#"{"host":"db","password":§,"pool":4}"#,
+    ),
+    (
+        "{\n\t\"pass\\u0077ord\": \"\\ud83d\\udd11\"\n}",
+        "{\n\t\"pass\\u0077ord\": §\n}",
+    ),
+    (
+        r#"{"tokens": {"abc": ["d"]} , "é": 1}"#,
+        r#"{"tokens": § , "é": 1}"#,
+    ),
+    (
+        "\u{feff}é: ü\r\npassword: 'a'\r\n\r\nb: 1\r\n",
+        "é: ü\r\npassword: §\r\n\r\nb: 1\r\n",
+    ),
+    (
+        "db_pass: !vault &a b # was c\nd: 1 # Size",
+        "db_pass: §\nd: 1 # Size",
+    ),
+    ("password: | # a\n  b\n\n  c\n\nd: 1", "password: §\n\nd: 1"),
+    ("password: a\n  b\nc: 1", "password: §\nc: 1"),
+    (
+        "a:\n  password:\n    \"b\n    c\"\n  d: 1",
+        "a:\n  password: §\n  d: 1",
+    ),
+    (
+        "credentials:\n  user: a\n  b:\n  # c\nd: 1",
+        "credentials: §\nd: 1",
+    ),
+    ("passwords:\n- a\n- b\nc: 1", "passwords: §\nc: 1"),
+    (
+        "a:\n- token: b\n- c: 1\n  token:\n---\nsecret: d",
+        "a:\n- token: §\n- c: 1\n  token:\n---\nsecret: §",
+    ),
+    ("a: {token: b, c: [d]} # e", "a: {token: §, c: [d]} # §"),
+    (
+        "password: a\nusePassword: true",
+        "password: §\nusePassword: §",
+    ),
+    ("# The password was a\npassword: b", "# §\npassword: §"),
+    (
+        "a: &a {b: 1}\nc: *a\ntoken: d",
+        "a: &a {b: 1}\nc: *a\ntoken: §",
+    ),
+    (
+        "url: postgres://app:secret@db/shop",
+        "url: postgres://app:§@db/shop",
+    ),
+    (
+        r#"{"a": "redis://:p@s/s:#?@db"}"#,
+        r#"{"a": "redis://:§@db"}"#,
+    ),
+    (r#"{"a": "redis://u:p\u0073@db"}"#, r#"{"a": §}"#),
+    ("a: amqp://me@x.org:b@mq", "a: amqp://§@mq"),
+    (
+        "a: u:b@tcp(db)/c\nd: https://e@git\npw: f",
+        "a: u:§@tcp(db)/c\nd: https://§@git\npw: §",
+    ),
+    (
+        "a: http://db:80/b\nc: d@e.org\npw: f",
+        "a: http://db:80/b\nc: d@e.org\npw: §",
+    ),
+    (
+        "a: {key: db password, value: b}\npw: c",
+        "a: {key: §, value: §}\npw: §",
+    ),
+    (
+        "a: 'to: u:b@db c@sha256:1'\npw: d",
+        "a: 'to: u:§@db c@sha256:1'\npw: §",
+    ),
+    (
+        "a: Server=tcp:db;Password=b@c\nd: db:1 --pw e@f",
+        "a: §\nd: §",
+    ),
+    (
+        "a: redis://u:secret@db:1/b?c=d",
+        "a: redis://u:§@db:1/b?c=d",
+    ),
+    (
+        "pw: a\nauth: dTpodW50\nkey: app\nb: [APP_KEY=base64:c]",
+        "pw: §\nauth: §\nkey: app\nb: [§]",
+    ),
+    (
+        "#  - secretName: a\n# db_pass:\n#   b\npassword: c",
+        "# §\npassword: §",
+    ),
+    (
+        "existingSecret: shop\na: http://shop-${B:c}/d",
+        "existingSecret: §\na: http://shop-${B:c}/d",
+    ),
+    ("env:\n- API_KEY=a\n- MODE=b", "env:\n- §\n- MODE=b"),
+    (
+        "a: [--password, b, c, --pw d]\npw: e",
+        "a: [--password, §, c, §]\npw: §",
+    ),
+    (
+        r#"{"a": "{\"token\": \"b\"}", "c": 1}"#,
+        r#"{"a": §, "c": 1}"#,
+    ),
+    (
+        "env:\n- value: a\n  name: DB_PASSWORD\n- name: MODE\n  value: b",
+        "env:\n- value: §\n  name: DB_PASSWORD\n- name: MODE\n  value: b",
+    ),
+];
+
 #[test]
 fn a_password_hides_only_itself() {
-    for (text, expected) in [
-        (
-            r#"{"host":"db","password":"a\"b","pool":4}"#,
-            r#"{"host":"db","password":§,"pool":4}"#,
-        ),
-        (
-            "{\n\t\"pass\\u0077ord\": \"\\ud83d\\udd11\"\n}",
-            "{\n\t\"pass\\u0077ord\": §\n}",
-        ),
-        (
-            r#"{"tokens": {"abc": ["d"]} , "é": 1}"#,
-            r#"{"tokens": § , "é": 1}"#,
-        ),
-        (
-            "\u{feff}é: ü\r\npassword: 'a'\r\n\r\nb: 1\r\n",
-            "é: ü\r\npassword: §\r\n\r\nb: 1\r\n",
-        ),
-        (
-            "db_pass: !vault &a b # was c\nd: 1 # Size",
-            "db_pass: §\nd: 1 # Size",
-        ),
-        ("password: | # a\n  b\n\n  c\n\nd: 1", "password: §\n\nd: 1"),
-        ("password: a\n  b\nc: 1", "password: §\nc: 1"),
-        (
-            "a:\n  password:\n    \"b\n    c\"\n  d: 1",
-            "a:\n  password: §\n  d: 1",
-        ),
-        (
-            "credentials:\n  user: a\n  b:\n  # c\nd: 1",
-            "credentials: §\nd: 1",
-        ),
-        ("passwords:\n- a\n- b\nc: 1", "passwords: §\nc: 1"),
-        (
-            "a:\n- token: b\n- c: 1\n  token:\n---\nsecret: d",
-            "a:\n- token: §\n- c: 1\n  token:\n---\nsecret: §",
-        ),
-        ("a: {token: b, c: [d]} # e", "a: {token: §, c: [d]} # §"),
-        (
-            "password: a\nusePassword: true",
-            "password: §\nusePassword: §",
-        ),
-        ("# The password was a\npassword: b", "# §\npassword: §"),
-        (
-            "a: &a {b: 1}\nc: *a\ntoken: d",
-            "a: &a {b: 1}\nc: *a\ntoken: §",
-        ),
-        (
-            "url: postgres://app:secret@db/shop",
-            "url: postgres://app:§@db/shop",
-        ),
-        (
-            r#"{"a": "redis://:p@s/s:#?@db"}"#,
-            r#"{"a": "redis://:§@db"}"#,
-        ),
-        (r#"{"a": "redis://u:p\u0073@db"}"#, r#"{"a": §}"#),
-        ("a: amqp://me@x.org:b@mq", "a: amqp://§@mq"),
-        (
-            "a: u:b@tcp(db)/c\nd: https://e@git\npw: f",
-            "a: u:§@tcp(db)/c\nd: https://§@git\npw: §",
-        ),
-        (
-            "a: http://db:80/b\nc: d@e.org\npw: f",
-            "a: http://db:80/b\nc: d@e.org\npw: §",
-        ),
-        (
-            "a: {key: db password, value: b}\npw: c",
-            "a: {key: §, value: §}\npw: §",
-        ),
-        (
-            "a: 'to: u:b@db c@sha256:1'\npw: d",
-            "a: 'to: u:§@db c@sha256:1'\npw: §",
-        ),
-        (
-            "a: Server=tcp:db;Password=b@c\nd: db:1 --pw e@f",
-            "a: §\nd: §",
-        ),
-        (
-            "a: redis://u:secret@db:1/b?c=d",
-            "a: redis://u:§@db:1/b?c=d",
-        ),
-        (
-            "pw: a\nauth: dTpodW50\nkey: app\nb: [APP_KEY=base64:c]",
-            "pw: §\nauth: §\nkey: app\nb: [§]",
-        ),
-        (
-            "#  - secretName: a\n# db_pass:\n#   b\npassword: c",
-            "# §\npassword: §",
-        ),
-        (
-            "existingSecret: shop\na: http://shop-${B:c}/d",
-            "existingSecret: §\na: http://shop-${B:c}/d",
-        ),
-        ("env:\n- API_KEY=a\n- MODE=b", "env:\n- §\n- MODE=b"),
-        (
-            "a: [--password, b, c, --pw d]\npw: e",
-            "a: [--password, §, c, §]\npw: §",
-        ),
-        (
-            r#"{"a": "{\"token\": \"b\"}", "c": 1}"#,
-            r#"{"a": §, "c": 1}"#,
-        ),
-        (
-            "env:\n- value: a\n  name: DB_PASSWORD\n- name: MODE\n  value: b",
-            "env:\n- value: §\n  name: DB_PASSWORD\n- name: MODE\n  value: b",
-        ),
-    ] {
+    for &(text, expected) in MASKED_TEXTS {
         assert_eq!(shown(text).replace("(hidden)", "§"), expected);
     }
 }
