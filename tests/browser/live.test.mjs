@@ -36,6 +36,8 @@ const NOT_COMPARED = [
   '[data-testid=value-refreshed]', '[data-testid=lock-handed]', '[data-testid=rate]', '[data-testid=lab-path]',
   '.ev-numbers', '.ov-load', '[data-chart]', '.ov-number', '[data-testid=list-figure]',
   '[data-testid=node-disk]', '[data-testid=node-sync]', '[data-testid=seat-problem]', '.ov-state',
+  // Events also draws rows above its frame, out of sight. Their number follows the frame's height, not the data.
+  '[data-testid=event-row]:nth-last-child(n + 21)',
 ].join();
 
 let node;
