@@ -1,5 +1,10 @@
-# Saves a backup of the cluster of conclave.yaml every hour. docs/containers.md has the commands.
-# `kubectl delete -f` on this file deletes the backups too.
+# For clusters without a bucket: saves a backup of the cluster of conclave.yaml every hour, and keeps the newest 24.
+# The volume must have room for 25. `kubectl delete -f` on this file deletes the backups too.
+# Apply the file, and run the job once:
+#   kubectl apply -f backups.yaml &&
+#     kubectl create job conclave-backup-now --from cronjob/conclave-backup &&
+#     kubectl wait --for condition=Complete --timeout 5m job/conclave-backup-now &&
+#     kubectl delete job conclave-backup-now
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -1,4 +1,4 @@
-# Three secured nodes on one machine, or five with the profile `five`. docs/containers.md has the commands.
+# Three secured nodes on one machine, or five with the profile `five`. docs/docker.md has the commands.
 # Create the file `secret` beside this one first. Compose mounts it with its owner and mode, so give it to user 65532.
 # For etcd's API, uncomment the lines with its port.
 x-environment: &environment

@@ -1,4 +1,12 @@
-# Mounts the volume of backups.yaml for an hour, to copy files out. docs/containers.md has the commands.
+# Mounts the volume of backups.yaml for an hour. Any image with a statically linked /bin/busybox will do.
+# Copy the files into the folder `backups`:
+#   umask 077; set -o pipefail
+#   mkdir -p backups &&
+#     kubectl delete pod conclave-fetch --ignore-not-found &&
+#     kubectl apply -f fetch-backups.yaml &&
+#     kubectl wait --for condition=Ready --timeout 5m pod/conclave-fetch &&
+#     kubectl exec conclave-fetch -- busybox sh -c 'cd /backups && busybox tar cf - *.backup' | tar xf - -C backups &&
+#     kubectl delete pod conclave-fetch
 apiVersion: v1
 kind: Pod
 metadata:

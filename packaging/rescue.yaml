@@ -1,4 +1,4 @@
-# Mounts the volume of a stopped node for an hour, to save or reset its data. docs/containers.md has the commands.
+# Mounts the volume of a stopped node for an hour, to save or reset its data. docs/kubernetes.md has the commands.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,5 +1,5 @@
-# Restores a backup from standard input into a new volume for the first pod of conclave.yaml.
-# Run verify-backup.yaml before you delete the old volumes. docs/containers.md has the commands.
+# Restores a backup from standard input or a bucket into a new volume for the first pod of conclave.yaml.
+# Run verify-backup.yaml before you delete the old volumes. docs/kubernetes.md has the commands.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -27,6 +27,8 @@ spec:
     - name: restore
       image: conclave:0.8.0
       args: [restore, --in, "-", --out, /data, --id, conclave-0]
+      envFrom:
+        - secretRef: {name: conclave-bucket, optional: true}
       stdin: true
       stdinOnce: true
       securityContext:

@@ -1,4 +1,4 @@
-# Verifies a backup from standard input, and writes nothing. docs/containers.md has the commands.
+# Verifies a backup from standard input or a bucket, and writes nothing. docs/kubernetes.md has the commands.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -16,6 +16,8 @@ spec:
     - name: verify
       image: conclave:0.8.0
       args: [restore, --in, "-", --dry-run]
+      envFrom:
+        - secretRef: {name: conclave-bucket, optional: true}
       stdin: true
       stdinOnce: true
       securityContext:

@@ -42,7 +42,7 @@ jobs:
           persist-credentials: false
           # The long tier builds earlier releases.
           fetch-depth: 0
-      - if: matrix.job == 'long'
+      - if: matrix.job == 'long' || matrix.job == 'faults'
         uses: mamba-org/setup-micromamba@v2
       - uses: actions/setup-node@v5
         with:

@@ -4,11 +4,13 @@
 //! caller also reaches the other members directly.
 
 mod divergence;
+mod no_majority;
 mod problem_words;
 mod problems;
 mod secrets;
 mod settings;
 mod stalled_disks;
+mod strangers;
 mod two_leaders;
 
 pub use divergence::differing_members;
@@ -21,7 +23,8 @@ use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Ro
 pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
 /// How a stopped node becomes a new member without losing its unsent multi-master changes.
 pub const HOW_TO_REJOIN: &str = "Run conclave reset on its data directory, which keeps the folder \
-                                 `multi`, and start it with -join.";
+                                 `multi`, and start it with -join. If another machine now has its \
+                                 name, reset it with a new --id.";
 /// Share of the memory capacity from which the verdict warns, in percent.
 const MEMORY_WARNING: u64 = 90;
 
@@ -178,7 +181,8 @@ impl HealthVerdict {
     fn warn_of(&mut self, group: &[MemberProblem]) {
         let names: Vec<&str> = group.iter().map(|it| it.node.as_str()).collect();
         let words = group[0].kind.words(&names);
-        self.warn(&words.label, &words.summary, &words.advice);
+        let summary = strangers::headline(&group[0]).unwrap_or(&words.summary);
+        self.warn(&words.label, summary, &words.advice);
     }
 }
 
@@ -281,81 +285,6 @@ impl<'a> MemberViews<'a> {
         self.without_majority(problems, direct)
     }
 
-    fn without_majority(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> HealthVerdict {
-        let (node, all, up) = (&self.status.node, self.voters(), self.voters_up());
-        let works = format!("On {node}, only stale reads and multi-master keys work.");
-        if let Some(leader) = direct.iter().find(|other| is_confirmed_leader(other)) {
-            let leader = &leader.node;
-            let headline = format!("{node} is cut off. {leader} is the leader, the cluster works.");
-            let advice = format!("Use another node, and check the network of {node}.");
-            return HealthVerdict::new("cut-off", Tone::Warn, "Cut off", headline)
-                .advising(&works, &advice);
-        }
-        if up >= self.majority() {
-            let headline =
-                format!("No leader: {up} of {all} voters are electing one. Writes wait.");
-            let advice = "An election takes about a second. If it lasts, run conclave doctor.";
-            return HealthVerdict::new("electing", Tone::Warn, "No leader", headline)
-                .advising(&works, advice);
-        }
-        let headline =
-            format!("No majority: {node} reaches {up} of {all} voters. Writes are refused.");
-        HealthVerdict::new("no-quorum", Tone::Danger, "No majority", headline)
-            .advising(&works, &self.way_to_majority(problems, direct))
-    }
-
-    /// The advice for a node that reaches no majority.
-    fn way_to_majority(self, problems: &[MemberProblem], direct: &[&NodeStatus]) -> String {
-        let node = &self.status.node;
-        if self.voters() == 0 {
-            return format!("{node} has not received the list of members yet. Check its network.");
-        }
-        let (mut lost, mut running, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
-        for problem in problems.iter().filter(|it| it.costs_a_vote) {
-            let names = match problem.kind {
-                ProblemKind::LostData | ProblemKind::OtherCluster | ProblemKind::Rejoining => {
-                    &mut lost
-                }
-                ProblemKind::VoterDown | ProblemKind::OtherSecret => {
-                    if direct.iter().any(|other| other.id == problem.id) {
-                        &mut running
-                    } else {
-                        &mut stopped
-                    }
-                }
-                _ => continue,
-            };
-            names.push(problem.node.as_str());
-        }
-        // No start helps, and these nodes cannot heal without a leader.
-        if self.voters() - lost.len() < self.majority() {
-            return format!(
-                "The data of {} is missing or outdated. First check that the right volumes are \
-                 mounted. If the data is gone, stop all nodes, and compare their directories with \
-                 conclave recover --dry-run.",
-                listed(&lost, "and")
-            );
-        }
-        match self
-            .majority()
-            .saturating_sub(self.voters_up() + running.len())
-        {
-            0 => format!(
-                "{node} cannot reach {}, although {} running. Check the network between the nodes.",
-                listed(&running, "and"),
-                if running.len() == 1 {
-                    "it is"
-                } else {
-                    "they are"
-                },
-            ),
-            needed => format!(
-                "{} If the other nodes are running, {node} is cut off from them: check the network.",
-                start(&stopped, needed)
-            ),
-        }
-    }
-
     /// The names of the voters whose disk is in one of these states.
     fn disks(self, states: &[DiskState]) -> Vec<&'a str> {
         let has = |it: &NodeStatus| it.disk.is_some_and(|disk| states.contains(&disk.state));
@@ -383,7 +312,8 @@ impl<'a> MemberViews<'a> {
             let verdict = HealthVerdict::new("stalled", Tone::Danger, "Writes stalled", headline);
             return Some(verdict.advising(
                 "Stale reads and multi-master keys work.",
-                "Run conclave doctor. A disk may hang, or the network may drop large packets.",
+                "Run conclave doctor on the leader's machine, with the flags of that node. A disk \
+                 may hang, or the network may drop large packets.",
             ));
         }
         let memory = leader.memory.as_ref().filter(|memory| memory.full)?;
@@ -412,10 +342,11 @@ impl<'a> MemberViews<'a> {
         for group in groups().filter(|it| !costs_a_vote(it)) {
             verdict.warn_of(group);
         }
-        if problems
-            .iter()
-            .any(|it| it.kind == ProblemKind::DiskStalled)
-        {
+        let has = |kind| problems.iter().any(|it| it.kind == kind);
+        if has(ProblemKind::CertificateExpired) || has(ProblemKind::CertificateNotYetValid) {
+            "Clients that check the certificate cannot connect there."
+                .clone_into(&mut verdict.works);
+        } else if has(ProblemKind::DiskStalled) {
             "Reads and writes work on the other nodes.".clone_into(&mut verdict.works);
         }
         let memory = self.leader().unwrap_or(self.status).memory.as_ref();
@@ -471,15 +402,6 @@ impl<'a> MemberViews<'a> {
             ),
         };
         *verdict = HealthVerdict::new("healthy", tone, label, headline);
-    }
-}
-
-/// Asks to start `needed` of these nodes.
-fn start(names: &[&str], needed: usize) -> String {
-    match needed {
-        _ if needed >= names.len() => format!("Start {}.", listed(names, "and")),
-        1 => format!("Start {}. One is enough.", listed(names, "or")),
-        _ => format!("Start {needed} of {}.", listed(names, "and")),
     }
 }
 

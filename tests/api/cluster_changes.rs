@@ -48,3 +48,40 @@ async fn every_node_remembers_a_failover_and_how_long_the_old_leader_was_away() 
     cluster[others[0]].kill();
     wait_newest(&cluster[others[1]], "no_quorum", |it| it["ongoing"] == true).await;
 }
+
+/// Returns the texts of the node's changes of one kind.
+async fn texts(node: &TestNode, kind: &str) -> Vec<String> {
+    let timeline = node.get("/api/cluster/changes").await.json();
+    let changes = timeline["changes"].as_array().expect("a list").iter();
+    let texts = changes
+        .filter(|it| it["kind"] == kind)
+        .map(|it| &it["text"]);
+    texts
+        .map(|it| it.as_str().expect("a text").to_owned())
+        .collect()
+}
+
+#[tokio::test]
+async fn quick_restarts_are_listed_and_a_start_invents_no_change() {
+    let mut cluster = Cluster::start().await;
+    let (leader, follower) = (cluster.leader().await, cluster.followers().await[0]);
+    let restarted = format!("{} restarted", cluster[follower].name());
+    assert_eq!(texts(&cluster[follower], "restart").await, [""; 0]);
+    for count in 1..=2 {
+        cluster[follower].kill();
+        cluster[follower].start().await;
+        wait_for("the restart", NOTICED_WITHIN, async || {
+            let listed = texts(&cluster[leader], "restart").await;
+            let is_complete = listed == vec![restarted.clone(); count];
+            is_complete.then_some(()).ok_or(format!("{listed:?}"))
+        })
+        .await;
+    }
+    let node = &cluster[follower];
+    wait_newest(node, "leader", |_| true).await;
+    assert_eq!(texts(node, "restart").await, [restarted]);
+    assert_eq!(texts(node, "member").await, [""; 0]);
+    let series = node.get("/api/metrics/series").await.json();
+    let marks = series["marks"].as_array().expect("marks");
+    assert!(marks.iter().all(|it| it["kind"] != "member"), "{marks:?}");
+}

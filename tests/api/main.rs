@@ -37,6 +37,7 @@ mod request_log;
 mod requests;
 mod reset_command;
 mod scheduled_backups;
+mod stream_refusals;
 mod tools;
 mod transactions;
 mod watch;

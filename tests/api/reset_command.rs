@@ -62,6 +62,7 @@ async fn a_reset_node_brings_its_multi_master_keys_to_another_cluster() {
         assert!(done.stdout.contains(words), "{done:#?}");
     }
     assert!(done.stderr.contains("the only voter"), "{done:#?}");
+    assert!(!done.stdout.contains("replaces"), "{done:#?}");
     for gone in ["node.json", "raft", "suspended.json", "moving.json"] {
         assert!(!data.join(gone).exists(), "{gone}");
     }
@@ -96,7 +97,10 @@ async fn the_old_files_of_a_secured_node_are_recovered_with_its_secret() {
     let cluster = stopped(Cluster::builder().nodes(1).secured().start().await).await;
     let data = cluster[0].data_dir();
     let done = reset(&data, &[], 0).await;
-    assert!(done.stdout.contains("secret is kept"), "{done:#?}");
+    // The directory could be that of a clone which has never started.
+    for words in ["secret is kept", "member named `node0`", "--id NEW-NAME"] {
+        assert!(done.stdout.contains(words), "{done:#?}");
+    }
     let (whole, left) = (text(&data), text(&data.join("left-1")));
     let wrong = ["recover", "--data-dir", &whole, "--dry-run"];
     let refused = run(cluster.folder(), &wrong, 65).await;
@@ -107,6 +111,26 @@ async fn the_old_files_of_a_secured_node_are_recovered_with_its_secret() {
         assert!(found.stdout.contains(words), "{found:#?}");
     }
     assert!(cluster.folder().join("My Data/secret").exists());
+}
+
+#[tokio::test]
+async fn the_old_cluster_is_disabled_first_and_only_if_the_new_one_replaces_it() {
+    let cluster = stopped(Cluster::single().await).await;
+    let (folder, data) = (cluster.folder(), text(&cluster[0].data_dir()));
+    run(folder, &["backup", "--data-dir", &data, "--out", "b"], 0).await;
+    let recover = ["recover", "--data-dir", &data, "--out", "recovered"];
+    let restore = ["restore", "--in", "b", "--out", "restored"];
+    for (line, in_image) in [(recover, "false"), (restore, "true")] {
+        let env = [("CONCLAVE_IN_IMAGE", in_image)];
+        let done = run_in(folder, &line, &env, DONE_WITHIN).await;
+        let (first, then) = done.stdout.split_once("start it:").expect("a command");
+        let condition = "if this replaces the old cluster, ";
+        let disable = format!("{condition}first stop and disable");
+        assert!(first.contains(&disable), "{done:#?}");
+        let resetting = then.lines().find(|it| it.contains("conclave reset"));
+        let is_conditional = resetting.is_some_and(|it| it.starts_with(condition));
+        assert!(is_conditional, "{done:#?}");
+    }
 }
 
 #[tokio::test]
@@ -133,14 +157,15 @@ async fn a_copy_needs_a_new_name_or_an_original_that_is_gone() {
     let (before, path) = (contents(&data), text(&data));
     for flags in [&[][..], &["--id", "node0"], &["--without-multi"]] {
         let refused = reset(&data, flags, 65).await;
-        refused.assert_refused(&["copy", "--id", "--original-gone"]);
+        refused.assert_refused(&["copy", "--id", "--original-gone", "disabled"]);
     }
     reset(&data, &["--keep-data"], 64).await;
     run(folder, &["recover", "--data-dir", &path, "--dry-run"], 0).await;
     run(folder, &["backup", "--data-dir", &path, "--out", "b"], 0).await;
     assert_eq!(contents(&data), before);
 
-    reset(&data, &["--original-gone", "--keep-data"], 0).await;
+    let cleared = reset(&data, &["--original-gone", "--keep-data"], 0).await;
+    assert!(cleared.stdout.contains("stop and disable"), "{cleared:#?}");
     let bound = fs::read_to_string(data.join("lower-bound")).expect("the bound");
     assert!(!bound.contains("original_at") && !data.join("reset.json").exists());
 
@@ -151,7 +176,8 @@ async fn a_copy_needs_a_new_name_or_an_original_that_is_gone() {
     assert_eq!(name_in(&data), "staging");
     write(&data.join("reset.json"), "{");
     reset(&data, &["--id", "node0"], 65).await;
-    reset(&data, &["--id", "node0", "--original-gone"], 0).await;
+    let done = reset(&data, &["--id", "node0", "--original-gone"], 0).await;
+    assert!(done.stdout.contains("stop and disable"), "{done:#?}");
     assert_eq!(name_in(&data), "node0");
 }
 

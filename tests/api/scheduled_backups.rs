@@ -107,6 +107,21 @@ async fn a_restart_makes_a_backup_only_if_one_is_due_and_removes_only_own_files(
 }
 
 #[tokio::test]
+async fn restore_suspects_a_missing_multi_master_part_only_under_another_name() {
+    let folder = TempDir::new().unwrap();
+    let target = folder.path();
+    let cluster = single(target, "-backup-keep=1").await;
+    let name = wait_saved(&cluster[0], 1).await;
+    std::os::unix::fs::symlink(&name, target.join("latest")).unwrap();
+    fs::copy(target.join(&name), target.join("copy")).unwrap();
+    for file in [name.as_str(), "latest", "copy"] {
+        let verified = run(target, &["restore", "--dry-run", "--in", file], 0).await;
+        let has_hint = verified.stderr.contains("no multi-master part");
+        assert_eq!(has_hint, file == "copy", "{verified:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_missing_directory_is_reported_and_used_once_it_exists() {
     let folder = TempDir::new().unwrap();
     let target = folder.path().join("mount");
@@ -133,12 +148,44 @@ async fn settings_that_would_keep_no_backup_are_refused() {
         ("config -backup-keep 3", "needs -backup-dir"),
         ("config -backup-dir b -backup-keep 0", "backup-keep"),
         ("config -backup-dir b -backup-every 0", "shorter than 1s"),
+        ("config -backup-dir s3://b", "use -backup-url"),
+        ("config -backup-url s3://b -backup-keep any", "or `all`"),
         ("config -backup-dir ./d/b d", "outside the data directory"),
+        ("config -backup-dir b -backup-url s3://b/p/", "exclude each"),
+        ("config -backup-url https://b/p/", "s3://BUCKET/PREFIX/"),
+        ("config -backup-url s3://key:secret@b/p/", "credentials"),
     ] {
         let arguments: Vec<_> = line.split(' ').collect();
         run(folder.path(), &arguments, 64)
             .await
             .assert_refused(&[reason]);
+    }
+}
+
+#[tokio::test]
+async fn the_url_of_a_bucket_is_never_taken_for_a_local_path() {
+    let folder = TempDir::new().unwrap();
+    fs::write(folder.path().join("file"), "a backup").unwrap();
+    let node = format!("localhost:{}", conclave_tests::Ports::reserve().http);
+    for line in [
+        &format!("backup --addr {node} --out s3://acme/prod"),
+        "restore --in file --out s3://acme/prod",
+    ] {
+        let arguments: Vec<_> = line.split(' ').collect();
+        let refused = run(folder.path(), &arguments, 73).await;
+        refused.assert_refused(&["in a bucket"]);
+    }
+    assert!(!folder.path().join("s3:").exists());
+}
+
+#[tokio::test]
+async fn a_file_sets_the_retention_as_a_number_or_as_all() {
+    let folder = TempDir::new().unwrap();
+    for line in ["backup-keep = 3", "backup-keep = \"all\""] {
+        let settings = format!("backup-url = 's3://b/prod'\n{line}\n");
+        fs::write(folder.path().join("node.toml"), settings).unwrap();
+        let shown = run(folder.path(), &["config", "-c", "node.toml"], 0).await;
+        assert!(shown.stdout.contains(line), "{shown:?}");
     }
 }
 

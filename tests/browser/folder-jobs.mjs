@@ -129,6 +129,8 @@ async function undoDeletion(site) {
   await shows('toast', '10,000 added.');
   const { count, keys } = await list('big/');
   assert.deepEqual([count, keys[0].value], [10_000, 'value 0']);
+  // The open row pauses the log, which lists new rows only while it is scrolled near its end.
+  await having('events-pause', 'Resume').click();
   await page.locator(`[data-testid=event-row][data-revision="${keys[0].mod_revision}"]`, { hasText: /Created.*10,000 keys/ }).waitFor();
 }
 

@@ -125,7 +125,7 @@ test('dead, which Nodes still lists afterwards', async (t) => {
   await eventually('the peer has noted it', async () => (await outages()).some((/** @type {any} */ it) => it.kind === 'unreachable' && it.ongoing));
   await cluster.start(MEMBER);
   await healthy();
-  await shows(peerPage, 'node-marks', /node0 was unreachable.*Away for [\d.]+ s/);
+  await shows(peerPage, 'node-marks', /node0 restarted.*Away for (at least )?[\d.]+ s/);
   await shows(peerPage, 'node-marks-since', /^Seen by node1 since .* Times in UTC/);
 });
 

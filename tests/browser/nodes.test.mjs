@@ -261,6 +261,27 @@ test('earlier outages are listed by day, five at first, and repeats are merged',
   assert.deepEqual(await axe(page), []);
 });
 
+test('restarts are listed with the time away, and repeats are merged', async (t) => {
+  const { page, close } = await open(browser, 'about:blank');
+  t.after(close);
+  const [minute, noon] = [60_000, Date.UTC(2020, 2, 10, 11)];
+  const change = (time_ms, kind, node, duration_ms) => ({ time_ms, kind, node, duration_ms, term: null, text: kind, ongoing: false, found_at_start: false });
+  const crash = (at, node, away) => [change(at, 'unreachable', node, away), change(at + away - 1_000, 'restart', node, null)];
+  const changes = [
+    change(noon - 60 * minute, 'restart', 'node0', null),
+    ...crash(noon - 30 * minute, 'node1', 9_000),
+    ...[0, 2, 5].flatMap((at) => crash(noon + at * minute, 'node2', 7_000)),
+  ];
+  await page.route('**/api/cluster/changes', (route) => route.fulfill({ json: { node: leader, since_ms: noon - 90 * minute, changes } }));
+  await page.goto(`${cluster.node(leader).url}/ui/nodes`);
+  await page.getByRole('heading', { name: 'Earlier outages and restarts' }).waitFor();
+  const rows = page.getByTestId('node-marks').locator('li');
+  await rows.nth(2).waitFor();
+  // Without the day and the time, which depend on the page's zone.
+  const lines = await rows.evaluateAll((all) => all.map((it) => [...it.children].slice(2).map((cell) => cell.textContent.trim()).join('|')));
+  assert.deepEqual(lines, ['node2 restarted 3 times in 5 min|Away for 21 s in all. Show each', 'node1 restarted|Away for 9 s', 'node0 restarted|']);
+});
+
 test('in a full cluster, each member has the free memory of its own limit', async (t) => {
   const nodes = [];
   t.after(() => Promise.all(nodes.map((node) => node.stop())));

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { after, before } from 'node:test';
-import { FAULTS, inspect, launch, open } from './browser.mjs';
+import { FAULTS, inspect, launch, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { fill, shows, siteOf } from './jobs.mjs';
 import { startNode } from './node.mjs';
@@ -99,6 +99,8 @@ test('one node down, then the majority, then the node that serves the page', asy
   await page.getByText('If their disks are lost for good').click();
   await inspect(page, 'outage-folds');
   await shows(page, 'bar-recover', 'conclave recover --dry-run');
+  // The page announces no end of an outage that it has shown for under a second.
+  await readBar(page);
   // One node ends the outage, and the notice may be gone before the other is ready.
   await Promise.all([cluster.start(one), cluster.start(other), shows(page, 'caught-up', 'The outage is over.')]);
   await cluster.kill(leader);

@@ -47,6 +47,10 @@ within() {
 }
 # stop PID [SIGNAL]
 stop() { { kill "-${2:-KILL}" "$1"; wait "$1"; } 2>/dev/null || true; }
+# certificate NAME OPENSSL_ARGUMENTS...: writes NAME.pem and NAME.key.
+certificate() {
+  openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj "/CN=$1" -keyout "$1.key" -out "$1.pem" "${@:2}" 2>/dev/null
+}
 has_ended() { ! kill -0 "$1" 2>/dev/null; }
 
 # Node N has the data directory data/nN, and the ports 1100N (HTTP), 1200N (Raft) and 2379N (etcd).

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Moves a Kubernetes cluster from etcd to Conclave, as docs/etcd.md describes. etcd requires client
+# Moves a Kubernetes cluster from etcd to Conclave, as docs/etcd-move.md describes. etcd requires client
 # certificates. The controller manager is never restarted.
 # shellcheck source=tests/etcd-clients/kube.sh
 source "$(dirname "$0")/kube.sh"
@@ -13,10 +13,6 @@ tls=(--cacert ca.pem --cert client.pem --key client.key)
 on_old() { at "https://$old" "${tls[@]}" "$@"; }
 on_new() { at "${nodes[2]}" "$@"; }
 
-# certificate NAME OPENSSL_ARGUMENTS...
-certificate() {
-  openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj "/CN=$1" -keyout "$1.key" -out "$1.pem" "${@:2}" 2>/dev/null
-}
 start_etcd() {
   local signed=(-CA ca.pem -CAkey ca.key -addext basicConstraints=CA:FALSE)
   certificate ca

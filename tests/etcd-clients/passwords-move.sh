@@ -37,15 +37,24 @@ same "a warning without the root role" 2 "$(grep -cE 'has authentication|users c
 bash -ec "$(guide 'conclave backup')" 2>backup.log
 stop "$old"
 same "a single key is named" 1 "$(grep -c 'not granted: read access to the single key /other/' backup.log)"
-printed=$(grep -E '^(umask|conclave) ' backup.log)
-same "the guide shows the printed commands" "$(guide 'umask|conclave (secret|token)')" "$(grep -v night-job <<<"$printed")"
+printed=$(grep -E '^(umask|set|conclave) ' backup.log)
+same "the guide shows the printed commands" "$(guide 'umask|set |conclave (secret|token)')" "$(grep -v night-job <<<"$printed")"
+mkdir used
+echo kept | tee used/ca.pem >used/app.token
+(cd used && bash -c "$printed" 2>commands.log)
+same "the commands replace no file" $'kept\nkept' "$(cat used/ca.pem used/app.token)"
 bash -ec "$printed"
 bash -ec "$(guide 'conclave restore')"
+certificate old-ca
+certificate old-client -config /dev/null -CA old-ca.pem -CAkey old-ca.key -addext basicConstraints=CA:FALSE
 for n in 0 1 2; do
+  # Only n2 knows the authority of the programs' old certificates.
+  ((n < 2)) || export CONCLAVE_ETCD_CLIENT_CA=old-ca.pem
   bash -c "exec $(guide "conclave -id n$n")" >"n$n.log" 2>&1 &
   node_pids[n]=$!
-  within 60 "n$n serves" curl -fs --cacert ca.pem "https://n$n:2379/health"
+  within 60 "n$n serves" curl -fs --cacert conclave-ca.pem "https://n$n:2379/health"
 done
+unset CONCLAVE_ETCD_CLIENT_CA
 
 echo "# the data stays closed"
 # as USER:PASSWORD ARGUMENTS...
@@ -53,7 +62,7 @@ as() { at https://n1:2379 --user "$@"; }
 app=app:$(<app.token)
 root=root:$(<etcd-root.token)
 same "the narrow user reads its prefix" $'/app/a\nmine' "$(bash -ec "$(guide etcdctl)")"
-export ETCDCTL_CACERT=ca.pem
+export ETCDCTL_CACERT=conclave-ca.pem
 same "root reads everything" private "$(as "$root" get --print-value-only /other/a)"
 refused "no password" "user name is empty" at https://n1:2379 get /app/a
 refused "the old password" "authentication failed" as app:PASSWORD get /app/a
@@ -63,6 +72,12 @@ refused "the narrow token as root" "permission denied" as "root:$(<app.token)" g
 refused "a narrow user's snapshot" "permission denied" as "$app" snapshot save denied.db
 refused "a new user" "conclave token create" as "$root" user add new:PASSWORD
 refused "a member change" "conclave members remove" as "$root" member remove 1
+
+echo "# a program still shows its old certificate"
+shown=(--cert old-client.pem --key old-client.key)
+refused "a node without the authority" "deadline exceeded" as "$app" "${shown[@]}" --dial-timeout 2s get /app/a
+same "a node with the authority" mine "$(at https://n2:2379 --user "$app" "${shown[@]}" get --print-value-only /app/a)"
+refused "the certificate alone" "permission denied" at https://n2:2379 "${shown[@]}" get /app/a
 
 echo "# a follower's snapshot under writes"
 write_keys() {

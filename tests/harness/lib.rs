@@ -15,6 +15,7 @@
 //! - [`sse`]: the client for server-sent events.
 //! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
 //! - [`python`]: runs scripts that use the Python client.
+//! - [`buckets`]: S3 servers for backups, and a proxy that adds faults.
 //! - [`faults`]: fault injection: links, clocks, power.
 //! - [`load`]: client workloads, each with its check.
 //! - [`campaign`]: runs client load under random faults and records the operation history.
@@ -28,6 +29,7 @@
 #![cfg(target_os = "linux")]
 
 pub mod api;
+pub mod buckets;
 pub mod campaign;
 pub mod cluster;
 pub mod etcd;

@@ -17,6 +17,8 @@ pub const PORTABLE: &str = "CONCLAVE_TEST_PORTABLE";
 const ROUND_TRIP: &str = "CONCLAVE_TEST_RTT";
 const EARLIER_BINARY: &str = "CONCLAVE_EARLIER_BIN";
 const WEB_PYTHON: &str = "CONCLAVE_TEST_WEB_PYTHON";
+pub(crate) const MINIO: &str = "CONCLAVE_TEST_MINIO";
+pub(crate) const SEAWEEDFS: &str = "CONCLAVE_TEST_SEAWEEDFS";
 const OTHER_CLIENTS: &str = "CONCLAVE_TEST_CLIENTS";
 
 /// Returns a test's random seed, and prints it so that a failed run can be repeated. The seed is
@@ -120,6 +122,11 @@ pub fn other_clients() -> Option<PathBuf> {
 #[must_use]
 pub fn web_python() -> Option<PathBuf> {
     env::var_os(WEB_PYTHON).map(PathBuf::from)
+}
+
+/// Returns the program in a variable such as [`MINIO`], if set.
+pub(crate) fn program(variable: &str) -> Option<PathBuf> {
+    env::var_os(variable).map(PathBuf::from)
 }
 
 fn set<T: FromStr>(variable: &str) -> Option<T> {

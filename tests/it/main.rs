@@ -6,6 +6,7 @@
 #![cfg(target_os = "linux")]
 
 mod alone;
+mod buckets;
 mod chaos;
 mod clients;
 mod disk;

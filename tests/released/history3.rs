@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::wait_for;
 use serde_json::{Value, json};
 
 use crate::format4::prepare;
@@ -34,6 +36,11 @@ async fn a_history_of_format_3_is_opened_whole() {
         assert_eq!(found.collect::<Value>(), values);
         times.extend(versions.iter().map(|it| it["wall_time_ms"].as_u64()));
     }
-    let oldest = node.status_number("oldest_wall_time_ms").await;
+    // The history reads this time in its first pass after the start.
+    let oldest = wait_for("the oldest time", RECOVERED_WITHIN, async || {
+        let oldest = node.try_status().await?["oldest_wall_time_ms"].take();
+        oldest.as_u64().ok_or_else(|| oldest.to_string())
+    })
+    .await;
     assert_eq!(Some(Some(oldest)), times.into_iter().min());
 }

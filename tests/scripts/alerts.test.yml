@@ -108,6 +108,16 @@ tests:
         expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveNodeHealed",alertstate="firing"})
         exp_samples: [{labels: '{severity="warning",instance="n"}', value: 1}]
       - {eval_time: 4m, expr: 'ALERTS{alertname="ConclaveNodeHealed",alertstate="firing"}'}
+  - name: a stranger calls one node, and is then stopped
+    interval: 1m
+    input_series:
+      - {series: 'conclave_strangers{instance="m"}', values: 0 0 0 0 0}
+      - {series: 'conclave_strangers{instance="n"}', values: 0 2 2 0 0}
+    promql_expr_test:
+      - eval_time: 2m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveStranger",alertstate="firing"})
+        exp_samples: [{labels: '{severity="warning",instance="n"}', value: 1}]
+      - {eval_time: 4m, expr: 'ALERTS{alertname="ConclaveStranger",alertstate="firing"}'}
   - name: multi-master files are closed on one node, and changes stay unsent on another
     interval: 1m
     input_series:

@@ -73,7 +73,9 @@ impl CertificateWatch {
         }
         self.error = read.err();
         let expires = self.shown.as_ref().map_or(0, |shown| shown.expires);
-        self.metrics.certificate(expires, self.error.clone());
+        let validity = self.shown.as_ref().map(CustomCertificate::validity);
+        self.metrics
+            .certificate(expires, validity, self.error.clone());
         let warning = self.shown.as_ref().and_then(|shown| {
             shown
                 .invalidity(now_s)

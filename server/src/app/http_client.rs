@@ -1,6 +1,7 @@
 //! The HTTP client with which a node calls another: one request per connection.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::{ErrorCode, Problem};
@@ -8,11 +9,12 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::config::HostPort;
+use crate::config::{Config, HostPort};
 use crate::network;
 use crate::security::{
     Credentials, MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
@@ -34,6 +36,30 @@ pub(crate) enum HttpFailure {
     /// The two sides have different secrets, or only one has a secret.
     #[error("{0}")]
     Secret(String),
+}
+
+/// Why [`get`] has no result.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum GetFailure {
+    #[error("the request timed out")]
+    TimedOut,
+    #[error(transparent)]
+    Http(#[from] HttpFailure),
+    #[error("not a Conclave node (it returned {0})")]
+    OtherBody(StatusCode),
+}
+
+/// Fetches a JSON document from another node.
+pub(super) async fn get<T: DeserializeOwned>(
+    config: &Config,
+    target: &HostPort,
+    path: &str,
+    limit: Duration,
+) -> Result<T, GetFailure> {
+    let sent = Box::pin(send(target, path, None, config.security.as_ref()));
+    let answer = tokio::time::timeout(limit, sent).await;
+    let (status, body) = answer.map_err(|_elapsed| GetFailure::TimedOut)??;
+    serde_json::from_slice(&body).map_err(|_other| GetFailure::OtherBody(status))
 }
 
 /// Sends a request from this node to another: `POST` if there is a body, else `GET`. The caller

@@ -21,10 +21,11 @@ use crate::platform::is_journal;
 
 /// Filters for libraries that are too noisy at `info`. `raft_inner` logs an error even after a
 /// clean stop; the node reports fatal errors itself. `management` logs each refused membership
-/// change, which the node handles. The WebSocket library would log the contents of messages.
+/// change, which the node handles. The WebSocket library would log the contents of messages,
+/// and `object_store` each retry of a request.
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,\
                      hyper=warn,sled=off,openraft::raft::api::management=off,\
-                     tungstenite=off,tokio_tungstenite=off";
+                     tungstenite=off,tokio_tungstenite=off,object_store=off";
 /// Modules that log, with their names in version 0.4.0 and now.
 const MOVED_MODULES: [(&str, &str); 4] = [
     ("telemetry", "app::logging"),

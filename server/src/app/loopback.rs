@@ -9,11 +9,9 @@ use std::time::Duration;
 
 use conclave_shared::MemberAddress;
 use futures::future::{join, join_all};
-use serde::Deserialize;
 
-use super::http_client;
-use super::locate::who_is_at;
 use super::parts::NodeParts;
+use super::peer_status::{self, who_is_at};
 use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
 use crate::runtime;
@@ -30,12 +28,6 @@ struct InvolvedAddresses {
     listed: Vec<HostPort>,
     /// The nodes' names, each with its Raft address.
     nodes: Vec<(String, HostPort)>,
-}
-
-/// The part of `GET /api/status` that lists the members.
-#[derive(Debug, Deserialize)]
-struct StatusMembers {
-    members: Vec<MemberAddress>,
 }
 
 /// Runs a join or a formation with the `listed` nodes, and warns if it waits or fails.
@@ -100,19 +92,13 @@ async fn warnings_of_listed(parts: &NodeParts<'_>, listed: &[HostPort]) -> BTree
 /// Returns the names and Raft addresses of the node at `address` and of its cluster's members. A
 /// member forwards a join to the leader, so the leader's address matters too.
 async fn nodes_at(address: &HostPort, config: &Config) -> Vec<(String, String)> {
-    let status = http_client::send(address, "/api/status", None, config.security.as_ref());
-    let (here, status) = join(
-        runtime::timeout(ANSWER, who_is_at(address, config)),
-        runtime::timeout(ANSWER, status),
-    )
-    .await;
+    let here = runtime::timeout(ANSWER, who_is_at(config, address));
+    let (here, status) = join(here, peer_status::at_http(config, address, ANSWER)).await;
     let mut nodes = Vec::new();
     if let Ok(Some(here)) = here {
         nodes.push((here.node, here.raft));
     }
-    if let Ok(Ok((_, body))) = status
-        && let Ok(status) = serde_json::from_slice::<StatusMembers>(&body)
-    {
+    if let Ok(status) = status {
         nodes.extend(status.members.into_iter().map(|it| (it.node, it.raft)));
     }
     nodes

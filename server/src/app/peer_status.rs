@@ -1,21 +1,23 @@
-//! Asks other nodes for their status, for a node that cannot rely on its own membership. A secured
-//! node gets answers only from holders of its secret.
+//! Asks other nodes who they are and for their status, for a node that cannot rely on its own
+//! membership. A secured node gets answers only from holders of its secret.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use conclave_shared::api::cluster::NodeInfo;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 
-use super::http_client::{self, HttpFailure};
-use super::locate::who_is_at;
-use super::parts::NodeParts;
+use super::http_client::{self, GetFailure, HttpFailure};
+use super::parts::{NodeParts, member};
 use super::running::RunningNode;
 use crate::config::{Config, HostPort};
-use crate::network::{LocalNode, PeerAddress, ask_status};
+use crate::formation::{FormRequest, Reply};
+use crate::network::{LocalNode, PeerAddress, ask_forming, ask_status};
 use crate::raft::ClusterId;
 
 /// A leader that is not in the membership is sought for this long after its last heartbeat.
@@ -53,6 +55,44 @@ pub(super) fn asker(config: &Config) -> LocalNode {
     }
 }
 
+/// Asks the node at an HTTP address who it is. A node answers that even while it starts.
+pub(super) async fn who_is_at_http(
+    config: &Config,
+    address: &HostPort,
+    limit: Duration,
+) -> Result<NodeInfo, GetFailure> {
+    http_client::get(config, address, "/api/cluster/here", limit).await
+}
+
+/// Asks the node at a Raft address who it is.
+pub(super) async fn who_is_at_raft(
+    config: &Config,
+    raft: &str,
+    limit: Duration,
+) -> io::Result<Reply> {
+    let question = FormRequest::who(member(config));
+    ask_forming(raft, &question, limit, config.security.as_ref()).await
+}
+
+/// Identifies the node at an HTTP address, or the member at a Raft address.
+pub(super) async fn who_is_at(config: &Config, address: &HostPort) -> Option<NodeInfo> {
+    let limit = answer_limit(config);
+    match who_is_at_http(config, address, limit).await {
+        Ok(here) => return Some(here),
+        Err(GetFailure::OtherBody(_)) => return None,
+        Err(GetFailure::TimedOut | GetFailure::Http(_)) => {}
+    }
+    let raft = address.to_string();
+    let reply = who_is_at_raft(config, &raft, limit).await.ok()?;
+    Some(NodeInfo {
+        cluster_id: Some(reply.cluster()?.to_string()),
+        node: reply.member.name,
+        http: reply.member.http,
+        raft: reply.member.raft,
+        waiting_for: None,
+    })
+}
+
 async fn of_peer(config: &Config, peer: &PeerAddress) -> Option<NodeStatus> {
     let asked = ask_status(peer, asker(config));
     tokio::time::timeout(answer_limit(config), asked)
@@ -79,22 +119,29 @@ pub(super) async fn of_listed(parts: &NodeParts<'_>) -> Vec<NodeStatus> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-async fn at_any_port(config: &Config, address: &HostPort) -> Option<NodeStatus> {
-    let get = async |address: &HostPort| {
-        let sent = http_client::send(address, "/api/status", None, config.security.as_ref());
-        tokio::time::timeout(answer_limit(config), sent).await.ok()
-    };
-    let answer = match get(address).await? {
-        Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_)) => {
-            get(&who_is_at(address, config).await?.http.parse().ok()?).await?
+/// Returns the status of the node at an HTTP address.
+pub(super) async fn at_http(
+    config: &Config,
+    address: &HostPort,
+    limit: Duration,
+) -> Result<NodeStatus, GetFailure> {
+    http_client::get(config, address, "/api/status", limit).await
+}
+
+/// Returns the status of the node at an HTTP or Raft address.
+pub(super) async fn at_any_port(config: &Config, address: &HostPort) -> Option<NodeStatus> {
+    let limit = answer_limit(config);
+    match at_http(config, address, limit).await {
+        Err(GetFailure::Http(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
+            let http = who_is_at(config, address).await?.http.parse().ok()?;
+            at_http(config, &http, limit).await.ok()
         }
-        answer => answer,
-    };
-    serde_json::from_slice(&answer.ok()?.1).ok()
+        answer => answer.ok(),
+    }
 }
 
 /// Returns the nodes of a cluster that have dialled this process.
-pub(super) fn callers_of(parts: &NodeParts<'_>, cluster: ClusterId) -> Vec<PeerAddress> {
+fn callers_of(parts: &NodeParts<'_>, cluster: ClusterId) -> Vec<PeerAddress> {
     let mut callers = parts.peers.callers().within(Duration::MAX);
     callers.retain(|caller| caller.cluster == cluster);
     callers

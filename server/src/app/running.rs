@@ -212,15 +212,15 @@ pub(super) async fn start(
     identity: Identity,
 ) -> anyhow::Result<RunningNode> {
     let http = parts.config.http.to_string();
+    let last_address = parts.directory.and_then(|it| it.last_address());
     if let Some(directory) = parts.directory
-        && directory.last_address().as_ref() != Some(&http)
+        && last_address.as_ref() != Some(&http)
         && let Err(error) = directory.note_address(&http)
     {
         // Not fatal: a node must be able to start on a full disk.
         tracing::warn!(%error, "cannot record this node's address in the data directory: {error}");
     }
-    let keeping = (parts.metrics, parts.multi);
-    let mut started = start_node(parts.config, storage, identity, parts.peers, keeping).await?;
+    let mut started = start_node(parts, storage, identity, last_address.as_deref()).await?;
     if let Some(path) = &parts.config.data_dir {
         let node = &started.node;
         let log = started.log.clone();
@@ -249,14 +249,15 @@ pub(super) async fn start(
     Ok(started)
 }
 
-/// Recovers the state, starts Raft and the service, and begins serving peers.
+/// Recovers the state, starts Raft and the service, and begins serving peers. `last_address` is
+/// the one with which the data directory last ran.
 async fn start_node(
-    config: &Config,
+    parts: &NodeParts<'_>,
     storage: Storage,
     identity: Identity,
-    peers: &PeerServer,
-    (metrics, multi): (&Metrics, &Multi),
+    last_address: Option<&str>,
 ) -> anyhow::Result<RunningNode> {
+    let (config, metrics, multi) = (parts.config, parts.metrics, parts.multi);
     let began = clock::now();
     let has_founding_log = write_founding_log(config, &storage, &identity).await?;
     let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
@@ -289,17 +290,16 @@ async fn start_node(
 
     let asking = Peers::new(local.clone(), addresses.clone());
     let options = node_options(config, &identity, metrics, local.memory.clone());
-    let calls = Arc::new(asking.clone());
+    let (calls, notified) = (Arc::new(asking.clone()), addresses.clone());
     let node = Node::new(options, consensus.clone(), calls, Contact::default());
-    node.hold_address_change();
+    note_start(&node, &identity, last_address);
     node.attach_history(recorder.history.clone());
     node.attach_multi_summary(multi.summariser());
-    let notified = addresses.clone();
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
     // Before serving the other founders: Raft refuses the first membership once this node has voted.
     found(config, &identity, (&raft, &consensus), has_founding_log).await?;
     let sharing = start_sharing(multi, &local, &addresses, &consensus);
-    peers.run(PeerServices {
+    parts.peers.run(PeerServices {
         local,
         invited: identity.unconfirmed.then(|| member_of(config, &identity)),
         raft,
@@ -329,6 +329,14 @@ async fn start_node(
         log: storage.log,
         multi: multi.clone(),
     })
+}
+
+/// Tells a node whose tasks do not run yet whether it has restarted, and holds back a new address.
+fn note_start(node: &Node, identity: &Identity, last_address: Option<&str>) {
+    if last_address.is_some() && !identity.unconfirmed {
+        node.note_own_restart();
+    }
+    node.hold_address_change();
 }
 
 /// Starts a founder's first election.
@@ -452,6 +460,7 @@ fn local(
         security: config.security.clone(),
         memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
         state: Some(state.clone()),
+        process: Some(crate::network::OwnProcess::starting()),
     }
 }
 

@@ -3,20 +3,24 @@
 //! A cluster claims a node if it has a member with that node's name and Raft address. A restored or
 //! recovered node is also claimed by every cluster that its flags list or discover. A suspension
 //! begins only if that cluster has a leader, so that the rest of a lost cluster blocks no recovery.
+//!
+//! Any node, not only a sole voter, reports the callers whose cluster claims it as strangers.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
-use futures::future::join;
+use futures::future::{join, join_all};
 
-use super::bootstrap::{DirectoryState, Findings, IdFault, NameHolder};
+use super::bootstrap::{FaultCause, Findings, IdFault, NameHolder};
 use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
 use super::running::RunningNode;
+use crate::config::Config;
 use crate::formation::normalised;
 use crate::network::PeerAddress;
-use crate::node::Node;
+use crate::node::{ForeignNode, Node};
 use crate::runtime;
 use crate::storage::{Formation, Identity, RivalCluster};
 
@@ -27,15 +31,21 @@ const SHORT_PAUSE: Duration = Duration::from_millis(10);
 const CHECKS_TO_RESUME: u32 = 3;
 /// How long a node that has dialled this node is asked for its status.
 const CALLER_AGE: Duration = Duration::from_secs(10);
+/// Longest wait for the status of a caller from another cluster, unless five round trips take longer.
+/// One silent address delays the report of all callers, and the next check.
+const MAX_CLAIM_WAIT: Duration = Duration::from_secs(3);
 /// Time for other nodes to answer a query by mDNS.
 const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
 
-/// Returns true for a restored or recovered node whose flags name other nodes. Every other node that
-/// founds a cluster alone has the id 1, in any version.
+/// Returns true for a restored or recovered node. Every other node that founds a cluster alone has
+/// the id 1, in any version.
+fn is_restored(identity: &Identity) -> bool {
+    identity.formation == Formation::Formed && identity.founding.is_none() && identity.id > 1
+}
+
+/// Returns true for a restored or recovered node whose flags name other nodes.
 pub(super) fn checks_listed(parts: &NodeParts<'_>, identity: &Identity) -> bool {
-    let is_restored =
-        identity.formation == Formation::Formed && identity.founding.is_none() && identity.id > 1;
-    is_restored && (parts.discovery.is_some() || !members_named(parts.config).is_empty())
+    is_restored(identity) && (parts.discovery.is_some() || !members_named(parts.config).is_empty())
 }
 
 fn stored_rival(parts: &NodeParts<'_>, identity: &Identity) -> Option<RivalCluster> {
@@ -54,12 +64,14 @@ pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &Runni
     }
 }
 
-/// Suspends and resumes the node. Returns only if the node is an older copy of a member.
+/// Suspends and resumes the node, and reports claims. Returns only if the node is an older copy of a
+/// member.
 pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let node = &started.node;
     let mut guard = SoleVoterGuard {
         parts,
         node,
+        identity: &started.identity,
         own_cluster_id: started.identity.cluster.to_string(),
         checks_listed: checks_listed(parts, &started.identity),
         rival: stored_rival(parts, &started.identity),
@@ -73,9 +85,8 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findi
         guard.wait_until_visible().await;
     }
     loop {
-        if !node.is_sole_voter() {
-            guard.resume().await;
-        } else if let Some(older_copy) = guard.check().await {
+        let claims = Box::pin(report_claims(parts.config, node));
+        if let (Some(older_copy), ()) = join(guard.check(), claims).await {
             let mut findings = Findings::new(NameHolder::Unknown, String::new());
             findings.fault = Some(older_copy);
             return findings;
@@ -85,9 +96,64 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findi
     }
 }
 
+/// Asks the callers of other clusters for their status, and records those that claim this node.
+async fn report_claims(config: &Config, node: &Node) {
+    let callers = node.foreign_callers(CALLER_AGE);
+    let peers: Vec<_> = callers.iter().flat_map(|it| addresses_of(&it.0)).collect();
+    let limit = MAX_CLAIM_WAIT.max(5 * config.raft_options.round_trip);
+    let asked = peers.chunks(1).map(|it| peer_status::of_peers(config, it));
+    let answers = join_all(asked.map(|it| tokio::time::timeout(limit, it))).await;
+    let statuses: Vec<NodeStatus> = answers.into_iter().flatten().flatten().collect();
+    for (caller, called_at) in &callers {
+        let cluster_id = caller.cluster.to_string();
+        let is_callers = |it: &&NodeStatus| it.id == caller.id && it.cluster_id == cluster_id;
+        let Some(other) = statuses.iter().find(is_callers) else {
+            continue;
+        };
+
+        // A removed node keeps its last membership, but serves nothing.
+        if other.role != Role::Removed && is_claimed_by(config, other, &statuses) {
+            node.note_claim(caller, *called_at);
+        }
+    }
+}
+
+/// Returns a caller's advertised address, and that port at the source of its call. After a move to
+/// new machines, the advertised host name of an old machine leads to a new one.
+fn addresses_of(caller: &ForeignNode) -> Vec<PeerAddress> {
+    let Some(advertised) = &caller.raft else {
+        return Vec::new();
+    };
+    let port = advertised.rsplit(':').next().and_then(|it| it.parse().ok());
+    let source = port.map(|port| SocketAddr::new(caller.address.ip().to_canonical(), port));
+    let address = |raft: String| PeerAddress {
+        cluster: caller.cluster,
+        id: caller.id,
+        raft,
+    };
+    let mut addresses = vec![address(advertised.clone())];
+    addresses.extend(source.map(|it| address(it.to_string())));
+    addresses.dedup();
+    addresses
+}
+
+fn is_own_entry(config: &Config, member: &MemberAddress) -> bool {
+    member.node == config.name && normalised(&member.raft) == normalised(&config.raft.to_string())
+}
+
+/// Returns whether `other` has this node as a member, and no leader among `all` contradicts that.
+fn is_claimed_by(config: &Config, other: &NodeStatus, all: &[NodeStatus]) -> bool {
+    let has_entry = |it: &NodeStatus| it.members.iter().any(|member| is_own_entry(config, member));
+    let mut leaders = all
+        .iter()
+        .filter(|it| it.cluster_id == other.cluster_id && leads_with_quorum(it));
+    has_entry(other) && leaders.all(has_entry)
+}
+
 struct SoleVoterGuard<'a> {
     parts: &'a NodeParts<'a>,
     node: &'a Node,
+    identity: &'a Identity,
     own_cluster_id: String,
     checks_listed: bool,
     rival: Option<RivalCluster>,
@@ -110,6 +176,11 @@ impl SoleVoterGuard<'_> {
     }
 
     async fn check(&mut self) -> Option<IdFault> {
+        if !self.node.is_sole_voter() {
+            self.resume().await;
+            return None;
+        }
+        let config = self.parts.config;
         let mut peers = self.parts.peers.callers().within(CALLER_AGE);
         // Only a voter dials for Raft. This evidence needs no answer, which a firewall may prevent.
         let is_later_voter = |it: &&PeerAddress| {
@@ -117,10 +188,10 @@ impl SoleVoterGuard<'_> {
         };
         let later_voter = peers.iter().find(is_later_voter).cloned();
         if let Some(rival) = &self.rival {
-            let others = rival.members.iter().filter(|it| !self.is_own_entry(it));
+            let others = rival.members.iter().filter(|it| !is_own_entry(config, it));
             peers.extend(peer_status::addresses(&rival.cluster_id, others));
         }
-        let asked = peer_status::of_peers(self.parts.config, &peers);
+        let asked = peer_status::of_peers(config, &peers);
         let (members, mut listed) = if self.checks_listed {
             join(asked, peer_status::of_listed(self.parts)).await
         } else {
@@ -136,17 +207,20 @@ impl SoleVoterGuard<'_> {
                 witness.node
             );
             return Some(IdFault::new(
-                DirectoryState::OlderCopy,
+                FaultCause::OlderCopy,
                 reason,
                 witness.members.clone(),
             ));
         }
         listed.retain(|it| it.cluster_id != self.own_cluster_id);
-        let mut claiming = members.iter().filter(|it| self.is_claimed_by(it, &members));
+        let mut claiming = members
+            .iter()
+            .filter(|it| is_claimed_by(config, it, &members));
         if let Some(other) = listed.iter().find(|it| self.counts(it)) {
             self.suspend(other, explain_listed(other)).await;
         } else if let Some(other) = claiming.find(|it| self.counts(it)) {
-            self.suspend(other, explain_claim(other)).await;
+            self.suspend(other, explain_claim(other, self.identity))
+                .await;
         } else if let Some(caller) = later_voter {
             self.stop_serving(explain_later_voter(&caller));
         } else if self.checks_left > 1 {
@@ -155,20 +229,6 @@ impl SoleVoterGuard<'_> {
             self.resume().await;
         }
         None
-    }
-
-    fn is_own_entry(&self, member: &MemberAddress) -> bool {
-        member.node == self.node.name()
-            && normalised(&member.raft) == normalised(&self.parts.config.raft.to_string())
-    }
-
-    /// Returns whether `other` has this node as a member, and no leader among `all` contradicts that.
-    fn is_claimed_by(&self, other: &NodeStatus, all: &[NodeStatus]) -> bool {
-        let has_entry = |it: &NodeStatus| it.members.iter().any(|member| self.is_own_entry(member));
-        let mut leaders = all
-            .iter()
-            .filter(|it| it.cluster_id == other.cluster_id && leads_with_quorum(it));
-        has_entry(other) && leaders.all(has_entry)
     }
 
     /// Returns whether the claim of `other` begins or continues a suspension.
@@ -235,25 +295,34 @@ fn http_address(other: &NodeStatus) -> &str {
 fn explain_listed(other: &NodeStatus) -> String {
     format!(
         "it was restored or recovered, and -join, -cluster or -discover names `{}` at {}, a member \
-         of another cluster, {}. Restore on one node only. To use this node's data, stop the nodes \
-         of the other cluster, run `conclave reset` on each (it keeps the folder `multi`), and let \
-         them join. To run two clusters, start this node without those flags. If the other cluster \
-         lists it as a member, remove it there",
+         of another cluster, {}. Restore on one node only. If this node replaces the other cluster, \
+         stop and disable that cluster's nodes. To let one of them join, run `conclave reset` on it \
+         (it keeps the folder `multi`). To run two clusters, start this node without those flags. If \
+         the other cluster lists it as a member, remove it there",
         other.node,
         http_address(other),
         other.cluster_id
     )
 }
 
-fn explain_claim(other: &NodeStatus) -> String {
+fn explain_claim(other: &NodeStatus, own: &Identity) -> String {
+    let keep = "To use this node's data, stop and disable the services of the other cluster, or \
+                remove the member there";
+    let give_up = format!(
+        "To be that member, start this node with the member's data directory, or run `conclave \
+         reset` on this one (it keeps the folder `multi`) and start it with -join {}",
+        http_address(other)
+    );
+    // A recovered node usually replaces the other cluster, and may have the only copy of new writes.
+    let steps = if is_restored(own) {
+        format!("{keep}. {give_up}")
+    } else {
+        format!("{give_up}. {keep}")
+    };
     format!(
         "it is a cluster of its own, but `{}` of cluster {} has a member with this node's name and \
-         address. Start this node with that member's data directory, or run `conclave reset` on \
-         this one (it keeps the folder `multi`) and start it with -join {}. To use this node's data, \
-         stop the other cluster, or remove the member there",
-        other.node,
-        other.cluster_id,
-        http_address(other)
+         address. {steps}",
+        other.node, other.cluster_id
     )
 }
 

@@ -1,13 +1,17 @@
 //! Backups that a node makes of both key spaces: at a fixed interval, or for a client of etcd's API.
 //! `contents` encodes a backup, and `padded` gives it the form that such clients accept.
 //!
-//! `schedule` decides when, `source` refuses data that is old or wrong, and `directory` writes,
-//! verifies and removes files. The backup directory may hang at any call, so only the thread of
-//! `worker` touches it, and only the schedule waits for that thread.
+//! `schedule` decides when, `source` refuses data that is old or wrong, and `archive` decides which
+//! backups count and which are removed. `directory` and `objects` are the two kinds of `destination`.
+//! A destination may hang at any call, so only the thread of `worker` touches it, and only the
+//! schedule waits for that thread.
 
+mod archive;
 mod contents;
+mod destination;
 mod directory;
 mod names;
+mod objects;
 mod padded;
 mod schedule;
 mod source;
@@ -15,6 +19,8 @@ mod worker;
 
 pub(crate) use contents::BackupContents;
 pub(crate) use directory::check_writable;
+pub(crate) use names::ScheduledBackup;
+pub(crate) use objects::check_bucket;
 pub(crate) use padded::{PADDED, PaddedBackup, PaddedReader};
 pub(crate) use schedule::BackupScheduler;
 

@@ -3,6 +3,8 @@
 //! The number orders the backups of one node in one cluster, so a wrong clock cannot make the
 //! newest backup look like the oldest.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
@@ -19,7 +21,7 @@ pub(super) struct BackupStamp {
 }
 
 /// The file names of one node in one cluster.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BackupNames {
     node: String,
     cluster: String,
@@ -47,17 +49,63 @@ impl BackupNames {
 
     /// Returns `None` unless [`Self::format`] returns exactly this name.
     pub(super) fn parse(&self, name: &str) -> Option<BackupStamp> {
-        let mut parts = name.strip_suffix(".backup")?.rsplit('-');
-        let number = parts.next()?.parse().ok()?;
-        let time = DateTime::strptime(TIME_FORMAT, parts.nth(1)?).ok()?;
-        let time = Offset::UTC.to_timestamp(time).ok()?;
-        let wall_ms = time.as_millisecond().try_into().ok()?;
-        Some(BackupStamp { number, wall_ms }).filter(|stamp| self.format(*stamp) == name)
+        let backup = ScheduledBackup::of(name)?;
+        (backup.names == *self).then_some(backup.stamp)
     }
 
     /// Returns the start of the name of a file that is still being written.
     pub(super) fn unfinished_prefix(&self) -> String {
         format!(".{}-{}.unfinished-", self.node, self.cluster)
+    }
+}
+
+/// The name of a scheduled backup of any node and cluster.
+#[derive(Debug)]
+pub(crate) struct ScheduledBackup {
+    names: BackupNames,
+    stamp: BackupStamp,
+}
+
+impl ScheduledBackup {
+    /// Returns `None` unless [`Self::name`] returns exactly this name.
+    pub(crate) fn of(name: &str) -> Option<Self> {
+        let mut parts = name.strip_suffix(".backup")?.rsplitn(4, '-');
+        let number = parts.next()?.parse().ok()?;
+        let cluster = parts.next()?.to_owned();
+        let time = DateTime::strptime(TIME_FORMAT, parts.next()?).ok()?;
+        let time = Offset::UTC.to_timestamp(time).ok()?;
+        let wall_ms = time.as_millisecond().try_into().ok()?;
+        let node = parts.next()?.to_owned();
+        let backup = Self {
+            names: BackupNames { node, cluster },
+            stamp: BackupStamp { number, wall_ms },
+        };
+        (backup.name() == name).then_some(backup)
+    }
+
+    pub(crate) fn name(&self) -> String {
+        self.names.format(self.stamp)
+    }
+
+    /// Returns the start of the cluster's id.
+    pub(crate) fn cluster(&self) -> &str {
+        &self.names.cluster
+    }
+
+    pub(crate) const fn wall_ms(&self) -> u64 {
+        self.stamp.wall_ms
+    }
+
+    /// Removes the newest backup from a list. Numbers order the backups of one node, so times decide
+    /// only between the nodes.
+    pub(crate) fn take_newest<T>(backups: &mut Vec<(Self, T)>) -> Option<(Self, T)> {
+        backups.sort_by_key(|(backup, _)| backup.stamp);
+        let mut last_of_node = BTreeMap::new();
+        for (index, (backup, _)) in backups.iter().enumerate() {
+            last_of_node.insert(&backup.names, (backup.stamp.wall_ms, index));
+        }
+        let (_, index) = last_of_node.into_values().max()?;
+        Some(backups.remove(index))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Decides when a node makes a backup, and keeps the results for its status.
 //!
 //! A backup is due when the newest one is an interval old. After a start, that age comes from the
-//! file's name, so restarts neither add backups nor postpone them.
+//! backup's name, so restarts neither add backups nor postpone them.
 
 use std::io;
+use std::mem;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,16 +14,19 @@ use conclave_shared::api::backup::BackupStatus;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::directory::{BackupDirectory, BackupFile, explain};
+use super::archive::BackupArchive;
+use super::destination::{BackupDestination, BackupFile};
+use super::directory::BackupDirectory;
 use super::names::BackupNames;
+use super::objects::BackupObjects;
 use super::source;
-use super::worker::{BackupProgress, BackupWorker};
-use crate::config::{BackupOptions, Config};
+use super::worker::BackupWorker;
+use crate::config::{BackupOptions, BackupTarget, Config};
 use crate::multi::Multi;
 use crate::node::{Node, ServiceError};
 use crate::runtime::{self, Task, clock};
 
-/// Interval for checking whether a backup is due, and whether the directory hangs.
+/// Interval for checking whether a backup is due, and whether the destination hangs.
 const POLL: Duration = Duration::from_millis(250);
 /// Pauses after a failure, unless the interval is shorter. The long one follows an attempt that
 /// encoded the state, which is expensive.
@@ -30,13 +34,13 @@ const RETRY: Duration = Duration::from_secs(5);
 const RETRY_AFTER_SNAPSHOT: Duration = Duration::from_secs(600);
 /// Time after a start in which a missing quorum is not a failure, unless the interval is shorter.
 const STARTUP: Duration = Duration::from_secs(30);
-/// Time without progress after which the directory is reported as hung.
+/// Time without progress after which the destination is reported as hung.
 const STALL: Duration = Duration::from_secs(10);
 /// A backup is overdue after two intervals and this time.
 const OVERDUE_MARGIN: Duration = Duration::from_secs(60);
 /// Interval between warnings about a lasting failure.
 const WARN_AGAIN: Duration = Duration::from_secs(600);
-/// Chunks that may wait for the directory.
+/// Chunks that may wait for the destination.
 const QUEUED_CHUNKS: usize = 2;
 
 /// The settings and the thread, which stay when the node gets a new identity.
@@ -48,7 +52,7 @@ pub(crate) struct BackupScheduler {
 }
 
 impl BackupScheduler {
-    /// Returns `None` without `-backup-dir`. Does not touch the directory.
+    /// Returns `None` without `-backup-dir` or `-backup-url`. Does not touch the destination.
     pub(crate) fn of(config: &Config) -> io::Result<Option<Self>> {
         let Some(options) = config.backups.clone() else {
             return Ok(None);
@@ -63,14 +67,21 @@ impl BackupScheduler {
     /// Backs a node up until the task is dropped.
     pub(crate) fn start(&self, node: Node, multi: Multi) -> Task {
         let status = node.status();
-        let schedule = Arc::new(BackupSchedule {
-            options: self.options.clone(),
-            directory: Arc::new(BackupDirectory {
-                path: self.options.directory.clone(),
-                names: BackupNames::new(&status.node, &status.cluster_id),
+        let names = BackupNames::new(&status.node, &status.cluster_id);
+        let progress = self.worker.progress.clone();
+        let destination: Box<dyn BackupDestination> = match &self.options.target {
+            BackupTarget::Directory(path) => Box::new(BackupDirectory {
+                path: path.clone(),
+                unfinished_prefix: names.unfinished_prefix(),
+                progress,
                 data_dir: self.data_dir.clone(),
                 disk_reserve: status.disk.map_or(0, |disk| disk.reserve_bytes),
             }),
+            BackupTarget::Bucket(prefix) => Box::new(BackupObjects::new(prefix.clone(), progress)),
+        };
+        let schedule = Arc::new(BackupSchedule {
+            options: self.options.clone(),
+            archive: Arc::new(BackupArchive::new(destination, names, self.options.keep)),
             worker: self.worker.clone(),
             started: clock::now(),
             results: Mutex::default(),
@@ -114,6 +125,8 @@ struct BackupResults {
     error: Option<String>,
     failures: u64,
     is_on_data_disk: bool,
+    /// The last attempt has read the destination, and then found the node's data not up to date.
+    awaits_data: bool,
 }
 
 /// Why an attempt failed, and the pause before the next one.
@@ -134,7 +147,7 @@ impl From<String> for BackupFailure {
 /// The backups of one identity of a node.
 struct BackupSchedule {
     options: BackupOptions,
-    directory: Arc<BackupDirectory>,
+    archive: Arc<BackupArchive>,
     worker: BackupWorker,
     started: Instant,
     results: Mutex<BackupResults>,
@@ -161,52 +174,59 @@ impl BackupSchedule {
         age.is_none_or(|age| age >= self.options.every)
     }
 
-    /// Runs a job on the directory's thread.
-    async fn in_directory<T: Send + 'static>(
+    /// Runs a job on the destination's thread.
+    async fn in_archive<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&BackupDirectory, &BackupProgress) -> io::Result<T> + Send + 'static,
+        job: impl FnOnce(&BackupArchive) -> Result<T, String> + Send + 'static,
     ) -> Result<T, String> {
-        let directory = self.directory.clone();
-        let result = self.worker.run(move |progress| job(&directory, progress));
-        result
-            .await
-            .map_err(|error| explain(&self.directory.path, &error))
+        let archive = self.archive.clone();
+        self.worker.run(move || job(&archive)).await
     }
 
-    /// Looks for a backup from before the node's start, and for the directory's disk.
-    async fn read_directory(&self) -> Result<(), String> {
-        let found = self.in_directory(|it, _| Ok((it.newest()?, it.is_on_data_disk())));
+    /// Looks for the destination's disk, and for a backup that does not count yet: one from before the
+    /// node's start, or one that could not be read back at first.
+    async fn read_archive(&self) -> Result<(), String> {
+        let every = self.options.every;
+        let found =
+            self.in_archive(move |it| Ok((it.newest(every)?, it.destination.is_on_data_disk())));
         let (newest, is_on_data_disk) = found.await?;
         let mut results = self.results.lock();
         results.is_on_data_disk = is_on_data_disk;
-        if results.last.is_none() {
-            results.last = newest.and_then(LastBackup::found);
+        let last_number = results.last.as_ref().map(|last| last.file.stamp.number);
+        let newer = newest.filter(|file| Some(file.stamp.number) > last_number);
+        if let Some(found) = newer.and_then(LastBackup::found) {
+            results.last = Some(found);
         }
         Ok(())
     }
 
     async fn attempt(&self, node: &Node, multi: &Multi) -> Result<(), BackupFailure> {
-        self.read_directory().await?;
+        // Providers bill each listing, and a node may be without a quorum for days.
+        let awaits_data = mem::take(&mut self.results.lock().awaits_data);
+        if !awaits_data {
+            self.read_archive().await?;
+        }
         if !self.is_due() {
             self.results.lock().error = None;
             return Ok(());
         }
-        match source::check_current(node).await {
+        match self.noting_wait(source::check_current(node).await) {
             Err(_) if clock::since(self.started) < STARTUP.min(self.options.every) => return Ok(()),
             checked => checked?,
         }
         let bytes = node.status().bytes;
-        self.in_directory(move |it, _| it.prepare(bytes)).await?;
+        self.in_archive(move |it| it.destination.prepare(bytes))
+            .await?;
         let last = self.save(node, multi).await?;
-        let path = self.directory.path_of(last.file.stamp);
+        let name = self.archive.names.format(last.file.stamp);
         tracing::info!(
             "saved the backup `{}`: {} bytes",
-            path.display(),
+            self.archive.destination.locate(&name),
             last.file.bytes
         );
-        let keep = self.options.keep;
-        let pruned = self.in_directory(move |it, progress| it.prune(keep, progress));
-        let pruned = pruned.await;
+        // The new backup counts only after this step, and the last one is overdue in an interval.
+        let patience = self.options.every / 2;
+        let pruned = self.in_archive(move |it| it.prune(patience)).await;
         let mut results = self.results.lock();
         results.last = Some(last);
         pruned.map_err(|reason| format!("old backups were not removed: {reason}"))?;
@@ -214,10 +234,16 @@ impl BackupSchedule {
         Ok(())
     }
 
+    /// Passes on the result of a wait for up-to-date data.
+    fn noting_wait<T>(&self, result: Result<T, String>) -> Result<T, String> {
+        self.results.lock().awaits_data = result.is_err();
+        result
+    }
+
     async fn save(&self, node: &Node, multi: &Multi) -> Result<LastBackup, BackupFailure> {
         // The age counts from before the reads, so it is an upper bound (invariant 15).
         let (then, wall_ms) = (clock::now(), clock::wall_ms());
-        let multi = source::current_multi(node, multi).await?;
+        let multi = self.noting_wait(source::current_multi(node, multi).await)?;
         let expensive = |reason| BackupFailure {
             reason,
             pause: RETRY_AFTER_SNAPSHOT,
@@ -232,8 +258,8 @@ impl BackupSchedule {
         let bytes = snapshot.value.bytes() + multi.footprint();
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
         let (sent, stored) = tokio::join!(
-            source::send(multi, snapshot.value, sender),
-            self.in_directory(move |it, progress| it.store(chunks, bytes, wall_ms, progress)),
+            source::send(multi, snapshot.value, sender, &self.worker),
+            self.in_archive(move |it| it.save(chunks, bytes, wall_ms)),
         );
         sent.map_err(|error| expensive(format!("cannot copy the data: {error}")))?;
         Ok(LastBackup {
@@ -245,11 +271,7 @@ impl BackupSchedule {
 
     fn error(&self) -> Option<String> {
         match self.worker.stalled_for().filter(|time| *time >= STALL) {
-            Some(time) => Some(format!(
-                "`{}` has not responded for {} s; check its volume",
-                self.directory.path.display(),
-                time.as_secs()
-            )),
+            Some(time) => Some(self.options.target.describe_hang(time)),
             None => self.results.lock().error.clone(),
         }
     }
@@ -276,9 +298,9 @@ impl BackupSchedule {
         let age = last.map(LastBackup::age);
         let limit = 2 * self.options.every + OVERDUE_MARGIN;
         BackupStatus {
-            directory: self.directory.path.display().to_string(),
+            directory: self.options.target.to_string(),
             every_ms: clock::millis(self.options.every),
-            file: last.map(|it| self.directory.names.format(it.file.stamp)),
+            file: last.map(|it| self.archive.names.format(it.file.stamp)),
             age_ms: age.map(clock::millis),
             bytes: last.map(|it| it.file.bytes),
             overdue: match age {

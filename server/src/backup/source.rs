@@ -2,6 +2,7 @@
 //! earlier backups stay and their age keeps growing.
 
 use std::io;
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use futures::TryStreamExt as _;
 use tokio::sync::mpsc;
 
 use super::BackupContents;
+use super::worker::BackupWorker;
 use crate::multi::{Multi, MultiState};
 use crate::node::read::backup::Backup;
 use crate::node::{Node, ReadOptions};
@@ -18,8 +20,10 @@ use crate::runtime;
 
 /// Longest wait for the multi-master changes that other members have reported.
 const CATCH_UP: Duration = Duration::from_secs(10);
-/// Longest wait for the directory to take a chunk. Until then, the backup keeps old values in memory.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest wait for a destination that makes no progress. Until then, the backup keeps old values in
+/// memory.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until the node has every acknowledged write.
 pub(super) async fn check_current(node: &Node) -> Result<(), String> {
@@ -44,20 +48,33 @@ pub(super) async fn send(
     multi: MultiState,
     snapshot: Backup,
     to: mpsc::Sender<Bytes>,
+    worker: &BackupWorker,
 ) -> io::Result<()> {
     let multi = multi.into();
     let mut chunks = BackupContents { multi, snapshot }.chunks();
     while !to.is_closed()
         && let Some(chunk) = chunks.try_next().await?
     {
-        send_chunk(&to, chunk).await?;
+        send_chunk(&to, chunk, worker).await?;
     }
     Ok(())
 }
 
-async fn send_chunk(to: &mpsc::Sender<Bytes>, chunk: Bytes) -> io::Result<()> {
-    let sent = runtime::timeout(CHUNK_TIMEOUT, to.send(chunk)).await;
-    sent.map(drop).map_err(|_elapsed| {
-        io::Error::other(format!("the directory took no data for {CHUNK_TIMEOUT:?}"))
-    })
+/// On a slow line, a bucket takes no chunk for as long as it sends a part. That is no stall.
+async fn send_chunk(
+    to: &mpsc::Sender<Bytes>,
+    chunk: Bytes,
+    worker: &BackupWorker,
+) -> io::Result<()> {
+    let mut sent = pin!(to.send(chunk));
+    while runtime::timeout(STALL_CHECK_INTERVAL, sent.as_mut())
+        .await
+        .is_err()
+    {
+        if worker.stalled_for() >= Some(STALL_TIMEOUT) {
+            let text = format!("the destination took no data for {STALL_TIMEOUT:?}");
+            return Err(io::Error::other(text));
+        }
+    }
+    Ok(())
 }

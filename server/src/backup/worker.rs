@@ -1,7 +1,7 @@
-//! The one thread that makes all calls on the backup directory.
+//! The one thread that makes all calls on the destination of backups.
 //!
-//! The thread belongs to no runtime and is never joined. A hung mount therefore costs one thread,
-//! and delays no other work.
+//! The thread belongs to no runtime and is never joined. A hung mount or server therefore costs one
+//! thread, and delays no other work.
 
 use std::io;
 use std::sync::Arc;
@@ -22,13 +22,14 @@ impl BackupProgress {
     }
 }
 
-type BackupJob = Box<dyn FnOnce(&BackupProgress) + Send>;
+type BackupJob = Box<dyn FnOnce() + Send>;
 
 /// Handle to the thread, which ends with the last clone.
 #[derive(Debug, Clone)]
 pub(super) struct BackupWorker {
     jobs: mpsc::Sender<BackupJob>,
-    progress: Arc<BackupProgress>,
+    /// Only jobs may record progress.
+    pub(super) progress: Arc<BackupProgress>,
 }
 
 impl BackupWorker {
@@ -39,7 +40,7 @@ impl BackupWorker {
         let work = move || {
             while let Some(job) = queue.blocking_recv() {
                 shared.record();
-                job(&shared);
+                job();
                 *shared.0.lock() = None;
             }
         };
@@ -49,19 +50,19 @@ impl BackupWorker {
         Ok(Self { jobs, progress })
     }
 
-    /// Runs a job, and waits for as long as the directory hangs. Dropping the future does not stop
-    /// the job.
+    /// Runs a job, and waits for as long as the destination hangs. Dropping the future does not
+    /// stop the job.
     pub(super) async fn run<T: Send + 'static>(
         &self,
-        job: impl FnOnce(&BackupProgress) -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
+        job: impl FnOnce() -> Result<T, String> + Send + 'static,
+    ) -> Result<T, String> {
         let (reply, result) = oneshot::channel();
-        let job: BackupJob = Box::new(move |progress| drop(reply.send(job(progress))));
+        let job: BackupJob = Box::new(move || drop(reply.send(job())));
         // A job that cannot be sent drops `reply`.
         drop(self.jobs.send(job).await);
         result
             .await
-            .map_err(|_closed| io::Error::other("the backup thread has stopped"))?
+            .map_err(|_closed| "the backup thread has stopped".to_owned())?
     }
 
     /// Returns the time since the running job last made progress.

@@ -15,8 +15,9 @@ use super::damaged_directory::DamageFlags;
 use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
-use super::tool::{Report, ToolError, say_age_and_memory, summary};
+use super::tool::{Report, ToolError, cannot_make, say_age_and_memory, summary};
 use crate::backup::BOTH_PARTS;
+use crate::bucket::BucketUrl;
 use crate::multi::state_file::MultiTotals;
 use crate::storage::StateSummary;
 
@@ -41,7 +42,7 @@ Examples:
   conclave backup --from-etcd e0:2379,e1:2379 --cacert ca.crt --cert c.crt --key c.key --out e.snap
 
 A backup includes only the newest changes of the history. Use conclave restore to restore it.
-A node with -backup-dir saves backups by itself.
+A node with -backup-dir or -backup-url saves backups by itself.
 
 Exit codes: 0 saved, 64 invalid command line, 65 the data is damaged or beyond a limit,
 66 no such directory, 69 the node cannot be reached or refuses, 73 the file already exists or
@@ -115,6 +116,11 @@ impl BackupFlags {
 }
 
 pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, ToolError> {
+    if options.out.to_str().is_some_and(BucketUrl::has_scheme) {
+        let reason =
+            "this command writes files and pipes; a node saves in a bucket with -backup-url";
+        return Err(cannot_make(&options.out, reason));
+    }
     let source = BackupReader::open(options, say).await?;
     match is_stream(&options.out) {
         true => to_stream(&source, &options.out, say).await,

@@ -38,7 +38,7 @@ pub(super) enum BackupOrigin<'a> {
 const BUILD: Duration = Duration::from_secs(90);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between progress messages.
-const PROGRESS: Duration = Duration::from_secs(2);
+pub(super) const PROGRESS: Duration = Duration::from_secs(2);
 
 /// The source of a backup.
 pub(super) enum BackupReader<'a> {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::Resettable;
 use clap::{Args, Command};
 
+use super::etcd_snapshot::how_to_convert;
 use super::tool::{Status, ToolError};
 use crate::config::HostPort;
 use crate::etcd::source::{self, EtcdEndpoint, EtcdReadError};
@@ -111,10 +112,16 @@ impl EtcdSource {
                 EtcdReadError::SeveralClusters(_) => Status::Usage,
                 EtcdReadError::Unfit(_) => Status::Data,
                 EtcdReadError::NoEndpoint(_)
+                | EtcdReadError::UnsupportedTls(_)
                 | EtcdReadError::Compacted
                 | EtcdReadError::Failed(_) => Status::Unavailable,
             };
-            ToolError::new(status, format!("cannot back up etcd: {error}"))
+            let mut text = format!("cannot back up etcd: {error}");
+            if matches!(error, EtcdReadError::UnsupportedTls(_)) {
+                text += ". Then run `etcdctl snapshot save FILE`. ";
+                text += &how_to_convert(None);
+            }
+            ToolError::new(status, text)
         })?;
         let (keys, leases) = (state.len(), state.leases().len());
         (self.say)(&format!("read from etcd: keys {keys}, leases {leases}"));

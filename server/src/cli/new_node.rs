@@ -75,15 +75,20 @@ pub(super) fn new_member(requested: &NewNode, before: Option<&Member>) -> Member
     }
 }
 
-/// Returns the instructions for starting the new cluster, and for the members of the old one.
+/// Returns the instructions for starting the new cluster, and for the members of the old one. Those
+/// may be healthy production, as beside a staging cluster.
 pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
     const MULTI: &str = "  a reset keeps the folder `multi`, so that unsent multi-master changes reach the \
          new cluster;\n  add --without-multi if such old changes would undo a deliberate restore";
+    const FIRST: &str = "if this replaces the old cluster, first stop and disable its services, also on \
+         machines that are down";
+    const REJOIN: &str = "if this replaces the old cluster, reset each of its other members";
     let Member { name, http, raft } = member;
     if is_in_image() {
         return format!(
-            "start it:   the container of `{name}`, with its usual settings and this volume\n\
-             members of the old cluster are refused; stop each, and run on its volume:   conclave reset\n\
+            "{FIRST}\n\
+             start it:   the container of `{name}`, with its usual settings and this volume\n\
+             {REJOIN}, on its volume:   conclave reset\n\
              {MULTI}\n\
              then add nodes:   the other containers, with reset or new volumes"
         );
@@ -92,8 +97,9 @@ pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
     let is_command = COMMANDS.iter().any(|it| out.as_os_str() == *it);
     let prefix = if is_command { "./" } else { "" };
     format!(
-        "start it:   conclave {} {} {} {prefix}{}\n\
-         members of the old cluster are refused; stop each, and run:   conclave reset --data-dir DIR\n\
+        "{FIRST}\n\
+         start it:   conclave {} {} {} {prefix}{}\n\
+         {REJOIN}:   conclave reset --data-dir DIR\n\
          {MULTI}\n\
          then add nodes, with reset or new directories:   conclave -id NAME … {} DIR",
         flag("-id", name),

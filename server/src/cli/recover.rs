@@ -21,9 +21,10 @@ use crate::storage::{DataDirectory, IDENTITY_FILE, Identity, LowerBound, Stopped
 /// Use this when a majority of the disks is lost. The member's directory is read in full and never
 /// modified. Its last log entries are included even if they may not have been committed. Run
 /// --dry-run on every surviving directory first, and pick the one with the highest last entry
-/// (term, then index). The new cluster refuses members of the old one: run conclave reset on each,
-/// and start it with -join. A reset keeps the folder `multi`; add --without-multi if old
-/// multi-master changes must not reach the new cluster.
+/// (term, then index). If this replaces the old cluster, first stop and disable its services, also
+/// on machines that are down. Then run conclave reset on each old member, and start it with -join. A
+/// reset keeps the folder `multi`; add --without-multi if old multi-master changes must not reach
+/// the new cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave recover",

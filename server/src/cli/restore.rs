@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Parser;
 
-use super::backup::multi_file;
+use super::etcd_snapshot;
 use super::new_directory::NewDirectory;
 use super::new_node::{NewNode, how_to_start, new_member};
 use super::output::Tee;
+use super::restore_input::{RestoreInput, RestoreReader, is_scheduled};
 use super::revisions;
 use super::tool::{Report, Status, ToolError, say_age_and_memory, summary};
 use crate::backup::{BOTH_PARTS, PADDED, PaddedReader};
@@ -22,9 +23,10 @@ use crate::storage::{FullState, StateSummary};
 ///
 /// The node gets a new identity and the backup's keys, locks and request outcomes. Restore on one
 /// node only. Start it, then join the other nodes. It never replicates with members of the original
-/// cluster, and its revisions and fencing tokens are above all of that cluster. Run conclave reset on
-/// each old member before it joins. A reset keeps the folder `multi`; add --without-multi if old
-/// multi-master changes would undo the restore.
+/// cluster, and its revisions and fencing tokens are above all of that cluster. If this replaces the
+/// old cluster, first stop and disable its services, also on machines that are down. Then run
+/// conclave reset on each old member before it joins. A reset keeps the folder `multi`; add
+/// --without-multi if old multi-master changes would undo the restore.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -34,15 +36,17 @@ use crate::storage::{FullState, StateSummary};
 Examples:
   conclave restore --in conclave-2026-01-31.snap --dry-run
   conclave restore --in conclave-2026-01-31.snap --out ./node0 --id node0
+  conclave restore --in s3://acme/prod/ --out ./node0 --id node0
   conclave -id node0 ./node0
   conclave -id node1 -haddr localhost:11001 -raddr localhost:12001 -join :11000 ./node1
 
 Exit codes: 0 restored or verified, 64 invalid command line, 65 the file is damaged or not a backup,
-66 no such file, 73 the directory is not empty or cannot be created, 74 disk error,
-78 the clock is wrong."
+66 no such file, bucket or object, 69 the bucket is unavailable, 73 the directory is not empty or
+cannot be created, 74 disk error, 77 no valid credentials for the bucket, 78 the clock is wrong."
 )]
 pub(super) struct Restore {
     /// The backup, a pipe, or `-` for standard input. FILE.multi is restored too, if it exists.
+    /// Also the `s3://` URL of an object, or of a prefix for its newest backup.
     #[arg(long, value_name = "FILE")]
     pub(super) r#in: PathBuf,
 
@@ -59,19 +63,18 @@ pub(super) struct Restore {
 }
 
 pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, ToolError> {
-    let path = &options.r#in;
-    // Fail on an unreadable file before creating anything.
-    let input = open(path, say).map_err(|error| ToolError::reading(path, &error))?;
-    let second_file = find_multi_file(path);
-    let second_file = second_file.as_deref();
+    // Fail on an unreadable input before creating anything.
+    let mut input = RestoreInput::open(&options.r#in, say)?;
+    let (path, second_file) = (input.path.as_path(), input.second_file.as_deref());
     let Some(out) = options.out.as_ref().filter(|_| !options.dry_run) else {
-        return dry_run(options, input, second_file, say);
+        return dry_run(options, &mut input.reader, (path, second_file), say);
     };
     let new = NewDirectory::at(out, &[path, second_file.unwrap_or(path)])?;
     let multi_copy = new.work.path().join("multi.state");
-    let (whole, multi) = read_parts(input, (path, second_file), |input, path| {
+    let parts = read_parts(&mut input.reader, (path, second_file), |input, path| {
         copy_multi(input, path, &multi_copy)
-    })?;
+    });
+    let (whole, multi) = parts.map_err(|error| input.reader.blame(error))?;
     let (figures, member) = (whole.figures(), new_member(&options.node, None));
     let first = revisions::first(&options.node, &whole)?;
     let unwritable = |error| ToolError::writing(out, &error);
@@ -80,7 +83,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         .await
         .map_err(unwritable)?;
     let mut multi_line = String::new();
-    if let Some((path, MultiTotals { keys, .. })) = multi {
+    if let FoundMultiKeys::In(path, MultiTotals { keys, .. }) = multi {
         multi::restore_folder(&multi_copy, &new.path().join(multi::FOLDER)).map_err(unwritable)?;
         multi_line = format!("restored `{}`: multi-master keys {keys}\n", path.display());
     }
@@ -101,15 +104,24 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     )))
 }
 
-/// The file that has a backup's multi-master keys, with their totals.
-type FoundMultiKeys<'a> = Option<(&'a Path, MultiTotals)>;
+/// Where a backup's multi-master keys are.
+#[derive(Debug, Clone, Copy)]
+enum FoundMultiKeys<'a> {
+    /// The file that has them, with their totals.
+    In(&'a Path, MultiTotals),
+    /// A padded or a scheduled backup never has a second file, so the cluster had no such keys.
+    Absent,
+    /// The cluster had none, or the backup's second file is missing.
+    Unknown,
+}
 
 /// Reads and verifies a backup. `read_multi` consumes the multi-master keys, from either file.
 fn read_parts<'a>(
-    mut input: impl Read,
+    input: impl Read,
     (path, second_file): (&'a Path, Option<&'a Path>),
     read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
 ) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
+    let mut input = etcd_snapshot::refuse(input, path)?;
     let start = read_start(&mut input, path)?;
     if start.is_empty() {
         let advice = if path == Path::new("-") && is_in_image() {
@@ -120,14 +132,39 @@ fn read_parts<'a>(
         let cause = io::Error::new(io::ErrorKind::UnexpectedEof, format!("it is empty{advice}"));
         return Err(unreadable(path, &cause));
     }
+    refuse_compressed(&start, path)?;
     if start != PADDED {
-        return read_unpadded(start, &mut input, (path, second_file), read_multi);
+        let (whole, multi) = read_unpadded(start, &mut input, (path, second_file), read_multi)?;
+        let otherwise = if is_scheduled(path) {
+            FoundMultiKeys::Absent
+        } else {
+            FoundMultiKeys::Unknown
+        };
+        return Ok((whole, multi.unwrap_or(otherwise)));
     }
     let mut backup = PaddedReader::new(input).map_err(|error| unreadable(path, &error))?;
     let start = read_start(&mut backup, path)?;
-    let parts = read_unpadded(start, &mut backup, (path, second_file), read_multi)?;
+    let (whole, multi) = read_unpadded(start, &mut backup, (path, second_file), read_multi)?;
     backup.finish().map_err(|error| unreadable(path, &error))?;
-    Ok(parts)
+    Ok((whole, multi.unwrap_or(FoundMultiKeys::Absent)))
+}
+
+/// Fails for a file that a backup job has compressed, which must not be called damaged.
+fn refuse_compressed(start: &[u8], path: &Path) -> Result<(), ToolError> {
+    // No backup begins like these: its first record would exceed the largest length.
+    const FORMATS: [(&[u8], &str); 5] = [
+        (b"\x1f\x8b\x08", "gzip"),
+        (b"\x28\xb5\x2f\xfd", "zstd"),
+        (b"\xfd7zXZ\0", "xz"),
+        (b"BZh", "bzip2"),
+        (b"PK\x03\x04", "zip"),
+    ];
+    let Some((_, format)) = FORMATS.iter().find(|(magic, _)| start.starts_with(magic)) else {
+        return Ok(());
+    };
+    let name = path.display();
+    let text = format!("`{name}` is compressed with {format}: unpack it first");
+    Err(ToolError::new(Status::Data, text))
 }
 
 /// As [`read_parts`], for a backup without padding that continues after `start`.
@@ -136,17 +173,17 @@ fn read_unpadded<'a>(
     mut input: &mut dyn Read,
     (path, second_file): (&'a Path, Option<&'a Path>),
     read_multi: impl Fn(&mut dyn Read, &Path) -> Result<MultiTotals, ToolError>,
-) -> Result<(FullState, FoundMultiKeys<'a>), ToolError> {
+) -> Result<(FullState, Option<FoundMultiKeys<'a>>), ToolError> {
     let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();
-        multi = Some((path, read_multi(&mut input, path)?));
+        multi = Some(FoundMultiKeys::In(path, read_multi(&mut input, path)?));
     }
     let whole = FullState::of_snapshot(start.chain(input));
     let whole = whole.map_err(|error| unreadable(path, &error))?;
     if let (None, Some(path)) = (multi, second_file) {
         let mut file = File::open(path).map_err(|error| ToolError::reading(path, &error))?;
-        multi = Some((path, read_multi(&mut file, path)?));
+        multi = Some(FoundMultiKeys::In(path, read_multi(&mut file, path)?));
         state_file::check_end(&mut file, path).map_err(|error| ToolError::reading(path, &error))?;
     }
     Ok((whole, multi))
@@ -155,18 +192,19 @@ fn read_unpadded<'a>(
 /// Makes every check of a restore that does not concern the new directory.
 fn dry_run(
     options: &Restore,
-    input: impl Read,
-    second_file: Option<&Path>,
+    input: &mut RestoreReader,
+    (path, second_file): (&Path, Option<&Path>),
     say: fn(&str),
 ) -> Result<Report, ToolError> {
-    let path = &options.r#in;
-    let (whole, multi) = read_parts(input, (path, second_file), verify_multi)?;
+    let parts = read_parts(&mut *input, (path, second_file), verify_multi);
+    let (whole, multi) = parts.map_err(|error| input.blame(error))?;
     revisions::first(&options.node, &whole)?;
     let figures = whole.figures();
     say_contents(&figures, multi, say);
-    let multi_line = multi.map_or_else(String::new, |(path, MultiTotals { keys, .. })| {
-        format!("verified `{}`: multi-master keys {keys}\n", path.display())
-    });
+    let mut multi_line = String::new();
+    if let FoundMultiKeys::In(path, MultiTotals { keys, .. }) = multi {
+        multi_line = format!("verified `{}`: multi-master keys {keys}\n", path.display());
+    }
     Ok(Report::new(format!(
         "verified `{}`: {}\n{multi_line}dry run: nothing was created",
         path.display(),
@@ -175,8 +213,12 @@ fn dry_run(
 }
 
 fn say_contents(figures: &StateSummary, multi: FoundMultiKeys<'_>, say: fn(&str)) {
-    say_age_and_memory(figures, multi.map(|it| it.1).unwrap_or_default(), say);
-    if multi.is_none() {
+    let totals = match multi {
+        FoundMultiKeys::In(_, totals) => totals,
+        FoundMultiKeys::Absent | FoundMultiKeys::Unknown => MultiTotals::default(),
+    };
+    say_age_and_memory(figures, totals, say);
+    if matches!(multi, FoundMultiKeys::Unknown) {
         say(
             "the backup has no multi-master part. If the cluster had such keys, \
              use --in FILE with FILE.multi beside it",
@@ -195,24 +237,6 @@ fn read_start(input: impl Read, path: &Path) -> Result<Vec<u8>, ToolError> {
     let read = input.take(BOTH_PARTS.len() as u64).read_to_end(&mut start);
     read.map_err(|error| ToolError::reading(path, &error))?;
     Ok(start)
-}
-
-fn open(path: &Path, say: fn(&str)) -> io::Result<Box<dyn Read + Send>> {
-    if path == Path::new("-") {
-        return Ok(Box::new(io::stdin()));
-    }
-    let file = File::open(path)?;
-    if let Some(found) = file.metadata().ok().filter(std::fs::Metadata::is_file) {
-        say(&format!("reading {} bytes", found.len()));
-    }
-    Ok(Box::new(file))
-}
-
-/// Returns the second file of a backup. It may lie beside the target of a link such as `latest`.
-fn find_multi_file(path: &Path) -> Option<PathBuf> {
-    let names = [Some(path.to_owned()), path.canonicalize().ok()];
-    let mut files = names.into_iter().flatten().map(|name| multi_file(&name));
-    files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
 }
 
 fn verify_multi(mut input: &mut dyn Read, path: &Path) -> Result<MultiTotals, ToolError> {

@@ -12,7 +12,7 @@ use super::secret::SecretCommand;
 use super::token::TokenCommand;
 use crate::config::cli::Flags;
 
-/// What `conclave -h` prints. `--help` has it too, after the node's flags.
+/// What `conclave -h` prints. `--help` has it too, before the node's flags.
 pub(super) const OVERVIEW: &str = "\
 Client commands:
   get KEY                   print a value
@@ -29,9 +29,8 @@ Client commands:
   txn [FILE]                run a transaction
   watch PREFIX [-- CMD]     print changes, or run a command after them
   lock NAME [-- CMD]        run a command while a lock is held
-  locks, unlock NAME        list the locks; break one
   hold KEY VALUE [-- CMD]   keep a key while a command runs
-  leases                    list, show or revoke leases
+  locks, unlock, leases     list the locks; break one; list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
   status, members, ready    show the cluster's health; change its members; probe a node
 They call the nodes in --addr, -c FILE or CONCLAVE_ADDR, by default localhost:11000.
@@ -42,8 +41,9 @@ Node:
     -id NAME                its name
     -haddr HOST:PORT        its address for clients and the dashboard
     -raddr HOST:PORT        its address for other nodes
-    -join HOST:PORT         a member of the cluster to join
-    -secure                 require TLS and tokens
+    -cluster HOST:PORT,…    the -haddr of all nodes, which then form a cluster
+    -join HOST:PORT         or a member of a running cluster, to join it
+    -secret FILE, -secure   require TLS and tokens; with -secure, a first node creates the secret
     -c FILE                 read the settings from a file
 
 Maintenance commands:
@@ -80,9 +80,17 @@ pub(super) struct ConfigFlags {
     pub(super) flags: Flags,
 }
 
+/// The layout of `conclave --help`. The commands come first, because the flags fill many screens.
+const NODE_HELP_LAYOUT: &str = "\
+{about-with-newline}
+{usage-heading} {usage}{after-help}
+
+{all-args}";
+
 /// Returns the command line of a node.
 pub(super) fn node_command() -> Command {
-    Flags::command().after_help(format!(
+    let command = Flags::command().help_template(NODE_HELP_LAYOUT);
+    command.after_help(format!(
         "{OVERVIEW}\n\n\
          Exit codes of a node: 0 clean stop, 1 cannot start or continue, 64 invalid command line,\n\
          78 invalid configuration file, or a secret is missing, unreadable or contradicts -insecure."
@@ -120,5 +128,12 @@ mod tests {
             assert!(words.contains(&name), "{name}");
             command.debug_assert();
         }
+    }
+
+    #[test]
+    fn the_long_help_has_the_commands_before_the_flags() {
+        let help = node_command().render_long_help().to_string();
+        let (before_flags, _) = help.split_once("\nOptions:").unwrap();
+        assert!(before_flags.contains("Client commands:"), "{help}");
     }
 }

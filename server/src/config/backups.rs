@@ -1,5 +1,6 @@
-//! The settings of scheduled backups. Checking them never touches the directory, which may hang.
+//! The settings of scheduled backups. Checking them never touches the destination, which may hang.
 
+use std::fmt;
 use std::path::{Component, Path, PathBuf, absolute};
 use std::time::Duration;
 
@@ -7,17 +8,55 @@ use clap::Args;
 
 use super::ConfigError;
 use super::values::duration;
+use crate::bucket::BucketUrl;
 
 const DEFAULT_EVERY: &str = "1h";
-const DEFAULT_KEEP: u16 = 24;
+const DEFAULT_KEEP: &str = "24";
 
 /// Where and how often a node saves backups.
 #[derive(Debug, Clone)]
 pub struct BackupOptions {
-    pub directory: PathBuf,
+    pub target: BackupTarget,
     pub every: Duration,
+    pub keep: BackupRetention,
+}
+
+/// The setting `-backup-dir` or `-backup-url`.
+#[derive(Debug, Clone)]
+pub enum BackupTarget {
+    Directory(PathBuf),
+    /// The URL is a prefix.
+    Bucket(BucketUrl),
+}
+
+impl BackupTarget {
+    /// Describes a destination that has made no progress for a time, with the remedy.
+    pub(crate) fn describe_hang(&self, time: Duration) -> String {
+        let suspect = match self {
+            Self::Directory(_) => "its volume",
+            Self::Bucket(_) => "the server and the network",
+        };
+        let seconds = time.as_secs();
+        format!("`{self}` has not responded for {seconds} s; check {suspect}")
+    }
+}
+
+impl fmt::Display for BackupTarget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory(path) => write!(f, "{}", path.display()),
+            Self::Bucket(url) => write!(f, "{url}"),
+        }
+    }
+}
+
+/// How many of its backups a node keeps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupRetention {
     /// At least 1.
-    pub keep: usize,
+    Newest(u16),
+    /// The node never deletes a backup, not even a damaged one.
+    All,
 }
 
 #[derive(Debug, Args)]
@@ -26,15 +65,27 @@ pub(super) struct BackupScheduleFlags {
     #[arg(long, env = "CONCLAVE_BACKUP_DIR", value_name = "DIR")]
     backup_dir: Option<PathBuf>,
 
+    // A text, because clap would quote a wrong URL, which may contain a secret key.
+    #[arg(
+        long,
+        env = "CONCLAVE_BACKUP_URL",
+        value_name = "URL",
+        hide_env_values = true,
+        help = "Save backups in S3-compatible storage, at s3://BUCKET/PREFIX/. Credentials, region \
+                and endpoint come from the usual AWS_ variables [default: off]"
+    )]
+    backup_url: Option<String>,
+
     /// Time between two backups.
     #[arg(long, env = "CONCLAVE_BACKUP_EVERY", value_name = "TIME", default_value = DEFAULT_EVERY,
           value_parser = interval)]
     backup_every: Duration,
 
-    /// Number of this node's backups to keep. Older ones are removed after a new one is complete.
-    #[arg(long, env = "CONCLAVE_BACKUP_KEEP", value_name = "N", default_value_t = DEFAULT_KEEP,
-          value_parser = clap::value_parser!(u16).range(1..=10_000))]
-    backup_keep: u16,
+    /// Number of this node's backups to keep, or `all`. Older ones are removed after a new one is
+    /// complete.
+    #[arg(long, env = "CONCLAVE_BACKUP_KEEP", value_name = "N", default_value = DEFAULT_KEEP,
+          value_parser = retention)]
+    backup_keep: BackupRetention,
 }
 
 impl BackupScheduleFlags {
@@ -42,25 +93,48 @@ impl BackupScheduleFlags {
         self,
         data_dir: Option<&Path>,
     ) -> Result<Option<BackupOptions>, ConfigError> {
-        let text = match self.backup_dir {
-            Some(directory) if data_dir.is_some_and(|data| is_inside(&directory, data)) => {
+        let (every, keep) = (self.backup_every, self.backup_keep);
+        let options = |target| BackupOptions {
+            target,
+            every,
+            keep,
+        };
+        let text = match (self.backup_dir, self.backup_url) {
+            (Some(_), Some(_)) => {
+                "-backup-dir and -backup-url exclude each other: a node has one destination for its backups"
+            }
+            (Some(directory), None) if data_dir.is_some_and(|data| is_inside(&directory, data)) => {
                 "-backup-dir must be outside the data directory, or the backups are lost with the data"
             }
-            Some(directory) => {
-                return Ok(Some(BackupOptions {
-                    directory,
-                    every: self.backup_every,
-                    keep: self.backup_keep.into(),
-                }));
+            (Some(directory), None) if directory.to_str().is_some_and(BucketUrl::has_scheme) => {
+                "-backup-dir takes a directory; use -backup-url for a bucket"
+            }
+            (Some(directory), None) => {
+                return Ok(Some(options(BackupTarget::Directory(directory))));
+            }
+            (None, Some(url)) => {
+                let url = BucketUrl::parse(&url)
+                    .map_err(|reason| ConfigError::Usage(format!("-backup-url: {reason}")))?;
+                return Ok(Some(options(BackupTarget::Bucket(url.into_prefix()))));
             }
             // The defaults are accepted, because the output of `conclave config` has them.
-            None if Ok(self.backup_every) != interval(DEFAULT_EVERY) => {
-                "-backup-every needs -backup-dir"
+            (None, None) if Ok(every) != interval(DEFAULT_EVERY) => {
+                "-backup-every needs -backup-dir or -backup-url"
             }
-            None if self.backup_keep != DEFAULT_KEEP => "-backup-keep needs -backup-dir",
-            None => return Ok(None),
+            (None, None) if Ok(keep) != retention(DEFAULT_KEEP) => {
+                "-backup-keep needs -backup-dir or -backup-url"
+            }
+            (None, None) => return Ok(None),
         };
         Err(ConfigError::Usage(text.to_owned()))
+    }
+}
+
+fn retention(text: &str) -> Result<BackupRetention, &'static str> {
+    match text.parse::<u16>() {
+        Ok(count @ 1..=10_000) => Ok(BackupRetention::Newest(count)),
+        _ if text == "all" => Ok(BackupRetention::All),
+        _ => Err("must be a number from 1 to 10000, or `all`"),
     }
 }
 

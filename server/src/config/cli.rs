@@ -43,7 +43,8 @@ pub(crate) struct Flags {
     #[arg(short = 'c', long, env = "CONCLAVE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Name of this node [default: the Raft address].
+    /// Name of this node. An empty node replaces the member of its name once that member is
+    /// unreachable, so give each machine its own [default: the Raft address].
     #[arg(long, env = "CONCLAVE_ID", value_name = "NAME")]
     id: Option<String>,
 
@@ -177,7 +178,8 @@ pub(crate) struct Flags {
           value_parser = duration)]
     join_timeout: Duration,
 
-    /// Keep everything in memory: nothing is written, every start is a new member.
+    /// Keep everything in memory: nothing is written, every start is a new member. It replaces
+    /// the member of its name at once, even a running one, unless that member leads.
     #[arg(long, env = "CONCLAVE_INMEM", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
@@ -188,8 +190,9 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_ENV", value_name = "NAME", default_value = "dev")]
     env: String,
 
-    /// Maximum round-trip time between nodes, 50ms to 2s; use the same value on all nodes. The
-    /// heartbeat interval and election timeout are derived from it.
+    /// Maximum round-trip time between voters, 50ms to 2s; use the same value on all voters. A larger
+    /// value delays the election after a leader fails. A distant read replica needs its own value,
+    /// above its round-trip time to the voters.
     #[arg(long, env = "CONCLAVE_ROUND_TRIP", value_name = "TIME", default_value = "50ms",
           value_parser = round_trip)]
     round_trip: Duration,
@@ -303,11 +306,6 @@ enum Discover {
 }
 
 impl Flags {
-    /// Uses `address` if `-haddr` is not set.
-    pub(crate) fn default_to_address(&mut self, address: Option<&str>) {
-        self.haddr = self.haddr.take().or(address.map(str::to_owned));
-    }
-
     pub(crate) fn data_directory(&self, default: Option<PathBuf>) -> Option<PathBuf> {
         let given = self.directory.as_ref().or(self.data_dir.as_ref());
         given.cloned().or(default)

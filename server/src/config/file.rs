@@ -7,7 +7,7 @@ use std::path::Path;
 use clap::{Arg, ArgAction};
 use toml::de::{DeTable, DeValue};
 
-use super::yzma;
+use super::{BackupRetention, yzma};
 
 /// Maximum edit distance for suggesting a key.
 const NEAR: usize = 2;
@@ -41,6 +41,7 @@ impl fmt::Display for FileLine {
 pub(super) enum SettingType {
     Text,
     Number,
+    NumberOrAll,
     Size,
     Duration,
     Switch,
@@ -57,6 +58,8 @@ impl SettingType {
             Self::Switch
         } else if is(&[TypeId::of::<std::time::Duration>()]) {
             Self::Duration
+        } else if is(&[TypeId::of::<BackupRetention>()]) {
+            Self::NumberOrAll
         } else if flag
             .get_value_names()
             .is_some_and(|names| names == ["BYTES"])
@@ -79,6 +82,7 @@ impl SettingType {
         match self {
             Self::Text => "a string in quotes",
             Self::Number => "a whole number",
+            Self::NumberOrAll => "a whole number or \"all\"",
             Self::Size => "a whole number or a size such as \"64MiB\"",
             Self::Duration => "a duration in quotes, such as \"30s\"",
             Self::Switch => "true or false",
@@ -153,7 +157,7 @@ fn values(kind: SettingType, value: &DeValue<'_>) -> Option<Vec<String>> {
     let text = |value: &DeValue<'_>| value.as_str().map(str::to_owned);
     match kind {
         SettingType::Text | SettingType::Duration => Some(vec![text(value)?]),
-        SettingType::Size => {
+        SettingType::Size | SettingType::NumberOrAll => {
             values(SettingType::Text, value).or_else(|| values(SettingType::Number, value))
         }
         SettingType::Switch => Some(vec![value.as_bool()?.to_string()]),

@@ -219,7 +219,7 @@ impl Layers {
         match SettingType::of(flag) {
             SettingType::List => Some(Value::from(texts.collect::<Vec<_>>())),
             SettingType::Text | SettingType::Duration => texts.next().map(Value::from),
-            SettingType::Number | SettingType::Size => {
+            SettingType::Number | SettingType::NumberOrAll | SettingType::Size => {
                 let text = texts.next()?;
                 Some(text.parse().map_or(Value::String(text), Value::Integer))
             }

@@ -17,7 +17,7 @@ pub(crate) mod values;
 mod yzma;
 
 pub use address::{HostPort, InvalidAddress};
-pub use backups::BackupOptions;
+pub use backups::{BackupOptions, BackupRetention, BackupTarget};
 pub use clients::ClientAccessFlags;
 pub use forming::{CompatEnvironment, FormationMode};
 pub use own_address::{AddressOrigin, UndecidedAddress};

@@ -131,7 +131,7 @@ pub struct Config {
     /// Whether client writes are refused.
     pub read_only: bool,
     pub history: HistoryOptions,
-    /// `None` without `-backup-dir`.
+    /// `None` without `-backup-dir` or `-backup-url`.
     pub backups: Option<BackupOptions>,
     /// Bytes to keep free on the disk; `None` derives the value from the disk's size.
     pub disk_reserve: Option<u64>,

@@ -71,9 +71,16 @@ impl EtcdClient {
             || token_header(headers).is_some_and(|it| mentions_token(it.as_bytes()))
     }
 
-    /// Records a call that only `-securing` admits.
-    pub(super) fn report_open(&self, edge: &Edge, headers: &HeaderMap) {
-        self.open.report(edge, self.address, headers);
+    /// Reports a call that needs credentials and has none that count: `-securing` admits it, or its
+    /// certificate's name is not listed.
+    pub(super) fn report_missing_credentials(&self, edge: &Edge, headers: &HeaderMap) {
+        if edge.caller().is_some_and(|caller| caller.is_open) {
+            self.open.report(edge, self.address, headers);
+        } else if let CertificateAccess::Unlisted(name) = &self.certificate
+            && token_header(headers).is_none()
+        {
+            self.security.report_unlisted(name);
+        }
     }
 
     /// Returns true if a log-in with this password gets the answer of an open node.
@@ -95,10 +102,7 @@ impl EtcdClient {
                     Ok(token.clone())
                 }
                 CertificateAccess::Anonymous => Err(GatewayError::NoToken.into()),
-                CertificateAccess::Unlisted(name) => {
-                    self.security.report_unlisted(name);
-                    Err(error::denied())
-                }
+                CertificateAccess::Unlisted(_) => Err(error::denied()),
             };
         };
         let text = value.to_str().unwrap_or_default();

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::{Code, Status};
 
+use super::access::refusal_code;
 use super::connection::EtcdConnection;
 use super::deadline::CallDeadline;
 use super::error::StatusCause;
@@ -21,7 +22,7 @@ use super::{error, grpc};
 use crate::gateway::{Need, ReadNeed};
 use crate::metrics::SlowClient;
 use crate::node::watch::CallNeeds;
-use crate::node::{Answer, NodeStamp, WriteRequest};
+use crate::node::{Answer, NodeStamp, ServiceError, WriteRequest};
 use crate::runtime;
 use crate::serving::{BudgetShare, Edge, SMALL_BYTES, TransferPace};
 use crate::state::{Op, Outcome};
@@ -211,11 +212,11 @@ impl EtcdCall {
         }
     }
 
-    /// Applies a write, on this node too, as etcd does. A rejection becomes its error.
+    /// Applies a write, on this node too unless it lags. A rejection becomes its error.
     pub(super) async fn write(&self, op: Op) -> Result<Answer<Outcome>, Status> {
         match self
             .edge
-            .write(WriteRequest::applied_here(op), None)
+            .write(WriteRequest::applied_here(op, self.deadline.end()), None)
             .await?
         {
             Answer {
@@ -242,6 +243,16 @@ impl EtcdCall {
         self.encoding.decode(&first.unwrap_or_default())
     }
 
+    /// Refuses a stream of changes while a full disk keeps this node behind the others. A stream
+    /// that requires a leader opens, and ends with "no leader" as on any node that is behind.
+    pub(super) async fn check_room_for_changes(&self) -> Result<(), Status> {
+        let node = self.edge.local_reader(ReadNeed::AnyData)?;
+        if !self.needs_leader && node.stays_blocked_by_disk().await {
+            return Err(error::blocked_by_disk());
+        }
+        Ok(())
+    }
+
     /// Returns what ends a long call: the node stops or is cut off, or the token ends. `with_leader`
     /// is what the call needs if its client requires a leader.
     pub(super) fn interruption(
@@ -249,10 +260,10 @@ impl EtcdCall {
         with_leader: CallNeeds,
     ) -> Result<impl Future<Output = Status> + Send + use<>, Status> {
         let edge = self.edge.clone();
-        let needs = if self.needs_leader {
-            with_leader
-        } else {
-            CallNeeds::Membership
+        let needs = match with_leader {
+            needs if self.needs_leader => needs,
+            CallNeeds::NewChanges => CallNeeds::RoomForChanges,
+            _ => CallNeeds::Membership,
         };
         let (node, closing) = (
             edge.local_reader(ReadNeed::AnyData)?,
@@ -270,13 +281,17 @@ impl EtcdCall {
             tokio::select! {
                 () = edge.draining() => error::stopped(),
                 () = closing.cancelled() => error::stopped(),
-                () = node.cut_off(needs) => error::no_leader(),
+                cause = node.cut_off(needs) => match cause {
+                    ServiceError::DiskFull => error::blocked_by_disk(),
+                    _ => error::no_leader(),
+                },
                 status = token_ended, if edge.token().is_some() => status,
             }
         })
     }
 
-    /// Ends a stream with the error of its [interruption](Self::interruption).
+    /// Ends a stream with the error of its [interruption](Self::interruption). An error that denies
+    /// access is recorded in the audit log.
     pub(super) fn guarded(
         &self,
         with_leader: CallNeeds,
@@ -297,6 +312,9 @@ impl EtcdCall {
                 .authorize(Need::Status)
                 .map_err(Status::from)
                 .and(reply);
+            if let Some(code) = reply.as_ref().err().and_then(refusal_code) {
+                edge.record_stream_refusal(code);
+            }
             // Clients open a stream again after code 14, but take code 8 as final.
             let reply = reply.map_err(|status| {
                 if StatusCause::of(&status) == Some(StatusCause::Overloaded) {

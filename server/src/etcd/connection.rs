@@ -224,8 +224,9 @@ async fn handshake(
 /// Answers one request. The future is boxed, because it is large and is moved several times.
 pub(super) fn answer(
     connection: Arc<EtcdConnection>,
-    request: Request<RequestStream>,
+    mut request: Request<RequestStream>,
 ) -> BoxFuture<'static, Response<Body>> {
+    json::strip_metadata_prefix(request.headers_mut());
     let span = tracing::debug_span!(
         "request",
         path = request.uri().path(),
@@ -249,9 +250,8 @@ async fn answer_and_record(
     let (edge, audit, identified) = identify(&connection, row, &request);
     let grpc_type = is_grpc.then(|| grpc::response_type(headers));
     let deadline = CallDeadline::of(headers, began);
-    let has_flag = |name| headers.get(name).is_some_and(|value| value == "true");
     let call = EtcdCall {
-        needs_leader: has_flag("hasleader") || has_flag("grpc-metadata-hasleader"),
+        needs_leader: headers.get("hasleader").is_some_and(|it| it == "true"),
         encoding: if is_grpc {
             MessageEncoding::Protobuf
         } else {
@@ -319,13 +319,13 @@ fn identify(
     if let Some(client) = &connection.client {
         let (caller, token) = client.identify(headers);
         is_open = caller.is_open;
-        edge = edge.with_caller(caller);
-        audit = Some(AuditEntry::new(edge.clone(), request));
+        edge = edge.with_caller(caller, request);
+        audit = Some(AuditEntry::new(edge.clone()));
         if row.is_some_and(MethodRow::needs_token) {
             identified = token;
         }
-        if is_open && row.map_or(request.uri().path() == "/metrics", MethodRow::needs_token) {
-            client.report_open(&edge, headers);
+        if row.map_or(request.uri().path() == "/metrics", MethodRow::needs_token) {
+            client.report_missing_credentials(&edge, headers);
         }
     }
     if is_open && row.is_some_and(|row| row.class != Method::Read) {

@@ -43,6 +43,10 @@ impl CallDeadline {
         Some(Self((timeout <= LONGEST).then(|| began + timeout)))
     }
 
+    pub(super) const fn end(self) -> Option<Instant> {
+        self.0
+    }
+
     /// Runs a call until the deadline. It makes no step after that, even if it could finish.
     pub(super) async fn limit<T>(
         self,

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use conclave_shared::ReadLevel;
 use futures::{TryFutureExt as _, stream};
 use tonic::Status;
 
@@ -15,11 +16,13 @@ use super::messages::locks::{
     ReturnedLeaderKey,
 };
 use super::queue::{self, QueueRequest, QueueWatch};
-use super::steps;
+use super::{error, steps};
+use crate::gateway::ReadNeed;
+use crate::node::ReadOptions;
 use crate::node::watch::CallNeeds;
 use crate::node::watch::spans::SpanEvent;
 use crate::serving::{BudgetShare, SMALL_BYTES};
-use crate::state::{Change, Key, Operand, Record, Span, Step, StepResult};
+use crate::state::{Batch, BatchOutcome, Change, Key, Operand, Record, Span, Step, StepResult};
 
 /// A leader's key and record, and the revision at which it had them.
 type LeaderRecord = (Key, Arc<Record>, u64);
@@ -103,16 +106,27 @@ pub(super) async fn leader(
     call: &EtcdCall,
     request: LeaderRequest,
 ) -> Result<EncodedReply, Status> {
-    let outcome = keys::execute(
-        call,
-        vec![Step::Range(queue::oldest(queue::span(&request.name)))],
-    )
-    .await?;
+    let oldest = Step::Range(queue::oldest(queue::span(&request.name)));
+    let outcome = Box::pin(read_despite_lag(call, oldest)).await?;
     let (key, record) = queue::found(&outcome, 0)
         .cloned()
         .ok_or_else(|| Status::unknown("election: no leader"))?;
     let share = call.reserve_reply(record.value.len()).await?;
     leader_reply(call, (key, record, outcome.revision), share).await
+}
+
+/// Runs a consistent read on this node, or at the leader if this node's state is old.
+async fn read_despite_lag(call: &EtcdCall, step: Step) -> Result<BatchOutcome, Status> {
+    let batch = Batch::new(vec![step.clone()]).map_err(error::invalid_batch)?;
+    let node = call.edge.local_reader(ReadNeed::AnyData)?;
+    tokio::select! {
+        biased;
+        () = node.needs_logged_reads() => {}
+        read = keys::execute(call, vec![step]) => return read,
+    }
+    let options = ReadOptions::level(ReadLevel::Consistent);
+    let node = call.edge.reader(ReadNeed::Batch(&batch), &options).await?;
+    Ok(node.read_through_log(batch).await?)
 }
 
 async fn leader_reply(

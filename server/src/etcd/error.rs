@@ -76,6 +76,15 @@ pub(super) fn no_leader() -> Status {
     StatusCause::NoLeader.add_to(known(Code::Unavailable, "no leader"))
 }
 
+/// etcd's Go client resumes its watches at its next address after this. After "no leader" it would
+/// give them up.
+pub(super) fn blocked_by_disk() -> Status {
+    own(
+        Code::Unavailable,
+        "this node's disk is full, so it gets no new changes; watch on another node",
+    )
+}
+
 pub(super) fn stopped() -> Status {
     known(Code::Unavailable, "server stopped")
 }

@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use conclave_shared::limits;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
 use serde::de::IgnoredAny;
@@ -16,12 +16,40 @@ use super::call::{Answered, EtcdCall, MessageEncoding, RequestStream, STREAMED_B
 use super::error::StatusCause;
 use super::methods::{MethodHandler, MethodRow, not_served};
 use super::{error, probes, websocket};
+use crate::security::mentions_token;
 use crate::serving::browser;
 
 /// Largest body: a request in base64, with room for the names of the fields of a long transaction.
 const BODY_BYTES: usize = limits::ETCD_REQUEST_BYTES / 3 * 4 + limits::TXN_OPERATIONS * 192;
 /// Most objects and fields in a body. More would take many times their size once they are parsed.
 const BODY_VALUES: usize = 32 * limits::TXN_OPERATIONS;
+/// The metadata that carries a token: its header in etcd's JSON gateway, and its own name.
+const TOKEN_HEADERS: [(&str, &str); 2] = [
+    ("grpc-metadata-authorization", "authorization"),
+    ("grpc-metadata-token", "token"),
+];
+
+/// Gives the metadata that calls read the names that it has in gRPC. Other names keep their prefix,
+/// so that none can pose as a header that a browser or a proxy sets.
+pub(super) fn strip_metadata_prefix(headers: &mut HeaderMap) {
+    if let Some(value) = headers.remove("grpc-metadata-hasleader") {
+        headers.insert("hasleader", value);
+    }
+    // A token in a plain header wins. Other credentials there are meant for a proxy.
+    let has_token = |name| {
+        headers
+            .get(name)
+            .is_some_and(|it| mentions_token(it.as_bytes()))
+    };
+    if TOKEN_HEADERS.into_iter().any(|(_, name)| has_token(name)) {
+        return;
+    }
+    for (prefixed, name) in TOKEN_HEADERS {
+        if let Some(value) = headers.remove(prefixed) {
+            headers.insert(name, value);
+        }
+    }
+}
 
 pub(super) async fn answer(
     mut call: EtcdCall,

@@ -85,13 +85,14 @@ pub(super) fn keep_alive(call: &EtcdCall, requests: RequestStream) -> Result<Rep
 
 async fn renew(call: EtcdCall, bytes: Bytes) -> Result<EncodedReply, Status> {
     let LeaseRequest { id, .. } = call.encoding.decode(&bytes)?;
-    let ttl = match call.edge.renew_lease(lease_id(id)).await {
-        Ok(answer) => seconds(answer.value),
-        Err(GatewayError::Service(ServiceError::Lease(LeaseRefusal::Gone(_)))) => 0,
+    let (ttl, revision) = match call.edge.renew_lease(lease_id(id)).await {
+        Ok(answer) => (seconds(answer.value), answer.meta.revision),
+        Err(GatewayError::Service(ServiceError::Lease(LeaseRefusal::Gone(_)))) => (0, 0),
         Err(error) => return Err(error.into()),
     };
     let stamp = call.stamp()?;
-    let header = header(stamp, stamp.revision);
+    // A lagging node's own revision can be below that of a write that it has answered.
+    let header = header(stamp, stamp.revision.max(revision));
     call.reply(&LeaseResponse {
         header,
         id,

@@ -60,6 +60,18 @@ macro_rules! stream {
     };
 }
 
+/// As `stream`, for a stream that shows changes.
+macro_rules! changes {
+    ($handler:path) => {
+        MethodHandler::Stream(|call, requests| {
+            Box::pin(async move {
+                call.check_room_for_changes().await?;
+                $handler(call, requests)
+            })
+        })
+    };
+}
+
 const fn row(
     grpc: &'static str,
     json: &'static [&'static str],
@@ -83,7 +95,7 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("etcdserverpb.KV/Txn", &["kv/txn"], Write, unary!(keys::txn)),
     row("etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Write, unary!(keys::delete_range)),
     row("etcdserverpb.KV/Compact", &["kv/compaction"], Write, unary!(keys::compact)),
-    row("etcdserverpb.Watch/Watch", &["watch"], Read, stream!(watch::watch)),
+    row("etcdserverpb.Watch/Watch", &["watch"], Read, changes!(watch::watch)),
     row("etcdserverpb.Lease/LeaseGrant", &["lease/grant"], Write, unary!(leases::grant)),
     row("etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], Write, stream!(leases::keep_alive)),
     row("etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"], Write, unary!(leases::revoke)),
@@ -103,7 +115,7 @@ pub(super) static METHODS: [MethodRow; 28] = [
     row("v3electionpb.Election/Proclaim", &["election/proclaim"], Write, unary!(elections::proclaim)),
     row("v3electionpb.Election/Resign", &["election/resign"], Write, unary!(elections::resign)),
     row("v3electionpb.Election/Leader", &["election/leader"], Read, unary!(elections::leader)),
-    row("v3electionpb.Election/Observe", &["election/observe"], Read, stream!(elections::observe)),
+    row("v3electionpb.Election/Observe", &["election/observe"], Read, changes!(elections::observe)),
     row("grpc.health.v1.Health/Check", &[], Other, at_once!(probes::check)),
     row("grpc.health.v1.Health/Watch", &[], Other, stream!(probes::watch)),
 ];

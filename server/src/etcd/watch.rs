@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::future::pending;
 
 use bytes::Bytes;
-use conclave_shared::limits;
+use conclave_shared::{ErrorCode, limits};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use tonic::{Code, Status};
 
@@ -171,6 +171,7 @@ impl EtcdWatch {
         }
         match self.call.edge.authorize(Need::Read(span.common_prefix())) {
             Err(GatewayError::Forbidden(_)) => {
+                self.call.edge.record_stream_refusal(ErrorCode::Forbidden);
                 let denied = error::denied();
                 return Ok(Err(format!(
                     "rpc error: code = PermissionDenied desc = {}",

@@ -82,9 +82,7 @@ impl ChangeSearch {
     pub fn examine(&mut self, entry: &Arc<RingEntry>) -> Result<bool, MissingChanges> {
         let revision = entry.revision();
         if entry.set().skips(self.after) {
-            return Err(MissingChanges::Gone {
-                oldest: revision + 1,
-            });
+            return Err(MissingChanges::Gone { oldest: revision });
         }
         if revision <= self.upto
             && let Some(matching) = entry.narrowed(&self.filter)
@@ -203,7 +201,7 @@ impl Events {
         Ok(Arc::new(Selection::new(after, search)))
     }
 
-    /// If a restore skipped `revision`, returns the first revision after the restore. An unreadable
+    /// If a restore skipped `revision`, returns the revision of that restore. An unreadable
     /// archive is left for the next read to report.
     pub async fn after_restore(&self, revision: u64) -> Option<u64> {
         if !(self.oldest()..self.applied()).contains(&revision) {

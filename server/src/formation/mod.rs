@@ -221,6 +221,17 @@ pub struct Reply {
     pub state: FormationState,
 }
 
+impl Reply {
+    /// Returns the cluster of which the replying node is a member.
+    #[must_use]
+    pub const fn cluster(&self) -> Option<ClusterId> {
+        match self.state {
+            FormationState::Member { cluster, .. } => Some(cluster),
+            _ => None,
+        }
+    }
+}
+
 /// A node's bootstrap state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FormationState {

@@ -123,6 +123,15 @@ impl Gateway {
         }
     }
 
+    /// Returns true if the caller's token is known to be revoked. A lagging node asks the leader.
+    pub(crate) async fn is_token_revoked(&self) -> bool {
+        let key = self.token().and_then(|it| it.revocation_key.as_ref());
+        let (Some(key), Ok(node)) = (key, self.unchecked_node()) else {
+            return false;
+        };
+        matches!(Box::pin(node.is_revoked_if_known(key)).await, Ok(true))
+    }
+
     /// Returns the node for a request that works without a leader.
     pub(super) fn node(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         // Load the node before authorising. Otherwise a node attached between the two steps would

@@ -4,6 +4,7 @@
 //! The methods are those of [`Node`] and [`Multi`] with the same names.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use conclave_shared::api::cluster::MemberPlan;
@@ -13,7 +14,7 @@ use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 
 use crate::events::{PastKeys, RingEntry};
 use crate::multi::{self, Multi, PeerContact};
-use crate::node::locks::Hold;
+use crate::node::locks::{Hold, KeyTurn, QueuedKey};
 use crate::node::read::differences::{ComparedPage, RevisionComparison};
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
 use crate::node::watch::CallNeeds;
@@ -180,12 +181,35 @@ impl DataReader {
         self.0.read_batch(level, batch, max_bytes, turn)
     }
 
+    pub(crate) fn is_state_current(&self) -> bool {
+        self.0.is_state_current()
+    }
+
+    pub(crate) async fn polled_turn(&self, waiter: QueuedKey) -> KeyTurn {
+        self.0.polled_turn(waiter).await
+    }
+
+    pub(crate) async fn needs_logged_reads(&self) {
+        self.0.needs_logged_reads().await;
+    }
+
+    pub(crate) async fn read_through_log(
+        &self,
+        batch: Batch,
+    ) -> Result<BatchOutcome, ServiceError> {
+        self.0.read_through_log(batch).await
+    }
+
     pub(crate) fn span_stream(&self) -> Result<SpanStream, ServiceError> {
         self.0.span_stream()
     }
 
-    pub(crate) async fn cut_off(&self, needs: CallNeeds) {
-        self.0.cut_off(needs).await;
+    pub(crate) async fn cut_off(&self, needs: CallNeeds) -> ServiceError {
+        self.0.cut_off(needs).await
+    }
+
+    pub(crate) async fn stays_blocked_by_disk(&self) -> bool {
+        self.0.stays_blocked_by_disk().await
     }
 
     pub(crate) async fn allow_leading_slash(&self) -> Result<(), ServiceError> {
@@ -234,11 +258,12 @@ impl LockAccess {
 pub(crate) struct Admin(pub(super) Arc<Node>);
 
 impl Admin {
-    pub(crate) async fn add_member(
+    pub(crate) async fn add_member_from(
         &self,
         request: JoinRequest,
+        source: Option<IpAddr>,
     ) -> Result<JoinOutcome, ServiceError> {
-        self.0.add_member(request).await
+        self.0.add_member_from(request, source).await
     }
 
     pub(crate) async fn leave(&self) -> Result<MemberPlan, ServiceError> {

@@ -99,6 +99,18 @@ impl Gateway {
         if user.is_none() || node.has_owned_lease(id) {
             return Ok(revocation(user));
         }
+        // A lagging node lacks the newest leases. A renewal asks the leader, and works only for the owner.
+        if !node.has_lease(id) {
+            let access = LeaseAccess {
+                id,
+                user: user.clone(),
+            };
+            let renewed = node.renew_lease(access).await;
+            let is_gone = matches!(renewed, Err(ServiceError::Lease(LeaseRefusal::Gone(_))));
+            if renewed.is_ok() || (is_gone && request.request_id.is_none()) {
+                return Ok(revocation(user));
+            }
+        }
         let acts = self.acts_as_owner(node, id, OwnerlessUse::AllKeys).await?;
         let is_without_user = match (acts, &request.request_id) {
             (None, Some(request_id)) => {

@@ -31,6 +31,8 @@ pub(crate) struct SecuredClient {
     is_tls: bool,
     /// Holds the token of the latest request, if that token was accepted.
     token: Mutex<TokenCache>,
+    /// Carries the caller of the latest request.
+    latest_request: Mutex<Option<Edge>>,
     open: OpenClient,
 }
 
@@ -41,6 +43,7 @@ impl SecuredClient {
             address: address.to_canonical(),
             is_tls,
             token: Mutex::default(),
+            latest_request: Mutex::default(),
             open: OpenClient::default(),
         }
     }
@@ -98,6 +101,18 @@ impl SecuredClient {
             },
             refusal,
         )
+    }
+
+    pub(crate) fn set_latest_request(&self, edge: Edge) {
+        *self.latest_request.lock() = Some(edge);
+    }
+
+    /// Records a refusal if the connection was closed during a request whose token has ended.
+    pub(crate) fn report_cut_request(&self) {
+        let latest = self.latest_request.lock().take();
+        if let Some(edge) = latest {
+            edge.refuses_stream();
+        }
     }
 
     /// Returns a redirect to HTTPS if another machine requests the dashboard over plain HTTP.

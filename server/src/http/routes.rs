@@ -266,7 +266,11 @@ fn cluster_routes() -> Vec<RouteRow> {
             .cors()
             .returns(200, json::<cluster::ClusterStatus>()),
         get("/api/cluster/changes", api::cluster::changes)
-            .about(Cluster, Needs::Status, "List leader changes and outages")
+            .about(
+                Cluster,
+                Needs::Status,
+                "List outages, restarts and leader changes",
+            )
             .returns(200, json::<timeline::ClusterTimeline>()),
         get("/api/cluster/here", api::cluster::here)
             .about(

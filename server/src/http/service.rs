@@ -93,8 +93,9 @@ fn answer_secured(edge: &Edge, client: &SecuredClient, request: Request<Body>) -
     }
     let (caller, refusal) = client.identify(edge, &request);
     let refusal = refusal.filter(|_| !ROUTER.is_public(&request));
-    let edge = edge.with_caller(caller);
-    let entry = AuditEntry::new(edge.clone(), &request);
+    let edge = edge.with_caller(caller, &request);
+    client.set_latest_request(edge.clone());
+    let entry = AuditEntry::new(edge.clone());
     let answer = answer(&edge, request, refusal, client.is_private());
     Box::pin(answer.inspect_ok(|response| {
         let refusal = response.extensions().get().map(|&AccessRefused(code)| code);

@@ -22,7 +22,6 @@ use super::request::extract;
 use super::request::params::number;
 use super::waiting::WaitPolicy;
 use crate::events::{Rendering, RingEntry, Selection};
-use crate::gateway::Need;
 use crate::node::watch::{StatePart, Watch, WatchEvent, WatchRequest};
 use crate::runtime;
 use crate::serving::{BudgetShare, Edge, RequestBudget};
@@ -154,7 +153,7 @@ fn changes(edge: Edge, watch: Watch, shape: impl EventFormat) -> Response {
             };
             // Check the token before each chunk. A revocation is applied before later changes reach
             // watchers, so a revoked token never receives those changes.
-            let is_allowed = edge.authorize(Need::Status).is_ok();
+            let is_allowed = !edge.refuses_stream();
             is_allowed.then_some((piece, (draining, edge, writer)))
         },
     ))

@@ -146,7 +146,10 @@ async fn next(
                     let pieces = response.into_body().into_data_stream();
                     pieces.filter_map(async |piece| piece.ok()).boxed()
                 }
-                Err(failure) => only(comment(failure.detail())),
+                Err(failure) => {
+                    edge.record_stream_refusal(failure.code());
+                    only(comment(failure.detail()))
+                }
             };
             Some((rest, WaitStage::Over))
         }
@@ -181,6 +184,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
+    use crate::gateway::Caller;
     use crate::serving::HttpOptions;
 
     fn accept(lines: &[&str]) -> HeaderMap {
@@ -267,6 +271,23 @@ mod tests {
         let response = WaitPolicy::Long.answer(edge, late).await.unwrap();
         let all = response.into_body().collect().await.unwrap().to_bytes();
         assert!(all.ends_with(b"\n\n: too old\n\n"), "{all:?}");
+    }
+
+    #[tokio::test]
+    async fn a_late_refusal_of_access_is_counted() {
+        let caller = Caller::open([127, 0, 0, 1].into(), false);
+        let edge = edge(Duration::from_secs(60)).with_caller(caller, &http::Request::new(()));
+        let (refuse, refused) = oneshot::channel::<()>();
+        let open = async move {
+            refused.await.unwrap();
+            Err(Failure::new(ErrorCode::Unauthenticated, "revoked"))
+        };
+        let response = WaitPolicy::Long.answer(edge.clone(), open).await.unwrap();
+        refuse.send(()).unwrap();
+        response.into_body().collect().await.unwrap();
+        let metrics = edge.metrics_text().unwrap();
+        let counted = r#"conclave_refused_total{code="unauthenticated"} 1"#;
+        assert!(metrics.contains(counted), "{metrics}");
     }
 
     #[tokio::test]

@@ -293,6 +293,7 @@ impl Scrape {
         let diverged = status.map(|status| u64::from(status.diverged.contains(&status.id)));
         page.gauge(&DIVERGED, diverged)?;
         page.gauge(&HEALED, status.map(|it| u64::from(it.healed.is_some())))?;
+        page.gauge(&STRANGERS, status.map(|it| it.strangers.len() as u64))?;
         page.gauge(&KEYS, status.map(|status| status.keys))?;
         page.gauge(&BYTES, status.map(|status| status.bytes))?;
         page.gauge(&LEASES, status.map(|status| status.leases))?;
@@ -408,7 +409,7 @@ mod tests {
         metrics.proposed(ProposalResult::Unknown, Duration::from_secs(5));
         metrics.batch(2);
         metrics.applied(7, Duration::from_millis(1));
-        metrics.leader_changed("a leader".to_owned());
+        metrics.leader_changed();
         let _watcher = metrics.watcher();
         let serving = ServingFigures {
             is_ready: true,

@@ -102,6 +102,8 @@ families! {
         "1 if this node's state differs from the state of a majority of the voters.";
     HEALED = Gauge "conclave_healed", "",
         "1 if this node has healed from its peers, until its old files are removed.";
+    STRANGERS = Gauge "conclave_strangers", "",
+        "Nodes that keep calling this node with a running member's name, or from a cluster that lists it.";
     KEYS = Gauge "conclave_state_keys", "",
         "Number of keys on this node.";
     BYTES = Gauge "conclave_state", "bytes",
@@ -143,7 +145,7 @@ families! {
     BACKUP_AGE = Gauge "conclave_backup_age", "seconds",
         "Age of this node's last scheduled backup; absent until the node has made or found one.";
     BACKUP_INTERVAL = Gauge "conclave_backup_interval", "seconds",
-        "The -backup-every setting; absent without -backup-dir.";
+        "The -backup-every setting; absent without -backup-dir or -backup-url.";
     BACKUP_SIZE = Gauge "conclave_backup_size", "bytes",
         "Size of this node's last scheduled backup.";
     BACKUP_FAILING = Gauge "conclave_backup_failing", "",

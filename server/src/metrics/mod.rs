@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use conclave_shared::api::cluster::CertificateValidity;
 use conclave_shared::api::cluster::FollowerProgress;
 use conclave_shared::{ErrorCode, MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
@@ -108,6 +109,7 @@ struct MetricsInner {
     /// When the certificate of `-tls-cert` expires, seconds since 1970; 0 while it is unusable.
     certificate_expires: Mutex<Option<u64>>,
     certificate_error: Mutex<Option<String>>,
+    certificate_validity: Mutex<Option<CertificateValidity>>,
     abandoned_writes: AtomicU64,
     open_requests: AtomicU64,
     open_clients: AtomicI64,
@@ -137,6 +139,7 @@ impl Default for Metrics {
             dead_voters: AtomicU64::new(0),
             certificate_expires: Mutex::default(),
             certificate_error: Mutex::default(),
+            certificate_validity: Mutex::default(),
             abandoned_writes: AtomicU64::new(0),
             open_requests: AtomicU64::new(0),
             open_clients: AtomicI64::new(0),
@@ -189,10 +192,9 @@ impl Metrics {
         self.0.sync.record(duration);
     }
 
-    /// Counts a new leader or term, and marks the change on the charts.
-    pub fn leader_changed(&self, text: String) {
+    /// Counts a new leader or term.
+    pub fn leader_changed(&self) {
         self.0.leader_changes.fetch_add(1, Ordering::Relaxed);
-        self.mark(MarkKind::Leader, text);
     }
 
     /// Records how many multi-master keys there are, and how many of them have several values.
@@ -222,9 +224,15 @@ impl Metrics {
         self.0.dead_voters.store(count, Ordering::Relaxed);
     }
 
-    /// Records when the chain of `-tls-cert` expires, in seconds since 1970, and why its present
-    /// files are not in use.
-    pub fn certificate(&self, expires: u64, error: Option<String>) {
+    /// Records when the chain of `-tls-cert` expires, in seconds since 1970, when its first
+    /// certificate is valid, and why its present files are not in use.
+    pub fn certificate(
+        &self,
+        expires: u64,
+        validity: Option<CertificateValidity>,
+        error: Option<String>,
+    ) {
+        *self.0.certificate_validity.lock() = validity;
         *self.0.certificate_expires.lock() = Some(expires);
         *self.0.certificate_error.lock() = error;
     }
@@ -274,6 +282,12 @@ impl Metrics {
     #[must_use]
     pub fn watchers(&self) -> u64 {
         self.0.watchers.load(Ordering::Relaxed)
+    }
+
+    /// Returns the validity of [`Self::certificate`].
+    #[must_use]
+    pub fn certificate_validity(&self) -> Option<CertificateValidity> {
+        *self.0.certificate_validity.lock()
     }
 
     /// Returns the error of [`Self::certificate`].

@@ -20,6 +20,7 @@ mod dial;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod multi;
+mod peek;
 mod raft;
 mod rpc;
 mod wire;
@@ -29,12 +30,16 @@ pub use accept::server::{PeerServer, PeerServices};
 pub use accept::waiting::{InviteHandler, WaitingNode};
 pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
+pub use dial::restarts::OwnProcess;
 pub use multi::share;
+pub use peek::peek_caller;
 pub use raft::client::PeerTransport;
 pub use raft::conflicts::ConflictGuard;
 pub use rpc::calls::Peers;
 pub use rpc::form::{FormHandler, ask_forming};
 pub use rpc::join::{AskError, ask_to_join};
 pub use rpc::reverse::{Callbacks, offer_callbacks};
-pub use rpc::status::{PeerAddress, ask_advertised_address, ask_for_entry, ask_status};
-pub use wire::{LocalNode, peek_caller};
+pub use rpc::status::{
+    PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry, ask_status,
+};
+pub use wire::LocalNode;

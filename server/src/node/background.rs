@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use conclave_shared::MarkKind;
-
 use super::Node;
 use super::consensus::Facts;
 use super::consensus::log_retention::{LogReach, SnapshotBacklog};
+use super::health::table;
 use super::members::tasks::LoggedMembers;
-use crate::raft::{CAUGHT_UP_ENTRIES, Member, NodeId};
+use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 
 /// Interval between runs of the periodic tasks.
@@ -27,7 +26,7 @@ pub struct BackgroundTasks {
     _duties: Task,
     _ticks: Task,
     _beats: Task,
-    _claims: [Task; 2],
+    _claims: [Task; 3],
     _renewals: Task,
     _comparisons: [Task; 2],
     _quiet_snapshots: Task,
@@ -57,6 +56,7 @@ impl BackgroundTasks {
             _claims: [
                 runtime::spawn(super::locks::follow_claims(node.clone())),
                 runtime::spawn(super::locks::keep_claims(node.clone())),
+                runtime::spawn(super::locks::poll_for_waiters(node.clone())),
             ],
         }
     }
@@ -114,19 +114,22 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
         (old, Some(new)) if old.as_ref() != Some(&new) || before.term != term => {
             let own = if *new == *name { ", this node" } else { "" };
             tracing::info!(raft.term = term, leader = %new, "leader of term {term} is `{new}`{own}");
-            metrics.leader_changed(format!("{new} became leader (term {term})"));
+            metrics.leader_changed();
         }
         (Some(old), None) => {
             tracing::warn!(raft.term = term, "lost the leader `{old}`");
-            metrics.mark(MarkKind::Leader, format!("lost the leader {old}"));
+            node.note_lost_leader(&old);
         }
         _ => {}
     }
+    let mark_member = |member: &Member, change: &str| {
+        node.note_member_change((before, now), &member.name, change);
+    };
     for (id, member) in &now.members {
         let (was, is) = (before.voters.contains(id), now.voters.contains(id));
         if is && !was {
             tracing::info!(node.id = id, "`{}` is a voter, id {id}", member.name);
-            mark_member(node, member, "is a voter");
+            mark_member(member, "is a voter");
         } else if !is && !before.members.contains_key(id) {
             let kind = if node.0.consensus.is_read_replica(*id) {
                 "read replica"
@@ -134,7 +137,7 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
                 "learner"
             };
             tracing::info!(node.id = id, "`{}` is a {kind}, id {id}", member.name);
-            mark_member(node, member, &format!("is a {kind}"));
+            mark_member(member, &format!("is a {kind}"));
         }
     }
     for (id, member) in before
@@ -148,18 +151,11 @@ fn report(node: &Node, before: &Facts, now: &Facts) {
             member.name
         );
         if now.members.values().any(|it| it.name == member.name) {
-            mark_member(node, member, "has rejoined under a new id");
+            mark_member(member, "has rejoined under a new id");
         } else {
-            mark_member(node, member, "is no longer a member");
+            mark_member(member, "is no longer a member");
         }
     }
-}
-
-/// Records a change of a member on the charts and in the timeline.
-fn mark_member(node: &Node, member: &Member, change: &str) {
-    let text = format!("{} {change}", member.name);
-    node.0.options.metrics.mark(MarkKind::Member, text.clone());
-    node.note_member_change(&member.name, text);
 }
 
 /// The last logged state, so that only changes are logged.
@@ -231,11 +227,11 @@ impl Node {
         (logged.leader, logged.caught_up) = (true, true);
         let lease = self.0.options.raft.lease();
         match self.0.consensus.quorum_age() {
-            Some(age) if age > lease && logged.quorum => {
+            Some(age) if !table::has_quorum(age, lease) && logged.quorum => {
                 logged.quorum = false;
                 tracing::warn!("lost the quorum: no majority has answered for {age:?}");
             }
-            Some(age) if age <= lease && !logged.quorum => {
+            Some(age) if table::has_quorum(age, lease) && !logged.quorum => {
                 logged.quorum = true;
                 tracing::info!("this leader has a quorum and accepts writes");
             }
@@ -261,7 +257,7 @@ impl Node {
                 logged.caught_up = true;
                 tracing::info!("caught up with the leader at log index {applied}");
             }
-            Some(commit) if applied + CAUGHT_UP_ENTRIES < commit && logged.caught_up => {
+            Some(commit) if table::is_far_behind(applied, commit) && logged.caught_up => {
                 logged.caught_up = false;
                 let behind = commit - applied;
                 tracing::warn!("{behind} log entries behind the leader");
@@ -319,9 +315,8 @@ impl Node {
         // Purge less while a reachable follower still needs these entries. openraft would only
         // postpone the purge, and a requested purge index cannot be lowered later.
         let consensus = &self.0.consensus;
-        let is_wanted = consensus.followers().iter().any(|follower| {
-            let id = follower.id;
-            follower.match_index < upto && self.answers(id) && consensus.has_room(id)
+        let is_wanted = self.member_health().followers().any(|(follower, health)| {
+            follower.match_index < upto && health.is_reachable && consensus.has_room(follower.id)
         });
         if is_wanted {
             upto = far.min(progress.snapshot);

@@ -62,7 +62,7 @@ pub enum ServiceError {
     #[error(
         "this node was removed from its cluster and serves only `stale` reads; to rejoin, stop \
          it, run `conclave reset` on its data directory (it keeps the folder `multi`), and start it \
-         with -join"
+         with -join. If another machine now has its name, reset it with a new --id"
     )]
     Removed,
     /// The change may have been applied, or may be applied later.

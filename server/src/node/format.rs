@@ -81,7 +81,7 @@ impl Node {
             )));
         }
         self.raise_format(format).await?;
-        self.has_format(HIGHEST_FORMAT).await?;
+        self.catch_up_with_format(HIGHEST_FORMAT).await?;
         Ok(self.format())
     }
 
@@ -221,6 +221,9 @@ impl Node {
             op,
             Op::GrantLease { .. } | Op::Batch(_) | Op::Compact { .. }
         ) {
+            if self.is_switch_committed(LEASE_FORMAT).await {
+                return Ok(());
+            }
             return self.raise_format(LEASE_FORMAT).await;
         }
         match op.lease() {
@@ -247,12 +250,35 @@ impl Node {
         }
     }
 
-    /// Catches up before it returns false, because this node may not have applied the switch yet.
+    /// Returns whether the cluster has `format`, even if this node has not applied the switch yet.
     ///
     /// # Errors
     ///
     /// As [`Self::view`].
     pub async fn has_format(&self, format: u8) -> Result<bool, ServiceError> {
+        if self.is_switch_committed(format).await {
+            return Ok(true);
+        }
+        self.catch_up_with_format(format).await
+    }
+
+    /// Returns true if this node or its leader has applied the switch. The switch is final, so a
+    /// lagging node need not catch up to pass on a write (invariant 24). False proves nothing.
+    async fn is_switch_committed(&self, format: u8) -> bool {
+        if self.format() >= format {
+            return true;
+        }
+        let facts = self.facts();
+        let Some(leader) = facts.remote_leader(self.0.consensus.id()) else {
+            return false;
+        };
+        // Boxed, so that the rare call does not enlarge the future of every renewal.
+        let status = Box::pin(self.ask_peer(leader.id)).await;
+        status.is_ok_and(|status| status.format >= Some(format))
+    }
+
+    /// Returns whether this node has applied the switch, and catches up before it returns false.
+    async fn catch_up_with_format(&self, format: u8) -> Result<bool, ServiceError> {
         if self.format() < format {
             self.view(&ReadOptions::level(ReadLevel::Consistent))
                 .await?;

@@ -1,7 +1,7 @@
 //! The service's validated requests and its responses, independent of the transport.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberAction;
@@ -59,8 +59,17 @@ pub struct WriteRequest {
     /// The lock that must be held for the write to be applied (`Conclave-Lock`).
     pub guard: Option<Guard>,
     pub routing: Routing,
-    /// A follower answers only once it has applied the write too.
-    pub waits_for_apply: bool,
+    pub apply_wait: ApplyWait,
+}
+
+/// Whether a follower applies a committed write before it answers.
+#[derive(Debug, Clone, Copy)]
+pub enum ApplyWait {
+    Never,
+    /// The wait ends early if the follower lags, and before the client's deadline.
+    WhileCurrent {
+        deadline: Option<Instant>,
+    },
 }
 
 impl WriteRequest {
@@ -73,15 +82,15 @@ impl WriteRequest {
             client: None,
             guard: None,
             routing: Routing::Forward,
-            waits_for_apply: false,
+            apply_wait: ApplyWait::Never,
         }
     }
 
     /// As [`Self::own`], for a client that expects every later read on this node to see the write.
     #[must_use]
-    pub fn applied_here(op: Op) -> Self {
+    pub fn applied_here(op: Op, deadline: Option<Instant>) -> Self {
         Self {
-            waits_for_apply: true,
+            apply_wait: ApplyWait::WhileCurrent { deadline },
             ..Self::own(op)
         }
     }

@@ -14,6 +14,9 @@ pub const MAX_SUCCESSOR_SYNC: Duration = Duration::from_millis(2_500);
 /// Commits count as stalled after this long without progress, while entries are pending and a
 /// majority responds.
 pub const COMMIT_STALL: Duration = Duration::from_secs(3);
+/// Longest time for which entries that are still arriving at a majority excuse a lack of commits. It
+/// covers the largest transaction, sent to four voters over one link of 20 Mbit/s.
+pub const SLOWEST_APPEND: Duration = Duration::from_secs(15);
 /// Bounds of the time without progress after which a disk counts as stalled. The upper bound leaves
 /// time for an election within 10 s.
 pub const MIN_DISK_STALL: Duration = Duration::from_secs(5);

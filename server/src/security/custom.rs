@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use conclave_shared::api::cluster::CertificateValidity;
 use rustls::server::{ClientHello, ParsedCertificate, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject as _;
@@ -75,6 +76,15 @@ impl CustomCertificate {
             expires: issuer.as_ref().unwrap_or(&leaf).validity.1,
             expiring_issuer: issuer.map(|it| it.common_name.unwrap_or_default()),
         })
+    }
+
+    /// Returns when the node's certificate is valid. Its issuers do not count.
+    #[must_use]
+    pub const fn validity(&self) -> CertificateValidity {
+        CertificateValidity {
+            not_before_ms: self.validity.0 * 1_000,
+            not_after_ms: self.validity.1 * 1_000 + 999,
+        }
     }
 
     /// Returns why all clients refuse the certificate at `now_s`. Its issuers do not count, because a

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, InconsistentKeys};
+use rustls::{AlertDescription, CertificateError, ClientConfig, InconsistentKeys};
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{PrivateKeyDer, ServerName};
 use tokio::net::TcpStream;
@@ -12,6 +12,7 @@ use tokio_rustls::TlsConnector;
 
 use super::authority::{AuthorityVerifier, certificates_in};
 use super::files::invalid;
+use super::tls::tls_error;
 use super::{AuthorityFile, MaybeTls, crypto};
 
 /// Whom a client of etcd trusts, and the certificate that it shows.
@@ -64,5 +65,21 @@ impl EtcdTls {
         let connector = TlsConnector::from(Arc::new(self.0.clone()));
         let stream = Box::pin(connector.connect(name, stream)).await?;
         Ok(MaybeTls::Right(Box::new(stream.into())))
+    }
+
+    /// Returns true if [`Self::connect`] has probably failed for lack of an algorithm. A server whose
+    /// own key fits none of the offered algorithms names no reason.
+    #[must_use]
+    pub fn lacks_algorithm(error: &io::Error) -> bool {
+        matches!(
+            tls_error(error),
+            Some(
+                rustls::Error::AlertReceived(AlertDescription::HandshakeFailure)
+                    | rustls::Error::InvalidCertificate(
+                        CertificateError::UnsupportedSignatureAlgorithmContext { .. }
+                            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. }
+                    )
+            )
+        )
     }
 }

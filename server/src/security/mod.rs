@@ -5,6 +5,7 @@
 //! revoked token names. This module does not depend on HTTP, Raft or the state.
 
 mod authority;
+mod bucket_tls;
 mod certificate;
 mod certificate_fields;
 mod client_certificate;
@@ -22,6 +23,7 @@ mod tls;
 mod token;
 
 pub use authority::AuthorityFile;
+pub use bucket_tls::BucketTls;
 pub use certificate::{certificate_names, missing_from_certificate, was_secured};
 pub use credentials::{Credentials, read_certificates};
 pub use custom::{CustomCertificate, EXPIRY_WARNING_S};

@@ -4,9 +4,10 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use conclave_shared::ReadLevel;
+use http::Request;
 use tokio::sync::Semaphore;
 
-use super::audit::RefusalLog;
+use super::audit::{AuditedRequest, RefusalLog};
 use super::budget::RequestBudget;
 use super::open_clients::OpenClientLog;
 use super::options::HttpOptions;
@@ -18,6 +19,8 @@ use crate::metrics::{Metrics, ServingFigures};
 pub struct Edge {
     gateway: Gateway,
     shared: Arc<EdgeInner>,
+    /// Set together with the gateway's caller.
+    audited_request: Option<Arc<AuditedRequest>>,
 }
 
 #[derive(Debug)]
@@ -66,15 +69,24 @@ impl Edge {
             refusals: RefusalLog::default(),
             open_clients: OpenClientLog::default(),
         });
-        Self { gateway, shared }
+        Self {
+            gateway,
+            shared,
+            audited_request: None,
+        }
     }
 
     /// Returns a clone that carries the caller of one request to a secured node.
-    pub(crate) fn with_caller(&self, caller: Caller) -> Self {
+    pub(crate) fn with_caller<B>(&self, caller: Caller, request: &Request<B>) -> Self {
         Self {
             gateway: self.gateway.with_caller(caller),
             shared: self.shared.clone(),
+            audited_request: Some(Arc::new(AuditedRequest::new(request))),
         }
+    }
+
+    pub(super) fn audited_request(&self) -> Option<&AuditedRequest> {
+        self.audited_request.as_deref()
     }
 
     /// See [`Gateway::set_default_label`].

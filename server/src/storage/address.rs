@@ -6,6 +6,7 @@
 use std::io::{self, Seek as _, Write as _};
 
 use super::DataDirectory;
+use super::directory::LOCK_FILE;
 
 impl DataDirectory {
     /// Returns the last recorded HTTP address; `None` for a directory written by an earlier
@@ -16,6 +17,13 @@ impl DataDirectory {
         let text = file.rewind().and_then(|()| io::read_to_string(file)).ok()?;
         let address = text.trim();
         (!address.is_empty()).then(|| address.to_owned())
+    }
+
+    /// Returns the recorded HTTP address while another process holds the lock; `None` on Windows.
+    #[must_use]
+    pub fn address_of_holder(&self) -> Option<String> {
+        let text = std::fs::read_to_string(self.path().join(LOCK_FILE)).ok()?;
+        Some(text.trim().to_owned())
     }
 
     /// Records the current HTTP address. The directory stays locked.

@@ -59,14 +59,14 @@ pub(super) fn invalid(message: String) -> io::Error {
 /// The cause of an `InvalidData` error for intact data that a later version has written.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(super) struct UnknownFormat(String);
+pub(crate) struct UnknownFormat(String);
 
 impl UnknownFormat {
     pub(super) fn error(message: String) -> io::Error {
         io::Error::new(io::ErrorKind::InvalidData, Self(message))
     }
 
-    pub(super) fn is_cause_of(error: &io::Error) -> bool {
+    pub(crate) fn is_cause_of(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|cause| cause.is::<Self>())
     }
 }

@@ -6,7 +6,8 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::directory::write_durably;
+use super::directory::{IDENTITY_FILE, write_durably};
+use super::moving::MOVING_FILE;
 use crate::platform::files;
 use crate::util::shell::quoted_path;
 
@@ -64,6 +65,17 @@ impl ResetRecord {
     }
 }
 
+/// Returns true if a start under another name needs a reset of the directory first. Blocks.
+#[must_use]
+pub fn is_bound_to_name(directory: &Path) -> bool {
+    // An unfinished move brings the identity back.
+    let has_identity = [IDENTITY_FILE, MOVING_FILE]
+        .iter()
+        .any(|file| directory.join(file).exists());
+    let record = ResetRecord::read(directory).ok().flatten();
+    has_identity || record.is_some_and(|it| it.name.is_some())
+}
+
 /// Returns the command that resets a data directory, quoted for the shell.
 #[must_use]
 pub fn reset_command(directory: &Path) -> String {
@@ -82,11 +94,12 @@ pub fn delete_command(folder: &Path) -> String {
 }
 
 /// Returns the step that lets the node of a data directory join as a new member. It fits after "To
-/// rejoin, ".
+/// rejoin, ". The directory may be that of a clone or of a replaced machine, which must not keep the name.
 #[must_use]
 pub fn reset_advice(directory: &Path) -> String {
     format!(
-        "run `{}` while the node is stopped (it keeps the secret and the folder `multi`)",
+        "run `{}` while the node is stopped (it keeps the secret and the folder `multi`; add --id \
+         NEW-NAME if another machine now has this node's name)",
         reset_command(directory)
     )
 }

@@ -177,12 +177,24 @@ impl ChangeSet {
     }
 
     /// Returns true if this set is a restore that skipped `revision`. Only the lost cluster can
-    /// have used such a revision.
+    /// have used such a revision. The one directly before the restore does not count: that cluster
+    /// has not come so far, and a watch from the restore's own revision resumes after it.
     #[must_use]
     pub fn skips(&self, revision: u64) -> bool {
-        let label = self.client.as_deref().filter(|_| self.origin.is_empty());
-        let last = label.and_then(|label| label.strip_prefix(RESTORED_AFTER)?.parse().ok());
-        last.is_some_and(|last: u64| last < revision && revision < self.revision)
+        let end = self.revision.saturating_sub(1);
+        self.restored_after()
+            .is_some_and(|last| last < revision && revision < end)
+    }
+
+    /// Returns true for a set of [`Self::of_restore`].
+    #[must_use]
+    pub fn is_restore(&self) -> bool {
+        self.restored_after().is_some()
+    }
+
+    fn restored_after(&self) -> Option<u64> {
+        let label = self.client.as_deref().filter(|_| self.origin.is_empty())?;
+        label.strip_prefix(RESTORED_AFTER)?.parse().ok()
     }
 
     /// Estimates the size in memory and on disk, in bytes.

@@ -383,8 +383,8 @@ pub struct Command {
     /// The leader's wall clock, milliseconds since 1970. For display and retention only.
     pub wall_time_ms: u64,
     pub request_id: RequestId,
-    /// The origin node's applied index when it received the write. Used to refuse a possible retry
-    /// whose first outcome may have been evicted from the request table.
+    /// An index that was committed when the origin node received the write. Used to refuse a possible
+    /// retry whose first outcome may have been evicted from the request table.
     pub taken_at: u64,
     /// Name of the node that received the write from the client.
     #[serde(deserialize_with = "texts::decode")]

@@ -4,8 +4,8 @@
 //! dissertation §6.3). The newest [`KEPT`] ids are always retained. Older ids are retained for up
 //! to [`LONGEST_MS`] of log time, while the table is smaller than [`BYTES`].
 //!
-//! Eviction is safe for in-flight writes (invariant 13). Each command carries the applied index at
-//! which its origin received it. If a later outcome was evicted, the command might be a duplicate,
+//! Eviction is safe for in-flight writes (invariant 13). Each command carries an index that was
+//! committed when its origin received it. If a later outcome was evicted, the command might be a duplicate,
 //! and is refused.
 
 use hashbrown::HashTable;

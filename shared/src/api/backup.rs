@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct BackupStatus {
-    /// The node's `-backup-dir` setting.
+    /// The node's `-backup-dir` or `-backup-url` setting.
     pub directory: String,
     /// The node's `-backup-every` setting.
     pub every_ms: u64,
-    /// Name of the last backup in the directory; null if the node has neither made nor found one.
+    /// Name of the last backup in `directory`; null if the node has neither made nor found one.
     pub file: Option<String>,
     /// Age of the last backup, which has every write that was acknowledged earlier; null without
     /// `file`.

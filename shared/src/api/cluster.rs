@@ -254,6 +254,10 @@ pub struct NodeStatus {
     /// Nodes of other clusters that tried to connect to this node, newest first.
     #[serde(default)]
     pub foreign_peers: Vec<ForeignPeer>,
+    /// The strangers that keep calling this node, at most 16. Absent if there is none, and for
+    /// versions before 0.8.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strangers: Vec<Stranger>,
     pub watchers: u64,
     pub locks: u64,
     pub keys: u64,
@@ -278,7 +282,7 @@ pub struct NodeStatus {
     /// The multi-master keys on this node. Null for older versions.
     #[serde(default)]
     pub multi: Option<super::multi::MultiSummary>,
-    /// The scheduled backups of this node. Null without `-backup-dir`, and for older versions.
+    /// The scheduled backups of this node. Null if it has none, and for older versions.
     #[serde(default)]
     pub backup: Option<super::backup::BackupStatus>,
     /// Duration of the latest sync of this node's log, in microseconds. Null before the first sync,
@@ -314,6 +318,10 @@ pub struct NodeStatus {
     /// and for versions before 0.6.0.
     #[serde(default)]
     pub certificate_error: Option<String>,
+    /// When the certificate of `-tls-cert` that clients see is valid. Null if they see none, and for
+    /// versions before 0.8.0.
+    #[serde(default)]
+    pub certificate: Option<CertificateValidity>,
     /// Set after this node has healed from its peers, until its old files are removed. Null
     /// otherwise, and for versions before 0.6.0.
     #[serde(default)]
@@ -323,6 +331,14 @@ pub struct NodeStatus {
     pub demo: bool,
     /// This node's wall clock, milliseconds since 1970.
     pub now_ms: u64,
+}
+
+/// The first and the last moment at which a certificate is valid, milliseconds since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CertificateValidity {
+    pub not_before_ms: u64,
+    pub not_after_ms: u64,
 }
 
 impl NodeStatus {
@@ -379,6 +395,35 @@ pub struct ForeignPeer {
     pub cluster_id: String,
     /// Time since the last connection attempt.
     pub age_ms: u64,
+}
+
+/// A node that is not a member, keeps calling, and can harm the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Stranger {
+    pub kind: StrangerKind,
+    /// The node name that the stranger reported.
+    pub node: String,
+    /// The Raft address that the stranger advertises.
+    pub address: String,
+    /// The IP address that its calls come from; null if another member forwards them.
+    pub source: Option<String>,
+    /// The stranger's cluster; null if it has none.
+    pub cluster_id: Option<String>,
+}
+
+/// Why a caller is a stranger.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum StrangerKind {
+    /// It asks to join under the name of a running member.
+    NameInUse,
+    /// Its cluster has a member with this node's name and Raft address.
+    OtherCluster,
+    /// A kind of a later version.
+    #[serde(other)]
+    Unknown,
 }
 
 /// How many voters the cluster can still lose.

@@ -1,4 +1,5 @@
-//! The changes of leader, quorum and members that one node has seen (`GET /api/cluster/changes`).
+//! The restarts and the changes of leader, quorum and members that one node has seen
+//! (`GET /api/cluster/changes`).
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +19,8 @@ pub enum ClusterChangeKind {
     Unreachable,
     /// A member was added, promoted or removed.
     Member,
+    /// A member, or this node, has started again.
+    Restart,
     /// A kind added in a newer version.
     #[serde(other)]
     Other,
@@ -27,7 +30,7 @@ pub enum ClusterChangeKind {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClusterChange {
-    /// When the node noticed the change, milliseconds since 1970.
+    /// When the node noticed the change, or when the restarted member started. Milliseconds since 1970.
     pub time_ms: u64,
     pub kind: ClusterChangeKind,
     /// Name of the member; null for `no_quorum`.
@@ -36,11 +39,12 @@ pub struct ClusterChange {
     pub term: Option<u64>,
     /// A one-line description.
     pub text: String,
-    /// How long the state has lasted; null for `member`.
+    /// How long the state has lasted; null for `member` and `restart`.
     pub duration_ms: Option<u64>,
     /// True while the state lasts.
     pub ongoing: bool,
-    /// True for the first leader that this node found. It may have been elected long before.
+    /// True for a leader that this node found after its start, or after it was cut off or frozen. That
+    /// leader may have been elected long before.
     pub found_at_start: bool,
 }
 

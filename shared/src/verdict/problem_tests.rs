@@ -184,3 +184,104 @@ fn a_node_without_a_list_of_members_is_not_told_to_recover() {
         "{advice}"
     );
 }
+
+#[test]
+fn a_certificate_is_a_problem_while_it_is_invalid_or_near_its_end() {
+    const DAY: u64 = 24 * 3_600_000;
+    let cause = |lifetime: u64, now: u64| {
+        let validity = json!({"not_before_ms": DAY, "not_after_ms": DAY + lifetime});
+        let mut all = with_fields(&json!({"certificate": validity}));
+        all.iter_mut().for_each(|it| it.now_ms = now);
+        let problem = member_problems(&all[0], &view(&all)).pop();
+        let is_healthy = verdict(&all, &[]).headline.starts_with("Healthy");
+        assert_eq!(is_healthy, problem.is_none());
+        problem.map(|it| it.cause.replace("The certificate of node1 ", ""))
+    };
+    for (lifetime, now, expected) in [
+        (365 * DAY, DAY - 1, Some("is not valid yet.")),
+        (365 * DAY, DAY, None),
+        (365 * DAY, 352 * DAY, None),
+        (365 * DAY, 352 * DAY + 1, Some("expires within 14 days.")),
+        (6 * DAY, 6 * DAY, None),
+        (6 * DAY, 6 * DAY + 1, Some("expires within 24 hours.")),
+        (6 * DAY, 7 * DAY, Some("expires within an hour.")),
+        (6 * DAY, 7 * DAY + 1, Some("has expired.")),
+    ] {
+        assert_eq!(cause(lifetime, now).as_deref(), expected, "at {now}");
+    }
+}
+
+fn stranger(kind: &str, address: &str, source: Option<&str>) -> Value {
+    json!({"kind": kind, "node": "node2", "address": address, "source": source})
+}
+
+#[test]
+fn a_stranger_that_calls_one_member_is_in_the_verdict_of_every_member() {
+    for (kind, expected) in [
+        (
+            "name_in_use",
+            "A second node at x:1 keeps asking to join as node2",
+        ),
+        ("other_cluster", "Another cluster at x:1 lists node1"),
+    ] {
+        let mut all = with_fields(&json!({"strangers": [stranger(kind, "x:1", Some("x"))]}));
+        for _ in 0..3 {
+            all.rotate_left(1);
+            let found = verdict(&all, &[]);
+            assert_eq!((found.kind, found.tone), ("degraded", Tone::Warn));
+            assert!(found.headline.starts_with("3 of 3 voters up"), "{found:?}");
+            assert!(found.headline.contains(expected), "{found:?}");
+            assert!(found.advice.contains("top and disable"), "{found:?}");
+        }
+    }
+}
+
+#[test]
+fn a_failed_voter_comes_before_a_stranger() {
+    let all = with_fields(&json!({"strangers": [stranger("name_in_use", "x:1", None)]}));
+    let headline = verdict(&all[..2], &[]).headline;
+    assert!(headline.starts_with("node2 is down."), "{headline}");
+    assert!(headline.contains("A second node at x:1"), "{headline}");
+}
+
+#[test]
+fn strangers_are_named_once_and_never_by_the_members_address() {
+    let headline = |strangers: Vec<Value>| {
+        verdict(&with_fields(&json!({"strangers": strangers})), &[]).headline
+    };
+    let named = |address, source| stranger("name_in_use", address, source);
+    // The members of these tests have an empty address.
+    let clone = headline(vec![named("", None), named("", Some("10.0.0.9"))]);
+    let expected = "at 10.0.0.9 (advertising a member's address) keeps";
+    assert!(clone.contains(expected), "{clone}");
+    let many = ["e:1", "d:1", "c:1", "b:1", "a:1", "a:1"].map(|it| named(it, None));
+    let many = headline(many.to_vec());
+    assert!(many.contains("at a:1, b:1, c:1 and 2 more"), "{many}");
+}
+
+#[test]
+fn the_strangers_of_further_members_are_details() {
+    let mut all = with_fields(&json!({"strangers": [stranger("other_cluster", "x:1", None)]}));
+    all[2].strangers = all[1].strangers.clone();
+    let found = verdict(&all, &[]);
+    assert!(found.headline.contains("lists node1"), "{found:?}");
+    assert!(found.advice.contains("node1 and node2"), "{found:?}");
+    assert_eq!(found.details.len(), 1, "{found:?}");
+    assert!(found.details[0].contains("x:1 lists node2"), "{found:?}");
+}
+
+#[test]
+fn the_old_cluster_is_told_of_a_recovery_with_or_without_its_majority() {
+    let other = "`node2` is a member of cluster a, but `node0` is a member of cluster b";
+    let advice = with_errors(&first(2, 3), &[(2, other)]).advice;
+    let recovered = advice.find("If node2 was recovered").unwrap();
+    assert!(advice.find("conclave reset").unwrap() > recovered);
+    let advice = with_errors(&[leaderless(status(0, 3))], &[(2, other)]).advice;
+    assert!(advice.contains("if node2 was recovered"), "{advice}");
+}
+
+#[test]
+fn a_stranger_of_a_later_version_leaves_the_status_readable() {
+    let all = with_fields(&json!({"strangers": [stranger("later", "x:1", None)]}));
+    assert_eq!(verdict(&all, &[]).label, "Healthy");
+}

@@ -17,6 +17,10 @@ pub enum ProblemKind {
     DiskFull,
     CutOff,
     Behind,
+    /// Another cluster has a member with this member's name and Raft address.
+    Claimed,
+    /// Another node keeps asking to join under the member's name.
+    NameWanted,
     LearnerDown,
     ReplicaDown,
     MultiClosed,
@@ -24,7 +28,11 @@ pub enum ProblemKind {
     HealedAhead,
     Healed,
     StoredSecret,
+    CertificateExpired,
+    CertificateNotYetValid,
+    /// The files of `-tls-cert` are not in use.
     Certificate,
+    CertificateExpiring,
     BackupFailing,
     BackupOverdue,
     StillVoter,
@@ -47,7 +55,7 @@ pub(super) struct ProblemWords {
 /// The label, the summary and the advice of each kind. `@` stands for the members' names, `#` for
 /// their number, `[one|several]` for words that depend on it, and `%` for [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
-const TEMPLATES: [(ProblemKind, &str, &str, &str); 26] = [
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
@@ -59,7 +67,9 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 26] = [
         "Give all members the same -secret file."),
     (ProblemKind::OtherCluster, "Other cluster",
         "@ [runs|run] in another cluster. A node that is alone there is suspended.",
-        "Check that the right volume is mounted on @. If its data is gone, stop the node. %"),
+        "Check that the right volume is mounted on @. If @ [was|were] recovered or restored to \
+         replace this cluster, keep that data, and stop and disable this cluster's services. \
+         Otherwise, if its data is gone, stop the node. %"),
     (ProblemKind::LostData, "Healing",
         "@ [has|have] lost data, and [is|are] rejoining.",
         "Wait for @ to heal. If this lasts, check the volume and read the log there."),
@@ -81,6 +91,15 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 26] = [
     (ProblemKind::Behind, "Member behind",
         "@ [is|are] behind, and [has|have] old data.",
         "If this lasts, check the disk and the network link of @."),
+    (ProblemKind::Claimed, "Second cluster",
+        "Another cluster lists @ as its [member|members].",
+        "If this cluster replaces the other one, stop and disable all nodes of the other one. If \
+         both clusters are to run, remove @ from the other one. If this cluster was started by \
+         mistake, stop and disable its nodes instead."),
+    (ProblemKind::NameWanted, "Name used twice",
+        "A second node keeps asking to join as @.",
+        "Stop and disable the service of the second node. If it is to replace @, stop and disable \
+         the old machine instead. A further member needs a name of its own."),
     (ProblemKind::LearnerDown, "Learner down",
         "[Learner|Learners] @ [is|are] unreachable.",
         "Start or remove @."),
@@ -103,12 +122,21 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 26] = [
     (ProblemKind::StoredSecret, "Stored secret",
         "The file of -secret was missing or damaged on @, so the stored secret is still in force.",
         "Repair the file, and restart @."),
+    (ProblemKind::CertificateExpired, "Certificate expired",
+        "The [certificate|certificates] of @ [has|have] expired.",
+        "Renew the files of -tls-cert and -tls-key on @. No restart is needed."),
+    (ProblemKind::CertificateNotYetValid, "Certificate not valid yet",
+        "The [certificate|certificates] of @ [is|are] not valid yet.",
+        "Check the clock of @, or replace the files of -tls-cert and -tls-key there."),
     (ProblemKind::Certificate, "Certificate unused",
         "The files of -tls-cert are not in use on @.",
         "Repair the certificate and its key on @."),
+    (ProblemKind::CertificateExpiring, "Certificate expiring",
+        "The [certificate|certificates] of @ [expires|expire] soon.",
+        "Renew the files of -tls-cert and -tls-key on @. No restart is needed."),
     (ProblemKind::BackupFailing, "Backups failing",
         "The backups of @ are failing.",
-        "Check the directory of -backup-dir on @."),
+        "Check -backup-dir or -backup-url on @."),
     (ProblemKind::BackupOverdue, "Backup overdue",
         "The backup of @ is overdue.",
         "Read the log of @."),

@@ -22,6 +22,11 @@ const OTHER_CLUSTER: &str = "is a member of cluster";
 const UNSENT_LIMIT_MS: u64 = 60_000;
 /// Largest difference of clocks that is not reported, in milliseconds. It exceeds the time of one poll.
 const SKEW_LIMIT_MS: u64 = 2_000;
+const HOUR_MS: u64 = 60 * 60_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+/// A certificate expires soon if less than this time and less than a sixth of its lifetime remain.
+/// The share keeps a short-lived certificate that is renewed in time from being a problem.
+const EXPIRES_SOON_MS: u64 = 14 * DAY_MS;
 
 /// One problem of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,6 +94,10 @@ impl<'a> MemberViews<'a> {
                 }
                 found.extend(self.clock_problem(member));
             }
+        }
+        let of_strangers = [self.claim_problem(member), self.name_problem(member)];
+        for (kind, cause) in of_strangers.into_iter().flatten() {
+            found.push((kind, Some(cause)));
         }
         found
     }
@@ -173,7 +182,10 @@ impl<'a> MemberViews<'a> {
             ProblemKind::DiskStalled | ProblemKind::CutOff | ProblemKind::Behind => true,
             // A follower that is only low on space still takes entries.
             ProblemKind::DiskFull => self.status_of(member).is_some_and(has_full_disk),
-            ProblemKind::Diverged | ProblemKind::LoopbackRaft => false,
+            ProblemKind::Diverged
+            | ProblemKind::LoopbackRaft
+            | ProblemKind::Claimed
+            | ProblemKind::NameWanted => false,
             _ => !self.is_up(member),
         }
     }
@@ -237,6 +249,7 @@ fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
         let cause = format!("{node} does not use the files of -tls-cert: {error}.");
         found.push((ProblemKind::Certificate, Some(cause)));
     }
+    found.extend(certificate_problem(status));
     if let Some(backup) = &status.backup {
         if let Some(error) = &backup.error {
             let cause = format!("The backups of {node} are failing: {error}.");
@@ -245,6 +258,31 @@ fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
             found.push((ProblemKind::BackupOverdue, None));
         }
     }
+}
+
+/// Judges the certificate that the member's clients see, by the member's clock.
+fn certificate_problem(status: &NodeStatus) -> Option<Finding> {
+    let validity = status.certificate?;
+    if status.now_ms < validity.not_before_ms {
+        return Some((ProblemKind::CertificateNotYetValid, None));
+    }
+    let Some(left_ms) = validity.not_after_ms.checked_sub(status.now_ms) else {
+        return Some((ProblemKind::CertificateExpired, None));
+    };
+    let lifetime_ms = validity.not_after_ms - validity.not_before_ms;
+    if left_ms >= EXPIRES_SOON_MS.min(lifetime_ms / 6) {
+        return None;
+    }
+    let period = match left_ms.div_ceil(HOUR_MS) {
+        0 | 1 => "an hour".to_owned(),
+        hours @ 2..=48 => format!("{hours} hours"),
+        _ => format!("{} days", left_ms.div_ceil(DAY_MS)),
+    };
+    let cause = format!(
+        "The certificate of {} expires within {period}.",
+        status.node
+    );
+    Some((ProblemKind::CertificateExpiring, Some(cause)))
 }
 
 fn healing(node: &str, healed: &HealingStatus) -> Finding {

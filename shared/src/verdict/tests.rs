@@ -374,6 +374,7 @@ fn a_voter_with_the_flag_is_told_how_to_become_a_read_replica() {
     assert_eq!(
         verdict(&all, &[]).advice,
         "To make node1 a read replica, remove it and stop it. Run conclave reset on its data \
-         directory, which keeps the folder `multi`, and start it with -join."
+         directory, which keeps the folder `multi`, and start it with -join. If another machine \
+         now has its name, reset it with a new --id."
     );
 }

@@ -27,6 +27,10 @@ pub(super) async fn back_up(folder: &Path, endpoints: &str, status: i32) -> Stri
 
 /// Replaces the data of the only node by `etcd.backup`.
 pub(super) async fn restore(cluster: &mut Cluster) {
+    restore_with(cluster, &[]).await;
+}
+
+async fn restore_with(cluster: &mut Cluster, flags: &[&str]) {
     cluster[0].kill();
     std::fs::remove_dir_all(cluster[0].data_dir()).expect("the old directory");
     let out = text(&cluster[0].data_dir());
@@ -39,7 +43,7 @@ pub(super) async fn restore(cluster: &mut Cluster) {
         "--id",
         "node0",
     ];
-    run(cluster.folder(), &args, 0).await;
+    run(cluster.folder(), &[&args, flags].concat(), 0).await;
     cluster[0].start().await;
 }
 
@@ -94,6 +98,42 @@ async fn keys_and_leases_move_and_old_revisions_are_compacted() {
     assert_eq!(shown["keys_base64"][3], encode(&[0xff; 4_096]));
     etcd.ok("lease/revoke", &json!({"ID": -7})).await;
     assert_eq!(etcd.ok("kv/range", &everything()).await["count"], "100");
+}
+
+#[tokio::test]
+async fn a_watch_may_start_at_the_revision_of_a_move_or_restore() {
+    for (is_move, flags) in [(true, &[][..]), (true, &["--keep-revisions"]), (false, &[])] {
+        let mut served = ServedCluster::single().await;
+        let saved = put(&mut served.client(0), "a", "saved").await;
+        let (flag, address) = if is_move {
+            ("--from-etcd", served.addresses[0].clone())
+        } else {
+            ("--from", served.cluster[0].http_address())
+        };
+        let args = ["backup", flag, &address, "--out", "etcd.backup"];
+        run(served.cluster.folder(), &args, 0).await;
+        restore_with(&mut served.cluster, flags).await;
+        if !flags.is_empty() {
+            let read = with(&everything(), &json!({"revision": saved}));
+            assert_eq!(served.client(0).ok("kv/range", &read).await["count"], "1");
+        }
+
+        let current = revision(&served.client(0).ok("kv/range", &everything()).await);
+        let watch_from = async |start: u64| {
+            let watch = json!({"create_request": {"key": encode(b"a"), "start_revision": start}});
+            let mut stream = served.client(0).stream("watch", &[watch]).await;
+            assert_eq!(stream.next().await["created"], true);
+            stream
+        };
+        let skipped = watch_from(current - 1).await.next().await;
+        assert_eq!(number(&skipped["compact_revision"]), Some(current));
+
+        let mut stream = watch_from(current).await;
+        let written = put(&mut served.client(0), "a", "new").await;
+        let next = stream.next().await;
+        let seen = number(&next["events"][0]["kv"]["mod_revision"]);
+        assert_eq!(seen, Some(written), "{next}");
+    }
 }
 
 #[tokio::test]

@@ -87,6 +87,31 @@ async fn every_call_but_the_login_needs_a_token() {
 }
 
 #[tokio::test]
+async fn a_token_may_stand_in_the_metadata_headers_of_the_json_gateway() {
+    let served = secured().await;
+    let password = token(&served, "jobs write:jobs/");
+    for name in ["Grpc-Metadata-Token", "Grpc-Metadata-Authorization"] {
+        let mut jobs = served.client(0).header(name, &password);
+        put(&mut jobs, "jobs/1", "").await;
+        jobs.refused("kv/put", &pair("other", ""), DENIED).await;
+        let watch = json!({"create_request": below("jobs/")});
+        let created = jobs.stream("watch", &[watch]).await.next().await;
+        assert_eq!(created["created"], true, "{created}");
+
+        // Neither a proxy's password nor a client's leftover hides the token.
+        for (plain, prefixed) in [("Basic eDp5", &*password), (&*password, "old.7")] {
+            let both = served.client(0).header("Authorization", plain);
+            put(&mut both.header(name, prefixed), "jobs/1", "").await;
+        }
+
+        let mut forged = served.client(0).header(name, "conclave_x.y");
+        forged
+            .refused("kv/range", &below("jobs/"), (16, "invalid auth token"))
+            .await;
+    }
+}
+
+#[tokio::test]
 async fn spans_and_all_branches_must_lie_within_a_permitted_prefix() {
     let served = secured().await;
     let mut jobs = client(&served, "jobs write:jobs/ read:shared/");

@@ -58,6 +58,16 @@ async fn a_snapshot_restores_both_key_spaces_unless_it_is_cut() {
 }
 
 #[tokio::test]
+async fn a_snapshot_without_multi_master_keys_lacks_no_part() {
+    let served = ServedCluster::single().await;
+    let folder = served.cluster.folder();
+    let file = download(&mut served.client(0)).await;
+    std::fs::write(folder.join("nightly.db"), file).unwrap();
+    let exit = run(folder, &["restore", "--in", "nightly.db", "--dry-run"], 0).await;
+    assert!(!exit.stderr.contains("no multi-master part"), "{exit:?}");
+}
+
+#[tokio::test]
 async fn a_snapshot_needs_the_permission_for_backups_and_is_audited() {
     let served = secured().await;
     client(&served, "app write:app/")

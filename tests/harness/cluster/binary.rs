@@ -37,7 +37,8 @@ pub(crate) fn command(binary: Option<&Path>, host: Option<&Host>) -> Command {
         let text = name.to_string_lossy();
         let is_of_consens = matches!(text.as_ref(), "CLUSTER" | "PORT" | "JOIN");
         let is_kept = text.starts_with("CONCLAVE_LOG") || text == settings::PORTABLE;
-        if (text.starts_with("CONCLAVE_") && !is_kept) || is_of_consens {
+        let is_of_bucket = text.starts_with("AWS_");
+        if (text.starts_with("CONCLAVE_") && !is_kept) || is_of_consens || is_of_bucket {
             command.env_remove(name);
         }
     }

@@ -68,6 +68,13 @@ impl Builder {
         self
     }
 
+    /// Sets an environment variable for every node. Unlike a flag, it stays when a node moves.
+    #[must_use]
+    pub fn env(mut self, name: &str, value: &str) -> Self {
+        self.env.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
     /// Gives the nodes clocks that a test can hold back with [`clocks::hold_back`].
     #[must_use]
     pub fn clocks(mut self, library: &Path) -> Self {

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{Cluster, Ports, RECOVERED_WITHIN, TestNode};
-use crate::wait::wait_closely_for;
+use crate::faults::bridge::{Host, OWN_NAME_ADDRESS};
+use crate::wait::{wait_closely_for, wait_for};
 
 fn replace_directory(from: &Path, to: &Path) {
     if to.exists() {
@@ -36,6 +37,19 @@ impl TestNode {
         self.resume();
     }
 
+    /// Waits until the file `lower-bound` has the addresses of the members, which it records a moment
+    /// after the status shows them. A start reads its membership from that file.
+    async fn wait_members_recorded(&self) {
+        wait_for("the members in lower-bound", RECOVERED_WITHIN, async || {
+            let status = self.try_status().await?;
+            let bound = fs::read_to_string(self.data_dir().join("lower-bound")).unwrap_or_default();
+            let mut members = status["members"].as_array().into_iter().flatten();
+            let is_recorded = members.all(|member| bound.contains(&member["raft"].to_string()));
+            is_recorded.then_some(()).ok_or(bound)
+        })
+        .await;
+    }
+
     /// Kills the node, and replaces its data directory by a copy of `saved`.
     ///
     /// # Panics
@@ -63,6 +77,27 @@ impl Cluster {
     pub async fn clone_of(&self, index: usize) -> TestNode {
         let clone = self.namesake_of(index);
         self[index].save_directory(&clone.data_dir()).await;
+        clone
+    }
+
+    /// Returns a clone of the whole machine of the node `index`, on `host`: it has the same data, flags
+    /// and ports. In its host file, the original's name leads to the clone itself. It is not started.
+    ///
+    /// # Panics
+    ///
+    /// The node has no host name; see [`TestNode::live_by_name_on`].
+    pub async fn unchanged_clone_of(&self, index: usize, host: &Host) -> TestNode {
+        let original = &self[index];
+        let name = original.host_name.clone().expect("a node with a host name");
+        host.write_host_file(&[(name.clone(), OWN_NAME_ADDRESS)]);
+        if original.is_started() {
+            original.wait_members_recorded().await;
+        }
+        let mut clone = self.clone_of(index).await;
+        clone.move_to(original.ports());
+        clone.host = Some(host.clone());
+        clone.host_name = Some(name);
+        clone.args.clone_from(&original.args);
         clone
     }
 

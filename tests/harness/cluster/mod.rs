@@ -4,6 +4,7 @@
 //! are printed and the directories are kept. The number of running nodes per test process is
 //! limited, so that parallel tests do not starve each other.
 
+mod addresses;
 mod binary;
 mod builder;
 mod convergence;

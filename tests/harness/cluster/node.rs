@@ -33,7 +33,7 @@ pub struct TestNode {
     ports: Ports,
     /// The node's directory, which contains `data`, `cwd`, `stdout` and `stderr`.
     root: PathBuf,
-    args: Vec<String>,
+    pub(super) args: Vec<String>,
     env: Vec<(String, String)>,
     /// Overrides the binary under test.
     binary: Option<PathBuf>,
@@ -44,7 +44,9 @@ pub struct TestNode {
     /// Lets the link proxies identify the process.
     process: ProcessId,
     /// The host that the process runs on; `None` for the local host.
-    host: Option<Host>,
+    pub(super) host: Option<Host>,
+    /// The host name in the node's flags. Without one, they have the host's IP address.
+    pub(super) host_name: Option<String>,
 }
 
 impl TestNode {
@@ -72,6 +74,7 @@ impl TestNode {
             disk: None,
             process: ProcessId::default(),
             host: None,
+            host_name: None,
         };
         node.args = node.usual_args();
         node
@@ -81,21 +84,6 @@ impl TestNode {
     pub(crate) fn behind_links(mut self, process: ProcessId) -> Self {
         self.process = process;
         self
-    }
-
-    /// Returns `-id … -haddr … -raddr …`, and `-rlisten …` behind a proxy.
-    #[must_use]
-    pub fn usual_args(&self) -> Vec<String> {
-        let addresses = [self.http_address(), self.raft_address()];
-        let [http, raft] = addresses;
-        let mut args: Vec<_> = ["-id", &self.name, "-haddr", &http, "-raddr", &raft]
-            .map(str::to_owned)
-            .into();
-        if self.ports.listen != self.ports.raft {
-            args.push("-rlisten".to_owned());
-            args.push(format!("localhost:{}", self.ports.listen));
-        }
-        args
     }
 
     /// Takes the flags, environment, binary and disk of a node that could not bind its ports.
@@ -173,29 +161,6 @@ impl TestNode {
     pub fn move_to(&mut self, ports: Ports) {
         self.ports = ports;
         self.args = self.usual_args();
-    }
-
-    /// Moves the node to another host, and resets its flags to the matching defaults.
-    pub fn live_on(&mut self, host: &Host) {
-        self.host = Some(host.clone());
-        self.args = self.usual_args();
-    }
-
-    fn address(&self, port: u16) -> String {
-        let host = self.host.as_ref().map(Host::address);
-        host.map_or_else(|| format!("localhost:{port}"), |ip| format!("{ip}:{port}"))
-    }
-
-    /// Returns `host:port` of the API.
-    #[must_use]
-    pub fn http_address(&self) -> String {
-        self.address(self.ports.http)
-    }
-
-    /// Returns `host:port` of the peer protocol.
-    #[must_use]
-    pub fn raft_address(&self) -> String {
-        self.address(self.ports.raft)
     }
 
     /// Returns the data directory.

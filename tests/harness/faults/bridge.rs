@@ -5,24 +5,39 @@
 //! this host ── veth ── [bridge, in a namespace of its own] ── veth ── [host 0], [host 1], …
 //! ```
 
-use std::fs::File;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::AsFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, id};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use tempfile::TempDir;
 
 use crate::faults::far_host::{ip, remove_leftovers};
 
 /// Prefix of the namespace names, followed by the id of the creating process.
 const PREFIX: &str = "bridge-";
+/// The address that Debian's host file gives to the machine's own name.
+pub const OWN_NAME_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
+/// The last byte of the first host's address.
+const FIRST_HOST: u8 = 2;
+
+fn host_name(address: Ipv4Addr) -> String {
+    format!("host{}.test", address.octets()[3] - FIRST_HOST)
+}
 
 /// A host on a bridge. It exists as long as the bridge does.
 #[derive(Debug, Clone)]
 pub struct Host {
     name: String,
     address: Ipv4Addr,
+    /// The number of hosts on the bridge.
+    count: u8,
+    /// Replaces `/etc/hosts` for the host's processes, if it exists.
+    host_file: PathBuf,
 }
 
 impl Host {
@@ -30,6 +45,39 @@ impl Host {
     #[must_use]
     pub const fn address(&self) -> Ipv4Addr {
         self.address
+    }
+
+    /// Returns the host's name in the files of [`Self::write_host_file`], such as `host0.test`.
+    #[must_use]
+    pub fn host_name(&self) -> String {
+        host_name(self.address)
+    }
+
+    /// Gives the host its own `/etc/hosts`. As on Debian, its own name leads to loopback. The names
+    /// of the bridge's other hosts lead to these hosts. `exceptions` replace or add entries.
+    ///
+    /// A process that started with such a file also sees later versions.
+    ///
+    /// # Panics
+    ///
+    /// The file cannot be written.
+    pub fn write_host_file(&self, exceptions: &[(String, Ipv4Addr)]) {
+        let [a, b, c, _] = self.address.octets();
+        let hosts = (0..self.count).map(|index| Ipv4Addr::new(a, b, c, FIRST_HOST + index));
+        let mut entries: BTreeMap<_, _> = hosts.map(|it| (host_name(it), it)).collect();
+        entries.insert("localhost".to_owned(), Ipv4Addr::LOCALHOST);
+        entries.insert(self.host_name(), OWN_NAME_ADDRESS);
+        entries.extend(exceptions.iter().cloned());
+        let lines = entries.iter().map(|(name, ip)| format!("{ip} {name}\n"));
+        let mut text = lines.collect::<String>().into_bytes();
+
+        // The file is mounted, so it cannot be replaced. Truncating it would fail a lookup meanwhile.
+        let old_length = fs::read(&self.host_file).map_or(0, |old| old.len());
+        text.resize(text.len().max(old_length), b'\n');
+        let mut options = File::options();
+        options.write(true).create(true).truncate(false);
+        let mut file = options.open(&self.host_file).expect("a host file");
+        file.write_all(&text).expect("a written host file");
     }
 
     /// Removes or restores the host's address, to simulate a network that is not up yet.
@@ -65,7 +113,13 @@ impl Host {
     pub(crate) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
         // `ip` execs the program, so the process id stays valid for signals.
-        command.args(["netns", "exec", &self.name]).arg(program);
+        command.args(["netns", "exec", &self.name]);
+        if self.host_file.exists() {
+            // `ip` has made a mount namespace, so no other process sees this mount.
+            let script = r#"mount -n --bind "$0" /etc/hosts && exec "$@""#;
+            command.args(["sh", "-c", script]).arg(&self.host_file);
+        }
+        command.arg(program);
         command
     }
 }
@@ -75,6 +129,7 @@ impl Host {
 pub struct Bridge {
     name: String,
     hosts: Vec<Host>,
+    host_files: TempDir,
 }
 
 impl Bridge {
@@ -98,6 +153,7 @@ impl Bridge {
         let mut this = Self {
             name: name.clone(),
             hosts: Vec::new(),
+            host_files: TempDir::with_prefix("conclave-hosts-").expect("a temporary folder"),
         };
         let mut lines = vec![
             format!("netns add {name}"),
@@ -110,7 +166,7 @@ impl Bridge {
         ];
         for index in 0..count {
             let host = format!("{name}-{index}");
-            let address = Ipv4Addr::new(a, b, c, 2 + index);
+            let address = Ipv4Addr::new(a, b, c, FIRST_HOST + index);
             lines.extend([
                 format!("netns add {host}"),
                 format!("-n {name} link add h{index} type veth peer name eth0 netns {host}"),
@@ -119,8 +175,12 @@ impl Bridge {
                 format!("-n {host} link set eth0 up"),
                 format!("-n {host} link set lo up"),
             ]);
-            let name = host;
-            this.hosts.push(Host { name, address });
+            this.hosts.push(Host {
+                host_file: this.host_files.path().join(&host),
+                name: host,
+                address,
+                count,
+            });
         }
         for line in lines {
             ip(&line).unwrap_or_else(|error| panic!("{error}"));

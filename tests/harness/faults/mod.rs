@@ -14,4 +14,5 @@ pub mod loop_disk;
 pub mod native;
 pub mod plan;
 pub mod power;
+pub mod private_network;
 pub mod stalled_disk;

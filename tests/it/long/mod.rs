@@ -2,6 +2,7 @@
 //! The others vary a quicker test, mostly in a file of the same name.
 
 mod alone;
+mod buckets;
 mod commands;
 mod distance;
 mod etcd;

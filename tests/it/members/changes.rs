@@ -49,6 +49,8 @@ async fn assert_serves_as_removed(node: &TestNode) {
     let written = node.put(target, "never").await;
     assert_problem(&written, 503, "node_removed");
     assert_eq!(written.json()["applied"], "no");
+    // The node may have been replaced by one of its name.
+    assert!(written.text().contains("a new --id"), "{written:?}");
     // A stream on a removed node would never deliver an event.
     assert_problem(&node.get("/api/events").await, 503, "node_removed");
     let ready = node.get("/readyz?verbose").await.expect_status(503);
@@ -62,7 +64,7 @@ async fn assert_refused_as_removed(node: &mut TestNode) {
     assert_eq!(status.code(), Some(1), "{}", node.log_tail());
     let log = node.stderr();
     let last = log.lines().last().unwrap_or_default();
-    for word in ["removed", "-join", "conclave reset"] {
+    for word in ["removed", "-join", "conclave reset", "--id NEW-NAME"] {
         assert!(last.contains(word), "`{word}` in {last}");
     }
 }

@@ -28,8 +28,8 @@ impl Member {
         Self {
             name: node.name().to_owned(),
             id,
-            http: node.http_address(),
-            raft: node.raft_address(),
+            http: node.listed_http_address(),
+            raft: node.listed_raft_address(),
             is_voter: true,
         }
     }

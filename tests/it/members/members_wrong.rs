@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
+use conclave_tests::wait::observe_for;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -256,6 +257,12 @@ async fn an_address_that_another_cluster_has_now_is_reported_on_both_sides() {
         &name,
     ];
     wait_said(&cluster[leader], &words).await;
+    // Longer than a caller needs to become a stranger.
+    observe_for(Duration::from_secs(7), async || {
+        let status = other.status().await;
+        assert!(status["strangers"].is_null(), "{status}");
+    })
+    .await;
     assert_eq!(
         cluster[leader].status().await["foreign_peers"],
         serde_json::json!([])
@@ -289,8 +296,8 @@ async fn an_address_that_another_member_has_now_is_no_danger() {
         .put("/api/keys/a", "1")
         .await
         .expect_status(201);
+    // The newcomer may stay a learner: no fourth voter is added once the dead one counts as unhealthy.
     cluster[dead] = node;
-    cluster.wait_voters(4).await;
     cluster.assert_converged().await;
 }
 

@@ -2,6 +2,7 @@
 
 mod behind;
 pub(crate) mod changes;
+mod clones;
 mod copies;
 mod copies_churn;
 mod discovery;
@@ -10,7 +11,9 @@ mod failed_transfers;
 mod forgotten_flags;
 mod formation;
 mod healing;
+mod intact_members;
 mod joins_cut_off;
+mod leaderless;
 mod member_list;
 mod members_churn;
 mod members_wrong;
@@ -25,3 +28,5 @@ mod reset_nodes;
 mod restored_machines;
 mod restored_twice;
 mod second_clusters;
+mod strangers;
+mod used_names;

@@ -1,11 +1,12 @@
 //! After `conclave reset` a node joins a cluster, and never founds one.
 
+use std::process::Command;
 use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::tools::{run, text};
 use conclave_tests::wait::observe_for;
-use conclave_tests::{Cluster, TestNode, wait_for};
+use conclave_tests::{Cluster, Ports, TestNode, wait_for};
 
 /// Longer than three empty nodes take to form a cluster.
 const OBSERVED: Duration = Duration::from_secs(4);
@@ -54,6 +55,40 @@ async fn a_reset_node_only_joins_and_brings_its_multi_master_keys() {
     set_flags(&mut cluster[1], &[]);
     cluster[1].start().await;
     cluster.assert_converged().await;
+}
+
+#[tokio::test]
+async fn the_commands_of_the_manual_undo_a_reset_only_before_the_node_has_joined() {
+    let page = include_str!("../../../docs/repair.md");
+    let (_, section) = page.split_once("### Undo a reset").expect("the section");
+    let block = section.split("```").nth(1).expect("a block");
+    let script = block.strip_prefix("sh").expect("shell commands");
+    let undo = |node: &TestNode| {
+        let script = script.replace("~/node3", &text(&node.data_dir()));
+        let ended = Command::new("sh").args(["-c", &script]).status();
+        ended.expect("a shell").success()
+    };
+    let mut cluster = Cluster::single().await;
+    let node = &mut cluster[0];
+    node.put("/api/keys/a", "1").await.expect_status(201);
+    let cluster_id = node.status().await["cluster_id"].take();
+    node.stop().await;
+    reset(node).await;
+    // A start that finds no cluster leaves an unused log.
+    let nobody = Ports::reserve();
+    let address = format!("localhost:{}", nobody.http);
+    set_flags(node, &["-join", &address, "-join-timeout", "1s"]);
+    node.assert_start_fails(&["could not join"]).await;
+
+    assert!(undo(node));
+    // The directory has an identity now, as after a join.
+    std::fs::create_dir(node.data_dir().join("left-1")).expect("a folder");
+    std::fs::write(node.data_dir().join("left-1/node.json"), "{}").expect("a file");
+    assert!(!undo(node));
+    set_flags(node, &[]);
+    node.start().await;
+    assert_eq!(node.status().await["cluster_id"], cluster_id);
+    assert_eq!(node.get("/api/keys/a").await.text(), "1");
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ const VALUE_BYTES: usize = 500_000;
 /// Bytes per second of a link of 8 Mbit/s.
 const NARROW: u64 = 1_000_000;
 /// Heartbeats pass a link that carries no message above this size, and values do not.
-const SMALL_MESSAGE_BYTES: usize = 4_000;
+pub(super) const SMALL_MESSAGE_BYTES: usize = 4_000;
 /// A state counts as behind at an age of 4.8 s.
 const BEHIND_WITHIN: Duration = Duration::from_secs(15);
 const NO_LEADER: &str = "etcdserver: no leader";
@@ -41,20 +41,20 @@ async fn wait_status(address: &str, path: &str, status: u16, limit: Duration) {
 }
 
 /// Returns a cluster with one key, and a follower that gets heartbeats but no more entries.
-async fn with_stuck_follower() -> (ServedCluster, usize) {
+pub(super) async fn with_stuck_follower() -> (ServedCluster, usize) {
     let served = ServedCluster::start(Cluster::builder().links()).await;
     let stuck = block_entries(&served.cluster).await;
     (served, stuck)
 }
 
 /// Writes the key `a`, and then keeps all further entries from one follower, which it returns.
-async fn block_entries(cluster: &Cluster) -> usize {
+pub(super) async fn block_entries(cluster: &Cluster) -> usize {
     let (leader, stuck) = (cluster.leader().await, cluster.followers().await[0]);
     let written = cluster[leader].put("/api/keys/a", "1").await;
     written.expect_status(201);
     cluster.assert_converged().await;
     let links = cluster.links();
-    links.largest(leader, stuck, Some(SMALL_MESSAGE_BYTES));
+    links.largest_request(leader, stuck, SMALL_MESSAGE_BYTES);
     import(&cluster[leader], 1).await;
     stuck
 }
@@ -70,6 +70,8 @@ async fn a_node_that_is_behind_is_unready_and_ends_only_streams_that_need_change
     let create = [json!({"create_request": {"key": encode(b"a")}})];
     let mut watch = strict().stream("watch", &create).await;
     assert_eq!(watch.next().await["created"], true);
+    let mut ordinary = served.client(stuck).stream("watch", &create).await;
+    assert_eq!(ordinary.next().await["created"], true);
 
     wait_status(&node.http_address(), "/readyz", 503, BEHIND_WITHIN).await;
     assert!(node.get("/readyz").await.text().contains("is behind"));
@@ -95,6 +97,8 @@ async fn a_node_that_is_behind_is_unready_and_ends_only_streams_that_need_change
 
     served.cluster.links().heal();
     wait_status(&node.http_address(), "/readyz", 200, BEHIND_WITHIN).await;
+    node.put("/api/keys/a", "2").await.expect_status(200);
+    assert!(ordinary.next().await["events"].is_array());
 }
 
 #[tokio::test]
@@ -102,7 +106,7 @@ async fn writes_through_a_lagging_node_fail_no_serializable_read() {
     let (served, stuck) = with_stuck_follower().await;
     let mut client = served.client(stuck);
     let put = json!({"key": encode(b"b"), "value": encode(b"1")});
-    client.refused("kv/put", &put, TIMED_OUT).await;
+    client.ok("kv/put", &put).await;
     let written = served.cluster[stuck].put("/api/keys/c", "1").await;
     written.expect_status(201);
     let range = json!({"key": encode(b"a"), "serializable": true});

@@ -8,6 +8,8 @@ mod fleets;
 mod half_open;
 mod idle_streams;
 mod lagging_nodes;
+mod lagging_waiters;
+mod lagging_writes;
 mod large_events;
 pub(crate) mod large_folders;
 mod large_messages;

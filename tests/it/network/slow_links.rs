@@ -1,10 +1,12 @@
-//! Low-bandwidth links: large messages are slow but still arrive.
+//! Low-bandwidth links: large messages are slow but still arrive, and none is sent without need.
 
 use std::time::{Duration, Instant};
 
-use conclave_tests::cluster::TestNode;
+use conclave_tests::cluster::{RECOVERED_WITHIN, TestNode};
 use conclave_tests::faults::go_on::wait_written;
-use conclave_tests::report::measured;
+use conclave_tests::faults::native::has_compiler;
+use conclave_tests::faults::stalled_disk::StalledDisk;
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Links, wait_for};
 use serde_json::json;
 
@@ -45,6 +47,11 @@ async fn small_writes_go_on_after_a_transaction_of_7_mb() {
         began.elapsed().as_secs_f64()
     ));
     wait_written(&cluster[followers[0]], GO_ON_WITHIN).await;
+    // Only Linux reports how much of a message the peer has received.
+    if cfg!(target_os = "linux") {
+        let log = cluster[leader].stderr();
+        assert!(!log.contains("nothing was committed for"), "{log}");
+    }
     cluster.links().heal();
     cluster.assert_converged().await;
     let last = format!("/api/keys/large/{}", VALUES - 1);
@@ -78,6 +85,40 @@ async fn a_follower_catches_up_over_a_slow_link() {
     ));
     cluster.links().heal();
     cluster.assert_converged().await;
+}
+
+#[tokio::test]
+async fn a_read_replica_gets_no_old_entries_after_a_slow_election() {
+    const VALUES: usize = 40;
+    const VALUE_BYTES: usize = 10_000;
+    /// A learner's first probe waits for the term's first commit, but only for 0.5 s.
+    const SYNC: Duration = Duration::from_millis(700);
+    if !has_compiler() {
+        return skipped("slow disks need a C compiler");
+    }
+    let mut cluster = Cluster::builder().links().prepare().await;
+    let disks = StalledDisk::of_all(&mut cluster);
+    cluster.form().await;
+    let (old, new) = (cluster.leader().await, cluster.followers().await[0]);
+    let replica = cluster.start_read_replica(&[]).await;
+    let value = "x".repeat(VALUE_BYTES);
+    for n in 0..VALUES {
+        let key = format!("/api/keys/{n}");
+        cluster[old].put(&key, &value).await.expect_status(201);
+    }
+    disks.iter().for_each(|disk| disk.slow_down(SYNC));
+    wait_written(&cluster[old], RECOVERED_WITHIN).await;
+    let last = cluster[old].status_number("applied_index").await;
+    wait_applied(&cluster[replica], last, RECOVERED_WITHIN).await;
+
+    let before = cluster.links().carried(new, replica);
+    let target = json!({"to": cluster[new].name()}).to_string();
+    let transfer = cluster[old].post("/api/cluster/transfer", &target).await;
+    transfer.expect_status(200);
+    wait_applied(&cluster[replica], last + 1, RECOVERED_WITHIN).await;
+    let bytes = cluster.links().carried(new, replica) - before;
+    // A search of the log would send half of the values again.
+    assert!(bytes < (VALUES * VALUE_BYTES / 4) as u64, "{bytes} bytes");
 }
 
 async fn wait_applied(node: &TestNode, index: u64, deadline: Duration) {

@@ -60,7 +60,7 @@ async fn run_examples(pages: &str) {
 #[tokio::test]
 async fn examples_for_keys_and_locks() {
     run_examples(
-        "http-api concepts limits cli folders reads transactions locks leases multi-master",
+        "http-api concepts limits cli folders reads transactions locks leases multi-master faq",
     )
     .await;
 }

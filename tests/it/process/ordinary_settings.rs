@@ -127,6 +127,41 @@ fn doctor_finds_ports_that_are_shared_mixed_up_or_closed() {
     assert!(!report.contains("MTU"), "{report}");
 }
 
+#[test]
+fn doctor_judges_a_running_node_only_by_its_own_settings() {
+    if isolated("echo works").is_empty() {
+        return skipped("doctor's checks of ports need a network namespace");
+    }
+    let output = isolated(
+        r#"conclave() { "$C" "$@"; }; mkdir backups home; conclave secret create secret >log 2>&1
+        "$C" -id a -raddr :12005 -secret secret -backup-dir backups a >log 2>&1 & trap 'kill $!' EXIT
+        conclave ready --wait 60s -secret secret >/dev/null; cd home
+        for flags in '' '-secret ../secret' ../a '-haddr :11000' '--addr :11001'; do
+            conclave doctor $flags; echo ===
+        done
+        eval "$(conclave doctor | cut -s -d'`' -f2)""#,
+    );
+    let reports: Vec<_> = output.split("===").collect();
+    let [bare, secret, directory, address, down, advised] = reports[..] else {
+        panic!("{output}");
+    };
+    for untrue in ["stop the process", "schedule", "anyone who", "not exist"] {
+        assert!(!output.contains(untrue), "{untrue}: {output}");
+    }
+    for report in [bare, secret, directory, address] {
+        assert!(report.contains("conclave doctor -id a"), "{report}");
+        assert_eq!(
+            report.contains("disk sync"),
+            report == directory,
+            "{report}"
+        );
+    }
+    assert!(!secret.contains("FAIL"), "{secret}");
+    assert!(directory.contains("other values for -raddr"), "{directory}");
+    assert!(down.contains("FAIL  node localhost:11001"), "{down}");
+    assert_eq!(advised.matches("`a` itself").count(), 2, "{advised}");
+}
+
 #[tokio::test]
 async fn a_low_limit_of_open_files_gets_a_warning() {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;

@@ -55,6 +55,20 @@ fn the_manifests_have_this_version() {
 }
 
 #[test]
+fn the_manifests_take_the_bucket_from_the_secret_and_the_argument_that_the_manual_names() {
+    let page = packaging("../docs/kubernetes.md");
+    assert!(page.contains("create secret generic conclave-bucket "));
+    for file in ["conclave.yaml", "restore.yaml", "verify-backup.yaml"] {
+        let source = "secretRef: {name: conclave-bucket, optional: true}";
+        assert!(packaging(file).contains(source), "{file}");
+    }
+    for file in ["restore.yaml", "verify-backup.yaml"] {
+        assert!(page.contains(&format!(r#"sed "s|\"-\"|'$url'|" {file}"#)));
+        assert_eq!(packaging(file).matches(r#""-""#).count(), 1, "{file}");
+    }
+}
+
+#[test]
 fn each_alert_has_a_sentence_and_names_a_section_of_the_manual() {
     for rule in packaging("alerts.yml").split("- alert: ").skip(1) {
         let field = |name| {

@@ -1,4 +1,4 @@
-"""Checks "Addresses without flags" and "Move a node to another address" of docs/cluster.md.
+"""Checks "Addresses without flags" (docs/reference/cluster.md) and "Move a node to another address" (docs/cluster.md).
 
 Each node has a network namespace and the variables of packaging/Containerfile, as in a container.
 

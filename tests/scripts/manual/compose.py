@@ -1,7 +1,7 @@
 """Runs the services of packaging/compose.yaml without Docker, as `docker-compose config` resolves them.
 
 A container is a host with a read-only root, its volumes and its secret. The user, the variables and
-the folders are those of packaging/Containerfile. The operator's commands are those of docs/containers.md.
+the folders are those of packaging/Containerfile. The operator's commands are those of docs/docker.md.
 
 As root, in an empty directory: CONCLAVE=/path/to/conclave unshare -npf --mount-proc python3 SCRIPT
 """
@@ -54,7 +54,7 @@ def main() -> None:
     Path("conclave").symlink_to(os.environ["CONCLAVE"])
     os.environ.update(PATH=f"{os.getcwd()}:{PATH}", no_proxy="*")
     Path("compose.yaml").write_text((REPOSITORY / "packaging/compose.yaml").read_text())
-    commands = dict(blocks("containers.md", "sh"))
+    commands = dict(blocks("containers.md", "sh") + blocks("docker.md", "sh"))
     # Stands in for `docker run --rm -u USER -v "$PWD:/w" IMAGE`.
     shell('docker() { shift 7; conclave "${@#/w/}"; }\n' + commands["Create a secret"])
     before, after = commands["Start with Compose"].split("docker compose up --wait\n")

@@ -1,4 +1,4 @@
-"""Runs the commands of docs/containers.md in a Docker engine, a Kubernetes cluster, or both.
+"""Runs the commands of docs/docker.md and docs/kubernetes.md in a Docker engine, a Kubernetes cluster, or both.
 
 There is no default engine or cluster. Each check creates its own containers, project or namespace, and removes them.
 """
@@ -32,6 +32,7 @@ CHECKS: dict[str, tuple[Callable[[Shell], None], list[str]]] = {
     "kubernetes-upgrade": (kubernetes.upgrade, ["kube_context", "old_image"]),
     "kubernetes-scale": (kubernetes.scale, ["kube_context"]),
     "kubernetes-restore": (kubernetes.restore, ["kube_context"]),
+    "kubernetes-bucket": (kubernetes.bucket, ["kube_context", "minio_image"]),
 }
 
 
@@ -47,6 +48,7 @@ def parse_options() -> argparse.Namespace:
     add("--image", default=IMAGE, help="the image to test, which must be there already (default: %(default)s)")
     add("--old-image", metavar="IMAGE", help=f"the image to upgrade from, which stands for {OLD_IMAGE}")
     add("--busybox-image", metavar="IMAGE", default=BUSYBOX, help="for helper pods (default: %(default)s)")
+    add("--minio-image", metavar="IMAGE", help="an image with `minio` on its PATH, for backups in a bucket")
     add("--only", metavar="CHECK", action="append", choices=CHECKS, help="may be repeated: %(choices)s")
     options = parser.parse_args()
     if not options.docker and not options.kube_context:

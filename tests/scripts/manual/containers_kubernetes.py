@@ -1,10 +1,12 @@
 """The checks of containers.py for Kubernetes. Each stays within a new namespace."""
 
+import re
 import shlex
 from pathlib import Path
 
 from containers_cluster import Client, Cluster, Writer
 from containers_shell import Shell, wait_until
+from pages import blocks
 
 ROLLOUTS = 5
 IN_CLIENT = "kubectl exec client -c client --"
@@ -93,10 +95,37 @@ def scale(shell: Shell) -> None:
     shell.run(f"{IN_CLIENT} conclave backup --from-etcd https://conclave:2379 {login} --out etcd.backup")
 
 
+def commands_of(manifest: Path) -> str:
+    """Returns the indented lines of the comment with which a manifest begins."""
+    return "".join(re.findall(r"(?m)^#   (.*\n)", manifest.read_text()))
+
+
+def bucket(shell: Shell) -> None:
+    create_namespace(shell)
+    cluster = start(shell)
+    [(_, variables)] = blocks("kubernetes.md", "ini")
+    (shell.folder / "bucket.env").write_text(variables.replace("https://s3.example.com", "http://minio:9000"))
+    server = Path(__file__).with_name("containers_minio.yaml").read_text()
+    (shell.folder / "minio.yaml").write_text(shell.adapt(server).replace("MINIO_IMAGE", shell.options.minio_image))
+    shell.run("kubectl apply -f minio.yaml; kubectl wait --for condition=Ready --timeout 3m pod/minio")
+    shell.run("kubectl expose pod minio --port 9000")
+    schedule, now = shell.commands("Back up in Kubernetes")
+    shell.run(schedule)
+    logs = "kubectl logs --selector app.kubernetes.io/name=conclave --tail -1"
+    wait_until("a backup of each node", lambda: shell.output(logs).count("saved the backup") >= 3)
+    commands = shell.commands("Restore from a bucket in Kubernetes")
+    # The verification of a file names no object, so it must not let the volumes be deleted.
+    shell.run(now, shell.commands("Restore in Kubernetes")[0])
+    assert not shell.attempt(commands[1]), "no object was verified"
+    cluster.expect_keys("unverified object refused")
+    cluster.expect_restore("restore from a bucket", commands)
+
+
 def restore(shell: Shell) -> None:
     create_namespace(shell)
     cluster = start(shell)
-    now, schedule, fetch = shell.commands("Back up in Kubernetes")
+    _, now = shell.commands("Back up in Kubernetes")
+    schedule, fetch = (commands_of(shell.folder / name) for name in ("backups.yaml", "fetch-backups.yaml"))
     commands = shell.commands("Restore in Kubernetes")
     shell.run(now)
     cluster.expect_refusal(commands)

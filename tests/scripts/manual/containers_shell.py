@@ -17,6 +17,7 @@ IMAGE = re.findall(r"image: (\S+)", (REPOSITORY / "packaging/compose.yaml").read
 OLD_IMAGE, OLD_COMMIT = "conclave:0.5.0", "1493535"
 BUSYBOX = "busybox:1.37-musl"
 COMMAND_LIMIT_S = 600
+PAGES = ("containers.md", "docker.md", "kubernetes.md")
 
 
 class Shell:
@@ -34,9 +35,10 @@ class Shell:
     def adapt(self, text: str) -> str:
         return re.sub("|".join(map(re.escape, self.replacements)), lambda it: self.replacements[it[0]], text)
 
-    def commands(self, heading: str, page: str = "containers.md") -> list[str]:
-        found = [self.adapt(block) for title, block in blocks(page, "sh") if title == heading]
-        assert found, f"{page} has no commands under `{heading}`"
+    def commands(self, heading: str, *pages: str) -> list[str]:
+        pages = pages or PAGES
+        found = [self.adapt(block) for page in pages for title, block in blocks(page, "sh") if title == heading]
+        assert found, f"no commands under `{heading}` in {', '.join(pages)}"
         return found
 
     @contextmanager

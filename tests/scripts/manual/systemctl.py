@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Stands in for `systemctl` on the hosts of three_machines.py, which run no systemd.
 
-It takes the command, the user, the umask and the writable paths from the installed unit, and waits
-for READY=1. It applies none of the unit's other restrictions.
+It takes the command, the user, the umask, the environment file and the writable paths from the installed
+unit, and waits for READY=1. It applies none of the unit's other restrictions.
 """
 
 import os
@@ -29,14 +29,19 @@ def start() -> None:
         exec setpriv --reuid {user} --regid {group} --clear-groups --no-new-privs {unit["ExecStart"]}"""
     # The test cannot wait an hour for a backup.
     variables = {"PATH": os.environ["PATH"], "NOTIFY_SOCKET": "@notify", "CONCLAVE_BACKUP_EVERY": "2s"}
+    settings = Path(unit["EnvironmentFile"].lstrip("-")).read_text().splitlines()
+    variables |= dict(line.split("=", 1) for line in settings)
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager, open("/run/conclave.log", "a") as log:
         manager.bind("\0notify")
-        manager.settimeout(TIMEOUT_S)
         command = ["unshare", "-m", "sh", "-ec", script]
         node = subprocess.Popen(command, cwd="/", env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        PID.write_text(str(node.pid))
-        while manager.recv(4096) != b"READY=1":
-            pass
+        exited = os.pidfd_open(node.pid)
+        while select.select([manager.fileno(), exited], [], [], TIMEOUT_S)[0] == [manager.fileno()]:
+            if manager.recv(4096) == b"READY=1":
+                PID.write_text(str(node.pid))
+                return
+        node.kill()
+        sys.exit("the node has not started")
 
 
 def stop(how: signal.Signals) -> None:
@@ -54,6 +59,16 @@ if __name__ == "__main__":
         case ["restart", "conclave"]:
             stop(signal.SIGTERM)
             start()
+        case ["try-restart", "conclave.service"]:
+            if PID.exists():
+                stop(signal.SIGTERM)
+                start()
+        case ["stop", "conclave"] | ["disable", "--now", "conclave"]:
+            stop(signal.SIGTERM)
+        case [*_, "daemon-reload"] | ["reset-failed", "conclave"]:
+            pass
+        case ["reload", "prometheus"]:
+            os.kill(int(Path("/run/prometheus.pid").read_text()), signal.SIGHUP)
         case ["kill", "--signal=KILL", "conclave"]:
             stop(signal.SIGKILL)
         case unknown:

@@ -28,6 +28,7 @@ issue root old root $client
 issue odd middle "$odd" $client; cat middle.pem >>odd.pem
 issue plain old web
 issue unlisted old nobody "subjectAltName=URI:conclave:claims:$claims"
+issue patroni old patroni $client
 issue claiming old web "subjectAltName=URI:conclave:claims:$claims"
 issue foreign stranger web $client
 issue foreign-plain stranger web
@@ -65,10 +66,15 @@ puts 200 k8s /registry/a; puts 200 k8s compact_rev_key; puts 403 k8s /web/a
 puts 200 odd /odd/a; puts 200 root conclave/a; puts 200 self /web/a
 puts 200 plain /web/a; puts 200 plain /web/a --tls-max 1.2
 puts 200 claiming /web/a; puts 403 claiming /registry/a
+# A program that has a token may still show its unlisted certificate. Only a refusal is logged.
+token=$(conclave token create jobs write:/jobs/ read: -secret secret)
+patroni=(--http1.1 --cert patroni.pem --key client.key)
+answers 200 etcdserver "${patroni[@]}" "$etcd/version"
+answers 200 "$token" "${patroni[@]}" "$etcd/v3/auth/authenticate" -d "{\"name\": \"jobs\", \"password\": \"$token\"}"
+puts 200 patroni /jobs/a -H "Authorization: $token"
 puts 403 unlisted /web/a
 logs a 'the common name "nobody"'
-token=$(conclave token create jobs write:/jobs/ read: -secret secret)
-puts 200 unlisted /jobs/a -H "Authorization: $token"
+if grep 'the common name "patroni"' a.log; then fail 'a client that was served is logged as refused'; fi
 conclave token create own write:/own/ -secret secret -certificate own.pem >/dev/null
 puts 200 own /own/a --key own.pem
 puts 200 pinned /web/a --key pinned.key

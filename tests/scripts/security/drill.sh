@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The drill of docs/containers.md, "Docker": three secured nodes lose all disks, and come back from a backup.
+# The drill of docs/docker.md, "Docker": three secured nodes lose all disks, and come back from a backup.
 # It needs root: CONCLAVE=/path/to/conclave unshare -mn bash SCRIPT
 #
 # A container is a network namespace and a read-only root with the program, its libraries and a volume.
@@ -44,7 +44,7 @@ docker() {
 # Runs the first line of the section that starts with these words.
 manual() {
   local line
-  line=$(sed -n '/^### Back up and restore one container/,/^### /{s/^ *//; s/ &&$//; p}' "$repository/docs/containers.md" | grep "^$*")
+  line=$(sed -n '/^### Back up and restore one container/,/^### /{s/^ *//; s/ &&$//; p}' "$repository/docs/docker.md" | grep "^$*")
   eval "${line%%$'\n'*}"
 }
 start_all() {

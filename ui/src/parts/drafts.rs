@@ -27,7 +27,7 @@ pub(crate) struct UnsavedDraft {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnsavedDrafts {
     /// Changes with each keystroke. A text may be a secret, so it is for copying, not for display.
-    /// That of a binary file is empty.
+    /// The text of a binary file's draft is empty.
     pub(crate) texts: RwSignal<Vec<(UnsavedDraft, Arc<str>)>>,
     /// Changes only when a draft begins or ends, or a new key is renamed.
     pub(crate) list: Memo<Vec<UnsavedDraft>>,

@@ -110,7 +110,9 @@ fn Folds(story: Memo<TroubleStory>) -> impl IntoView {
                 <Fold label="If their disks are lost for good" testid="bar-recover-open">
                     <p>
                         "Recovery makes one node the whole cluster, and can lose the newest writes. \
-                         Stop that node, and first see what would happen. DIR is its data directory."
+                         First stop and disable the service on all old machines, also on those that \
+                         are down. Then see what would happen on the remaining node. DIR is its data \
+                         directory."
                     </p>
                     <Command text="conclave recover --dry-run --data-dir DIR" />
                 </Fold>

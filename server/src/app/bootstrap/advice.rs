@@ -1,11 +1,16 @@
 //! The next step for an operator whose node cannot use its data directory.
+//!
+//! An empty node replaces the member of its name as soon as that member reboots. So no advice may lead
+//! to such a node beside a member that is to stay.
 
 use std::path::Path;
 
 use conclave_shared::MemberAddress;
 
 use crate::raft::NodeId;
-use crate::storage::{HealingRecord, delete_command, reset_advice, reset_command};
+use crate::storage::{
+    HealingRecord, delete_command, is_bound_to_name, reset_advice, reset_command,
+};
 use crate::util::shell::quoted_path;
 
 /// Returns the advice for the node `own`. `members` is its last known membership, or empty.
@@ -39,8 +44,9 @@ pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddre
             )
         }
         _ => format!(
-            "If the other members have a leader, {join}. If a majority is lost, compare all \
-             directories with `conclave recover --dry-run`. Without a better one, {salvage}"
+            "If the other members have a leader, {join}. If a majority is lost, stop and \
+             disable all nodes, and compare their directories with `conclave recover --dry-run`. \
+             Without a better one, {salvage}"
         ),
     };
     format!("Keep `{shown}`, and delete no single file in it. {step}")
@@ -51,18 +57,43 @@ pub(super) fn for_copy(directory: &Path, reason: &str) -> String {
     let (shown, reset) = (directory.display(), reset_command(directory));
     format!(
         "the data directory `{shown}` is a copy: {reason}. It does not start again, because it could \
-         take the original's place. To make it a new member, run `{reset} --id NEW-NAME` (it keeps \
-         the secret and the folder `multi`), and start it with that -id and -join. If the original is \
-         gone for good, use --original-gone instead of --id. For a separate cluster, restore a backup"
+         take the original's place. Disable its service, and do not empty the directory. To make \
+         it a new member, run `{reset} --id NEW-NAME` (it keeps the secret and the folder `multi`), \
+         and start it with that -id, its own addresses and -join. To replace the original, first stop \
+         and disable the original, then use --original-gone instead of --id. For a separate cluster, \
+         restore a backup"
     )
 }
 
 /// Returns the advice for a node that cannot heal, because the cluster has its member elsewhere.
 pub(super) fn for_other_address(directory: &Path) -> String {
     format!(
-        "If that member's machine still exists, stop this node for good. If this node is to replace \
-         it, {}, and start it with -join",
-        reset_advice(directory)
+        "To keep that member, stop and disable this node, and do not empty its directory. To replace \
+         that member, first stop and disable it. Then stop this node, run `{}` (it keeps the secret \
+         and the folder `multi`), and start it with -join",
+        reset_command(directory)
+    )
+}
+
+/// Adds the next step to a leader's refusal of this node's name.
+pub(super) fn for_used_name(directory: Option<&Path>, refusal: &str) -> String {
+    // Leaders up to 0.7.0 add advice of their own, which a reset directory refuses.
+    let refusal = refusal
+        .replace(
+            "choose another -id, or wait until that member has been unreachable for 10 s",
+            "it may still be running",
+        )
+        .replace(" choose another -id,", "");
+    let rename = match directory.filter(|it| is_bound_to_name(it)) {
+        Some(directory) => format!(
+            "run `{} --id NEW-NAME`, and start it with that -id",
+            reset_command(directory)
+        ),
+        None => "start it with another -id".to_owned(),
+    };
+    format!(
+        "{refusal}. To replace that member, first stop and disable it. To keep it, stop and disable \
+         this node, or give this node a new name: {rename}"
     )
 }
 
@@ -82,6 +113,52 @@ pub(super) fn for_leftovers(record: &HealingRecord) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::storage::ResetRecord;
+
+    #[test]
+    fn a_used_name_gets_advice_that_the_directory_accepts() {
+        let of_0_7_0 = [
+            "`n` is a member at h:1: choose another -id, or wait until that member has been \
+             unreachable for 10 s",
+            "`n` is a voter, which a read replica cannot replace: remove `n` first, choose another \
+             -id, or leave -non-voter out",
+        ];
+        for refusal in of_0_7_0 {
+            let directory = tempfile::tempdir().unwrap();
+            for path in [None, Some(directory.path())] {
+                let text = for_used_name(path, refusal);
+                assert!(text.ends_with("start it with another -id"), "{text}");
+            }
+            let record = ResetRecord::named(Some("n".to_owned()));
+            record.write(directory.path()).unwrap();
+            let text = for_used_name(Some(directory.path()), refusal);
+            assert!(text.starts_with("`n` is a "), "{text}");
+            assert!(text.contains("--id NEW-NAME"), "{text}");
+            assert!(!text.contains("another -id"), "{text}");
+            assert!(!text.contains("wait"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_member_is_disabled_before_another_node_takes_its_name() {
+        let directory = Path::new("data");
+        for (text, takeover) in [
+            (for_copy(directory, "it runs"), "--original-gone"),
+            (for_other_address(directory), "conclave reset"),
+        ] {
+            let (before, _) = text.split_once(takeover).unwrap();
+            assert!(before.contains("first stop and disable"), "{text}");
+            assert!(before.contains("do not empty"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_directory_may_be_that_of_a_clone() {
+        let text = after_damage(Path::new("data"), 1, &[]);
+        assert!(text.contains("--id NEW-NAME if another machine"), "{text}");
+        let (before, _) = text.split_once("conclave recover").unwrap();
+        assert!(before.contains("stop and disable all nodes"), "{text}");
+    }
 
     #[test]
     fn writes_which_the_cluster_lacks_are_not_blamed_on_the_disk() {

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use serde::Deserialize;
 
-use crate::app::http_client::{self, HttpFailure};
+use crate::app::http_client::{GetFailure, HttpFailure};
+use crate::app::peer_status::who_is_at_http;
 use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
 use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
@@ -43,16 +43,8 @@ pub(super) struct PollRound {
 impl PollRound {
     /// Returns true if a member of any cluster has replied.
     pub(super) fn has_member(&self) -> bool {
-        self.replies
-            .iter()
-            .any(|it| matches!(it.state, FormationState::Member { .. }))
+        self.replies.iter().any(|it| it.cluster().is_some())
     }
-}
-
-/// The response of `GET /api/cluster/here`.
-#[derive(Debug, Deserialize)]
-struct CandidateAddress {
-    raft: String,
 }
 
 impl Candidates<'_> {
@@ -93,8 +85,8 @@ impl Candidates<'_> {
             }
         }
         if !kept.leads() {
-            let PledgedNode { raft, name } = PledgedNode::of(kept);
-            targets.entry(raft).or_insert(name);
+            let name = kept.pledge.name.clone();
+            targets.entry(kept.pledge.raft.clone()).or_insert(name);
         }
         let asks = targets.into_iter().map(|(raft, name)| async move {
             let reply = ask_forming(&raft, question, limit, security).await;
@@ -149,32 +141,12 @@ impl Candidates<'_> {
     }
 }
 
-struct PledgedNode {
-    raft: String,
-    name: String,
-}
-
-impl PledgedNode {
-    fn of(kept: &SeekerState) -> Self {
-        Self {
-            raft: kept.pledge.raft.clone(),
-            name: kept.pledge.name.clone(),
-        }
-    }
-}
-
 /// Orders the replies so that all empty nodes try the same cluster first. Otherwise each could join
 /// another restored node, and end that node's suspension.
 fn put_largest_cluster_first(replies: &mut [Reply]) {
-    let cluster_of = |reply: &Reply| match &reply.state {
-        FormationState::Member { cluster, .. } => Some(cluster.0),
-        FormationState::Seeking { .. }
-        | FormationState::Elsewhere(_)
-        | FormationState::NonVoter => None,
-    };
-    let clusters: Vec<_> = replies.iter().map(cluster_of).collect();
+    let clusters: Vec<_> = replies.iter().map(Reply::cluster).collect();
     replies.sort_by_cached_key(|reply| {
-        let cluster = cluster_of(reply);
+        let cluster = reply.cluster();
         let size = clusters.iter().filter(|it| **it == cluster).count();
         (Reverse(size), cluster)
     });
@@ -182,14 +154,7 @@ fn put_largest_cluster_first(replies: &mut [Reply]) {
 
 /// Returns a message if the replies come from more than one cluster.
 fn several_clusters(replies: &[Reply]) -> Option<String> {
-    let member = |reply: &Reply| match &reply.state {
-        FormationState::Member { cluster, .. } => {
-            Some((cluster.to_string(), reply.member.name.clone()))
-        }
-        FormationState::Seeking { .. }
-        | FormationState::Elsewhere(_)
-        | FormationState::NonVoter => None,
-    };
+    let member = |reply: &Reply| Some((reply.cluster()?.to_string(), reply.member.name.clone()));
     let clusters: BTreeMap<String, String> = replies.iter().filter_map(member).collect();
     let names: Vec<_> = clusters
         .iter()
@@ -227,29 +192,17 @@ fn differs(question: &FormRequest, reply: &Reply, theirs: &Group) -> Option<Stri
 
 /// Asks a node for its Raft address.
 async fn learn(other: &HostPort, config: &Config) -> Result<String, String> {
-    let answer = tokio::time::timeout(
-        answer_limit(config),
-        http_client::send(other, "/api/cluster/here", None, config.security.as_ref()),
-    )
-    .await;
-    let (status, body) = match answer {
-        Err(_elapsed) => return Err(format!("{other} is unreachable (timed out)")),
-        Ok(Err(HttpFailure::Connect(error))) => {
-            return Err(format!("{other} is unreachable ({error})"));
+    let problem = match who_is_at_http(config, other, answer_limit(config)).await {
+        Ok(here) => return Ok(here.raft),
+        Err(GetFailure::TimedOut) => "is unreachable (timed out)".to_owned(),
+        Err(GetFailure::Http(HttpFailure::Connect(error))) => format!("is unreachable ({error})"),
+        Err(GetFailure::Http(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
+            "does not speak HTTP".to_owned()
         }
-        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
-            return Err(format!("{other} does not speak HTTP"));
+        Err(GetFailure::Http(HttpFailure::Secret(why))) => format!("refuses this node: {why}"),
+        Err(GetFailure::OtherBody(status)) => {
+            format!("returned {status}: not a Conclave node, or a different version")
         }
-        Ok(Err(HttpFailure::Secret(reason))) => {
-            return Err(format!("{other} refuses this node: {reason}"));
-        }
-        Ok(Ok(answer)) => answer,
     };
-    let here: Option<CandidateAddress> = serde_json::from_slice(&body).ok();
-    match here.filter(|here| !here.raft.is_empty()) {
-        Some(here) => Ok(here.raft),
-        None => Err(format!(
-            "{other} returned {status}: not a Conclave node, or a different version"
-        )),
-    }
+    Err(format!("{other} {problem}"))
 }

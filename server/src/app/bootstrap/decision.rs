@@ -2,39 +2,41 @@
 //! to heal, and while it runs. The tables in `docs/internals/membership.md` have every case, and are
 //! this file's test.
 
-/// What the data directory is, by its files and by the leader's evidence (see `evidence.rs`).
+/// What the data directory is, by its files and by the leader's evidence (see `evidence.rs`). No two
+/// states are decided alike. The reason for a state is in the survey's refusal, or in a [`FaultCause`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::app) enum DirectoryState {
     Empty,
     /// Empty, but another node may count it as a founding member.
     Pledged,
-    /// Only the lower bound of a member with peers is left.
-    Emptied,
-    /// `conclave reset` has emptied it, and the node has not been a member since.
-    Reset,
-    /// `node.json` is damaged, or is missing beside Raft files.
-    IdentityLost,
     /// The node has an id, but has never voted or stored an entry.
     Invited,
-    /// The cluster reported the id as unknown, and the node was never a voter.
-    NeverAdded,
-    /// Another process has answered with this directory's id.
-    Copy,
-    Removed,
+    /// It has belonged to a cluster, but holds nothing of a member: only a lower bound is left, or the
+    /// cluster never added its id.
+    Detached,
+    /// `conclave reset` has emptied it, and the node has not been a member since.
+    Reset,
     Intact,
+    Removed,
+    /// The node must not use its id again.
+    Faulty,
+    /// Raft files are damaged or missing, and no membership is on record.
+    DamagedWithoutMembers,
+    /// Only an operator can help: it is a copy, has lost `node.json`, or has damage that must not heal.
+    Unusable,
+}
+
+/// Why a directory is [`DirectoryState::Faulty`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::app) enum FaultCause {
+    /// Raft files are damaged or missing.
+    Damaged,
     /// The log lacks entries that the node has acknowledged.
     OlderCopy,
     /// The cluster lacks the last committed entry of the log.
     Ahead,
     /// The id is gone, and a member with another id has this node's name and address.
     Replaced,
-    /// Raft files are damaged or missing, and other members are on record.
-    Damaged,
-    /// The same, but no membership is on record.
-    DamagedWithoutMembers,
-    DamagedSoleMember,
-    /// The files of an earlier healing from damage are still there.
-    DamagedAgain,
 }
 
 /// What the flags say about other nodes.
@@ -89,14 +91,13 @@ pub(in crate::app) const fn decide(
     holder: NameHolder,
 ) -> StartDecision {
     use DirectoryState::{
-        Ahead, Damaged, DamagedWithoutMembers, Emptied, Empty, Intact, Invited, NeverAdded,
-        OlderCopy, Pledged, Replaced, Reset,
+        DamagedWithoutMembers, Detached, Empty, Faulty, Intact, Invited, Pledged, Reset,
     };
     use PeerFlags::{Absent, Group, GroupOfOne, Join};
     match (state, flags) {
         (Empty, Absent) => StartDecision::Found,
-        (Empty | Emptied | Reset | Invited | NeverAdded, Join) => StartDecision::Join,
-        (Empty | Pledged | Invited, Group | GroupOfOne) | (Emptied | NeverAdded, Group) => {
+        (Empty | Invited | Detached | Reset, Join) => StartDecision::Join,
+        (Empty | Pledged | Invited, Group | GroupOfOne) | (Detached, Group) => {
             StartDecision::Gather
         }
         (Reset, Group | GroupOfOne) => StartDecision::Seek,
@@ -105,7 +106,7 @@ pub(in crate::app) const fn decide(
             // Silence is no evidence: the node may have been moved a moment ago.
             _ => StartDecision::Resume,
         },
-        (OlderCopy | Ahead | Replaced | Damaged, _) | (DamagedWithoutMembers, Join | Group) => {
+        (Faulty, _) | (DamagedWithoutMembers, Join | Group) => {
             match holder {
                 NameHolder::Original => StartDecision::Mark,
                 NameHolder::Silent => StartDecision::Heal,
@@ -121,7 +122,7 @@ pub(in crate::app) const fn decide(
 }
 
 /// Returns true if the leader's answer can change the decision. It can show that a removed node was
-/// [`DirectoryState::Replaced`].
+/// [`FaultCause::Replaced`].
 pub(super) fn needs_answer(state: DirectoryState, flags: PeerFlags) -> bool {
     state == DirectoryState::Removed
         || decide(state, flags, NameHolder::Original) == StartDecision::Mark
@@ -134,25 +135,19 @@ mod tests {
     use super::PeerFlags::*;
     use super::*;
 
-    const STATES: [DirectoryState; 17] = [
+    const STATES: [DirectoryState; 10] = [
         Empty,
         Pledged,
-        Emptied,
-        Reset,
-        IdentityLost,
         Invited,
-        NeverAdded,
-        Copy,
-        Removed,
+        Detached,
+        Reset,
         Intact,
-        OlderCopy,
-        Ahead,
-        Replaced,
-        Damaged,
+        Removed,
+        Faulty,
         DamagedWithoutMembers,
-        DamagedSoleMember,
-        DamagedAgain,
+        Unusable,
     ];
+    const FLAGS: [PeerFlags; 4] = [Absent, Join, Group, GroupOfOne];
     const HOLDERS: [NameHolder; 6] = [Unknown, Original, Nobody, Elsewhere, Recent, Silent];
 
     /// Returns the cells of the rows that name `state`: one row for the flags, and one for the holder.
@@ -170,7 +165,7 @@ mod tests {
     fn every_case_is_decided_as_the_manual_says() {
         for state in STATES {
             let rows = rows_of(state);
-            for (column, flags) in [Absent, Join, Group, GroupOfOne].into_iter().enumerate() {
+            for (column, flags) in FLAGS.into_iter().enumerate() {
                 let by_flags = rows[0][column + 1];
                 assert_eq!(by_flags == "ask", needs_answer(state, flags), "{state:?}");
                 for (column, holder) in HOLDERS.into_iter().enumerate() {
@@ -182,6 +177,20 @@ mod tests {
                     assert_eq!(documented, decided, "{state:?} {flags:?} {holder:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn no_two_states_are_decided_alike() {
+        let row = |state| {
+            FLAGS.map(|flags| {
+                let decisions = HOLDERS.map(|holder| decide(state, flags, holder));
+                (needs_answer(state, flags), decisions)
+            })
+        };
+        for (at, state) in STATES.into_iter().enumerate() {
+            let twin = STATES[..at].iter().find(|other| row(**other) == row(state));
+            assert_eq!(twin, None, "{state:?} is a reason, and no state");
         }
     }
 }

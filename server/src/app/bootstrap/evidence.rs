@@ -1,18 +1,23 @@
-//! Turns a leader's answer into the inputs of `decision.rs`. Does no I/O.
+//! Turns the answers of the leader and the other members into the inputs of `decision.rs`. Does no I/O.
 //!
 //! A wrong conclusion here stops or evicts a healthy member. So each rule needs proof, and doubt
 //! changes nothing.
+
+use std::time::Duration;
 
 use std::net::SocketAddr;
 
 use conclave_shared::{MemberAddress, NodeStatus};
 
-use super::decision::{DirectoryState, NameHolder};
+use super::decision::{FaultCause, NameHolder};
 use crate::app::peer_status::leads_with_quorum;
+use crate::config::HostPort;
 use crate::formation::normalised;
-use crate::node::{EntryPresence, SILENT};
+use crate::node::{EntryPresence, is_dead};
 use crate::raft::{EntryId, NodeId};
-use crate::runtime::clock;
+
+/// Bounds the delay of a start by an unreachable member, whatever `-round-trip` is.
+const MAX_TIME_TO_REACH: Duration = Duration::from_secs(2);
 
 /// What a node knows about itself when it asks the leader.
 #[derive(Debug, Clone)]
@@ -46,10 +51,21 @@ pub(super) struct LeaderAnswer {
     pub(super) entry: Option<EntryPresence>,
 }
 
+/// A member's answer to the question whether a process answers for this node's id. The node asks only
+/// while it answers for no id itself, and holds the lock of its directory. So that process is neither
+/// the node nor its predecessor.
+#[derive(Debug, Clone)]
+pub(super) struct ProbeAnswer<'a> {
+    /// The asked member, as this node lists it.
+    pub(super) member: &'a MemberAddress,
+    /// The address that the member lists for this node; `None` if no process has answered there.
+    pub(super) found_at: Option<String>,
+}
+
 /// Why a node must not use its id again.
 #[derive(Debug, Clone)]
 pub(in crate::app) struct IdFault {
-    pub(in crate::app) state: DirectoryState,
+    pub(in crate::app) cause: FaultCause,
     /// For the operator.
     pub(in crate::app) reason: String,
     /// The newest known membership; empty if unknown.
@@ -60,12 +76,12 @@ pub(in crate::app) struct IdFault {
 
 impl IdFault {
     pub(in crate::app) const fn new(
-        state: DirectoryState,
+        cause: FaultCause,
         reason: String,
         members: Vec<MemberAddress>,
     ) -> Self {
         Self {
-            state,
+            cause,
             reason,
             members,
             acknowledged: 0,
@@ -74,8 +90,7 @@ impl IdFault {
 
     /// Returns true if the files are damaged, and not just of another time than the cluster.
     pub(super) const fn is_damage(&self) -> bool {
-        use DirectoryState::{Ahead, OlderCopy, Replaced};
-        !matches!(self.state, OlderCopy | Ahead | Replaced)
+        matches!(self.cause, FaultCause::Damaged)
     }
 }
 
@@ -85,6 +100,29 @@ pub(super) fn is_same_address(one: &str, other: &str) -> bool {
         (Ok(one), Ok(other)) => one == other,
         _ => normalised(one) == normalised(other),
     }
+}
+
+fn is_loopback(address: &str) -> bool {
+    address.parse::<HostPort>().is_ok_and(|it| it.is_loopback())
+}
+
+/// Returns how long a starting node tries to reach `member` for a probe, given the time limit of one
+/// request. It also keeps trying for as long as it seeks the leader.
+pub(super) fn time_to_reach(
+    member: &MemberAddress,
+    leader: Option<&NodeStatus>,
+    answer_limit: Duration,
+) -> Duration {
+    let is_expected = leader.is_none_or(|leader| {
+        let progress = leader.followers.iter().find(|it| it.is_of(member));
+        let silence = Duration::from_millis(progress.map_or(0, |it| it.silent_ms));
+        let is_voter = |it: &MemberAddress| it.id == member.id && it.voter;
+        leader.members.iter().any(is_voter) && silence < answer_limit
+    });
+    // A dead member or a distant read replica must not delay every start. It still gets one round
+    // trip, because the leader may be a clone.
+    let share = if is_expected { 4 } else { 20 };
+    MAX_TIME_TO_REACH.min(answer_limit / share)
 }
 
 fn only_voter(members: &[MemberAddress]) -> Option<NodeId> {
@@ -103,6 +141,42 @@ impl OwnFacts {
     pub(super) fn entry_at<'a>(&self, leader: &'a NodeStatus) -> Option<&'a MemberAddress> {
         let mut namesakes = self.namesakes(leader).into_iter();
         namesakes.find(|it| it.id == self.id)
+    }
+
+    /// Returns this node's entry in its own membership.
+    pub(super) fn listed(&self) -> Option<&MemberAddress> {
+        self.members.iter().find(|it| it.id == self.id)
+    }
+
+    /// Returns a member whose answer proves that the original runs at the [listed](Self::listed)
+    /// address. One proof is enough: a member that finds nobody may be a clone too.
+    pub(super) fn finder_of_original<'a>(
+        &self,
+        answers: &[ProbeAnswer<'a>],
+        leader: Option<&NodeStatus>,
+    ) -> Option<&'a MemberAddress> {
+        let listed = &self.listed()?.raft;
+
+        // The cluster has recorded a move to this node's address, so this node's list is outdated.
+        let at_leader = leader.and_then(|leader| self.entry_at(leader));
+        let is_recorded_here = at_leader.is_some_and(|it| is_same_address(&it.raft, &self.raft));
+        if is_recorded_here && !is_same_address(listed, &self.raft) {
+            return None;
+        }
+
+        let proves = |answer: &&ProbeAnswer<'a>| {
+            // Silence proves nothing.
+            let Some(found_at) = &answer.found_at else {
+                return false;
+            };
+            // A stale member may list a retired machine.
+            if !is_same_address(found_at, listed) {
+                return false;
+            }
+            // At a loopback address, a member on another machine has only searched its own machine.
+            !is_loopback(found_at) || is_loopback(&answer.member.raft)
+        };
+        answers.iter().find(proves).map(|answer| answer.member)
     }
 
     /// Returns a member of this node's name that this node may not replace from its address.
@@ -130,7 +204,7 @@ impl OwnFacts {
         }
         let is_silent = |member: &&MemberAddress| {
             let progress = leader.followers.iter().find(|it| it.id == member.id);
-            progress.is_some_and(|it| it.silent_ms > clock::millis(SILENT))
+            progress.is_some_and(|it| is_dead(Duration::from_millis(it.silent_ms)))
         };
         if namesakes.iter().all(is_silent) {
             NameHolder::Silent
@@ -155,7 +229,7 @@ impl OwnFacts {
         if !self.is_convinced_by(leader) {
             return None;
         }
-        let fault = |state, reason| Some(IdFault::new(state, reason, leader.members.clone()));
+        let fault = |cause, reason| Some(IdFault::new(cause, reason, leader.members.clone()));
         // A confirmed leader has every entry that was committed before the question (Raft §5.4.3).
         if answer.entry == Some(EntryPresence::Missing)
             && let Some(EntryId { index, term }) = self.log.and_then(|log| log.committed)
@@ -164,7 +238,7 @@ impl OwnFacts {
                 "the data directory is ahead of its cluster, as after a restore of other members \
                  from older copies: the leader lacks its committed entry {index} of term {term}"
             );
-            return fault(DirectoryState::Ahead, reason);
+            return fault(FaultCause::Ahead, reason);
         }
         // A joining node is not listed yet, while the member that it replaces still is.
         let is_gone = self.is_confirmed && self.entry_at(leader).is_none();
@@ -176,7 +250,7 @@ impl OwnFacts {
                  address",
                 self.id
             );
-            return fault(DirectoryState::Replaced, reason);
+            return fault(FaultCause::Replaced, reason);
         }
         None
     }
@@ -197,7 +271,7 @@ impl OwnFacts {
         );
         Some(IdFault {
             acknowledged,
-            ..IdFault::new(DirectoryState::OlderCopy, reason, leader.members.clone())
+            ..IdFault::new(FaultCause::OlderCopy, reason, leader.members.clone())
         })
     }
 }
@@ -206,8 +280,8 @@ impl OwnFacts {
 mod tests {
     use serde_json::json;
 
-    use super::DirectoryState::{Ahead, OlderCopy, Replaced};
     use super::EntryPresence::{Missing, Present, Purged};
+    use super::FaultCause::{Ahead, OlderCopy, Replaced};
     use super::NameHolder::{Elsewhere, Nobody, Recent, Silent};
     use super::*;
 
@@ -256,9 +330,94 @@ mod tests {
         own: &OwnFacts,
         status: NodeStatus,
         entry: Option<EntryPresence>,
-    ) -> Option<DirectoryState> {
+    ) -> Option<FaultCause> {
         let fault = own.conflict_with(&LeaderAnswer { status, entry });
-        fault.map(|it| it.state)
+        fault.map(|it| it.cause)
+    }
+
+    /// Returns whether members at `asked`, which have found processes at these addresses, prove a copy.
+    fn is_proof(
+        own: &OwnFacts,
+        asked: &str,
+        found: &[Option<&str>],
+        leader: Option<&NodeStatus>,
+    ) -> bool {
+        let member = &MemberAddress {
+            raft: asked.to_owned(),
+            ..own.members[0].clone()
+        };
+        let answer = |at: &Option<&str>| ProbeAnswer {
+            member,
+            found_at: at.map(str::to_owned),
+        };
+        let answers: Vec<_> = found.iter().map(answer).collect();
+        own.finder_of_original(&answers, leader).is_some()
+    }
+
+    /// Returns the voter `n`, which runs at `raft` and lists itself at `listed`.
+    fn listed_at(listed: &str, raft: &str) -> OwnFacts {
+        OwnFacts {
+            raft: raft.to_owned(),
+            members: leader(&[2, 9], &[(9, listed, 0)]).members,
+            ..own(100, 5)
+        }
+    }
+
+    #[test]
+    fn only_a_process_at_the_address_that_both_nodes_list_is_the_original() {
+        let mut own = listed_at("n:1", "n:1");
+        let proves = |own: &OwnFacts, found: &[Option<&str>]| is_proof(own, "m:1", found, None);
+        assert!(proves(&own, &[Some("n:1")]));
+        assert!(!proves(&own, &[]));
+        assert!(!proves(&own, &[None, None]));
+        assert!(!proves(&own, &[Some("retired:1")]));
+        assert!(!proves(&own, &[Some("n:2")]));
+        own.members.retain(|it| it.id != 9);
+        assert!(!proves(&own, &[Some("n:1")]), "it does not list itself");
+    }
+
+    #[test]
+    fn no_other_answer_hides_the_original() {
+        let own = listed_at("n:1", "n:1");
+        for other in [None, Some("retired:1")] {
+            assert!(is_proof(&own, "m:1", &[other, Some("n:1")], None));
+            assert!(is_proof(&own, "m:1", &[Some("n:1"), other], None));
+        }
+        for at_leader in [&[(9, "n:1", 60)][..], &[(9, "elsewhere:1", 0)], &[]] {
+            let leader = leader(&[2, 9], at_leader);
+            assert!(is_proof(&own, "m:1", &[Some("n:1")], Some(&leader)));
+        }
+    }
+
+    #[test]
+    fn a_process_at_the_previous_address_is_the_original_until_the_move_is_recorded() {
+        let (own, found) = (listed_at("old:1", "new:1"), [Some("old:1")]);
+        assert!(is_proof(&own, "m:1", &found, None));
+        for (at_leader, expected) in [("old:1", true), ("new:1", false)] {
+            let leader = leader(&[2, 9], &[(9, at_leader, 0)]);
+            assert_eq!(is_proof(&own, "m:1", &found, Some(&leader)), expected);
+        }
+    }
+
+    #[test]
+    fn a_loopback_address_counts_only_from_a_member_on_this_machine() {
+        let (own, found) = (listed_at(HERE, HERE), [Some(HERE)]);
+        assert!(is_proof(&own, "localhost:2", &found, None));
+        assert!(!is_proof(&own, "m:1", &found, None));
+    }
+
+    #[test]
+    fn a_start_hardly_waits_for_a_member_that_is_no_answering_voter() {
+        let member = &own(100, 5).members[2];
+        let wait = |leader: Option<NodeStatus>, limit| {
+            time_to_reach(member, leader.as_ref(), Duration::from_secs(limit)).as_millis()
+        };
+        assert_eq!(wait(None, 1), 250);
+        assert_eq!(wait(None, 60), 2_000);
+        assert_eq!(wait(Some(leader(&[9], &[(9, HERE, 0)])), 1), 250);
+        assert_eq!(wait(Some(leader(&[9], &[(9, HERE, 1)])), 1), 50, "silent");
+        assert_eq!(wait(Some(leader(&[], &[(9, HERE, 0)])), 1), 50, "a learner");
+        assert_eq!(wait(Some(leader(&[], &[])), 1), 50, "removed");
     }
 
     #[test]
@@ -321,7 +480,7 @@ mod tests {
     #[test]
     fn a_shorter_log_is_an_older_copy_unless_a_later_leader_has_cut_it() {
         let leader = leader(&[2, 9], &[(9, HERE, 0)]);
-        let loss = |last, term| own(last, term).loss_known_to(&leader).map(|it| it.state);
+        let loss = |last, term| own(last, term).loss_known_to(&leader).map(|it| it.cause);
         assert_eq!(loss(99, 5), Some(OlderCopy));
         assert_eq!(loss(99, 4), Some(OlderCopy));
         assert_eq!(loss(99, 6), None);

@@ -11,7 +11,7 @@ use anyhow::{Context as _, anyhow};
 use conclave_shared::MemberAddress;
 use conclave_shared::api::cluster::HealingStatus;
 
-use super::decision::{DirectoryState, NameHolder, StartDecision, decide};
+use super::decision::{DirectoryState, FaultCause, NameHolder, StartDecision, decide};
 use super::evidence::IdFault;
 use super::inquiry::{Findings, Inquiry};
 use super::invitation::{self, NotJoined};
@@ -171,7 +171,9 @@ pub(in crate::app) async fn heal(
 impl Healer<'_> {
     fn advice(&self, obstacle: &HealingObstacle) -> String {
         let Some(path) = self.parts.directory.map(DataDirectory::path) else {
-            return "Start the node again, with -join".to_owned();
+            let advice = "Start the node again, with -join. If another machine has its name, choose \
+                          another -id: with -inmem it replaces that member at once";
+            return advice.to_owned();
         };
         match obstacle {
             HealingObstacle::Decided(_, it) if it.holder == NameHolder::Elsewhere => {
@@ -184,11 +186,8 @@ impl Healer<'_> {
     /// Asks the leader, and checks that the old id may be replaced now.
     async fn permit(&self) -> Result<HealingPermit, HealingObstacle> {
         let (findings, leader) = self.inquiry.while_healing().await;
-        let decision = decide(
-            self.lost.state,
-            peer_flags(self.parts.config),
-            findings.holder,
-        );
+        let flags = peer_flags(self.parts.config);
+        let decision = decide(DirectoryState::Faulty, flags, findings.holder);
         let (StartDecision::Heal, Some(leader)) = (decision, leader) else {
             return Err(HealingObstacle::Decided(decision, findings));
         };
@@ -247,7 +246,7 @@ impl Healer<'_> {
             new_id,
             reason: self.lost.reason.clone(),
             older_copy: !self.lost.is_damage(),
-            ahead: self.lost.state == DirectoryState::Ahead,
+            ahead: self.lost.cause == FaultCause::Ahead,
             time_ms: clock::wall_ms(),
             peers,
             was_voter,

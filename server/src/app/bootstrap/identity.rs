@@ -2,7 +2,9 @@
 
 use anyhow::Context as _;
 
-use super::decision::{DirectoryState, NameHolder, StartDecision, decide, needs_answer};
+use super::decision::{
+    DirectoryState, FaultCause, NameHolder, StartDecision, decide, needs_answer,
+};
 use super::evidence::{IdFault, OwnLog};
 use super::inquiry::{Findings, Inquiry};
 use super::marks;
@@ -171,7 +173,7 @@ async fn survey(
     let survey = Survey::of(directory, name, metrics).await?;
     let is_unused = matches!(
         survey.state,
-        DirectoryState::Invited | DirectoryState::NeverAdded
+        DirectoryState::Invited | DirectoryState::Detached
     );
     let unused = survey
         .identity
@@ -190,12 +192,13 @@ async fn survey(
     // Files of another time look intact if their bound could not be written.
     if let Some(storage) = survey.storage.take() {
         storage.log.close().await;
-        survey.state = if healing.ahead {
-            DirectoryState::Ahead
+        let cause = if healing.ahead {
+            FaultCause::Ahead
         } else {
-            DirectoryState::OlderCopy
+            FaultCause::OlderCopy
         };
-        survey.lost = Some(IdFault::new(survey.state, healing.reason, healing.peers));
+        survey.state = DirectoryState::Faulty;
+        survey.lost = Some(IdFault::new(cause, healing.reason, healing.peers));
     }
     Ok(survey)
 }

@@ -1,19 +1,22 @@
 //! Asks the cluster about the member with this node's name. `evidence.rs` judges the answers.
 
-use conclave_shared::NodeStatus;
+use std::future::ready;
+
+use conclave_shared::{MemberAddress, NodeStatus};
+use futures::FutureExt as _;
 use futures::future::{OptionFuture, join, join_all};
-use serde::Deserialize;
 
 use super::decision::{DirectoryState, NameHolder};
-use super::evidence::{IdFault, LeaderAnswer, OwnFacts, is_same_address};
-use crate::app::http_client;
+use super::evidence::{
+    IdFault, LeaderAnswer, OwnFacts, ProbeAnswer, is_same_address, time_to_reach,
+};
 use crate::app::parts::{NodeParts, members_named};
 use crate::app::peer_status::{self, answer_limit, asker, leads_with_quorum};
 use crate::config::{AddressOrigin, HostPort};
-use crate::network::{PeerAddress, ask_advertised_address, ask_for_entry};
+use crate::network::{PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry};
 use crate::node::EntryPresence;
 use crate::raft::EntryId;
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::Identity;
 
 /// The inputs that the cluster gives to the decision.
@@ -40,15 +43,10 @@ impl Findings {
 
     /// Returns the state of a directory whose own files show `state`.
     pub(in crate::app) fn state_after(&self, state: DirectoryState) -> DirectoryState {
-        self.fault.as_ref().map_or(state, |fault| fault.state)
+        self.fault
+            .as_ref()
+            .map_or(state, |_| DirectoryState::Faulty)
     }
-}
-
-/// The identity fields of `GET /api/status`.
-#[derive(Debug, Deserialize)]
-struct StatusIdentity {
-    id: u64,
-    cluster_id: String,
 }
 
 /// One node's questions about its identity.
@@ -81,8 +79,9 @@ impl<'a> Inquiry<'a> {
     pub(super) async fn at_start(&self) -> Findings {
         let (cluster, listed) = (self.identity.cluster, members_named(self.parts.config));
         let leader = peer_status::first_leader(self.parts, cluster, &self.own.members, &listed);
-        let judged = async { Some(self.judge(&leader.await?).await) };
-        Box::pin(self.while_stopped(judged)).await
+        let leader = Box::pin(leader).shared();
+        let judged = async { Some(self.judge(&leader.clone().await?).await) };
+        Box::pin(self.while_stopped(leader.clone(), judged)).await
     }
 
     /// Asks for a node that waits to heal. Also returns the leader that has answered.
@@ -93,7 +92,7 @@ impl<'a> Inquiry<'a> {
         let rank = |leader: &NodeStatus| (self.own.entry_at(leader).is_some(), leader.term);
         let leader = leaders.into_iter().max_by_key(rank);
         let holder = OptionFuture::from(leader.as_ref().map(|it| self.name_holder(it)));
-        let findings = Box::pin(self.while_stopped(holder)).await;
+        let findings = Box::pin(self.while_stopped(ready(leader.clone()), holder)).await;
         (findings, leader)
     }
 
@@ -123,7 +122,7 @@ impl<'a> Inquiry<'a> {
         others.retain(|other| other.id != leader.id);
         let answers = join_all(others.into_iter().map(|other| self.complete(other))).await;
         let agrees =
-            |answer| self.own.conflict_with(answer).map(|it| it.state) == Some(conflict.state);
+            |answer| self.own.conflict_with(answer).map(|it| it.cause) == Some(conflict.cause);
         answers.iter().all(agrees).then_some(conflict)
     }
 
@@ -175,7 +174,11 @@ impl<'a> Inquiry<'a> {
 
     /// Adds to `findings` what only a node without a running Raft can ask. Its own ports answer for no
     /// id, so every answer comes from another process.
-    async fn while_stopped(&self, findings: impl Future<Output = Option<Findings>>) -> Findings {
+    async fn while_stopped(
+        &self,
+        leader: impl Future<Output = Option<NodeStatus>> + Clone,
+        findings: impl Future<Output = Option<Findings>>,
+    ) -> Findings {
         let own = self.parts.config.http.to_string();
         let last = self.parts.directory.and_then(|it| it.last_address());
         let at_last = async {
@@ -188,12 +191,66 @@ impl<'a> Inquiry<'a> {
         // and must not wait long for it at every start.
         let limit = answer_limit(self.parts.config) / 4;
         let at_own = runtime::timeout(limit, self.advertised_at(&self.own.raft));
-        match futures::join!(at_last, at_own, findings) {
+        let at_listed = Box::pin(self.original_found_by_members(leader));
+        match futures::join!(at_last, at_own, at_listed, findings) {
             (Some(last), ..) => Findings::new(NameHolder::Original, last),
-            (_, Ok(Some(_)), _) => Findings::new(NameHolder::Original, own),
+            (_, Ok(Some(_)), ..) => Findings::new(NameHolder::Original, own),
+            (_, _, Some(listed), _) => Findings::new(NameHolder::Original, listed),
             (.., Some(findings)) => findings,
             (.., None) => Findings::new(NameHolder::Unknown, String::new()),
         }
+    }
+
+    /// Returns the listed HTTP address of this node, if another member finds the original. A clone
+    /// whose host name leads to itself cannot find it alone.
+    ///
+    /// Only the node's own list says whom to ask. A caller, or a leader at another address, may be a
+    /// clone that takes its fellow clone for the original.
+    async fn original_found_by_members(
+        &self,
+        leader: impl Future<Output = Option<NodeStatus>> + Clone,
+    ) -> Option<String> {
+        let listed = self.own.listed()?;
+        let others = self.own.members.iter().filter(|it| it.id != listed.id);
+        let answers = join_all(others.map(|it| self.ask_to_probe(it, leader.clone()))).await;
+        let answers: Vec<_> = answers.into_iter().flatten().collect();
+        tracing::debug!(?answers, "asked the members to look for the original");
+        let leader = leader.await;
+        let finder = self.own.finder_of_original(&answers, leader.as_ref())?;
+        tracing::warn!(
+            "`{}` has reached another process with this node's id at {}",
+            finder.node,
+            listed.raft
+        );
+        Some(listed.http.clone())
+    }
+
+    /// Asks a member to probe this node's address. Returns `None` without an answer, as from 0.7.0.
+    async fn ask_to_probe<'m>(
+        &self,
+        member: &'m MemberAddress,
+        leader: impl Future<Output = Option<NodeStatus>>,
+    ) -> Option<ProbeAnswer<'m>> {
+        let config = self.parts.config;
+        let (began, limit) = (clock::now(), answer_limit(config));
+        let address = PeerAddress {
+            cluster: self.identity.cluster,
+            id: member.id,
+            raft: member.raft.clone(),
+        };
+        let give_up = async {
+            let leader = leader.await;
+            let time = time_to_reach(member, leader.as_ref(), limit);
+            runtime::sleep(time.saturating_sub(clock::since(began))).await;
+        };
+        let reached = tokio::select! {
+            biased;
+            reached = Box::pin(ReachedMember::connect(&address, asker(config))) => reached.ok()?,
+            () = give_up => return None,
+        };
+        let asked = Box::pin(reached.find_process(self.own.id));
+        let found_at = runtime::timeout(limit, asked).await.ok()?.ok()?;
+        Some(ProbeAnswer { member, found_at })
     }
 
     /// Returns the advertised Raft address of the process that answers at `raft` with this identity.
@@ -217,14 +274,8 @@ impl<'a> Inquiry<'a> {
 
     /// Returns whether the node at an HTTP address has this identity.
     async fn has_status_at(&self, address: &HostPort) -> bool {
-        let config = self.parts.config;
-        let security = config.security.as_ref();
-        let asked = Box::pin(http_client::send(address, "/api/status", None, security));
-        let Ok(Ok((_, body))) = runtime::timeout(answer_limit(config), asked).await else {
-            return false;
-        };
-        let own = self.identity;
-        serde_json::from_slice::<StatusIdentity>(&body)
-            .is_ok_and(|it| it.id == own.id && it.cluster_id == own.cluster.to_string())
+        let (config, own) = (self.parts.config, self.identity);
+        let status = peer_status::at_http(config, address, answer_limit(config)).await;
+        status.is_ok_and(|it| it.id == own.id && it.cluster_id == own.cluster.to_string())
     }
 }

@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::identity::save_identity;
 use super::join::{self, JoinOptions};
+use super::predecessor;
 use crate::app::parts::{NodeParts, member, voting_mode};
 use crate::app::running::{RunningNode, start};
 use crate::formation::DirectoryId;
@@ -55,7 +56,13 @@ pub(super) async fn join_with(
         adopt: take_invitations(invite),
     });
     let until = clock::now() + through.limit;
-    let asking = join::ask(parts.config, through);
+    let asking = async {
+        if through.awaits_predecessor {
+            Box::pin(predecessor::ask(parts, through)).await
+        } else {
+            join::ask(parts.config, through).await
+        }
+    };
     tokio::pin!(asking);
     let first = tokio::select! {
         biased;

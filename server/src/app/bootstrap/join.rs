@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use conclave_shared::{ErrorCode, Problem};
 
+use super::advice;
 use crate::app::http_client::{self, HttpFailure};
 use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
@@ -37,6 +38,18 @@ pub(super) enum NotAdded {
 }
 
 impl NotAdded {
+    /// Returns the member that has refused this node's name, if that is the reason.
+    pub(super) const fn name_refused_by(&self) -> Option<&HostPort> {
+        match self {
+            Self::Refused {
+                by,
+                code: Some(ErrorCode::NameInUse),
+                ..
+            } => Some(by),
+            _ => None,
+        }
+    }
+
     /// Returns whether a node that already has its invitation should retry. `NameInUse` may mean
     /// that this node was already added; `NotWaiting` may mean that a new leader could not reach it
     /// yet.
@@ -100,11 +113,24 @@ pub(super) fn list(targets: &[HostPort]) -> String {
 pub(in crate::app) struct JoinOptions<'a> {
     pub(in crate::app) targets: &'a [HostPort],
     pub(in crate::app) limit: Duration,
+    /// The join waits for a name whose holder has just stopped.
+    pub(super) awaits_predecessor: bool,
 }
 
 impl<'a> JoinOptions<'a> {
     pub(in crate::app) const fn new(targets: &'a [HostPort], limit: Duration) -> Self {
-        Self { targets, limit }
+        Self {
+            targets,
+            limit,
+            awaits_predecessor: false,
+        }
+    }
+
+    pub(super) const fn awaiting_predecessor(self) -> Self {
+        Self {
+            awaits_predecessor: true,
+            ..self
+        }
     }
 }
 
@@ -121,14 +147,23 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
         // A node without a directory is a new member at every start.
         replace: config.data_dir.is_none(),
     };
-    ask_until(
+    let mut answer = ask_until(
         &request,
         through.targets,
         through.limit,
         REACHED_WITHIN,
         config.security.as_ref(),
     )
-    .await
+    .await;
+    if let Err(NotAdded::Refused {
+        code: Some(ErrorCode::NameInUse),
+        reason,
+        ..
+    }) = &mut answer
+    {
+        *reason = advice::for_used_name(config.data_dir.as_deref(), reason);
+    }
+    answer
 }
 
 /// Retries the join of an invited node until `added` completes or a member confirms the join.

@@ -2,7 +2,7 @@
 //! leader, and must still not vote. A replaced id needs no record: it counts in no quorum.
 
 use super::advice;
-use super::decision::DirectoryState;
+use super::decision::FaultCause;
 use super::evidence::IdFault;
 use super::inquiry::Findings;
 use crate::app::parts::NodeParts;
@@ -18,8 +18,8 @@ pub(in crate::app) async fn record(
 ) {
     let change = |bound: &mut LowerBound| {
         bound.members.clone_from(&fault.members);
-        bound.ahead = fault.state == DirectoryState::Ahead;
-        if fault.state == DirectoryState::OlderCopy {
+        bound.ahead = fault.cause == FaultCause::Ahead;
+        if fault.cause == FaultCause::OlderCopy {
             // A bound beyond the log also stops version 0.6.0. The copy may have entries of its own.
             bound.position.commit_index = fault.acknowledged.max(last_index + 1);
             bound.older_copy = true;

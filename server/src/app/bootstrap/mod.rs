@@ -12,6 +12,7 @@ mod inquiry;
 pub(super) mod invitation;
 pub(super) mod join;
 pub(super) mod marks;
+mod predecessor;
 pub(super) mod presence;
 mod survey;
 mod wrong_cluster;
@@ -28,7 +29,9 @@ use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use identity::save_identity;
 use join::JoinOptions;
 
-pub(super) use decision::{DirectoryState, NameHolder, PeerFlags, StartDecision, decide};
+pub(super) use decision::{
+    DirectoryState, FaultCause, NameHolder, PeerFlags, StartDecision, decide,
+};
 pub(super) use evidence::{IdFault, OwnLog};
 pub(super) use identity::{StartPlan, load, plan};
 pub(super) use inquiry::{Findings, Inquiry};
@@ -72,7 +75,7 @@ async fn join_named(
     let waiting = format!("waiting to join through {}", join::list(&config.join));
     parts.gateway.set_starting(waiting);
     parts.presence.joining(config);
-    let through = JoinOptions::new(&config.join, config.join_timeout);
+    let through = JoinOptions::new(&config.join, config.join_timeout).awaiting_predecessor();
     let joining = Box::pin(invitation::join(parts, &storage, through, own));
     let started = loopback::watch(parts, &config.join, joining).await?;
     Ok(started)

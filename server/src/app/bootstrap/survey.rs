@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use conclave_shared::MemberAddress;
 
 use super::advice;
-use super::decision::DirectoryState;
+use super::decision::{DirectoryState, FaultCause};
 use super::evidence::IdFault;
 use crate::formation::SeekerState;
 use crate::metrics::Metrics;
@@ -65,15 +65,15 @@ impl Survey {
         let name = self.identity.as_ref().map(|it| it.name.as_str());
         match self.state {
             DirectoryState::Reset => self.reset_name.as_deref(),
-            DirectoryState::Invited | DirectoryState::NeverAdded => None,
+            DirectoryState::Invited | DirectoryState::Detached => None,
             _ => name,
         }
     }
 
     /// Returns true if the node has not been a member with this directory.
     pub(in crate::app) const fn is_new(&self) -> bool {
-        use DirectoryState::{Emptied, Empty, Invited, NeverAdded, Pledged};
-        matches!(self.state, Empty | Pledged | Emptied | Invited | NeverAdded)
+        use DirectoryState::{Detached, Empty, Invited, Pledged};
+        matches!(self.state, Empty | Pledged | Invited | Detached)
     }
 
     /// Reads a directory that must belong to the node `name`, if one is given.
@@ -211,12 +211,12 @@ async fn without_identity(directory: &DataDirectory, metrics: &Metrics) -> anyho
     let mut survey = if let Some(bound) = former {
         let refusal = format!(
             "data directory `{}` belonged to a member of cluster {}, and has lost its identity and \
-             its log. Start the node with -join and a member's address. To found a new cluster, \
-             use an empty directory",
+             its log. Start the node with -join and a member's address, and with a new -id if \
+             another machine now has its name. To found a new cluster, use an empty directory",
             path.display(),
             bound.cluster_id
         );
-        Survey::new(DirectoryState::Emptied, refusal)
+        Survey::new(DirectoryState::Detached, refusal)
     } else {
         Survey::new(DirectoryState::Empty, String::new())
     };
@@ -230,7 +230,7 @@ fn marked(path: &Path, identity: &Identity) -> Option<Survey> {
     if let Some(original) = &bound.original_at {
         let reason = format!("`{}` was found running at {original}", identity.name);
         return Some(Survey::new(
-            DirectoryState::Copy,
+            DirectoryState::Unusable,
             advice::for_copy(path, &reason),
         ));
     }
@@ -239,8 +239,8 @@ fn marked(path: &Path, identity: &Identity) -> Option<Survey> {
         path.display()
     );
     bound.ahead.then(|| Survey {
-        lost: Some(IdFault::new(DirectoryState::Ahead, reason, bound.members)),
-        ..Survey::new(DirectoryState::Ahead, String::new())
+        lost: Some(IdFault::new(FaultCause::Ahead, reason, bound.members)),
+        ..Survey::new(DirectoryState::Faulty, String::new())
     })
 }
 
@@ -248,10 +248,10 @@ fn identity_lost(path: &Path, error: &DirectoryError) -> Survey {
     let bound = LowerBound::read(path);
     let (id, members) = bound.map(|it| (it.node_id, it.members)).unwrap_or_default();
     let refusal = format!("{error}. {}", advice::after_damage(path, id, &members));
-    Survey::new(DirectoryState::IdentityLost, refusal)
+    Survey::new(DirectoryState::Unusable, refusal)
 }
 
-/// Surveys the directory of a removed node. Its state is `NeverAdded` if the node was only invited,
+/// Surveys the directory of a removed node. Its state is `Detached` if the node was only invited,
 /// and `Removed` otherwise.
 ///
 /// No quorum depends on a removed node that was only ever invited: it never saw itself in a committed
@@ -271,7 +271,7 @@ async fn removed(
         match open(directory, Some(identity), metrics).await {
             Ok(storage) => {
                 if storage.log.never_voted(identity.id).await? {
-                    state = DirectoryState::NeverAdded;
+                    state = DirectoryState::Detached;
                 }
                 storage.log.close().await;
             }
@@ -311,11 +311,14 @@ fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
     let members = known_members(path, identity);
     let mut healings = HealingRecord::all_in(path).into_iter();
     let mut refusal = reason.clone();
+    let mut cause = FaultCause::Damaged;
     let state = if is_older_copy {
         reason = format!("the data directory `{}` is an older copy", path.display());
-        DirectoryState::OlderCopy
+        cause = FaultCause::OlderCopy;
+        DirectoryState::Faulty
     } else if is_recorded && members.iter().all(|member| member.id == identity.id) {
-        DirectoryState::DamagedSoleMember
+        // A sole member has no cluster to heal from.
+        DirectoryState::Unusable
     } else if let Some(earlier) = healings.find(|healing| !healing.older_copy) {
         refusal = format!(
             "{reason}. This node has healed from damage before, so check its disk. It heals again \
@@ -323,15 +326,15 @@ fn damaged(path: &Path, identity: &Identity, mut reason: String) -> Survey {
             earlier.folder.display(),
             delete_command(&earlier.folder)
         );
-        DirectoryState::DamagedAgain
+        DirectoryState::Unusable
     } else if members.is_empty() {
         DirectoryState::DamagedWithoutMembers
     } else {
-        DirectoryState::Damaged
+        DirectoryState::Faulty
     };
     let advice = advice::after_damage(path, identity.id, &members);
     Survey {
-        lost: Some(IdFault::new(state, reason, members)),
+        lost: Some(IdFault::new(cause, reason, members)),
         ..Survey::new(state, format!("{refusal}. {advice}"))
     }
 }

@@ -4,10 +4,11 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use conclave_shared::api::cluster::NodeInfo;
 use futures::future::join_all;
 
-use crate::app::locate::{NodeLocation, who_is_at};
 use crate::app::parts::members_named;
+use crate::app::peer_status::who_is_at;
 use crate::app::running::RunningNode;
 use crate::config::Config;
 use crate::node::Node;
@@ -84,7 +85,7 @@ pub(in crate::app) async fn warn(config: Config, node: Node) {
     }
 }
 
-fn named(other: &NodeLocation) -> String {
+fn named(other: &NodeInfo) -> String {
     let cluster = other.cluster_id.as_deref().unwrap_or_default();
     format!(
         "-join or -cluster names `{}` at {}, a member of another cluster, {cluster}",
@@ -93,15 +94,15 @@ fn named(other: &NodeLocation) -> String {
 }
 
 /// Queries the nodes listed in `-join` or `-cluster`, and returns those that belong to any cluster.
-async fn members(config: &Config) -> Vec<NodeLocation> {
+async fn members(config: &Config) -> Vec<NodeInfo> {
     let named = members_named(config);
-    let asked = named.iter().map(|address| who_is_at(address, config));
+    let asked = named.iter().map(|address| who_is_at(config, address));
     let mut found: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
     found.retain(|here| here.cluster_id.is_some());
     found
 }
 
-fn foreign(members: Vec<NodeLocation>, own: &str) -> Option<NodeLocation> {
+fn foreign(members: Vec<NodeInfo>, own: &str) -> Option<NodeInfo> {
     let mut members = members.into_iter();
     members.find(|here| here.cluster_id.as_deref() != Some(own))
 }

@@ -10,13 +10,13 @@ use conclave_shared::ReadLevel;
 
 use crate::app::bootstrap;
 use crate::app::bootstrap::join::JoinOptions;
-use crate::app::http_client::{self, HttpFailure};
+use crate::app::http_client::{GetFailure, HttpFailure};
 use crate::app::loopback;
-use crate::app::parts::{NodeParts, member};
+use crate::app::parts::NodeParts;
+use crate::app::peer_status::{who_is_at_http, who_is_at_raft};
 use crate::app::running::RunningNode;
 use crate::config::{FormationMode, HostPort};
-use crate::formation::{DirectoryId, FormRequest, FormationState};
-use crate::network::ask_forming;
+use crate::formation::DirectoryId;
 use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
 use crate::storage::{DataDirectory, Storage};
 
@@ -217,27 +217,13 @@ async fn check(
 
 /// Returns the cluster of the node at an HTTP or Raft address.
 async fn who(parts: &NodeParts<'_>, target: &HostPort) -> Result<Option<String>, String> {
-    #[derive(serde::Deserialize)]
-    struct TargetAddress {
-        raft: String,
-    }
-    let security = parts.config.security.as_ref();
-    let asked = http_client::send(target, "/api/cluster/here", None, security);
-    let raft = match tokio::time::timeout(ANSWER, asked).await {
-        Err(_elapsed) => return Err("the request timed out".to_owned()),
-        Ok(Err(HttpFailure::Connect(error) | HttpFailure::Secret(error))) => return Err(error),
-        Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => target.to_string(),
-        Ok(Ok((status, body))) => match serde_json::from_slice::<TargetAddress>(&body) {
-            Ok(here) => here.raft,
-            Err(_other) => return Err(format!("not a Conclave node (it returned {status})")),
-        },
+    let raft = match who_is_at_http(parts.config, target, ANSWER).await {
+        Ok(here) => here.raft,
+        Err(GetFailure::Http(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => target.to_string(),
+        Err(failure) => return Err(failure.to_string()),
     };
-    let question = FormRequest::who(member(parts.config));
-    let reply = ask_forming(&raft, &question, ANSWER, security).await;
-    match reply.map_err(|error| error.to_string())?.state {
-        FormationState::Member { cluster, .. } => Ok(Some(cluster.to_string())),
-        FormationState::Seeking { .. }
-        | FormationState::Elsewhere(_)
-        | FormationState::NonVoter => Ok(None),
+    match who_is_at_raft(parts.config, &raft, ANSWER).await {
+        Ok(reply) => Ok(reply.cluster().map(|cluster| cluster.to_string())),
+        Err(error) => Err(error.to_string()),
     }
 }

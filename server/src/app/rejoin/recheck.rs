@@ -9,7 +9,7 @@ use crate::app::bootstrap::healing::{self, HEALING};
 use crate::app::bootstrap::{
     self, DirectoryState, Findings, Inquiry, NameHolder, OwnLog, StartDecision, decide, marks,
 };
-use crate::app::parts::{NodeParts, members_named, peer_flags};
+use crate::app::parts::{NodeParts, peer_flags};
 use crate::app::peer_status;
 use crate::app::running::RunningNode;
 use crate::runtime;
@@ -26,7 +26,8 @@ pub(in crate::app) enum CheckResult {
     GiveUpId(Findings),
 }
 
-/// Checks a node that has a leader, or was removed. Completes when it must give up its id.
+/// Checks the node with its leader, and completes when it must give up its id. `leaderless.rs` checks a
+/// node that has no leader, or was removed.
 pub(in crate::app) async fn keep_checking(
     parts: &NodeParts<'_>,
     started: &RunningNode,
@@ -40,17 +41,7 @@ pub(in crate::app) async fn keep_checking(
             return findings;
         }
     }
-    let listed = members_named(parts.config);
-    let (cluster, members) = (started.identity.cluster, started.node.members());
-    loop {
-        let leader = peer_status::first_leader(parts, cluster, &members, &listed);
-        match check(parts, started, leader).await {
-            CheckResult::Open => runtime::sleep(CHECK_INTERVAL).await,
-            // No other member can take this address while this process has it.
-            CheckResult::Passed => std::future::pending().await,
-            CheckResult::GiveUpId(findings) => return findings,
-        }
-    }
+    std::future::pending().await
 }
 
 /// Checks the node with the status that `leader` fetches.

@@ -18,6 +18,12 @@ use crate::cli::tool::ToolError;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
 
+pub(super) const HELP: &str = "\
+Exit codes: 0 the cluster takes writes, even if a voter is down or a member has a problem,
+1 it takes no writes, has two leaders, its members' data or secrets differ, or the addresses belong
+to several clusters, 64 invalid command line, 69 no node answers, 77 refused, 78 invalid -c file.
+The first line begins with \"Healthy\" only if there is nothing to fix.";
+
 /// Longest wait for the status at a further address.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_CONCURRENT_PROBES: usize = 16;
@@ -34,8 +40,7 @@ pub(in crate::cli) struct StatusFlags {
     connection: ClusterFlags,
 }
 
-/// Exits with 1 if the cluster takes no writes or has two leaders, its replicas or secrets differ, or the addresses
-/// belong to several clusters.
+/// Prints the status, and returns the exit code that [`HELP`] describes.
 pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
     let _copies = flags.connection.credentials.copy_pipes()?;
     let cluster = flags.connection.open()?;

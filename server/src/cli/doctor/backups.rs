@@ -1,4 +1,4 @@
-//! Checks the backup directory, and reports the last scheduled backup of a running node.
+//! Checks the destination of backups, and reports the last scheduled backup of a running node.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use conclave_shared::NodeStatus;
 
 use super::Finding;
-use crate::backup::check_writable;
-use crate::config::Config;
+use crate::backup::{check_bucket, check_writable};
+use crate::config::{BackupTarget, Config};
 use crate::util::units::rough_duration;
 
-/// Longest wait for the backup directory, which may hang.
-const TIMEOUT: Duration = Duration::from_secs(5);
+/// Longest wait for the destination, which may hang.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding {
     const WHAT: &str = "backups";
@@ -20,29 +20,42 @@ pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding 
         return finding;
     }
     let Some(options) = &config.backups else {
-        return Finding::ok(
-            WHAT,
-            "none are scheduled on this node; -backup-dir schedules them",
-        );
+        let text = match running {
+            Some(_) => "none are scheduled on this node; -backup-dir or -backup-url schedules them",
+            None => "these settings schedule none; -backup-dir or -backup-url schedules them",
+        };
+        return Finding::ok(WHAT, text);
     };
-    let (path, (sender, result)) = (options.directory.clone(), mpsc::channel());
-    std::thread::spawn(move || sender.send(check_writable(&path)));
-    let shown = options.directory.display();
+    let (target, (sender, result)) = (options.target.clone(), mpsc::channel());
+    std::thread::spawn(move || sender.send(check(&target)));
     match result.recv_timeout(TIMEOUT) {
-        Ok(Ok(())) if running.is_some() => Finding::warn(
+        Ok(Ok(_)) if running.is_some() => Finding::warn(
             WHAT,
-            "the running node makes none; restart it with -backup-dir",
+            "the running node makes none; restart it with -backup-dir or -backup-url",
         ),
-        Ok(Ok(())) => Finding::ok(WHAT, format!("this user can write to `{shown}`")),
+        Ok(Ok(text)) => Finding::ok(WHAT, text),
         Ok(Err(reason)) => Finding::fail(WHAT, reason),
-        Err(_) => Finding::fail(
-            WHAT,
-            format!("`{shown}` has not responded for {TIMEOUT:?}; check its volume"),
-        ),
+        Err(_) => Finding::fail(WHAT, options.target.describe_hang(TIMEOUT)),
     }
 }
 
-/// Returns a finding if the node has `-backup-dir`.
+/// Returns what works, or why the destination cannot be used. Blocks.
+fn check(target: &BackupTarget) -> Result<String, String> {
+    match target {
+        BackupTarget::Directory(path) => {
+            check_writable(path)?;
+            Ok(format!("this user can write to `{target}`"))
+        }
+        BackupTarget::Bucket(prefix) => {
+            check_bucket(prefix).map_err(|error| error.to_string())?;
+            Ok(format!(
+                "these credentials can list `{target}` and upload to it"
+            ))
+        }
+    }
+}
+
+/// Returns a finding if the node schedules backups.
 pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
     let backup = status.backup.as_ref()?;
     let what = format!("backups of `{}`", status.node);

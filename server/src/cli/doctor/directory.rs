@@ -1,11 +1,12 @@
 //! Checks which node owns the data directory and whether it is usable.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use conclave_shared::MemberAddress;
 
 use super::Finding;
-use crate::config::Config;
+use crate::config::{Config, HostPort};
 use crate::storage::{
     DataDirectory, DirectoryError, Identity, LowerBound, ResetRecord, last_known_members,
     reset_command,
@@ -19,6 +20,10 @@ pub(super) struct DirectoryInfo {
     pub(super) identity: Option<Identity>,
     /// A process holds the directory's lock.
     pub(super) is_in_use: bool,
+    /// The HTTP address that the lock's holder has recorded.
+    pub(super) address: Option<HostPort>,
+    /// This user may not read the directory.
+    pub(super) is_denied: bool,
     /// The members recorded in the last snapshot.
     pub(super) members: Vec<MemberAddress>,
 }
@@ -34,7 +39,10 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
         existing: nearest(path),
         ..DirectoryInfo::default()
     };
-    if !path.exists() {
+    dir_info.is_denied = path
+        .read_dir()
+        .is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
+    if !path.exists() && !dir_info.is_denied {
         let text = format!("`{shown}` does not exist yet: the node creates it at startup");
         return (dir_info, vec![Finding::ok(WHAT, text)]);
     }
@@ -47,6 +55,9 @@ pub(super) fn examine(config: &Config) -> (DirectoryInfo, Vec<Finding>) {
     let found = locked.and_then(|is_in_use| {
         dir_info.is_in_use = is_in_use;
         let directory = DataDirectory::look_at(path)?;
+        if is_in_use {
+            dir_info.address = directory.address_of_holder().and_then(|it| it.parse().ok());
+        }
         directory.identity(name)
     });
     let use_of_it = if dir_info.is_in_use {

@@ -14,7 +14,6 @@ use super::{Finding, paths};
 use crate::config::{Config, FormationMode, HostPort};
 use crate::raft::RaftOptions;
 use crate::runtime::clock;
-use crate::security::{SECRET_FILE, Secret};
 
 /// Longest wait for a connection to a member. A request gets as much again.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -57,11 +56,8 @@ fn fitting(distance: Duration) -> Duration {
 
 async fn ask(client: &MemberProbe, node: &HostPort) -> Result<MemberSample, ProbeFailure> {
     let (before, began) = (clock::wall_ms(), clock::now());
-    let answer = client.get(node, "/api/status", 2 * ANSWER).await?;
+    let status = status(client, node).await?;
     let round = clock::millis(clock::since(began));
-    let status: NodeStatus = answer.json().map_err(|_other| {
-        ProbeFailure::BadResponse("not a Conclave node, or an incompatible version".to_owned())
-    })?;
     Ok(MemberSample {
         ahead_ms: i128::from(status.now_ms) - i128::from(before + round / 2),
         uncertain_ms: i128::from(round / 2 + 1),
@@ -70,19 +66,24 @@ async fn ask(client: &MemberProbe, node: &HostPort) -> Result<MemberSample, Prob
     })
 }
 
-/// Returns the status of the node running at the configured HTTP address, if any.
-pub(super) async fn running_here(client: &MemberProbe, config: &Config) -> Option<NodeStatus> {
-    let mut asked = ask(client, &config.http).await;
-    // A node runs with its stored secret, whatever the file of `-secret` has by now.
-    if matches!(asked, Err(ProbeFailure::Secret(_))) {
-        let stored = Secret::read(&config.data_dir.as_ref()?.join(SECRET_FILE)).ok()?;
-        let client = MemberProbe {
-            secret: Some(Box::new(stored)),
-            is_securing: false,
-        };
-        asked = ask(&client, &config.http).await;
-    }
-    Some(asked.ok()?.status)
+pub(super) async fn status(
+    client: &MemberProbe,
+    node: &HostPort,
+) -> Result<NodeStatus, ProbeFailure> {
+    let answer = client.get(node, "/api/status", 2 * ANSWER).await?;
+    answer.json().map_err(|_other| {
+        ProbeFailure::BadResponse("not a Conclave node, or an incompatible version".to_owned())
+    })
+}
+
+/// Takes the settings by which distances are judged from the running node.
+pub(super) fn adopt_distance(config: &mut Config, node: &NodeStatus) {
+    config.raft_options.round_trip = round_trip_of(node);
+    config.non_voter = node.non_voter;
+}
+
+fn round_trip_of(node: &NodeStatus) -> Duration {
+    Duration::from_millis(node.round_trip_ms).max(RaftOptions::ROUND_TRIP)
 }
 
 /// Checks every member listed in the flags, the running node's status or the last snapshot.
@@ -191,7 +192,7 @@ fn judge(what: String, asked: &MemberSample, own: Option<&str>, config: &Config)
         let own = env!("CARGO_PKG_VERSION");
         return Finding::warn(what, format!("{text}: this binary is version {own}"));
     }
-    let theirs = Duration::from_millis(status.round_trip_ms).max(RaftOptions::ROUND_TRIP);
+    let theirs = round_trip_of(status);
     let round_trip = config.raft_options.round_trip;
     // A read replica's distance concerns only its own setting.
     let distance = distance.filter(|it| *it > round_trip && !status.is_read_replica());

@@ -10,9 +10,16 @@ const MIB: u64 = 1 << 20;
 /// The share of the capacity from which there is a warning, in percent.
 const NEARLY_FULL: u64 = 80;
 
-pub(super) fn examine(config: &Config) -> Finding {
+pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding {
     const WHAT: &str = "memory limit";
-    let Some(limit) = config.memory_limit else {
+    // The node's own limit counts, because the default depends on the node's control group.
+    let limit = match running.and_then(|node| node.memory.as_ref()) {
+        Some(memory) => memory
+            .limit_bytes
+            .map(|bytes| MemoryLimit::new(bytes, config.data_dir.is_some())),
+        None => config.memory_limit,
+    };
+    let Some(limit) = limit else {
         return Finding::ok(WHAT, "none: no write is refused for lack of memory");
     };
     let (mib, capacity) = (limit.bytes / MIB, limit.capacity / MIB);

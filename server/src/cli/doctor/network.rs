@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 
 use conclave_shared::NodeStatus;
 
-use super::Finding;
 use super::directory::DirectoryInfo;
-use crate::config::{AddressOrigin, Config, FormationMode};
+use super::probe::{MemberProbe, ProbeFailure};
+use super::{Finding, command, members};
+use crate::config::{AddressOrigin, Config, FormationMode, HostPort};
 
 /// Resolves every name of the configuration.
-pub(super) async fn names(config: &Config) -> Vec<Finding> {
+pub(super) async fn names(config: &Config, dir_info: &DirectoryInfo) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let AddressOrigin::Undecided(undecided) = &config.address_origin {
         let finding = if undecided.is_required {
@@ -45,7 +46,7 @@ pub(super) async fn names(config: &Config) -> Vec<Finding> {
             )),
         }
     }
-    let remedy = loopback_remedy(config).await;
+    let remedy = loopback_remedy(config, dir_info).await;
     for target in config.listed_nodes() {
         let what = format!("name {} {target}", targets_flag(config));
         findings.push(match (target.resolve().await, remedy) {
@@ -69,9 +70,15 @@ fn is_local(found: &[SocketAddr]) -> bool {
 
 /// Returns what to do if other machines cannot reach the Raft port. They resolve a name by
 /// themselves: Debian gives a machine's own name a loopback address only on that machine.
-async fn loopback_remedy(config: &Config) -> Option<&'static str> {
+async fn loopback_remedy(config: &Config, dir_info: &DirectoryInfo) -> Option<&'static str> {
     if config.raft.is_loopback() {
         return Some("set -raddr and -haddr to addresses that it can reach");
+    }
+    // The running node may have an -rlisten that was not passed.
+    let port = config.raft_listen.port;
+    let mut own = crate::platform::network_addresses().into_iter();
+    if dir_info.is_in_use && own.any(|ip| is_in_use(&[SocketAddr::new(ip, port)])) {
+        return None;
     }
     let advertised = config.raft.resolve().await.ok()?;
     let bound = config.raft_listen.resolve().await.ok()?;
@@ -92,7 +99,7 @@ fn list(found: &[SocketAddr]) -> String {
     found.join(", ")
 }
 
-/// Tries to bind all ports. A port in use is fine if this node itself holds it.
+/// Tries to bind all ports. `running` is the node that runs with these settings, and holds them.
 pub(super) async fn ports(
     config: &Config,
     running: Option<&NodeStatus>,
@@ -111,20 +118,10 @@ pub(super) async fn ports(
         };
         findings.push(match (bind(&resolved), running) {
             (Ok(()), _) => Finding::ok(what, "free"),
-            (Err(error), Some(node)) if error.kind() == io::ErrorKind::AddrInUse => {
-                let name = &node.node;
-                let is_own = match &dir_info.identity {
-                    Some(own) => own.cluster.to_string() == node.cluster_id && own.id == node.id,
-                    None => *name == config.name && dir_info.is_in_use,
-                };
-                match is_own {
-                    true => Finding::ok(what, format!("held by the running node `{name}` itself")),
-                    false => Finding::fail(
-                        what,
-                        format!("held by node `{name}` of cluster {}", node.cluster_id),
-                    ),
-                }
-            }
+            (Err(error), Some(node)) if error.kind() == io::ErrorKind::AddrInUse => Finding::ok(
+                what,
+                format!("held by the running node `{}` itself", node.node),
+            ),
             (Err(error), None)
                 if error.kind() == io::ErrorKind::AddrInUse && dir_info.is_in_use =>
             {
@@ -132,6 +129,16 @@ pub(super) async fn ports(
                     what,
                     "in use, probably by the node that is starting on this data directory",
                 )
+            }
+            (Err(error), None)
+                if error.kind() == io::ErrorKind::AddrInUse && is_of_node(address).await =>
+            {
+                let text = format!(
+                    "held by a running node. A second node needs other ports. To examine the \
+                     running node, {}",
+                    command::advice(address, None).await
+                );
+                Finding::fail(what, text)
             }
             (Err(error), _) => Finding::fail(
                 what,
@@ -145,6 +152,24 @@ pub(super) async fn ports(
         });
     }
     findings
+}
+
+/// Returns true if a node holds a port that is in use.
+async fn is_of_node(address: &HostPort) -> bool {
+    if command::of_listener(address).await.is_some() {
+        return true;
+    }
+    let answer = members::status(&MemberProbe::default(), address).await;
+    matches!(answer, Ok(_) | Err(ProbeFailure::RaftPort(_)))
+}
+
+/// Returns true if a process on this machine listens at the address.
+pub(super) async fn is_held(address: &HostPort) -> bool {
+    address.resolve().await.is_ok_and(|found| is_in_use(&found))
+}
+
+fn is_in_use(addresses: &[SocketAddr]) -> bool {
+    bind(addresses).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
 }
 
 /// Reports a conflict between the HTTP and Raft listen addresses. Binding them one at a time would

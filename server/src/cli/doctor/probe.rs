@@ -23,6 +23,9 @@ pub(super) enum ProbeFailure {
     /// A node or a proxy responded, but not with the wanted answer.
     #[error("{0}")]
     BadResponse(String),
+    /// A node responded with an error, as it does until it is a member.
+    #[error("{0}")]
+    Refused(String),
     #[error("{0}")]
     RaftPort(String),
     /// The two sides have different secrets, or only one has a secret.
@@ -78,7 +81,8 @@ impl MemberProbe {
             (_, Some("unauthenticated" | "tls_required"), None) => ProbeFailure::Secret(format!(
                 "{node} is secured, and no secret or token was given"
             )),
-            (Some(ErrorCause::NotANode), ..) | (_, Some(_), _) => ProbeFailure::BadResponse(text),
+            (Some(ErrorCause::NotANode), ..) => ProbeFailure::BadResponse(text),
+            (_, Some(_), _) => ProbeFailure::Refused(text),
             _ if error.kind() == ErrorKind::Denied => ProbeFailure::Secret(text),
             _ => ProbeFailure::NoResponse(format!("{text}{}", connection_advice(&text))),
         }

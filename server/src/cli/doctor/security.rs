@@ -2,6 +2,7 @@
 
 use conclave_shared::NodeStatus;
 use conclave_shared::api::access::SecurityMode;
+use conclave_shared::api::cluster::CertificateValidity;
 
 use super::Finding;
 use super::directory::DirectoryInfo;
@@ -13,7 +14,11 @@ use crate::security::{CustomCertificate, missing_from_certificate};
 const WHAT: &str = "security";
 
 /// Returns the findings, and a client for the member checks that logs in with the node's secret.
-pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe, Vec<Finding>) {
+pub(super) fn examine(
+    config: &Config,
+    running: Option<&NodeStatus>,
+    dir_info: &DirectoryInfo,
+) -> (MemberProbe, Vec<Finding>) {
     let (mut warnings, mut probe) = (Vec::new(), MemberProbe::default());
     let finding = match config.secret_plan(dir_info.identity.is_none(), &mut warnings) {
         Err(error) => Some(Finding::fail(WHAT, error.to_string())),
@@ -40,7 +45,47 @@ pub(super) fn examine(config: &Config, dir_info: &DirectoryInfo) -> (MemberProbe
     let warnings = warnings
         .into_iter()
         .map(|warning| Finding::warn(WHAT, warning));
-    (probe, finding.into_iter().chain(warnings).collect())
+    let mut findings: Vec<_> = finding.into_iter().chain(warnings).collect();
+    // An operator checks a new secret or -securing before the restart that applies it.
+    if running.is_some_and(|node| !has_security_of(node, &probe, config)) {
+        for finding in &mut findings {
+            finding.what = format!("{WHAT} after a restart with these settings");
+        }
+    }
+    (probe, findings)
+}
+
+fn has_security_of(node: &NodeStatus, probe: &MemberProbe, config: &Config) -> bool {
+    let has_same_secrets = match &probe.secret {
+        Some(secret) => secret.ids() == secret_ids(node),
+        None => node.secret_id.is_none() && !config.secure && config.secret_file.is_none(),
+    };
+    has_same_secrets && config.securing == is_securing(node)
+}
+
+pub(super) fn is_securing(node: &NodeStatus) -> bool {
+    node.security == Some(SecurityMode::Securing)
+}
+
+fn secret_ids(node: &NodeStatus) -> &[String] {
+    if node.secret_ids.is_empty() {
+        node.secret_id.as_slice()
+    } else {
+        &node.secret_ids
+    }
+}
+
+/// Warns of a node that reports that it admits everybody.
+pub(super) fn exposure(node: &NodeStatus) -> Option<Finding> {
+    let text = if is_securing(node) {
+        "runs with -securing, so it still admits everybody"
+    } else if node.exposed {
+        "is open: anyone who reaches it can read, change and delete everything. Start it with \
+         -secure, or with -insecure if it is meant to be open"
+    } else {
+        return None;
+    };
+    Some(Finding::warn(WHAT, format!("node `{}` {text}", node.node)))
 }
 
 /// Reports a node that could not use the file of `-secret` at its start.
@@ -55,15 +100,9 @@ pub(super) fn fallback(status: &NodeStatus) -> Option<Finding> {
 
 /// Reports a member at which a change of security is not finished.
 pub(super) fn of_node(probe: &MemberProbe, status: &NodeStatus) -> Option<Finding> {
-    let ids = if status.secret_ids.is_empty() {
-        status.secret_id.as_slice()
-    } else {
-        &status.secret_ids
-    };
+    let ids = secret_ids(status);
     let text = match probe.secret.as_ref().map(|it| it.ids()) {
-        _ if status.security == Some(SecurityMode::Securing) => {
-            "runs with -securing, so it still admits everybody".to_owned()
-        }
+        _ if is_securing(status) => "runs with -securing, so it still admits everybody".to_owned(),
         Some(_) if ids.is_empty() => {
             "has no secret yet: keep -securing until every member has it".to_owned()
         }
@@ -85,15 +124,41 @@ pub(super) fn client_authority(config: &Config) -> Option<Finding> {
     Some(Finding::fail(WHAT, config.clients.authority().err()?))
 }
 
+/// Reports a node that cannot use the files of `-tls-cert` and `-tls-key`.
+fn unused_certificate(node: &NodeStatus) -> Option<Finding> {
+    let error = node.certificate_error.as_ref()?;
+    let text =
+        format!("the running node does not use the files, and tries again every 10 s: {error}");
+    Some(Finding::fail("certificate", text))
+}
+
+/// Reports what a node's status says against its `-tls-cert`.
+pub(super) fn reported_certificate(node: &NodeStatus) -> Option<Finding> {
+    unused_certificate(node).or_else(|| invalid_certificate(node.certificate?, node.now_ms))
+}
+
+fn invalid_certificate(validity: CertificateValidity, now_ms: u64) -> Option<Finding> {
+    let state = if now_ms < validity.not_before_ms {
+        "is not valid yet"
+    } else if now_ms > validity.not_after_ms {
+        "has expired"
+    } else {
+        return None;
+    };
+    let text =
+        format!("the running node's -tls-cert {state}, so clients that check it cannot connect");
+    Some(Finding::fail("certificate", text))
+}
+
 /// Checks the files of `-tls-cert` and `-tls-key`, and that the running node can use them.
 pub(super) fn custom_certificate(config: &Config, running: Option<&NodeStatus>) -> Option<Finding> {
     const WHAT: &str = "certificate";
-    if let Some(error) = running.and_then(|it| it.certificate_error.as_ref()) {
-        let text =
-            format!("the running node does not use the files, and tries again every 10 s: {error}");
-        return Some(Finding::fail(WHAT, text));
+    if let Some(finding) = running.and_then(unused_certificate) {
+        return Some(finding);
     }
-    let (certificate, key) = config.tls_files.as_ref()?;
+    let Some((certificate, key)) = &config.tls_files else {
+        return running.and_then(reported_certificate);
+    };
     let now_s = clock::wall_ms() / 1_000;
     Some(match CustomCertificate::read(certificate, key) {
         Err(error) => Finding::fail(WHAT, error),
@@ -106,4 +171,19 @@ pub(super) fn custom_certificate(config: &Config, running: Option<&NodeStatus>) 
             ),
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reported_certificate_fails_only_outside_its_validity() {
+        let validity = CertificateValidity {
+            not_before_ms: 10,
+            not_after_ms: 20,
+        };
+        let fails = |now_ms| invalid_certificate(validity, now_ms).is_some();
+        assert_eq!([9, 10, 20, 21].map(fails), [true, false, false, true]);
+    }
 }

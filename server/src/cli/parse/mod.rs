@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory, FromArgMatches};
 
 use super::backup::BackupFlags;
 use super::client::ClientCommand;
-use super::doctor::DoctorFlags;
+use super::doctor::{DoctorFlags, NodeSelection};
 use super::from_etcd::choose_variables;
 use super::parse_client::{self, ClientLine};
 use super::recover::Recover;
@@ -31,12 +31,21 @@ pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore",
 /// directory, for compatibility with version 0.1.0.
 const GROUPS: [&str; 2] = ["secret", "token"];
 
+/// The flags besides `-haddr` that tell `doctor` which node is meant.
+const NODE_SELECTORS: [&str; 9] = [
+    "config", "id", "raddr", "hlisten", "rlisten", "data-dir", "inmem", "join", "cluster",
+];
+
 const DEFAULT_HTTP_PORT: u16 = 11_000;
 
 /// What to do instead of running a node.
 #[derive(Debug)]
 pub(super) enum Tool {
-    Doctor { config: Box<Config>, json: bool },
+    Doctor {
+        config: Box<Config>,
+        selection: NodeSelection,
+        json: bool,
+    },
     Backup(Box<BackupFlags>),
     Restore(Restore),
     Recover(Recover),
@@ -176,11 +185,7 @@ pub(super) fn node_of_file(path: &Path) -> Result<Config, EarlyExit> {
 
 fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(DoctorFlags::command(), arguments, compat_env)?;
-    let DoctorFlags {
-        mut flags,
-        json,
-        addr,
-    } = DoctorFlags::from_arg_matches(layers.matches())?;
+    let DoctorFlags { flags, json, addr } = DoctorFlags::from_arg_matches(layers.matches())?;
     let address = addr.as_deref().and_then(first_node_address);
     // The variable is shared with the other commands, for which it may name a proxy.
     if address.is_none() && layers.is_flag("addr") {
@@ -190,22 +195,34 @@ fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invo
         ))
         .into());
     }
-    if compat_env.port.is_none() && compat_env.cluster.is_none() {
-        flags.default_to_address(address.as_deref());
-    }
+    let is_set = |flag: &str| layers.source(flag) != Source::Default;
+    let has_address = is_set("haddr") || compat_env.port.is_some() || compat_env.cluster.is_some();
+    let has_settings = has_address || NODE_SELECTORS.into_iter().any(is_set);
+    // The variable is meant for the client commands, so a node's settings take precedence.
+    let selection = match address {
+        Some(address) if !has_settings || (layers.is_flag("addr") && !has_address) => {
+            NodeSelection::Address(address)
+        }
+        _ if has_settings => NodeSelection::Settings,
+        _ => NodeSelection::Default,
+    };
     let config = Box::new(configure(flags, &layers, compat_env)?);
-    Ok(Invocation::Tool(Box::new(Tool::Doctor { config, json })))
+    Ok(Invocation::Tool(Box::new(Tool::Doctor {
+        config,
+        selection,
+        json,
+    })))
 }
 
 /// Returns the first address of a list, with the default port if it has none. A URL needs its port.
-fn first_node_address(list: &str) -> Option<String> {
+fn first_node_address(list: &str) -> Option<HostPort> {
     let mut words = list.split(|it: char| it == ',' || it.is_whitespace());
     let first = words.find(|word| !word.is_empty())?;
     // A bare number is a port without its colon.
     let may_be_host = !first.contains('/') && !first.bytes().all(|byte| byte.is_ascii_digit());
     let with_port = may_be_host.then(|| format!("{first}:{DEFAULT_HTTP_PORT}"));
     let mut candidates = [first.to_owned()].into_iter().chain(with_port);
-    candidates.find(|it| it.parse::<HostPort>().is_ok())
+    candidates.find_map(|it| it.parse().ok())
 }
 
 fn show(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {

@@ -444,10 +444,10 @@ fn doctor_uses_the_given_address_or_refuses_it() {
         (" n1:7, n2:8", "n1:7"),
         ("http://n1:7/", "n1:7"),
     ] {
-        let Tool::Doctor { config, .. } = tool_of(&["doctor", "--addr", given]).unwrap() else {
+        let Tool::Doctor { selection, .. } = tool_of(&["doctor", "--addr", given]).unwrap() else {
             panic!("{given}");
         };
-        assert_eq!(config.http.to_string(), wanted);
+        assert_eq!(selection, NodeSelection::Address(wanted.parse().unwrap()));
     }
     for given in ["11001", "n1:x", "https://proxy", "proxy:80/store", ","] {
         let error = tool_of(&["doctor", "--addr", given]).unwrap_err();

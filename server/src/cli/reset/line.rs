@@ -17,7 +17,8 @@ use crate::storage::{IDENTITY_FILE, has_node_files};
 /// The Raft files move to a folder left-N in the data directory, which recover and backup can read.
 /// The secret and the folder `multi` are kept. The node then only joins a cluster, and never founds
 /// one. Use this for a node that was removed, is a copy, or belongs to a cluster that was restored
-/// or recovered.
+/// or recovered. The node replaces the member of its name once that member is unreachable, so a
+/// clone or a retired machine needs a new name: give it --id.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave reset",
@@ -39,11 +40,11 @@ pub(in crate::cli) struct Reset {
     #[arg(long, value_name = "DIR")]
     pub(super) data_dir: PathBuf,
 
-    /// Name under which the node joins [default: as before]. A copy needs a new name.
+    /// Name under which the node joins [default: as before]. A copy or clone needs a new name.
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) id: Option<String>,
 
-    /// The directory is a copy, and its original will never run again. The copy may keep the name.
+    /// The directory is a copy, and its original is stopped and disabled for good. The copy may keep the name.
     #[arg(long)]
     pub(super) original_gone: bool,
 

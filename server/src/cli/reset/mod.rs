@@ -102,8 +102,8 @@ fn clear_mark(path: &Path, former: FormerMember) -> Result<String, ToolError> {
     let written = cleared.write(path);
     written.map_err(|error| ToolError::writing(path, &error))?;
     Ok(format!(
-        "`{shown}` is no longer marked as a copy, and its data is unchanged. Start the node as \
-         before, and never start the original again"
+        "`{shown}` is no longer marked as a copy, and its data is unchanged. First stop and \
+         disable the original for good, then start this node as before"
     ))
 }
 
@@ -123,8 +123,8 @@ fn new_record(options: &Reset, former: &FormerMember) -> Result<ResetRecord, Too
         _ => "its name is lost, so no name is known to be new. Use a new directory, or add".into(),
     };
     let text = format!(
-        "`{}` is a copy of another node's data directory: {problem} --original-gone if the \
-         original will never run again",
+        "`{}` is a copy of another node's data directory: {problem} --original-gone once \
+         you have stopped and disabled the original for good",
         options.data_dir.display()
     );
     Err(ToolError::new(Status::Data, text))
@@ -174,6 +174,7 @@ fn reset(
         )),
         _ => {}
     }
+    lines.extend(name_caution(options, former));
     lines.push(next_step(&record));
     if let Some(left) = &left {
         let command = delete_command(left);
@@ -187,6 +188,25 @@ fn reset(
         }
     }
     Ok(lines)
+}
+
+/// Returns what must hold before the node starts under its old name. Only a start marks a clone as a
+/// copy, so the files do not show whether the member runs elsewhere.
+fn name_caution(options: &Reset, former: &FormerMember) -> Option<String> {
+    if options.original_gone {
+        return Some("  first stop and disable the original for good".to_owned());
+    }
+    let name = former.name.as_ref()?;
+    let is_renamed = options.id.as_ref().is_some_and(|new| new != name);
+    // `new_record` has checked the name of a copy.
+    if is_renamed || former.is_copy {
+        return None;
+    }
+    Some(format!(
+        "  the node replaces any member named `{name}`. If that member runs on another machine, as \
+         after a clone or a move, first run:   {} --id NEW-NAME",
+        reset_command(&options.data_dir)
+    ))
 }
 
 fn next_step(record: &ResetRecord) -> String {

@@ -1,8 +1,10 @@
 //! One gRPC connection to a member of etcd. etcd's JSON gateway would not do: it can be switched
 //! off, and refuses clients that log in by their certificate.
 
-use std::fmt;
+use std::error::Error as _;
+use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use h2::RecvStream;
@@ -63,6 +65,19 @@ fn broken(error: impl fmt::Display) -> Status {
     Status::unavailable(error.to_string())
 }
 
+/// Keeps the error as the status's source, for [`lacks_algorithm`].
+fn failed_handshake(error: io::Error) -> Status {
+    let mut status = broken(&error);
+    status.set_source(Arc::new(error));
+    status
+}
+
+/// See [`EtcdTls::lacks_algorithm`].
+pub(super) fn lacks_algorithm(status: &Status) -> bool {
+    let handshake = status.source().and_then(|it| it.downcast_ref());
+    handshake.is_some_and(EtcdTls::lacks_algorithm)
+}
+
 impl EtcdChannel {
     /// Connects and logs in.
     pub(super) async fn open(endpoint: &EtcdEndpoint) -> Result<Self, Status> {
@@ -71,7 +86,10 @@ impl EtcdChannel {
             .map_err(broken)?;
         socket.set_nodelay(true).map_err(broken)?;
         let stream = match &endpoint.tls {
-            Some(tls) => tls.connect(socket, &endpoint.host).await.map_err(broken)?,
+            Some(tls) => tls
+                .connect(socket, &endpoint.host)
+                .await
+                .map_err(failed_handshake)?,
             None => MaybeTls::Left(socket),
         };
         let handshake = h2::client::Builder::new()

@@ -8,7 +8,7 @@ use prost::Message;
 use tonic::{Code, Status};
 
 use super::EtcdReadError;
-use super::channel::{EtcdChannel, EtcdEndpoint, within};
+use super::channel::{EtcdChannel, EtcdEndpoint, lacks_algorithm, within};
 use crate::etcd::messages::cluster::ResponseHeader;
 use crate::etcd::messages::keys::{RangeRequest, RangeResponse};
 
@@ -59,6 +59,12 @@ impl<'a> SourceMembers<'a> {
     ) -> Result<Self, EtcdReadError> {
         let (mut found, mut failures) = (None::<Self>, Vec::new());
         let results = join_all(endpoints.iter().map(connect)).await;
+        let mut errors = results.iter().filter_map(|it| it.as_ref().err());
+        let none_found: fn(String) -> EtcdReadError = if errors.any(lacks_algorithm) {
+            EtcdReadError::UnsupportedTls
+        } else {
+            EtcdReadError::NoEndpoint
+        };
         for (endpoint, result) in endpoints.iter().zip(results) {
             match (result, &mut found) {
                 (Err(status), _) => failures.push(format!("{endpoint}: {}", status.message())),
@@ -77,7 +83,7 @@ impl<'a> SourceMembers<'a> {
                 }
             }
         }
-        let found = found.ok_or_else(|| EtcdReadError::NoEndpoint(failures.join("; ")))?;
+        let found = found.ok_or_else(|| none_found(failures.join("; ")))?;
         for failure in failures {
             say(&format!("skipping {failure}"));
         }

@@ -47,6 +47,11 @@ pub(crate) enum EtcdReadError {
         "{0}. Use the endpoints, --cacert, --cert, --key and --user with which etcdctl reads all keys"
     )]
     NoEndpoint(String),
+    #[error(
+        "{0}. If etcdctl works with the same flags, etcd's certificate has an unsupported key or \
+         signature, such as the P-521 key of --auto-tls"
+    )]
+    UnsupportedTls(String),
     #[error("{0} belong to different clusters; name the members of one")]
     SeveralClusters(String),
     #[error("etcd was compacted during every attempt; stop the programs that write to it")]

@@ -37,9 +37,11 @@ pub(super) async fn warning(members: &mut SourceMembers<'_>) -> Option<String> {
     let next_step = match token_commands(members).await {
         Ok(commands) => format!(
             "# Run these commands. Each token is the new password of its user.\n\
+             # Remove the client certificates of the programs, or start the nodes with -etcd-client-ca.\n\
              umask 077\n\
+             set -o noclobber\n\
              conclave secret create secret\n\
-             conclave secret certificate secret > ca.pem\n\
+             conclave secret certificate secret > conclave-ca.pem\n\
              {commands}"
         ),
         Err(status) => format!(

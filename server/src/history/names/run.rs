@@ -96,7 +96,7 @@ impl OpenRun {
             })?;
             body = body.get(bytes..).unwrap_or_default();
             position.offset += bytes as u64;
-            if set.skips(set.revision.saturating_sub(1)) {
+            if set.is_restore() {
                 self.coverage.restored_at = set.revision;
             }
         }

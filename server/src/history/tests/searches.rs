@@ -218,9 +218,11 @@ fn a_revision_that_a_restore_skipped_is_refused_for_any_key() {
     world.puts("a", 100, 500);
     history.0.take(0, &world.entries(0));
     let after = |revision| forwards(&history, &Filter::key("b".into(), false), revision);
-    assert!(matches!(
-        after(50),
-        Err(MissingChanges::Gone { oldest: 100 })
-    ));
-    assert!(after(10).is_ok() && after(99).is_ok());
+    for lost in [11, 50, 97] {
+        assert!(matches!(
+            after(lost),
+            Err(MissingChanges::Gone { oldest: 99 })
+        ));
+    }
+    assert!(after(10).is_ok() && after(98).is_ok() && after(99).is_ok());
 }

@@ -1,5 +1,7 @@
 //! Status and membership.
 
+use std::net::IpAddr;
+
 use axum::extract::{Request, State};
 use axum::response::Response;
 use conclave_shared::api::cluster::{
@@ -66,7 +68,8 @@ pub(crate) async fn add_member(
         replace,
     };
     members::check(&join)?;
-    let joined = edge.admin().await?.add_member(join).await?;
+    let source = parts.extensions.get::<IpAddr>().copied();
+    let joined = edge.admin().await?.add_member_from(join, source).await?;
     render::json(StatusCode::CREATED, &members::join_result(joined))
 }
 

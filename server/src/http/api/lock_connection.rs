@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::response::Response;
 use bytes::{Bytes, BytesMut};
+use conclave_shared::ErrorCode;
 use conclave_shared::api::lock::{HoldGranted, HoldLost, HoldPing, HoldQueued};
 use futures::stream;
 use http::request::Parts;
@@ -79,7 +80,12 @@ async fn open(
         }
     };
     let (events, mut queue) = mpsc::channel(QUEUED_EVENTS);
-    let connection = HoldConnection { name, hold, events };
+    let connection = HoldConnection {
+        edge: edge.clone(),
+        name,
+        hold,
+        events,
+    };
     let state = connection.send_first_event();
     // A body is not polled while its client does not read, so a task keeps the session.
     crate::runtime::detach(connection.run(interruption(edge, draining), state));
@@ -91,7 +97,7 @@ async fn open(
 /// Completes when the node stops, is detached or suspended, or the caller's token ends.
 async fn interruption(edge: Edge, draining: impl Future<Output = ()>) {
     let token_ended = async {
-        while edge.authorize(Need::Status).is_ok() {
+        while !edge.refuses_stream() {
             tokio::time::sleep(TOKEN_CHECK_INTERVAL).await;
         }
     };
@@ -109,6 +115,7 @@ fn frame(name: &str, data: &impl serde::Serialize) -> Bytes {
 
 /// An open connection and its lock session. The session ends when this is dropped.
 struct HoldConnection {
+    edge: Edge,
     name: LockName,
     hold: Hold,
     events: mpsc::Sender<Bytes>,
@@ -128,6 +135,11 @@ impl HoldConnection {
                 changed = self.hold.changed(state) => {
                     state = changed;
                     if let ClaimState::Holds { token } = state {
+                        // A lagging node learns of a grant before it applies an earlier revocation.
+                        if self.edge.is_token_revoked().await {
+                            self.edge.record_stream_refusal(ErrorCode::Unauthenticated);
+                            return;
+                        }
                         self.send_granted(token);
                     }
                 }

@@ -11,6 +11,8 @@
 //! - Every node accepts writes, and redirects to the leader only with `?redirect=true`.
 //! - A refused join returns an error.
 
+use std::net::IpAddr;
+
 use axum::extract::{Request, State};
 use axum::response::Response;
 use bytes::Bytes;
@@ -179,7 +181,8 @@ pub(crate) async fn join(State(edge): State<Edge>, request: Request) -> Result<R
         replace,
     };
     members::check(&join)?;
-    let joined = edge.admin().await?.add_member(join).await?;
+    let source = parts.extensions.get::<IpAddr>().copied();
+    let joined = edge.admin().await?.add_member_from(join, source).await?;
     render::json(StatusCode::OK, &members::join_result(joined))
 }
 

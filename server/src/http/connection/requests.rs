@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -48,6 +49,7 @@ struct ReadyConnection {
     client: Option<Arc<SecuredClient>>,
     /// `None` on a secured node, where every write has a token.
     label: Option<DefaultLabel>,
+    source: Option<IpAddr>,
 }
 
 impl HttpConnection {
@@ -80,6 +82,7 @@ impl HttpConnection {
                 timer: HeadTimer::default(),
                 client: None,
                 label: address.map(|it| DefaultLabel::new(it.ip())),
+                source: address.map(|it| it.ip()),
             });
         };
         let timer = HeadTimer::with_first_deadline(clock::now() + options.header_timeout);
@@ -96,6 +99,7 @@ impl HttpConnection {
             timer,
             client,
             label: security.is_securing.then(|| DefaultLabel::new(from)),
+            source: Some(from),
         })
     }
 
@@ -106,6 +110,7 @@ impl HttpConnection {
             timer,
             client,
             label,
+            source,
         } = ready;
         let options = self.edge.options();
         let service = service_for(self.edge.clone(), client.clone());
@@ -115,6 +120,10 @@ impl HttpConnection {
             // lock.
             if begun.route == Route::Locks {
                 request.extensions_mut().insert(socket_options.clone());
+            }
+            // Lets the join handlers name a stranger by its IP address.
+            if let (Route::Cluster, Some(source)) = (begun.route, source) {
+                request.extensions_mut().insert(source);
             }
             let request = request.map(|body| WatchedBody::wrap(body, &socket_options));
             let mut service = service.clone();
@@ -158,7 +167,12 @@ impl HttpConnection {
         match ended {
             Some(Ok(())) => {}
             Some(Err(error)) => report(&error),
-            None => tracing::debug!("a connection did not finish in time and was closed"),
+            None => {
+                tracing::debug!("a connection did not finish in time and was closed");
+                if let Some(client) = &client {
+                    client.report_cut_request();
+                }
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderName};
 use super::params::{Params, decode_path, number};
 use crate::http::error::Failure;
 use crate::http::headers;
-use crate::node::{ReadOptions, Routing, WriteRequest};
+use crate::node::{ApplyWait, ReadOptions, Routing, WriteRequest};
 use crate::state::{
     self, ContentType, Guard, InvalidKey, Key, LeaseId, Lifetime, LockName, Op, RequestId, TextKey,
 };
@@ -359,7 +359,7 @@ impl WriteFrame {
             client: self.client.clone(),
             guard: self.guard.clone(),
             routing: self.routing,
-            waits_for_apply: false,
+            apply_wait: ApplyWait::Never,
         }
     }
 }

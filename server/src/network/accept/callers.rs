@@ -16,6 +16,12 @@ const MOST: usize = 16;
 /// Upper bound of `host:port`, since anyone can dial a node without a secret.
 const ADDRESS_BYTES: usize = 300;
 
+/// Returns the Raft address in a caller's handshake, unless it is too long to be one.
+pub(super) fn advertised_raft(first: &FirstFrame<Handshake>) -> Option<String> {
+    let raft = &first.introduction.as_ref()?.raft;
+    (raft.len() <= ADDRESS_BYTES).then(|| raft.clone())
+}
+
 /// The latest callers, newest first.
 #[derive(Debug, Default)]
 pub struct RaftCallers {
@@ -26,15 +32,13 @@ pub struct RaftCallers {
 impl RaftCallers {
     pub(super) fn note(&self, first: &FirstFrame<Handshake>) {
         let hello = &first.message;
-        let raft = first.introduction.as_ref().map(|it| &it.raft);
-        let Some(raft) = raft.filter(|it| hello.purpose.is_raft() && it.len() <= ADDRESS_BYTES)
-        else {
+        let Some(raft) = advertised_raft(first).filter(|_| hello.purpose.is_raft()) else {
             return;
         };
         let caller = PeerAddress {
             cluster: hello.cluster,
             id: hello.from,
-            raft: raft.clone(),
+            raft,
         };
         let mut seen = self.seen.lock();
         let before = seen.len();

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Instant;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
+use super::restarts::MemberProcesses;
 use crate::network::wire::{FirstFrame, Introduction, LocalNode};
 use crate::node::{RoundTrips, VotingMode, VotingModes};
 use crate::raft::{Member, NodeId};
@@ -24,6 +26,7 @@ pub struct Addresses {
     inner: Arc<RwLock<AddressTable>>,
     round_trips: RoundTrips,
     voting_modes: VotingModes,
+    processes: Arc<Mutex<MemberProcesses>>,
 }
 
 #[derive(Debug, Default)]
@@ -54,14 +57,22 @@ impl Addresses {
         &self.voting_modes
     }
 
-    /// Records a member's voting mode and `-round-trip`. Warns if the latter differs from this node's,
-    /// unless one of the two is a non-voter.
+    /// Returns the restarts that handshakes have shown since the last call.
+    pub(in crate::network) fn take_restarts(&self) -> Vec<(NodeId, Instant)> {
+        self.processes.lock().take_restarts()
+    }
+
+    /// Records a member's process, voting mode and `-round-trip`. Warns if the last differs from this
+    /// node's, unless one of the two is a non-voter.
     pub(in crate::network) fn note_settings<T>(
         &self,
         id: NodeId,
         first: &FirstFrame<T>,
         local: &LocalNode,
     ) {
+        if let Some(process) = first.process {
+            self.processes.lock().note(id, process);
+        }
         self.voting_modes.note(id, first.voting);
         let reported = first.introduction.as_ref().map(Introduction::round_trip);
         let is_new = self.round_trips.note(id, reported);

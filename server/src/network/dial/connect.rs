@@ -321,7 +321,8 @@ pub(in crate::network) async fn dial(
     greet(dns::connect(address).await?, address, hello, local).await
 }
 
-async fn greet(
+/// Exchanges the first frames with the node at `address`, to which `stream` is connected.
+pub(super) async fn greet(
     stream: TcpStream,
     address: &str,
     hello: &Handshake,

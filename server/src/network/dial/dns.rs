@@ -127,11 +127,7 @@ async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
 /// Starts a DNS lookup in a background task.
 fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
     let host = address.clone();
-    let asking = tokio::spawn(async move {
-        let (host, port) = host.rsplit_once(':').unwrap_or((&host, ""));
-        let port = port.parse().map_err(io::Error::other)?;
-        hosts::look_up(host, port).await
-    });
+    let asking = tokio::spawn(async move { resolve(&host).await });
     let answer = async move {
         let found: io::Result<Vec<_>> = asking.await.unwrap_or_else(|error| Err(error.into()));
         with_name(&address, |name| {
@@ -149,8 +145,18 @@ fn ask_resolver(address: String) -> Shared<BoxFuture<'static, LookupResult>> {
     answer.boxed().shared()
 }
 
+/// Resolves `host:port` without the cache.
+pub(super) async fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    if let Ok(address) = address.parse::<SocketAddr>() {
+        return Ok(vec![address]);
+    }
+    let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
+    let port = port.parse().map_err(io::Error::other)?;
+    hosts::look_up(host, port).await
+}
+
 /// Tries the addresses with staggered starts, and returns the first connection.
-async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
+pub(super) async fn race(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut attempts = FuturesUnordered::new();
     let mut rest = addresses.iter();
     let mut failure = io::Error::new(io::ErrorKind::NotFound, "the name has no address");

@@ -14,6 +14,15 @@ use crate::runtime::clock;
 const WORK: u32 = 10;
 /// Number of progress checks within one stall timeout.
 pub(in crate::network) const LOOKS: u32 = 4;
+/// Fewest bytes between two checks that count as a transfer. Fewer may be a trickle of small requests.
+const MIN_TRANSFER: u64 = 16_000;
+
+/// Returns whether two samples in a row show a long message on its way.
+const fn shows_transfer(before: SocketCounts, now: SocketCounts) -> bool {
+    // After an idle sample, the acknowledged bytes may belong to requests that were answered long ago.
+    let was_busy = before.waiting > 0 && now.waiting > 0;
+    was_busy && now.taken.saturating_sub(before.taken) >= MIN_TRANSFER
+}
 
 /// Tracks the send progress of one connection.
 #[derive(Debug)]
@@ -21,6 +30,7 @@ pub(in crate::network) struct Movement {
     ends: Option<(SocketAddr, SocketAddr)>,
     last: Option<SocketCounts>,
     moved: Instant,
+    is_mid_transfer: bool,
 }
 
 impl Movement {
@@ -29,6 +39,7 @@ impl Movement {
             ends: stream.local_addr().ok().zip(stream.peer_addr().ok()),
             last: None,
             moved: clock::now(),
+            is_mid_transfer: false,
         }
     }
 
@@ -64,12 +75,21 @@ impl Movement {
             .ends
             .and_then(|(local, remote)| socket_counts(local, remote));
         let before = std::mem::replace(&mut self.last, sent);
-        if let (Some(before), Some(now)) = (before, sent)
-            && now.taken > before.taken
-        {
+        let has_moved = before
+            .zip(sent)
+            .is_some_and(|(before, now)| now.taken > before.taken);
+        if has_moved {
             self.moved = clock::now();
         }
+        self.is_mid_transfer = before
+            .zip(sent)
+            .is_some_and(|(before, now)| shows_transfer(before, now));
         sent.is_some_and(|sent| sent.waiting > 0)
+    }
+
+    /// Returns whether the last two checks showed a long message on its way.
+    pub(in crate::network) const fn is_mid_transfer(&self) -> bool {
+        self.is_mid_transfer
     }
 
     /// Waits for a future as long as the connection makes progress.
@@ -108,6 +128,16 @@ mod tests {
         let connect = TcpStream::connect(listener.local_addr().unwrap());
         let (one, other) = tokio::join!(connect, listener.accept());
         (one.unwrap(), other.unwrap().0)
+    }
+
+    #[test]
+    fn neither_small_requests_nor_earlier_traffic_count_as_a_transfer() {
+        let sample = |taken, waiting| SocketCounts { taken, waiting };
+        assert!(shows_transfer(sample(0, 90_000), sample(250_000, 90_000)));
+        let trickle = shows_transfer(sample(0, 100), sample(500, 100));
+        assert!(!trickle, "small requests to a member whose disk hangs");
+        let lost = shows_transfer(sample(0, 0), sample(250_000, 90_000));
+        assert!(!lost, "a lost message after answered ones");
     }
 
     #[tokio::test]

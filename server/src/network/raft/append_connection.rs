@@ -14,12 +14,16 @@ use crate::node::links::{AppendReplies, AppendSink, PendingAppends};
 use crate::raft::encoded::Encoded;
 use crate::security::socket_of;
 
+/// Longest time between two checks of a connection, so that progress shows before commits count as stalled.
+const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Returns both halves of a connection. `stall` is the longest time without progress while a request
-/// is pending.
+/// is pending. `on_progress` is called repeatedly while the member is receiving a long request.
 pub(super) fn split(
     connection: Connection,
     pending: PendingAppends,
     stall: Duration,
+    on_progress: impl Fn() + Send + 'static,
 ) -> (AppendSink, AppendReplies) {
     let movement = Movement::of(socket_of(connection.get_ref()));
     let (sink, frames) = connection.split::<Bytes>();
@@ -31,6 +35,7 @@ pub(super) fn split(
         pending,
         movement,
         stall,
+        on_progress: Box::new(on_progress),
     };
     let replies = stream::unfold(reader, |mut reader| async move {
         Some((reader.next().await?, reader))
@@ -43,21 +48,27 @@ struct ReplyReader {
     pending: PendingAppends,
     movement: Movement,
     stall: Duration,
+    on_progress: Box<dyn Fn() + Send>,
 }
 
 impl ReplyReader {
     /// Returns `None` when the connection closes.
     async fn next(&mut self) -> Option<io::Result<AppendReply>> {
+        let interval = (self.stall / LOOKS).min(MAX_CHECK_INTERVAL);
         loop {
-            if let Ok(frame) = tokio::time::timeout(self.stall / LOOKS, self.frames.next()).await {
+            if let Ok(frame) = tokio::time::timeout(interval, self.frames.next()).await {
                 self.movement.record_progress();
                 return Some(frame?.and_then(|frame| decode_append_reply(&frame)));
             }
             // An idle connection is healthy, and so is one that is busy with a large request.
-            if let Some(since) = self.pending.oldest()
-                && self.movement.has_ended(since, self.stall)
-            {
+            let Some(since) = self.pending.oldest() else {
+                continue;
+            };
+            if self.movement.has_ended(since, self.stall) {
                 return Some(Err(io::ErrorKind::TimedOut.into()));
+            }
+            if self.movement.is_mid_transfer() {
+                (self.on_progress)();
             }
         }
     }
@@ -89,7 +100,12 @@ mod tests {
         let own = TcpStream::connect(listener.local_addr().unwrap()).await;
         let peer = listener.accept().await.unwrap().0;
         let pending = PendingAppends::default();
-        let (sink, replies) = split(framed(MaybeTls::Left(own.unwrap())), pending.clone(), stall);
+        let (sink, replies) = split(
+            framed(MaybeTls::Left(own.unwrap())),
+            pending.clone(),
+            stall,
+            || {},
+        );
         let session = AppendSession::new(requests, sink, replies, pending, Default::default());
         (session.into_replies().boxed(), framed(MaybeTls::Left(peer)))
     }

@@ -1,5 +1,5 @@
-//! Requests to a node that need not be in this node's membership: its status, a log entry, and a bare
-//! handshake.
+//! Requests to a node that need not be in this node's membership: its status, a log entry, a probe of
+//! this node's address, and a bare handshake.
 
 use std::io;
 
@@ -70,12 +70,44 @@ pub async fn ask_advertised_address(
     Ok(introduction.raft)
 }
 
-/// Sends one request over a connection of its own. A peer that cannot decode it closes only that one.
+/// A running member that has accepted a connection for one request. A member that cannot decode the
+/// request closes only this connection. The caller sets all time limits.
+#[derive(Debug)]
+pub struct ReachedMember(Connection);
+
+impl ReachedMember {
+    /// Connects to `peer`.
+    ///
+    /// # Errors
+    ///
+    /// As [`ask_status`].
+    pub async fn connect(peer: &PeerAddress, asker: LocalNode) -> io::Result<Self> {
+        let (connection, _) = connect(peer, asker).await?;
+        Ok(Self(connection))
+    }
+
+    /// Returns the Raft address that the member lists for `id`, if a process answers for `id` there.
+    ///
+    /// # Errors
+    ///
+    /// The connection ends, as it does with versions up to 0.7.0.
+    pub async fn find_process(self, id: NodeId) -> io::Result<Option<String>> {
+        match self.call(PeerRequest::FindProcess(id)).await? {
+            PeerReply::Process(found_at) => Ok(found_at),
+            _ => Err(io::ErrorKind::InvalidData.into()),
+        }
+    }
+
+    async fn call(mut self, request: PeerRequest) -> io::Result<PeerReply> {
+        send(&mut self.0, &CallFrame { number: 0, request }).await?;
+        let reply: ReplyFrame = receive(&mut self.0).await?;
+        reply.result.map_err(io::Error::other)
+    }
+}
+
 async fn call(peer: &PeerAddress, asker: LocalNode, request: PeerRequest) -> io::Result<PeerReply> {
-    let (mut connection, _) = connect(peer, asker).await?;
-    send(&mut connection, &CallFrame { number: 0, request }).await?;
-    let reply: ReplyFrame = receive(&mut connection).await?;
-    reply.result.map_err(io::Error::other)
+    let member = ReachedMember::connect(peer, asker).await?;
+    member.call(request).await
 }
 
 async fn connect(

@@ -18,6 +18,7 @@ use openraft::errors::{ForwardReason, LinearizableReadError, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::{LinearizerOption, ReadPolicy, ServerState};
 
+use super::own_term::{committed_in_term, is_state_of_term};
 use super::{Consensus, ReadError};
 use crate::node::read::staleness::Freshness;
 use crate::raft::{LogId, RaftOptions};
@@ -82,7 +83,7 @@ impl Consensus {
         let (committed, round_began) = {
             let metrics = self.raft.data_metrics();
             let metrics = metrics.borrow_watched();
-            (metrics.local_committed?, metrics.last_quorum_acked)
+            (metrics.local_committed, metrics.last_quorum_acked)
         };
         let server = self.raft.server_metrics();
         let server = server.borrow_watched();
@@ -92,9 +93,7 @@ impl Consensus {
 
         // The last leader may have committed more than this one knows yet.
         let term = server.vote.leader_id.term;
-        if committed.leader_id.term != term {
-            return None;
-        }
+        committed_in_term(committed, term)?;
 
         // A sole voter is a quorum, so it needs no heartbeat replies.
         let mut voter_sets = server.membership_config.get_joint_config().iter();
@@ -123,7 +122,7 @@ impl Consensus {
         let position = self.published.position();
 
         // A state of another term may lack entries that the last leader has committed.
-        if position.applied_term != round.term {
+        if !is_state_of_term(position, round.term) {
             return None;
         }
         Some(Freshness {

@@ -99,6 +99,7 @@ impl Consensus {
             published,
             disk: setup.disk,
             full_disks: setup.full_disks,
+            slow_appends: super::links::SlowAppends::default(),
         };
         this.refresh_facts();
         this

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::Consensus;
+use super::own_term::committed_in_term;
 use crate::raft::{NodeId, TypeConfig};
 
 /// A node's term. Unlike the reply to a heartbeat, it promises nothing about later votes.
@@ -42,15 +43,13 @@ impl LeaderReport {
         }
 
         // The applied index would not do: a follower may have applied more, and shown it.
-        let committed = state.local_committed()?;
+        let committed = state.local_committed().copied();
 
         // Before its first commit, a leader's index may be behind the last leader's (Raft §8).
-        if committed.leader_id.term != state.vote_ref().leader_id.term {
-            return None;
-        }
+        let committed = committed_in_term(committed, state.vote_ref().leader_id.term)?;
         let membership = state.membership_state.effective().membership();
         Some(Self {
-            committed: committed.index(),
+            committed,
             voters: membership.get_joint_config().clone(),
         })
     }

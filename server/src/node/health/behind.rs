@@ -1,5 +1,6 @@
-//! Decides what this node's state is good for: whether it has the cluster's data at all, and whether
-//! it is behind. Probes, streams and waiting reads all use these answers.
+//! Decides what this node's state is good for: whether it has the cluster's data at all, whether it
+//! is behind, and whether a full disk keeps it behind. Probes, streams and waiting reads all use
+//! these answers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -59,6 +60,33 @@ impl StateAge {
     }
 }
 
+/// What a node that is behind knows of its disk and of the cluster's progress.
+#[derive(Debug, Clone, Copy)]
+struct LagCauses {
+    is_disk_full: bool,
+    /// The commit index of a working leader other than this node.
+    leaders_commit: Option<u64>,
+    applied_index: u64,
+}
+
+impl LagCauses {
+    /// Returns whether the node misses changes until somebody frees space, while other nodes have them.
+    const fn is_blocked_by_disk(self) -> bool {
+        // A node with space, as on a slow link, still gets every change, only late.
+        if !self.is_disk_full {
+            return false;
+        }
+
+        // A node that is cut off cannot tell whether any other node is better off.
+        let Some(leaders_commit) = self.leaders_commit else {
+            return false;
+        };
+
+        // If nothing more is committed, as when all disks are full, no node has more to show.
+        leaders_commit > self.applied_index
+    }
+}
+
 impl Node {
     /// Returns true once this node has had the cluster's data. Before that, its state lacks keys that
     /// were written long before the node first ran.
@@ -94,6 +122,12 @@ impl Node {
         }
     }
 
+    /// Returns true if this node's state is current. That ends some seconds before it is behind.
+    #[must_use]
+    pub fn is_state_current(&self) -> bool {
+        self.is_fresh_within(self.max_current_age())
+    }
+
     /// Returns true if this node's state has become too old, and has not been current since.
     #[must_use]
     pub fn is_state_behind(&self) -> bool {
@@ -103,6 +137,35 @@ impl Node {
     /// As [`Self::is_state_behind`], but takes a new sample only if the last one said so.
     pub(in crate::node) fn is_still_behind(&self) -> bool {
         self.0.health.state_age.is_behind.load(Ordering::Relaxed) && self.is_state_behind()
+    }
+
+    /// Returns the highest age at which a state is current.
+    pub(in crate::node) fn max_current_age(&self) -> Duration {
+        let consensus = &self.0.consensus;
+        CURRENT_LEASES * consensus.longest_lease() + consensus.syncs().allowance()
+    }
+
+    /// Returns true while this node is behind, its disk is full, and a working leader has committed
+    /// more than it has applied.
+    pub(in crate::node) fn is_blocked_by_disk(&self) -> bool {
+        // A full disk still takes some entries, and space may be freed before the lag matters.
+        if !self.is_still_behind() {
+            return false;
+        }
+        self.lag_causes().is_blocked_by_disk()
+    }
+
+    fn lag_causes(&self) -> LagCauses {
+        let consensus = &self.0.consensus;
+        // The last heartbeat that a leader has received is from an earlier term.
+        let follows = self
+            .working_leader_id()
+            .is_some_and(|id| id != consensus.id());
+        LagCauses {
+            is_disk_full: consensus.disk().blocks_replication(),
+            leaders_commit: self.contact().leaders_commit().filter(|_| follows),
+            applied_index: consensus.published().position().applied_index,
+        }
     }
 
     /// Returns true once this node's state has been current since it started.
@@ -152,6 +215,24 @@ mod tests {
         let (ages, expected) = ([9_600, 9_700], [false, true]);
         assert_eq!(verdicts(&ages, LEASE, 6 * LEASE), expected);
         assert_eq!(verdicts(&ages, 2 * LEASE, Duration::ZERO), expected);
+    }
+
+    #[test]
+    fn only_a_full_disk_under_a_leader_with_more_commits_blocks_a_node() {
+        for (case, is_disk_full, leaders_commit, is_blocked) in [
+            ("the cluster goes on", true, Some(8), true),
+            ("a slow link", false, Some(8), false),
+            ("cut off, or the leader itself", true, None, false),
+            ("an idle cluster, or all disks full", true, Some(7), false),
+            ("a new leader with an older index", true, Some(6), false),
+        ] {
+            let causes = LagCauses {
+                is_disk_full,
+                leaders_commit,
+                applied_index: 7,
+            };
+            assert_eq!(causes.is_blocked_by_disk(), is_blocked, "{case}");
+        }
     }
 
     #[test]

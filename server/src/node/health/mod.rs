@@ -3,10 +3,13 @@
 mod behind;
 mod etcd_addresses;
 mod lag;
-pub(super) mod quorum;
+mod outages;
+mod quorum;
 mod replicas;
 mod stalled_followers;
 pub(super) mod status;
+mod strangers;
+pub(super) mod table;
 mod timeline;
 mod working_leader;
 
@@ -36,6 +39,7 @@ pub(super) struct HealthState {
     backups: OnceLock<status::BackupStatusSource>,
     /// The address of the etcd API that each member last reported.
     etcd_addresses: Mutex<etcd_addresses::KnownEtcdAddresses>,
+    strangers: Mutex<strangers::StrangerList>,
 }
 
 impl HealthState {
@@ -46,10 +50,13 @@ impl HealthState {
             attention: Mutex::default(),
             replicas: Mutex::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
-            timeline: Mutex::new(timeline::Timeline::new()),
+            timeline: Mutex::new(timeline::Timeline::new(
+                consensus.published().position().applied_term,
+            )),
             multi_summary: OnceLock::new(),
             backups: OnceLock::new(),
             etcd_addresses: Mutex::default(),
+            strangers: Mutex::default(),
         }
     }
 }

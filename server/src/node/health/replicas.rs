@@ -16,7 +16,7 @@ use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
 
-const COMPARISON_INTERVAL: Duration = Duration::from_secs(3);
+pub(super) const COMPARISON_INTERVAL: Duration = Duration::from_secs(3);
 /// Longest wait for this node to reach the index of a member that is ahead.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -160,7 +160,7 @@ impl Node {
     }
 
     async fn compare_with(&self, facts: &Facts, id: NodeId) {
-        let Some(sample) = self.sample_hash(id).await else {
+        let Some(sample) = self.sample_hash(facts, id).await else {
             return;
         };
         let mut replicas = self.0.health.replicas.lock();
@@ -183,9 +183,9 @@ impl Node {
     }
 
     /// Returns `None` if the member is unreachable, or too far ahead or behind.
-    async fn sample_hash(&self, id: NodeId) -> Option<HashSample> {
+    async fn sample_hash(&self, facts: &Facts, id: NodeId) -> Option<HashSample> {
         let answer = self.ask_peer(id).await;
-        self.note_member_contact(id, answer.is_ok());
+        self.note_member_contact(facts, id, &answer).await;
         let status = answer.ok()?;
         let hash = u64::from_str_radix(&status.state_hash.hash, 16).ok()?;
         let (index, published) = (status.applied_index, self.0.consensus.published());

@@ -10,7 +10,7 @@ use conclave_shared::api::multi::MultiSummary;
 use conclave_shared::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};
 use serde::de::DeserializeOwned;
 
-use super::quorum::SILENT;
+use super::table::is_dead;
 use crate::node::consensus::Facts;
 use crate::node::{Node, NodeStamp, PeerReply, PeerRequest};
 use crate::raft::{Member, NodeId};
@@ -70,10 +70,8 @@ impl Node {
     #[must_use]
     pub fn status(&self) -> NodeStatus {
         let inner = &*self.0;
-        let facts = self.facts();
-        let progress = inner.consensus.progress();
-        let view = inner.consensus.published().read(StateStats::of);
-        let syncs = inner.consensus.syncs();
+        let (facts, progress) = (self.facts(), inner.consensus.progress());
+        let (view, syncs) = (self.state_stats(), inner.consensus.syncs());
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
         NodeStatus {
@@ -108,6 +106,7 @@ impl Node {
             read_replicas: self.read_replicas(),
             non_voter: inner.options.non_voter,
             foreign_peers: inner.foreign_peers.shown(),
+            strangers: self.strangers(&facts),
             watchers: inner.options.metrics.watchers(),
             locks: view.locks,
             keys: view.keys,
@@ -129,6 +128,7 @@ impl Node {
             secret_ids: inner.options.secret_ids.clone(),
             secret_error: inner.options.secret_error.clone(),
             certificate_error: inner.options.metrics.certificate_error(),
+            certificate: inner.options.metrics.certificate_validity(),
             healed: inner.healed.load().as_deref().cloned(),
             exposed: inner.options.is_exposed,
             demo: inner.options.is_demo,
@@ -139,6 +139,10 @@ impl Node {
             etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
         }
+    }
+
+    fn state_stats(&self) -> StateStats {
+        self.0.consensus.published().read(StateStats::of)
     }
 
     /// Returns the time since this node heard from its leader; `None` on the leader itself.
@@ -173,16 +177,16 @@ impl Node {
     }
 
     fn follower_progress(&self, facts: &Facts) -> Vec<FollowerProgress> {
-        let followers = self.0.consensus.followers().into_iter();
-        followers
-            .filter_map(|follower| {
+        self.member_health()
+            .followers()
+            .filter_map(|(follower, health)| {
                 Some(FollowerProgress {
                     node: facts.members.get(&follower.id)?.name.clone(),
                     id: follower.id,
                     match_index: follower.match_index,
                     last_ack_ms: follower.last_ack.map(clock::millis),
-                    silent_ms: clock::millis(self.silence(follower.id)),
-                    behind: self.is_behind(&follower),
+                    silent_ms: clock::millis(health.silence),
+                    behind: health.is_behind,
                 })
             })
             .collect()
@@ -308,7 +312,7 @@ fn behind(members: &[MemberStatus]) -> BTreeSet<NodeId> {
 fn mark_dead(members: &mut [MemberStatus]) {
     let statuses = members.iter().filter_map(|member| member.status.as_ref());
     let followers = statuses.flat_map(|status| &status.followers);
-    let dead = followers.filter(|follower| follower.silent_ms > clock::millis(SILENT));
+    let dead = followers.filter(|follower| is_dead(Duration::from_millis(follower.silent_ms)));
     let dead: Vec<_> = dead.cloned().collect();
     for member in members.iter_mut().filter(|member| !member.reachable) {
         if dead.iter().any(|follower| follower.is_of(&member.address)) {

@@ -9,6 +9,7 @@ use super::quorum_rounds::QuorumWatch;
 use super::stalled_apply::ApplyWatch;
 use super::stalled_commits::CommitWatch;
 use crate::node::consensus::Facts;
+use crate::node::health::table;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::raft::timeouts::{MAX_SUCCESSOR_SYNC, slowest_quorum_round};
@@ -144,8 +145,8 @@ impl Node {
         fitness
             .quorum
             .sample_minority(lost_for, newest, at.lease, at.now);
-        let has_contact =
-            answered.is_some_and(|age| age <= lease) || fitness.pause.explains_silence(at);
+        let has_quorum = answered.is_some_and(|age| table::has_quorum(age, lease));
+        let has_contact = has_quorum || fitness.pause.explains_silence(at);
         self.sample_commits(&mut fitness.commits, facts, has_contact, at.now);
     }
 
@@ -229,9 +230,10 @@ impl Node {
             .copied()
             .filter(|id| *id != consensus.id());
         let able = others.filter(|id| consensus.has_room(*id) && !self.waits_for_sync(*id));
+        let health = self.member_health();
         if !consensus.is_quorum(&able.clone().collect()) {
             Succession::Impossible
-        } else if consensus.is_quorum(&able.filter(|id| self.answers(*id)).collect()) {
+        } else if consensus.is_quorum(&able.filter(|id| health.of(*id).is_reachable).collect()) {
             Succession::Possible
         } else {
             Succession::Uncertain

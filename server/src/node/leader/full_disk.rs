@@ -41,10 +41,11 @@ impl Node {
         if !self.quorum_has_room(facts) {
             return None;
         }
-        let followers = consensus.followers().into_iter();
-        followers
+        self.member_health()
+            .followers()
+            .filter_map(|(follower, health)| health.is_caught_up.then_some(follower))
             .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
-            .filter(|it| self.is_caught_up(it.id) && !self.has_failed_to_take_over(it.id))
+            .filter(|it| !self.has_failed_to_take_over(it.id))
             .max_by_key(rank)
             .map(|it| it.id)
     }

@@ -1,5 +1,5 @@
 //! Detects a leader that commits nothing, although a majority responds to heartbeats. Its links may
-//! drop large packets, or disks may hang.
+//! drop large packets or be too narrow, or disks may hang or be full.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use conclave_shared::majority;
 use super::fitness::LOG_TARGET;
 use crate::node::Node;
 use crate::node::consensus::Facts;
-use crate::raft::timeouts::COMMIT_STALL;
+use crate::raft::timeouts::{COMMIT_STALL, SLOWEST_APPEND};
 
 /// A longer gap between checks means that the leader was frozen, so the stall timer restarts.
 const LOOKED_AWAY: Duration = Duration::from_secs(1);
@@ -29,6 +29,8 @@ pub(super) struct CommitWatch {
     log: Option<LeadersLog>,
     /// Since when entries have been pending without progress.
     waits_since: Option<Instant>,
+    /// When a majority was last seen receiving the entries that it lacks.
+    last_transfer: Option<Instant>,
     looked: Option<Instant>,
     is_reported: bool,
     /// Extra time that commits may take because disks are slow.
@@ -49,7 +51,19 @@ impl CommitWatch {
     /// Returns how long commits have been stalled, or `None` below the stall threshold.
     pub(super) fn stalled_for(&self, now: Instant) -> Option<Duration> {
         let time = now.saturating_duration_since(self.waits_since?);
-        (time >= COMMIT_STALL + self.allowance).then_some(time)
+        // A transfer excuses only a limited time, because another voter may have better links.
+        let limit = if self.is_transferring(now) {
+            SLOWEST_APPEND
+        } else {
+            COMMIT_STALL
+        };
+        (time >= limit + self.allowance).then_some(time)
+    }
+
+    /// Returns whether entries are arriving at a majority, or it may still be storing them.
+    fn is_transferring(&self, now: Instant) -> bool {
+        let is_recent = |at| now.saturating_duration_since(at) < COMMIT_STALL + self.allowance;
+        self.last_transfer.is_some_and(is_recent)
     }
 }
 
@@ -65,10 +79,16 @@ impl Node {
         let (log, last) = self.leaders_log(facts);
         watch.allowance = self.0.consensus.syncs().allowance();
         watch.look(log, last, has_quorum_contact, now);
+        if watch.waits_since.is_some() && self.is_majority_receiving(facts, log, last) {
+            watch.last_transfer = Some(now);
+        }
         let stalled = watch.stalled_for(now);
         if std::mem::replace(&mut watch.is_reported, stalled.is_some()) != stalled.is_some() {
             match stalled {
-                Some(time) => self.report_stall(facts, last - log.committed, time),
+                Some(time) => {
+                    let advice = self.stall_advice(facts, watch, now);
+                    self.report_stall(last - log.committed, time, &advice);
+                }
                 None => tracing::info!(target: LOG_TARGET, "log entries are committed again"),
             }
         }
@@ -90,15 +110,45 @@ impl Node {
         (log, progress.last_log)
     }
 
-    fn report_stall(&self, facts: &Facts, entries: u64, time: Duration) {
-        let advice = match facts.voters.iter().find(|id| self.waits_for_sync(**id)) {
-            Some(id) => format!(
-                "A sync of `{}` does not end: check the disks",
-                facts.name_of(*id)
-            ),
-            None => "The network may be dropping large packets: check the MTU between the nodes"
-                .to_owned(),
+    /// Returns whether a majority will have a further entry once the running transfers end.
+    fn is_majority_receiving(&self, facts: &Facts, log: LeadersLog, last: u64) -> bool {
+        let consensus = &self.0.consensus;
+        let followers = consensus.followers();
+        let has_more = |id| match followers.iter().find(|follower| follower.id == id) {
+            _ if id == consensus.id() => last > log.on_majority,
+            Some(follower) => follower.match_index > log.on_majority,
+            None => false,
         };
+        // A member whose disk hangs still receives entries, but does not store them.
+        let will_store = |id| consensus.slow_appends().is_receiving(id) && !self.waits_for_sync(id);
+        majority::meets(&facts.voters, |id| has_more(id) || will_store(id))
+    }
+
+    /// Returns the likely cause of a stall, and what to do about it.
+    fn stall_advice(&self, facts: &Facts, watch: &CommitWatch, now: Instant) -> String {
+        let consensus = &self.0.consensus;
+        let mut voters = facts.voters.iter().copied();
+        if let Some(id) = voters.clone().find(|id| self.waits_for_sync(*id)) {
+            let name = facts.name_of(id);
+            return format!("A sync of `{name}` does not end: check the disks");
+        }
+        if watch.is_transferring(now) {
+            return "The entries are still being sent: check the bandwidth between the nodes, or \
+                    write smaller transactions"
+                .to_owned();
+        }
+        let network = "The network may be dropping large packets: check the MTU between the nodes";
+        match voters.find(|id| *id != consensus.id() && !consensus.has_room(*id)) {
+            Some(id) => format!(
+                "`{}` is short of disk space: free some. If that does not help, check the MTU \
+                 between the nodes",
+                facts.name_of(id)
+            ),
+            None => network.to_owned(),
+        }
+    }
+
+    fn report_stall(&self, entries: u64, time: Duration, advice: &str) {
         tracing::warn!(
             target: LOG_TARGET,
             "nothing was committed for {time:.0?}: {entries} log entries are pending although a \
@@ -163,5 +213,19 @@ mod tests {
         commits.allowance = Duration::ZERO;
         commits.look(log(99, 99), 100, true, now + ten);
         assert_eq!(commits.stalled_for(now + ten), None, "leader was frozen");
+    }
+
+    #[test]
+    fn a_transfer_delays_the_verdict_while_it_moves_and_only_up_to_a_limit() {
+        let mut commits = CommitWatch::default();
+        let stands = |_| (log(99, 99), true);
+        let now = watch(&mut commits, clock::now(), 2 * COMMIT_STALL, stands);
+        commits.last_transfer = Some(now);
+        assert_eq!(commits.stalled_for(now), None, "the entries are arriving");
+        let now = watch(&mut commits, now, COMMIT_STALL, stands);
+        assert!(commits.stalled_for(now).is_some(), "the transfer stopped");
+        let now = watch(&mut commits, now, SLOWEST_APPEND, stands);
+        commits.last_transfer = Some(now);
+        assert!(commits.stalled_for(now).is_some(), "it takes too long");
     }
 }

@@ -1,12 +1,16 @@
 //! Serves lock requests: waits for grants and renews lock sessions for connected clients.
 //!
 //! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it
-//! for changes. The serving node renews the claims of its open connections in batches, through the
+//! for changes (`applied.rs`). A node whose state is old asks the leader instead (`polling.rs`).
+//! The serving node renews the claims of its open connections in batches, through the
 //! leader. If the node dies, they expire by TTL. A partitioned node reports a claim as lost as soon
 //! as it may have expired.
 
+mod applied;
 mod hold;
 mod owner;
+mod polling;
+mod queued_keys;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,13 +22,15 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
-use crate::events::EventBatch;
 use crate::metrics::RequestedWait;
 use crate::runtime::{self, clock};
-use crate::state::{Change, ClaimChange, LockChangeKind, LockName, Op, Outcome, SessionId};
+use crate::state::{LockName, Op, Outcome, SessionId};
 
+pub(super) use applied::follow_claims;
 pub use hold::Hold;
 pub use owner::NamedOwner;
+pub(super) use polling::poll_for_waiters;
+pub use queued_keys::{KeyTurn, QueuedKey};
 
 /// Longest interval between renewal checks.
 const IDLE: Duration = Duration::from_secs(1);
@@ -32,9 +38,6 @@ const IDLE: Duration = Duration::from_secs(1);
 const TOGETHER: Duration = Duration::from_millis(50);
 /// Pause before a failed renewal, acquisition or release is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
-/// Maximum number and total size of the changes that `follow_claims` reads at once.
-const TAKE: usize = 256;
-const TAKE_BYTES: usize = 256 << 10;
 
 /// The local view of a claim that this node renews.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +58,8 @@ pub(super) struct ClaimRenewer {
     rescheduled: Notify,
     /// The claims of connections, until their releases have ended.
     holds: tokio_util::task::TaskTracker,
+    /// The waiters of the etcd API. Their clients renew the leases.
+    queued_keys: queued_keys::QueuedKeys,
 }
 
 #[derive(Debug)]
@@ -69,6 +74,8 @@ struct RenewedClaim {
     /// then.
     confirmed: Instant,
     claim_state: watch::Sender<ClaimState>,
+    /// An old state of this node has shown a grant, which only the leader can confirm.
+    has_old_grant: bool,
 }
 
 /// Keeps renewing a claim. Dropping the guard stops the renewals but does not release the claim.
@@ -240,6 +247,7 @@ impl Node {
             due: confirmed + ttl / 3,
             confirmed,
             claim_state: sender,
+            has_old_grant: false,
         };
         keeper.claims.lock().insert(session, kept);
         // Catch up on changes applied before the insert; `follow_claims` handles later ones.
@@ -252,88 +260,29 @@ impl Node {
             claim_state,
         }
     }
-
-    /// Refreshes a tracked claim from the applied state.
-    fn look_up(&self, session: SessionId) {
-        let claims = self.0.claims.claims.lock();
-        let Some(kept) = claims.get(&session) else {
-            return;
-        };
-        let found = self.0.consensus.published().read(|view| {
-            let lock = view.state.locks().get(&kept.lock);
-            match lock {
-                Some(lock) if lock.holder.session == session => {
-                    Some(ClaimState::Holds { token: lock.token })
-                }
-                Some(lock) if lock.position(session).is_some() => Some(ClaimState::Waiting),
-                // The session id is the index of the log entry that created the claim.
-                _ => (view.applied_index >= session.0).then_some(ClaimState::Lost),
-            }
-        });
-        if let Some(found) = found {
-            kept.note(found);
-        }
-    }
 }
 
 impl RenewedClaim {
+    fn state(&self) -> ClaimState {
+        *self.claim_state.borrow()
+    }
+
+    /// Records a state that the claim has had. This node's log and the leader's answers arrive in
+    /// any order. A claim only goes from waiting to holding to lost, so a step back is outdated.
     fn note(&self, found: ClaimState) {
         self.claim_state.send_if_modified(|claim_state| {
-            let is_news = *claim_state != found && *claim_state != ClaimState::Lost;
+            let is_news = matches!(
+                (*claim_state, found),
+                (
+                    ClaimState::Waiting,
+                    ClaimState::Holds { .. } | ClaimState::Lost
+                ) | (ClaimState::Holds { .. }, ClaimState::Lost)
+            );
             if is_news {
                 *claim_state = found;
             }
             is_news
         });
-    }
-}
-
-/// Tracks the state of the claims that this node renews. Runs until it is dropped.
-pub(super) async fn follow_claims(node: Node) {
-    let events = node.0.consensus.published().events().clone();
-    let mut cursor = events.applied();
-    loop {
-        match events.take(cursor, TAKE, TAKE_BYTES).await {
-            Ok(EventBatch::Changes(entries)) => {
-                let claims = node.0.claims.claims.lock();
-                for entry in &entries {
-                    cursor = entry.revision();
-                    for change in &entry.set().changes {
-                        if let Change::Lock(change) = change
-                            && let Some(kept) = claims.get(&change.session)
-                            && let Some(claim_state) = claim_state_after(change)
-                        {
-                            kept.note(claim_state);
-                        }
-                    }
-                }
-            }
-            Ok(EventBatch::UpTo(applied)) => {
-                cursor = cursor.max(applied);
-                events.changed(cursor).await;
-            }
-            Ok(EventBatch::Gone { .. }) | Err(_) => {
-                cursor = events.applied();
-                let kept: Vec<_> = node.0.claims.claims.lock().keys().copied().collect();
-                for session in kept {
-                    node.look_up(session);
-                }
-            }
-        }
-        runtime::yield_now().await;
-    }
-}
-
-/// Returns a claim's state after a change. Ignores `Queued`: this node tracks a claim only after it
-/// was queued or granted, so that change is always outdated.
-fn claim_state_after(change: &ClaimChange) -> Option<ClaimState> {
-    match change.kind {
-        LockChangeKind::Queued => None,
-        LockChangeKind::Granted => change.token.map(|token| ClaimState::Holds { token }),
-        LockChangeKind::Released
-        | LockChangeKind::Expired
-        | LockChangeKind::Broken
-        | LockChangeKind::Left => Some(ClaimState::Lost),
     }
 }
 
@@ -364,7 +313,7 @@ impl ClaimRenewer {
             if lost_at <= now {
                 kept.note(ClaimState::Lost);
             }
-            if *kept.claim_state.borrow() == ClaimState::Lost {
+            if kept.state() == ClaimState::Lost {
                 continue;
             }
             if kept.due <= now + TOGETHER {
@@ -446,9 +395,22 @@ mod tests {
             due: now + left + IDLE,
             confirmed: now + left - ttl,
             claim_state,
+            has_old_grant: false,
         };
         keeper.claims.lock().insert(SessionId(7), kept);
         cursor
+    }
+
+    #[test]
+    fn an_older_state_undoes_neither_a_grant_nor_a_loss() {
+        let keeper = ClaimRenewer::default();
+        let cursor = claim(&keeper, Duration::from_secs(3));
+        let (kept, holds) = (&keeper.claims.lock()[&SessionId(7)], *cursor.borrow());
+        kept.note(ClaimState::Waiting);
+        assert_eq!(kept.state(), holds);
+        kept.note(ClaimState::Lost);
+        kept.note(holds);
+        assert_eq!(kept.state(), ClaimState::Lost);
     }
 
     #[test]

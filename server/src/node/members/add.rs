@@ -1,13 +1,14 @@
 //! Adding members and updating their addresses. The leader applies one change at a time.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use conclave_shared::{ReadLevel, limits};
 
+use super::rules::{self, NameRefusal};
 use crate::node::consensus::{Facts, Leader, ProposeError};
-use crate::node::health::quorum::SILENT;
 use crate::node::{
     CallError, Invitation, InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply,
     PeerRequest, Routing, ServiceError,
@@ -16,6 +17,14 @@ use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
 use crate::runtime;
 use crate::state::{Op, Outcome};
+
+/// The endings of a `NameInUse` whose holder runs. A follower learns that from the text, because
+/// earlier versions cannot decode another error.
+const HOLDER_LEADS: &str = "it is the current leader";
+const HOLDER_RUNS: &str = "it is running";
+/// A member with a longer silence does not count as running, however long a lease is. So a
+/// replacement sees its predecessor as running for too short a time to become a stranger.
+const MAX_HOLDER_SILENCE: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Adds a member, locally or through the leader. It starts as a learner and is promoted
@@ -41,6 +50,37 @@ impl Node {
         };
         self.here_or_at_leader(Routing::Forward, deadline, here, at_leader)
             .await
+    }
+
+    /// As [`Self::add_member`], for a caller at `source`. A caller that keeps asking for the name of
+    /// a running member becomes a stranger in the status.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::add_member`].
+    pub async fn add_member_from(
+        &self,
+        request: JoinRequest,
+        source: Option<IpAddr>,
+    ) -> Result<JoinOutcome, ServiceError> {
+        let result = self.add_member(request.clone()).await;
+        if result.as_ref().is_err_and(is_running_members_name) {
+            self.note_name_refusal(&request, source);
+        }
+        result
+    }
+
+    /// Serves a join request that a follower has forwarded. The leader records a refusal too: the
+    /// follower may run an earlier version, or get only some of the caller's requests.
+    pub(in crate::node) async fn add_forwarded(
+        &self,
+        request: JoinRequest,
+    ) -> Result<JoinOutcome, ServiceError> {
+        let result = self.add_here(request.clone()).await;
+        if result.as_ref().is_err_and(is_running_members_name) {
+            self.note_name_refusal(&request, None);
+        }
+        result
     }
 
     /// Waits, without a timeout, until a committed membership contains this node.
@@ -85,10 +125,7 @@ impl Node {
     }
 
     /// Adds a member. This node must be the leader.
-    pub(in crate::node) async fn add_here(
-        &self,
-        request: JoinRequest,
-    ) -> Result<JoinOutcome, ServiceError> {
+    async fn add_here(&self, request: JoinRequest) -> Result<JoinOutcome, ServiceError> {
         check_request(&request)?;
         let _turn = self.turn().await?;
         let facts = self.leading()?;
@@ -170,22 +207,26 @@ impl Node {
         facts: &Facts,
         request: &JoinRequest,
     ) -> Result<BTreeSet<NodeId>, ServiceError> {
+        let (name, health) = (&request.name, self.member_health());
         let mut taken = BTreeSet::new();
-        for (id, member) in facts.members_named(&request.name) {
-            let refuse = |why: &str| {
-                let name = &request.name;
-                Err(ServiceError::NameInUse(format!(
-                    "`{name}` is a member at {}: {why}",
-                    member.raft
-                )))
-            };
-            if id == self.0.consensus.id() {
-                return refuse("it is the current leader");
-            }
-            if !request.replace && self.dead_for(id) <= SILENT {
-                return refuse(
-                    "choose another -id, or wait until that member has been unreachable for 10 s",
-                );
+        for (id, member) in facts.members_named(name) {
+            if let Err(refusal) = rules::check_replacement(request, &health, id) {
+                let holder = health.of(id);
+                let is_running = holder.is_responsive && holder.silence <= MAX_HOLDER_SILENCE;
+
+                // A node that was just added repeats its request until it has received the membership.
+                let may_be_caller = member.raft == request.raft
+                    && !facts.voters.contains(&id)
+                    && !holder.is_caught_up;
+                let why = match refusal {
+                    NameRefusal::Leader => HOLDER_LEADS,
+                    NameRefusal::MayBeRunning if is_running && !may_be_caller => HOLDER_RUNS,
+                    NameRefusal::MayBeRunning => {
+                        "it may still be running; its name is free after 10 s without contact"
+                    }
+                };
+                let text = format!("`{name}` is a member at {}: {why}", member.raft);
+                return Err(ServiceError::NameInUse(text));
             }
             taken.insert(id);
         }
@@ -311,6 +352,13 @@ impl Node {
 
 pub(in crate::node) fn unexpected() -> ServiceError {
     ServiceError::Internal("unexpected reply from the leader".to_owned())
+}
+
+fn is_running_members_name(error: &ServiceError) -> bool {
+    let ServiceError::NameInUse(text) = error else {
+        return false;
+    };
+    text.ends_with(HOLDER_LEADS) || text.ends_with(HOLDER_RUNS)
 }
 
 fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {

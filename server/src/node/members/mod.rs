@@ -6,6 +6,7 @@ mod own_entry;
 pub(super) mod read_replicas;
 mod removal;
 mod removed;
+mod rules;
 pub(super) mod tasks;
 
 use std::sync::atomic::AtomicBool;

@@ -97,7 +97,7 @@ impl Node {
         {
             return Err(ServiceError::NameInUse(format!(
                 "`{name}` is a voter, which a read replica cannot replace: remove `{name}` first, \
-                 choose another -id, or leave -non-voter out"
+                 or leave -non-voter out"
             )));
         }
         for (id, member) in facts.members.iter().filter(|(_, it)| it.name != name) {
@@ -109,7 +109,7 @@ impl Node {
                         member.name
                     )));
                 }
-                None if self.awaits_first_answers() => {
+                None if self.member_health().awaits_first_answers => {
                     return Err(
                         self.no_leader("the new leader does not know its members' versions yet")
                     );

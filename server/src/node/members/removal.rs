@@ -1,4 +1,4 @@
-//! Removing and promoting members, leaving the cluster, and dry runs.
+//! Removing and promoting members, leaving the cluster, and dry runs. `rules.rs` decides.
 //!
 //! The leader applies a change only if the membership is unchanged since planning. A leader that is
 //! being removed first transfers leadership, and its successor removes it.
@@ -8,7 +8,9 @@ use conclave_shared::{ReadLevel, limits};
 
 use super::add::unexpected;
 use super::read_replicas::never_votes;
+use super::rules::{self, ChangeRefusal, ChangeStep};
 use crate::node::consensus::{Facts, Swap};
+use crate::node::health::table::HealthTable;
 use crate::node::{
     ChangeRequest, MemberRef, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError,
 };
@@ -18,7 +20,7 @@ use crate::runtime::clock;
 /// A planned change and the reason for refusing it, if any.
 struct PlannedChange {
     plan: MemberPlan,
-    refusal: Option<ServiceError>,
+    refusal: Option<ChangeRefusal>,
     swap: Swap,
 }
 
@@ -106,31 +108,28 @@ impl Node {
     ) -> Result<MemberPlan, ServiceError> {
         let _turn = self.turn().await?;
         let facts = self.leading()?;
-        let planned = self.plan(&facts, request);
+        let id = match find(&facts, request) {
+            Ok(id) => id,
+            Err(refusal) => return Err(self.refused(&facts, refusal).await),
+        };
+        let health = self.member_health();
         let PlannedChange {
             mut plan,
             refusal,
             swap,
-        } = match planned {
-            Ok(planned) => planned,
-            Err(refusal) => return Err(self.refused(&facts, refusal).await),
-        };
-        let in_doubt = matches!(
-            refusal,
-            Some(ServiceError::WouldLoseQuorum(_) | ServiceError::MembershipConflict(_))
-        );
-        if in_doubt && self.awaits_first_answers() {
-            return Err(self.no_leader("the new leader does not have its followers' status yet"));
-        }
-        if request.dry_run {
-            return Ok(plan);
-        }
-        match refusal {
-            Some(ServiceError::WouldLoseQuorum(_)) if request.force => {
-                tracing::warn!("forced: {}", plan.text);
+        } = self.plan(&facts, &health, request.action, id);
+        match rules::next_step(request, &health, refusal) {
+            ChangeStep::Postpone => {
+                let reason = "the new leader does not have its followers' status yet";
+                return Err(self.no_leader(reason));
             }
-            Some(refusal) => return Err(self.refused(&facts, refusal).await),
-            None => {}
+            ChangeStep::ShowPlan => return Ok(plan),
+            ChangeStep::Refuse(refusal) => {
+                let error = refusal_error(refusal, &plan.node, &plan.after);
+                return Err(self.refused(&facts, error).await);
+            }
+            ChangeStep::Force => tracing::warn!("forced: {}", plan.text),
+            ChangeStep::Apply => {}
         }
         if let Some(id) = swap.promoted {
             self.confirm_may_vote(&facts, id).await?;
@@ -149,126 +148,79 @@ impl Node {
         Ok(plan)
     }
 
-    fn plan(&self, facts: &Facts, request: &ChangeRequest) -> Result<PlannedChange, ServiceError> {
-        let id = find(facts, request)?;
-        let is_voter = facts.voters.contains(&id);
-        let mut swap = Swap::default();
-        match request.action {
-            MemberAction::Remove if is_voter => drop(swap.voters_gone.insert(id)),
-            MemberAction::Remove => drop(swap.learners_gone.insert(id)),
-            MemberAction::Promote if is_voter => {}
-            MemberAction::Promote => swap = facts.promotion(id),
-        }
-        let before = self.tally(&facts.voters);
-        let after = self.tally(&swap.voters_after(facts));
-        let refusal = match request.action {
-            MemberAction::Remove if is_voter => self.removal_refused(facts, id, &after),
-            MemberAction::Remove => None,
-            MemberAction::Promote => self.promotion_refused(facts, id),
-        };
-        // `force` overrides `WouldLoseQuorum`, so that refusal must not hide a conflict.
-        let refusal = match refusal {
-            None | Some(ServiceError::WouldLoseQuorum(_)) => conflict(facts, &before).or(refusal),
-            Some(_) => refusal,
-        };
-        let text = match &refusal {
-            Some(refusal) if swap.promoted.is_some() && self.0.consensus.is_read_replica(id) => {
-                refusal.to_string()
+    fn plan(
+        &self,
+        facts: &Facts,
+        health: &HealthTable,
+        action: MemberAction,
+        id: NodeId,
+    ) -> PlannedChange {
+        let checked = match action {
+            MemberAction::Remove => rules::check_removal(facts, health, id),
+            MemberAction::Promote => {
+                rules::check_promotion(facts, health, &self.read_replicas(), id)
             }
-            _ => in_words(request.action, &facts.name_of(id), &before, &after),
+        };
+        let refusal = checked.err();
+        let swap = rules::requested_swap(facts, action, id);
+        let before = health.tally(&facts.voters);
+        let after = health.tally(&swap.voters_after(facts));
+        let name = facts.name_of(id);
+        let text = match refusal {
+            Some(ChangeRefusal::ReadReplica) => never_votes(&name).to_string(),
+            _ => in_words(action, &name, &before, &after),
         };
         let plan = MemberPlan {
-            action: request.action,
-            node: facts.name_of(id),
+            action,
             id,
             done: false,
             allowed: refusal.is_none(),
-            refusal: refusal.as_ref().map(ServiceError::code),
+            refusal: refusal.map(|refusal| refusal_error(refusal, &name, &after).code()),
+            node: name,
             text,
             before,
             after,
         };
-        Ok(PlannedChange {
+        PlannedChange {
             plan,
             refusal,
             swap,
-        })
-    }
-
-    fn removal_refused(
-        &self,
-        facts: &Facts,
-        id: NodeId,
-        after: &QuorumStatus,
-    ) -> Option<ServiceError> {
-        let name = facts.name_of(id);
-        if facts.voters.len() == 1 {
-            let text = format!("`{name}` is the only voter and cannot be removed");
-            return Some(ServiceError::LastVoter(text));
         }
-        let (voters, healthy) = (after.voters, after.healthy);
-        if !after.has_majority() {
-            return Some(ServiceError::WouldLoseQuorum(format!(
-                "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing \
-                 could be written until more are; `force=true` removes it anyway"
-            )));
-        }
-        let rest: Vec<_> = facts
-            .voters
-            .iter()
-            .copied()
-            .filter(|it| *it != id)
-            .collect();
-        (!self.can_commit(&rest)).then(|| {
-            ServiceError::WouldLoseQuorum(format!(
-                "without `{name}` nothing could be written until a voter that is behind has \
-                 caught up; `force=true` removes it anyway"
-            ))
-        })
-    }
-
-    fn promotion_refused(&self, facts: &Facts, id: NodeId) -> Option<ServiceError> {
-        let name = facts.name_of(id);
-        if self.0.consensus.is_read_replica(id) {
-            return Some(never_votes(&name));
-        }
-        cannot_be_voter(facts, id).or_else(|| {
-            let text = format!("`{name}` has not caught up; it becomes a voter when it has");
-            (!self.is_caught_up(id)).then_some(ServiceError::MembershipConflict(text))
-        })
     }
 }
 
-/// Returns why no membership change may begin now.
-fn conflict(facts: &Facts, quorum: &QuorumStatus) -> Option<ServiceError> {
-    // Quorums are sure to overlap only between one membership and the next.
-    if facts.joint {
-        let text = "a previous leader's membership change is still in progress";
-        return Some(ServiceError::MembershipConflict(text.to_owned()));
+/// Words a refusal to change the member `name`. `after` is the quorum that the change would leave.
+fn refusal_error(refusal: ChangeRefusal, name: &str, after: &QuorumStatus) -> ServiceError {
+    let (voters, healthy, most) = (after.voters, after.healthy, limits::VOTERS);
+    match refusal {
+        ChangeRefusal::LastVoter => {
+            ServiceError::LastVoter(format!("`{name}` is the only voter and cannot be removed"))
+        }
+        ChangeRefusal::AlreadyVoter => {
+            ServiceError::AlreadyVoter(format!("`{name}` is a voter already"))
+        }
+        ChangeRefusal::TooManyVoters => ServiceError::TooManyVoters(format!(
+            "the cluster already has the maximum of {most} voters: remove one first"
+        )),
+        ChangeRefusal::ReadReplica => never_votes(name),
+        ChangeRefusal::NotCaughtUp => ServiceError::MembershipConflict(format!(
+            "`{name}` has not caught up; it becomes a voter when it has"
+        )),
+        ChangeRefusal::ChangeInProgress => ServiceError::MembershipConflict(
+            "a previous leader's membership change is still in progress".to_owned(),
+        ),
+        ChangeRefusal::NoMajority => ServiceError::MembershipConflict(
+            "no majority of the voters is healthy: restore a majority first".to_owned(),
+        ),
+        ChangeRefusal::TooFewHealthy => ServiceError::WouldLoseQuorum(format!(
+            "without `{name}` only {healthy} of {voters} voters would be healthy, and nothing \
+             could be written until more are; `force=true` removes it anyway"
+        )),
+        ChangeRefusal::TooFewCaughtUp => ServiceError::WouldLoseQuorum(format!(
+            "without `{name}` nothing could be written until a voter that is behind has \
+             caught up; `force=true` removes it anyway"
+        )),
     }
-
-    // The change would stay in the log and take effect at an unpredictable time.
-    if !quorum.has_majority() {
-        let text = "no majority of the voters is healthy: restore a majority first";
-        return Some(ServiceError::MembershipConflict(text.to_owned()));
-    }
-    None
-}
-
-/// Returns why a member cannot become a voter, regardless of its replication progress.
-fn cannot_be_voter(facts: &Facts, id: NodeId) -> Option<ServiceError> {
-    let (name, most) = (facts.name_of(id), limits::VOTERS);
-    if facts.voters.contains(&id) {
-        let text = format!("`{name}` is a voter already");
-        return Some(ServiceError::AlreadyVoter(text));
-    }
-    // The same change removes any older member with this name.
-    let after = facts.promotion(id).voters_after(facts);
-    (after.len() > most).then(|| {
-        let text =
-            format!("the cluster already has the maximum of {most} voters: remove one first");
-        ServiceError::TooManyVoters(text)
-    })
 }
 
 fn find(facts: &Facts, request: &ChangeRequest) -> Result<NodeId, ServiceError> {
@@ -355,28 +307,6 @@ mod tests {
         assert_eq!(meant(&[1, 3]), 3, "the new member is still a learner");
         assert_eq!(meant(&[1, 3, 20]), 20, "the old member is being removed");
         assert_eq!(meant(&[1]), 3, "both members are learners");
-    }
-
-    #[test]
-    fn a_full_cluster_has_a_place_for_who_takes_over_a_voters_name() {
-        let mut members: Vec<_> = (1..=7).map(|id| member(id, &format!("n{id}"))).collect();
-        members.extend([member(20, "n3"), member(21, "n8")]);
-        let facts = Facts {
-            members: members.into_iter().collect(),
-            voters: (1..=7).collect(),
-            ..Facts::unknown()
-        };
-        assert_eq!(cannot_be_voter(&facts, 20), None);
-        let refusal = cannot_be_voter(&facts, 21);
-        assert!(
-            matches!(refusal, Some(ServiceError::TooManyVoters(_))),
-            "{refusal:?}"
-        );
-        let refusal = cannot_be_voter(&facts, 3);
-        assert!(
-            matches!(refusal, Some(ServiceError::AlreadyVoter(_))),
-            "{refusal:?}"
-        );
     }
 
     #[test]

@@ -64,7 +64,8 @@ impl Node {
             tracing::error!(
                 "this node was removed from cluster {cluster}. It serves only `stale` reads; to \
                  rejoin, stop it, run `conclave reset` on its data directory (it keeps the folder \
-                 `multi`), and start it with -join"
+                 `multi`), and start it with -join. If another machine now has its name, reset it \
+                 with a new --id"
             );
         }
     }

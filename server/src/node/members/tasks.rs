@@ -1,22 +1,20 @@
 //! The leader's background membership tasks: finish interrupted changes, promote learners, report
-//! dead members and, if configured, remove them.
+//! dead members and, if configured, remove them. `rules.rs` decides which change is due.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use conclave_shared::majority;
-use conclave_shared::{MarkKind, limits};
+use conclave_shared::MarkKind;
 
+use super::rules;
 use crate::node::Node;
 use crate::node::consensus::{Facts, Swap};
-use crate::node::health::quorum::SILENT;
+use crate::node::health::table::{HealthTable, SILENT};
 use crate::raft::NodeId;
 use crate::runtime::{self, clock};
 
 /// Longest wait for the membership lock. A join can hold it for 2 s while dialling the new node.
 const TURN: Duration = Duration::from_secs(3);
-/// Voters that must remain after a dead voter is removed. A smaller cluster tolerates no failure.
-const MIN_VOTERS: usize = 3;
 /// How long the number of voters must stay even before a warning is logged.
 const EVEN_FOR: Duration = Duration::from_secs(30);
 
@@ -31,9 +29,10 @@ pub(in crate::node) struct LoggedMembers {
 
 impl Node {
     pub(in crate::node) fn report_members(&self, facts: &Facts, logged: &mut LoggedMembers) {
+        let health = self.member_health();
         for (id, member) in &facts.members {
-            let (name, silence) = (&member.name, self.silence(*id));
-            if silence > SILENT && logged.dead.insert(*id) {
+            let (name, is_dead) = (&member.name, health.of(*id).is_dead);
+            if is_dead && logged.dead.insert(*id) {
                 let kind = if facts.voters.contains(id) {
                     "voter"
                 } else if self.0.consensus.is_read_replica(*id) {
@@ -49,7 +48,7 @@ impl Node {
                 );
                 let text = format!("{name} is unreachable");
                 self.0.options.metrics.mark(MarkKind::Member, text);
-            } else if silence <= SILENT && logged.dead.remove(id) {
+            } else if !is_dead && logged.dead.remove(id) {
                 tracing::info!(node.id = id, "`{name}` is reachable again");
             }
         }
@@ -104,28 +103,36 @@ impl Node {
         }
     }
 
-    /// Plans a promotion, or else the removal of a dead member.
+    /// Plans a promotion, or else the removal of a dead member. A learner's confirmation takes time,
+    /// so each plan uses the members' health after it.
     async fn next_swap(&self, facts: &Facts) -> Option<Swap> {
-        let promotable = |id| self.promotion_of(facts, id).is_some();
+        let promotable = |health: &HealthTable, id| rules::promotion(facts, health, id).is_some();
         if let Some(id) = self.willing_learner(facts, promotable).await {
-            return self.promotion_of(facts, id);
+            return rules::promotion(facts, &self.member_health(), id);
         }
-        let after = self.0.options.raft.remove_dead_after?;
-        let has_dead_voter = facts.voters.iter().any(|id| self.dead_for(*id) > after);
-        let successor = self.willing_learner(facts, |_| has_dead_voter).await;
-        self.next_dead_removal(facts, after, successor)
+        self.0.options.raft.remove_dead_after?;
+        let has_dead_voter = rules::dead_voter(facts, &self.member_health()).is_some();
+        let successor = self.willing_learner(facts, |_, _| has_dead_voter).await;
+        let health = self.member_health();
+        let swap = rules::dead_removal(facts, &health, successor)?;
+        report_dead_removal(facts, &health, &swap);
+        Some(swap)
     }
 
     /// Returns the first learner that has caught up, meets a condition, and confirms that it may vote.
     async fn willing_learner(
         &self,
         facts: &Facts,
-        condition: impl Fn(NodeId) -> bool,
+        condition: impl Fn(&HealthTable, NodeId) -> bool,
     ) -> Option<NodeId> {
         for (id, _) in facts.learners() {
-            if self.has_offered_to_vote(id)
-                && self.is_caught_up(id)
-                && condition(id)
+            if !self.has_offered_to_vote(id) {
+                continue;
+            }
+            // Built for each learner, because the wait for the previous one may have been long.
+            let health = self.member_health();
+            if health.of(id).is_caught_up
+                && condition(&health, id)
                 && self.confirm_may_vote(facts, id).await.is_ok()
             {
                 return Some(id);
@@ -133,79 +140,17 @@ impl Node {
         }
         None
     }
+}
 
-    /// Plans the promotion of a learner, if the voters allow it now. It replaces older members with
-    /// the same name.
-    fn promotion_of(&self, facts: &Facts, id: NodeId) -> Option<Swap> {
-        let swap = facts.promotion(id);
-        let voters = swap.voters_after(facts);
-        if voters.len() > limits::VOTERS {
-            return None;
+fn report_dead_removal(facts: &Facts, health: &HealthTable, swap: &Swap) {
+    for id in swap.voters_gone.iter().chain(&swap.learners_gone) {
+        let (name, silence) = (facts.name_of(*id), health.of(*id).silence);
+        match swap.promoted.map(|id| facts.name_of(id)) {
+            Some(successor) => tracing::warn!(
+                "removing `{name}`, which has not answered for {silence:.0?}; `{successor}` \
+                 replaces it"
+            ),
+            None => tracing::warn!("removing `{name}`, which has not answered for {silence:.0?}"),
         }
-
-        // The promotion would remove this leader, as an older member with the same name.
-        if !voters.contains(&self.0.consensus.id()) {
-            return None;
-        }
-        if !self.can_commit_change(facts, &voters) || self.spends_the_margin(facts, &voters) {
-            return None;
-        }
-        Some(swap)
-    }
-
-    /// Returns whether a change to `voters` would commit at once. Its joint configuration needs both
-    /// majorities, and would otherwise stop all writes until a missing voter returns.
-    fn can_commit_change(&self, facts: &Facts, voters: &[NodeId]) -> bool {
-        self.can_commit(&facts.voters) && self.can_commit(voters)
-    }
-
-    /// Returns whether the promotion would enlarge the quorum while a voter is unhealthy. The new
-    /// voter would then be one more node that must not fail.
-    fn spends_the_margin(&self, facts: &Facts, voters: &[NodeId]) -> bool {
-        let needs_more = majority::size(voters.len()) > majority::size(facts.voters.len());
-        needs_more && facts.voters.iter().any(|id| !self.is_healthy(*id))
-    }
-
-    /// Plans the removal of a member that has been dead for longer than `after`. The learner
-    /// `successor` replaces a dead voter.
-    fn next_dead_removal(
-        &self,
-        facts: &Facts,
-        after: Duration,
-        successor: Option<NodeId>,
-    ) -> Option<Swap> {
-        let is_dead = |id: &NodeId| self.dead_for(*id) > after;
-        let dead_voter = facts.voters.iter().copied().find(is_dead);
-        let without_it = dead_voter.map(|dead| Swap {
-            promoted: successor,
-            voters_gone: [dead].into(),
-            learners_gone: BTreeSet::new(),
-        });
-        // A dead voter that must stay does not block the removal of a dead learner.
-        let swap = match without_it.filter(|swap| swap.voters_after(facts).len() >= MIN_VOTERS) {
-            Some(swap) => swap,
-            None => Swap {
-                learners_gone: [facts.learners().map(|(id, _)| id).find(is_dead)?].into(),
-                ..Swap::default()
-            },
-        };
-        if !self.can_commit_change(facts, &swap.voters_after(facts)) {
-            return None;
-        }
-        for id in swap.voters_gone.iter().chain(&swap.learners_gone) {
-            let name = facts.name_of(*id);
-            let silence = self.silence(*id);
-            let successor = swap.promoted.map(|id| facts.name_of(id));
-            match successor {
-                Some(successor) => tracing::warn!(
-                    "removing `{name}`, which has not answered for {silence:.0?}; `{successor}` \
-                     replaces it"
-                ),
-                None => {
-                    tracing::warn!("removing `{name}`, which has not answered for {silence:.0?}")
-                }
-            }
-        }
-        Some(swap)
     }
 }

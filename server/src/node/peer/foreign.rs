@@ -1,5 +1,5 @@
-//! Tracks nodes of other clusters that dial this node. This means that an address was reused, so
-//! the status lists them.
+//! Tracks nodes of other clusters that dial this node. Usually an address was reused, so the status
+//! only lists them. `app/second_cluster.rs` asks them whether their cluster claims this node.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use conclave_shared::api::cluster::ForeignPeer;
 use parking_lot::Mutex;
 
+use crate::node::Node;
 use crate::raft::{ClusterId, NodeId};
 use crate::runtime::clock;
 
@@ -22,7 +23,10 @@ pub struct ForeignNode {
     pub name: String,
     pub id: NodeId,
     pub cluster: ClusterId,
+    /// The source of its connection.
     pub address: SocketAddr,
+    /// The Raft address that it advertises, if its handshake has one.
+    pub raft: Option<String>,
 }
 
 /// Recently refused foreign nodes, newest first.
@@ -51,6 +55,17 @@ impl ForeignPeers {
     }
 }
 
+impl Node {
+    /// Returns the nodes of other clusters that have dialled this node within `age`, each with the
+    /// time of its last call.
+    #[must_use]
+    pub fn foreign_callers(&self, age: Duration) -> Vec<(ForeignNode, Instant)> {
+        let seen = self.0.foreign_peers.0.lock();
+        let recent = seen.iter().filter(|(_, at)| clock::since(*at) <= age);
+        recent.cloned().collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -64,6 +79,7 @@ mod tests {
                 id: id % 20,
                 cluster: ClusterId([1; 16]),
                 address: "127.0.0.1:1".parse().unwrap(),
+                raft: None,
             });
         }
         let shown = peers.shown();

@@ -30,13 +30,14 @@ impl Node {
         self.0.consensus.disk().state() != DiskState::Full
     }
 
-    fn keeps_up(&self) -> bool {
+    /// Returns false if this node cannot be expected to reach a committed index soon.
+    pub(in crate::node) fn keeps_up(&self) -> bool {
         let is_stalled = self.0.consensus.syncs().stalled_for().is_some();
         self.takes_entries() && !is_stalled && !self.is_still_behind()
     }
 
     /// Reads one key on the leader, whichever node that is.
-    pub(super) async fn get_from_leader(
+    pub(in crate::node) async fn get_from_leader(
         &self,
         options: &ReadOptions,
         level: ReadLevel,
@@ -45,6 +46,11 @@ impl Node {
         let look = |view: &StateView| view.state.get(key).cloned();
         let began = clock::now();
         let here = |facts: Arc<Facts>| async move {
+            // A local read would ask the next leader for an index, which a lagging node cannot reach.
+            if facts.leader.is_none() {
+                self.check_not_silent()?;
+                return Err(self.no_leader("no leader is known"));
+            }
             let answer = match level {
                 // Boxed, so that the rare case does not enlarge the future of every read.
                 ReadLevel::Consistent => Box::pin(self.read_here(options, level, look)).await,

@@ -106,7 +106,7 @@ struct ContactInner {
     leaders_quorum: Option<Instant>,
     /// The last heartbeat came from a leader that has committed nothing in its term.
     is_leader_new: bool,
-    /// Commit index in the last heartbeat.
+    /// Highest commit index in any heartbeat. A new leader may report a lower one at first.
     commit_index: u64,
     /// Start of the newest round whose index is known to be applied.
     covered: Option<Instant>,
@@ -123,7 +123,7 @@ impl Contact {
     pub fn record_contact(&self, arrived: Instant, commit_index: u64) {
         let mut inner = self.0.lock();
         inner.last_contact = Some(arrived);
-        inner.commit_index = commit_index;
+        inner.commit_index = inner.commit_index.max(commit_index);
     }
 
     /// The first heartbeat of a new leader counts as a quorum round, because a quorum has just voted.
@@ -178,7 +178,7 @@ impl Contact {
         inner.covered.map(clock::since)
     }
 
-    /// Returns the commit index in the last heartbeat; `None` before the first.
+    /// Returns the highest commit index in any heartbeat; `None` before the first.
     #[must_use]
     pub fn leaders_commit(&self) -> Option<u64> {
         let inner = self.0.lock();
@@ -252,6 +252,14 @@ mod tests {
         contact.0.lock().leaders_quorum = None;
         contact.note_quorum(None);
         assert_eq!(contact.since_leaders_quorum(), None);
+    }
+
+    #[test]
+    fn a_new_leader_does_not_lower_the_known_commit() {
+        let contact = Contact::default();
+        contact.record_contact(clock::now(), 10);
+        contact.record_contact(clock::now(), 0);
+        assert_eq!(contact.leaders_commit(), Some(10));
     }
 
     #[test]

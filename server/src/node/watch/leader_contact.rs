@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::node::Node;
+use crate::node::{Node, ServiceError};
 use crate::runtime::{self, clock};
 
 /// A stream that needs a leader ends after this long without one, or later with slow disks or a long round trip.
@@ -11,13 +11,15 @@ const LEADERLESS_LIMIT: Duration = Duration::from_secs(3);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between the checks of a call that waits for an election to end.
 const ELECTION_CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// A node that cannot catch up, as with a full disk, counts as started after this time.
+/// A node that cannot catch up, as on a slow link, counts as started after this time.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
 
 /// What a long call needs from its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallNeeds {
     Membership,
+    /// The disk space for changes that other nodes have. A leader is not needed.
+    RoomForChanges,
     /// A working leader. Locks and renewals go through the leader, however old this node's state is.
     Leader,
     /// A working leader, and its changes in time.
@@ -40,7 +42,7 @@ pub(in crate::node) async fn follow_leader_contact(node: Node) {
             .is_leader_lost
             .store(is_lost, Ordering::Relaxed);
         // A stream may have seen a leader that came and went between two checks.
-        if !(had_leader && has_leader) || is_behind != was_behind {
+        if !(had_leader && has_leader) || is_behind != was_behind || node.is_blocked_by_disk() {
             node.0.watches.wake();
         }
         (had_leader, was_behind) = (has_leader, is_behind);
@@ -67,6 +69,18 @@ impl Node {
         }
         runtime::sleep(CHECK_INTERVAL).await;
         self.is_still_behind()
+    }
+
+    /// Returns whether a full disk keeps this node behind the others. Cancel safe.
+    ///
+    /// The answer `true` takes two checks, because a node may catch up just after an outage. The
+    /// pause also paces a client that has no other address and tries again at once.
+    pub async fn stays_blocked_by_disk(&self) -> bool {
+        if !self.is_blocked_by_disk() {
+            return false;
+        }
+        runtime::sleep(CHECK_INTERVAL).await;
+        self.is_blocked_by_disk()
     }
 
     fn leaderless_limit(&self) -> Duration {
@@ -101,25 +115,30 @@ impl Node {
             return true;
         }
         let is_wait_over = self.has_caught_up()
+            || self.is_blocked_by_disk()
             || self.leaderless_for() >= Some(LEADERLESS_LIMIT)
             || clock::since(self.0.started) >= CATCH_UP_LIMIT;
         let has_started = is_wait_over && self.has_data();
         latch.fetch_or(has_started, Ordering::Relaxed) || has_started
     }
 
-    /// Completes when this node no longer has what a call needs. A stream would look healthy, but
-    /// show no changes. Cancel safe.
-    pub async fn cut_off(&self, needs: CallNeeds) {
+    /// Completes when this node no longer has what a call needs, and returns why. A stream would
+    /// look healthy, but show no changes. Cancel safe.
+    pub async fn cut_off(&self, needs: CallNeeds) -> ServiceError {
         let mut lost_at = None;
         loop {
             let changed = self.0.watches.facts_changed.notified();
             if self.is_removed() {
-                return;
+                return ServiceError::Removed;
             }
             if needs == CallNeeds::NewChanges && self.stays_behind().await {
-                return;
+                return self.no_leader("this node is behind");
             }
-            if needs == CallNeeds::Membership || self.has_leader() {
+            if needs == CallNeeds::RoomForChanges && self.stays_blocked_by_disk().await {
+                return ServiceError::DiskFull;
+            }
+            let needs_leader = matches!(needs, CallNeeds::Leader | CallNeeds::NewChanges);
+            if !needs_leader || self.has_leader() {
                 lost_at = None;
                 changed.await;
             } else if clock::since(*lost_at.get_or_insert_with(clock::now))
@@ -127,7 +146,7 @@ impl Node {
             {
                 runtime::sleep(CHECK_INTERVAL).await;
             } else {
-                return;
+                return self.no_leader("this node has lost its leader");
             }
         }
     }

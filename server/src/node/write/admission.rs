@@ -143,7 +143,7 @@ impl Node {
         if facts.term != term || facts.leader.is_none() {
             return Err(self.no_leader("the leader has changed or is unreachable"));
         }
-        if self.0.consensus.quorum_age() > Some(self.0.options.raft.lease()) {
+        if self.has_lost_quorum() {
             return Err(self.no_leader("the leader is waiting for a quorum"));
         }
         self.check_not_silent()

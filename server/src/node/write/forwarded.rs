@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use tracing::Instrument as _;
 
 use super::admission::{MemoryPermit, WritePermit, is_large};
+use super::receipt::ReceiptDelay;
 use crate::node::consensus::Leader;
 use crate::node::{
     Answer, CallError, LEADER_PAUSE, Node, PeerReply, PeerRequest, Proposal, ServiceError,
@@ -21,17 +22,18 @@ impl Node {
         &self,
         leader: Leader,
         proposal: Proposal,
+        delay: ReceiptDelay,
         memory: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
         let permit = self.admit_write(&proposal.op, memory).await?;
         if !is_large(&proposal.op) {
-            return self.send_to_leader(leader, proposal, permit).await;
+            return self.send_to_leader(leader, proposal, delay, permit).await;
         }
         // A separate task keeps the permit if the client leaves, because the data is still sent.
         let request_id = proposal.request_id.clone();
         let node = self.clone();
         let (sender, receiver) = oneshot::channel();
-        let call = async move { node.send_to_leader(leader, proposal, permit).await };
+        let call = async move { node.send_to_leader(leader, proposal, delay, permit).await };
         runtime::detach(
             call.map(|answer| drop(sender.send(answer)))
                 .in_current_span(),
@@ -48,6 +50,7 @@ impl Node {
         &self,
         leader: Leader,
         proposal: Proposal,
+        delay: ReceiptDelay,
         permit: WritePermit,
     ) -> Result<Answer<Outcome>, ServiceError> {
         let began = clock::now();
@@ -64,6 +67,11 @@ impl Node {
                 request_id,
                 reason: "unexpected reply to a write".to_owned(),
             }),
+            // After a restart, a freeze or a partition, this node's commit index is old. The refused
+            // write is repeated, and gets its `taken_at` from a later heartbeat.
+            Ok(Err(ServiceError::NotCaughtUp { .. })) if delay.is_allowed() => {
+                Err(self.no_leader(&format!("`{}` has not reported its commits", leader.name)))
+            }
             Ok(Err(error)) => Err(error),
             Err(CallError::NotSent(reason)) => {
                 Err(self.no_leader(&format!("`{}`: {reason}", leader.name)))

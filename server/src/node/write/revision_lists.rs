@@ -7,7 +7,7 @@ use conclave_shared::ReadLevel;
 
 use crate::metrics::PendingWrite;
 use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Op, Outcome};
+use crate::state::{Op, Outcome, Rejection};
 
 /// No key ever has this revision, so a write that requires it fails with the current record.
 const NO_REVISION: u64 = 0;
@@ -49,24 +49,24 @@ impl Node {
     /// As [`Self::write`] and [`Self::get`].
     pub async fn write_if(
         &self,
-        mut request: WriteRequest,
+        request: WriteRequest,
         revisions: Option<RevisionList>,
     ) -> Result<Answer<Outcome>, ServiceError> {
-        if let Some(revisions) = revisions {
-            // Boxed, so that the rare case does not enlarge the future of every write.
-            request.op = Box::pin(self.with_one_revision(&request, &revisions)).await?;
-        }
         let pending = PendingWrite::begin(&self.0.options.metrics);
-        let written = self.write(request).await;
+        let written = match revisions {
+            // Boxed, so that the rare case does not enlarge the future of every write.
+            Some(revisions) => Box::pin(self.write_with_one_revision(&request, &revisions)).await,
+            None => self.write(request).await,
+        };
         pending.finish();
         written
     }
 
-    async fn with_one_revision(
+    async fn write_with_one_revision(
         &self,
         request: &WriteRequest,
         revisions: &RevisionList,
-    ) -> Result<Op, ServiceError> {
+    ) -> Result<Answer<Outcome>, ServiceError> {
         let key = match &request.op {
             Op::Put { put, .. } => &put.key,
             Op::Delete { key, .. } => key,
@@ -87,20 +87,33 @@ impl Node {
             routing: request.routing,
             ..ReadOptions::level(ReadLevel::Consistent)
         };
-        let current = self.get(&options, key).await?.value;
-        // A retry must produce the same operation as its first attempt, even if the key has changed
-        // since. Otherwise it would be rejected for reusing the request id.
-        if let Some(id) = &request.request_id
+        // The leader reads the key, because this node may lag. An earlier version could not decode
+        // a binary key, so `get` decides about those.
+        let current = match key.as_text() {
+            Some(_) => self.get_from_leader(&options, options.level, key).await?,
+            None => self.get(&options, key).await?,
+        };
+        let write = |op| {
+            self.write(WriteRequest {
+                op,
+                ..request.clone()
+            })
+        };
+        let revision = revisions.pick(current.value.map(|record| record.mod_revision));
+        let answer = write(requiring(revision)).await?;
+
+        // A retry counts as another request if the key has changed since its first attempt. The
+        // operation of that attempt gets the first outcome.
+        if answer.value == Outcome::Rejected(Rejection::KeyReused)
+            && let Some(id) = &request.request_id
             && let Some(first) = self.request_outcome(id).await?.value
             && let Some(op) = revisions
                 .picks()
                 .map(requiring)
                 .find(|op| first.is_for(op, request.guard.as_ref()))
         {
-            return Ok(op);
+            return write(op).await;
         }
-        Ok(requiring(
-            revisions.pick(current.map(|record| record.mod_revision)),
-        ))
+        Ok(answer)
     }
 }

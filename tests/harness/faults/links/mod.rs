@@ -216,7 +216,22 @@ impl Links {
     /// The limit is not below 16 KiB.
     pub fn largest(&self, from: usize, to: usize, bytes: Option<usize>) {
         assert!(bytes.is_none_or(|bytes| bytes < proxy::PIECE), "{bytes:?}");
-        self.change(&[(from, to)], |rule| rule.largest = bytes);
+        self.change(&[(from, to)], |rule| {
+            (rule.largest, rule.spares_replies) = (bytes, false);
+        });
+    }
+
+    /// As [`Self::largest`], but only on connections that `from` has dialled. That keeps a leader's
+    /// entries from a follower, while the follower's own calls get replies of any size.
+    ///
+    /// # Panics
+    ///
+    /// As [`Self::largest`].
+    pub fn largest_request(&self, from: usize, to: usize, bytes: usize) {
+        assert!(bytes < proxy::PIECE, "{bytes}");
+        self.change(&[(from, to)], |rule| {
+            (rule.largest, rule.spares_replies) = (Some(bytes), true);
+        });
     }
 
     /// Sets the rule for new connections from one node to another. Existing connections and those

@@ -232,6 +232,7 @@ async fn carry(
     let there = Direction {
         shared,
         nodes: (dialler, listener),
+        carries_replies: false,
         link: shared.shares.of(dialler, listener),
         live: &live,
         source: dialling,
@@ -241,6 +242,7 @@ async fn carry(
     let back = Direction {
         shared,
         nodes: (listener, dialler),
+        carries_replies: true,
         link: shared.shares.of(listener, dialler),
         live: &live,
         source: listening,
@@ -279,6 +281,8 @@ struct Direction<'a> {
     shared: &'a ProxyContext,
     /// The source and target nodes.
     nodes: (usize, usize),
+    /// The target has dialled this connection.
+    carries_replies: bool,
     link: Arc<Link>,
     live: &'a LiveConnection,
     source: &'a TcpStream,
@@ -335,13 +339,15 @@ impl Direction<'_> {
                 drop(self.source.readable().await);
             }
             let rule = rules.borrow_and_update().rule(from, to);
-            let size = match rule.largest {
+            let is_spared = self.carries_replies && rule.spares_replies;
+            let largest = rule.largest.filter(|_| !is_spared);
+            let size = match largest {
                 None => PIECE,
                 Some(_) if !early.is_empty() => early.len(),
                 // EOF and errors count as one byte.
                 Some(_) => self.source.peek(buffer).await.unwrap_or(0).max(1),
             };
-            if !rule.cut && rule.largest.is_none_or(|largest| size <= largest) {
+            if !rule.cut && largest.is_none_or(|largest| size <= largest) {
                 return (rule, size);
             }
             // Cannot fail: `shared` keeps the sender alive.

@@ -27,6 +27,8 @@ pub(super) struct Rule {
     pub(super) rate: Option<u64>,
     /// Size of the largest chunk that passes.
     pub(super) largest: Option<usize>,
+    /// `largest` does not apply to connections that the receiver has dialled.
+    pub(super) spares_replies: bool,
     pub(super) dials: DialRule,
 }
 

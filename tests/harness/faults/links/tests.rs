@@ -283,6 +283,18 @@ async fn a_large_piece_and_all_behind_it_wait_while_small_ones_pass_elsewhere() 
     expect(&mut stream, b"behind").await;
 }
 
+#[tokio::test]
+async fn a_limit_on_requests_lets_large_replies_pass() {
+    let pair = Pair::start().await;
+    let mut stream = pair.dial().await;
+    pair.links.largest_request(1, 0, 1_000);
+    stream.write_all(&[7; 2_000]).await.unwrap();
+    expect(&mut stream, &[7; 2_000]).await;
+    pair.links.largest_request(0, 1, 1_000);
+    stream.write_all(&[7; 2_000]).await.unwrap();
+    expect_nothing(&mut stream).await;
+}
+
 /// Returns the number of written bytes that the peer has not acknowledged.
 fn unacknowledged(stream: &TcpStream) -> u64 {
     let port = |address: std::io::Result<SocketAddr>| format!(":{:04X}", address.unwrap().port());

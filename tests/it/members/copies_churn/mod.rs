@@ -2,24 +2,30 @@
 //!
 //! Each round makes a copy of a member, and then disturbs that member. A copy first starts while its
 //! original runs, and a member is reverted under an unchanged leader: otherwise neither can be detected.
+//! Every machine is a network namespace with its own host file, in which its name leads to loopback.
 //! CI has each kind of copy and of disturbance once; `CONCLAVE_TEST_TIER=full` runs 100 rounds.
 
 mod supervisor;
+mod without_copies;
 
 use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::report::measured;
+use conclave_tests::faults::bridge::{Bridge, Host};
+use conclave_tests::faults::far_host;
+use conclave_tests::report::{measured, skipped};
 use conclave_tests::{Cluster, Random, TestNode, Writers, settings};
 
 use super::member_list::{
     MemberList, ids, make_leader, outdate_snapshots, wait_healed, wait_listed, wait_long_silence,
 };
-use supervisor::Supervisor;
+use supervisor::{MAX_COPIES, Supervisor};
 
 const MEMBERS: [usize; 3] = [0, 1, 2];
+/// For the members, the supervised copies, and two new copies.
+const HOSTS: usize = MEMBERS.len() + MAX_COPIES + 2;
 const CLIENTS: usize = 3;
 const WRITE_PAUSE: Duration = Duration::from_millis(20);
 /// Writes that must be acknowledged after each step.
@@ -33,6 +39,10 @@ enum CopyKind {
     Older,
     /// The member moves, and its old machine boots again.
     Retired,
+    /// The whole machine, with its flags. The member's host name leads to the clone itself.
+    Unchanged,
+    /// Two whole machines, whose host files name each other. They would have a majority.
+    UnchangedPair,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +55,13 @@ enum Disturbance {
     Revert,
 }
 
-const COPY_KINDS: [CopyKind; 3] = [CopyKind::Staging, CopyKind::Older, CopyKind::Retired];
+const COPY_KINDS: [CopyKind; 5] = [
+    CopyKind::Staging,
+    CopyKind::Older,
+    CopyKind::Retired,
+    CopyKind::Unchanged,
+    CopyKind::UnchangedPair,
+];
 const DISTURBANCES: [Disturbance; 5] = [
     Disturbance::Reboot,
     Disturbance::LongReboot,
@@ -67,9 +83,26 @@ fn plan<T: Copy, const N: usize>(mut kinds: [T; N], count: usize, random: &mut R
     plan
 }
 
+fn create_bridge() -> Bridge {
+    Bridge::create(HOSTS.try_into().expect("a few hosts"))
+}
+
+async fn shut_down(node: &mut TestNode, random: &mut Random) {
+    if random.one_in(2) {
+        assert_eq!(node.stop().await.code(), Some(0));
+    } else {
+        node.kill();
+    }
+}
+
 #[derive(Debug, Default)]
 struct Figures {
+    /// Clones with flags of their own.
     clones: usize,
+    unchanged_clones: usize,
+    /// Of the unchanged clones.
+    pairs: usize,
+    retired: usize,
     moves: usize,
     reboots: usize,
     long_reboots: usize,
@@ -83,6 +116,7 @@ struct Figures {
 
 struct CopiesChurn<'a> {
     cluster: &'a mut Cluster,
+    hosts: &'a [Host],
     supervisor: &'a Supervisor,
     writers: &'a Writers,
     random: Random,
@@ -105,8 +139,8 @@ impl CopiesChurn<'_> {
             measured(&format!(
                 "round {round}: {kind:?} copy of node{index}, then {disturbance:?}"
             ));
-            let copy = self.copy(index, kind).await;
-            self.supervisor.add(copy).await;
+            let copies = self.copy(index, kind).await;
+            self.supervisor.add(copies).await;
             let members = self.settle().await;
             self.disturb(index, disturbance, &members).await;
             self.settle().await;
@@ -142,17 +176,27 @@ impl CopiesChurn<'_> {
 
     /// Returns `-cluster` with the members' present addresses. An old snapshot may have none of them.
     fn list_flag(&self) -> [String; 2] {
-        let list = self.cluster.addresses_of(&MEMBERS).join(",");
-        ["-cluster".to_owned(), list]
+        let list = MEMBERS.map(|index| self.cluster[index].listed_http_address());
+        ["-cluster".to_owned(), list.join(",")]
     }
 
-    async fn copy(&mut self, index: usize, kind: CopyKind) -> TestNode {
+    /// Returns two hosts on which neither a member nor a copy lives.
+    fn free_hosts(&self) -> [Host; 2] {
+        let has_member = |host: &Host| self.cluster.nodes().iter().any(|it| it.lives_on(host));
+        let is_free = |host: &&Host| !has_member(host) && !self.supervisor.uses(host);
+        let mut free = self.hosts.iter().filter(is_free).cloned();
+        [free.next(), free.next()].map(|host| host.expect("a free host"))
+    }
+
+    async fn copy(&mut self, index: usize, kind: CopyKind) -> Vec<TestNode> {
+        let [host, second_host] = self.free_hosts();
         match kind {
             CopyKind::Staging => {
                 let mut clone = self.cluster.clone_of(index).await;
-                clone.add_args(["-env", "staging", "-cluster", &clone.http_address()]);
+                clone.live_by_name_on(&host);
+                clone.add_args(["-env", "staging", "-cluster", &clone.listed_http_address()]);
                 self.figures.clones += 1;
-                clone
+                vec![clone]
             }
             CopyKind::Older => {
                 // A directory with a replaced id has no original.
@@ -161,25 +205,43 @@ impl CopiesChurn<'_> {
                     self.settle().await;
                 }
                 let mut clone = self.cluster.namesake_of(index);
+                clone.live_by_name_on(&host);
                 clone.revert_to(&self.snapshot(index));
                 clone.add_args(self.list_flag());
                 self.figures.clones += 1;
-                clone
+                vec![clone]
             }
-            CopyKind::Retired => self.move_member(index).await,
+            CopyKind::Retired => {
+                self.figures.retired += 1;
+                vec![self.move_member(index).await]
+            }
+            CopyKind::Unchanged => {
+                self.figures.unchanged_clones += 1;
+                vec![self.cluster.unchanged_clone_of(index, &host).await]
+            }
+            CopyKind::UnchangedPair => {
+                let next = (index + 1) % MEMBERS.len();
+                let one = self.cluster.unchanged_clone_of(index, &host).await;
+                let other = self.cluster.unchanged_clone_of(next, &second_host).await;
+                one.resolve_names_to(&[&one, &other]);
+                other.resolve_names_to(&[&one, &other]);
+                self.figures.unchanged_clones += 2;
+                self.figures.pairs += 1;
+                vec![one, other]
+            }
         }
     }
 
     async fn disturb(&mut self, index: usize, disturbance: Disturbance, members: &MemberList) {
         match disturbance {
             Disturbance::Reboot => {
-                self.shut_down(index).await;
+                shut_down(&mut self.cluster[index], &mut self.random).await;
                 self.supervisor.wait_newest_exits().await;
                 self.cluster[index].start().await;
                 self.figures.reboots += 1;
             }
             Disturbance::LongReboot => {
-                self.shut_down(index).await;
+                shut_down(&mut self.cluster[index], &mut self.random).await;
                 let before = self.supervisor.exits();
                 wait_long_silence(self.cluster, index, members).await;
                 self.figures.exits_during_reboots += self.supervisor.exits() - before;
@@ -196,18 +258,12 @@ impl CopiesChurn<'_> {
         }
     }
 
-    async fn shut_down(&mut self, index: usize) {
-        if self.random.one_in(2) {
-            assert_eq!(self.cluster[index].stop().await.code(), Some(0));
-        } else {
-            self.cluster[index].kill();
-        }
-    }
-
     /// Returns the retired machine, which is down.
     async fn move_member(&mut self, index: usize) -> TestNode {
-        self.shut_down(index).await;
+        shut_down(&mut self.cluster[index], &mut self.random).await;
+        let [host, _] = self.free_hosts();
         let retired = self.cluster.move_to_new_machine(index).await;
+        self.cluster[index].live_by_name_on(&host);
         let flag = self.list_flag();
         self.cluster[index].add_args(flag);
         self.cluster[index].start().await;
@@ -240,14 +296,25 @@ impl CopiesChurn<'_> {
 
 #[tokio::test]
 async fn no_copy_replaces_a_member_that_reboots_moves_or_is_reverted() {
+    if let Some(what) = far_host::missing() {
+        return skipped(&format!("machines with their own host files need {what}"));
+    }
     let rounds = settings::rounds(settings::by_tier(5, 15), 100);
     let random = Random::new(settings::seed());
-    let mut cluster = Cluster::start().await;
+    let bridge = create_bridge();
+    let mut builder = Cluster::builder();
+    if !settings::is_full() {
+        // A late probe proves nothing, and only the full campaign has the machine to itself.
+        builder = builder.env("CONCLAVE_ROUND_TRIP", "100ms");
+    }
+    let mut cluster = builder.prepare().await;
+    cluster.form_by_name_on(bridge.hosts()).await;
     let writers = Writers::start_paced(&cluster.addresses(), CLIENTS, WRITE_PAUSE);
     let supervisor = Supervisor::default();
     let ids = ids(&cluster).await;
     let campaign = CopiesChurn {
         cluster: &mut cluster,
+        hosts: bridge.hosts(),
         supervisor: &supervisor,
         writers: &writers,
         random,
@@ -265,6 +332,9 @@ async fn no_copy_replaces_a_member_that_reboots_moves_or_is_reverted() {
 
     let Figures {
         clones,
+        unchanged_clones,
+        pairs,
+        retired,
         moves,
         reboots,
         long_reboots,
@@ -273,18 +343,19 @@ async fn no_copy_replaces_a_member_that_reboots_moves_or_is_reverted() {
         repeated_healings,
         longest_healing,
     } = figures;
-    let (copies, exits) = (rounds, supervisor.exits());
+    let exits = supervisor.exits();
     measured(&format!(
-        "{rounds} rounds: {clones} clones and {} retired machines ended in all {exits} starts, \
+        "{rounds} rounds: {clones} clones with their own flags, {unchanged_clones} unchanged clones \
+         ({pairs} pairs among them) and {retired} retired machines ended in all {exits} starts, \
          {exits_during_reboots} of them during a long reboot; {reboots} reboots, {long_reboots} of over \
          10 s; {moves} moves; {healings} reverts healed within {longest_healing:.1?}, \
          {repeated_healings} of them from a replaced id; no intact member replaced; 0 of {} \
          acknowledged writes lost",
-        copies - clones,
         log.acknowledged()
     ));
     let share = rounds / DISTURBANCES.len();
-    assert!(clones > share && copies - clones >= share && moves > share);
+    assert!(clones > share && retired >= share && moves > share);
+    assert!(pairs >= share && unchanged_clones >= 2 * pairs + share);
     assert!(long_reboots >= share && healings >= share);
     assert!(exits_during_reboots >= 2 * long_reboots, "too few restarts");
 }

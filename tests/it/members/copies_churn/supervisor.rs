@@ -7,11 +7,12 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::faults::bridge::Host;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{TestNode, wait_for};
 
 /// A further copy takes the oldest one out of service.
-const MAX_COPIES: usize = 4;
+pub(super) const MAX_COPIES: usize = 4;
 /// As in the packaged unit.
 const RESTART_DELAY: Duration = Duration::from_secs(2);
 
@@ -29,20 +30,32 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Starts a copy, and returns after its first exit. [`Self::run`] must be running.
-    pub(super) async fn add(&self, mut node: TestNode) {
-        node.spawn();
-        self.copies.borrow_mut().push_back(SupervisedCopy {
-            node,
-            since: Instant::now(),
-            exits: 0,
-        });
-        if self.copies.borrow().len() > MAX_COPIES {
+    /// Starts copies at once, and returns after the first exit of each. [`Self::run`] must be running.
+    pub(super) async fn add(&self, nodes: Vec<TestNode>) {
+        for mut node in nodes {
+            node.spawn();
+            self.copies.borrow_mut().push_back(SupervisedCopy {
+                node,
+                since: Instant::now(),
+                exits: 0,
+            });
+        }
+        while self.copies.borrow().len() > MAX_COPIES {
             let mut oldest = self.copies.borrow_mut().pop_front().expect("a copy").node;
             oldest.kill();
             fs::remove_dir_all(oldest.data_dir()).expect("removed files");
         }
-        self.wait_newest_exits().await;
+        wait_for("the exit of each copy", 2 * RECOVERED_WITHIN, async || {
+            let have_ended = self.copies.borrow().iter().all(|copy| copy.exits > 0);
+            have_ended.then_some(()).ok_or("none".to_owned())
+        })
+        .await;
+    }
+
+    /// Returns whether one of the copies lives on `host`.
+    pub(super) fn uses(&self, host: &Host) -> bool {
+        let copies = self.copies.borrow();
+        copies.iter().any(|copy| copy.node.lives_on(host))
     }
 
     /// Waits for the next exit of the newest copy.

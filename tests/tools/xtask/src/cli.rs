@@ -6,8 +6,8 @@ use anyhow::Result;
 use clap::Parser;
 
 use crate::{
-    browser, clients, containers, cross, dashboard, fuzz, gates, long, package, process, tools,
-    workspace::Workspace,
+    browser, clients, containers, cross, dashboard, docs, fuzz, gates, long, package, process,
+    tools, workspace::Workspace,
 };
 
 /// Development tasks.
@@ -39,6 +39,8 @@ enum DevelopmentTask {
         #[arg(long)]
         check: bool,
     },
+    /// Build the manual's site in target/site/html, and check its links.
+    Site,
     /// Build the server for other systems (default: Linux and macOS on Arm).
     Cross {
         /// Rust targets, and --check to run three Arm nodes under qemu-user.
@@ -52,7 +54,7 @@ enum DevelopmentTask {
         #[arg(long, value_name = "PATH")]
         etcd: Option<PathBuf>,
     },
-    /// Run the commands of docs/containers.md in an engine or a cluster that you name.
+    /// Run the commands of the container guides in an engine or a cluster that you name.
     #[command(disable_help_flag = true)]
     Containers {
         /// See `cargo xtask containers --help`.
@@ -108,6 +110,7 @@ impl DevelopmentTask {
                 target,
                 check,
             } => package::make(workspace, packages, target.as_deref(), check),
+            Self::Site => docs::site::build(workspace),
             Self::Cross { arguments } => cross::build_all(workspace, &arguments),
             Self::Containers { arguments } => Err(containers::run(workspace, &arguments)),
             Self::Advisories => tools::cargo_deny(workspace, &["advisories"]),

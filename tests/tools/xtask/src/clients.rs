@@ -62,11 +62,12 @@ enum ClientProgram {
 }
 
 /// Each scenario with the program that it installs. `a-b` runs `a-b.sh`, or else `a.sh b`.
-const SCENARIOS: [(&str, ClientProgram); 21] = [
+const SCENARIOS: [(&str, ClientProgram); 22] = [
     ("etcdctl-one", ClientProgram::Etcdctl),
     ("etcdctl-three", ClientProgram::Etcdctl),
     ("etcdctl-follower", ClientProgram::Etcdctl),
     (PASSWORDS_MOVE, ClientProgram::Etcdctl),
+    (BACKUP_JOB, ClientProgram::Etcdctl),
     ("check-perf", ClientProgram::Etcdctl),
     ("kubeadm", ClientProgram::Kubernetes),
     ("kubernetes", ClientProgram::Kubernetes),
@@ -87,12 +88,13 @@ const SCENARIOS: [(&str, ClientProgram); 21] = [
 ];
 const MOVE: &str = "kubernetes-move";
 const PASSWORDS_MOVE: &str = "passwords-move";
+const BACKUP_JOB: &str = "backup-job";
 /// Runs only when it is named, because it needs an idle machine.
 const MEASUREMENT: &str = "kubernetes-scale";
 /// These start programs as other users.
 const NEED_ROOT: [&str; 2] = ["kubernetes-faults", "patroni"];
 /// etcd has neither Conclave's tokens nor its backups.
-const CONCLAVE_ONLY: [&str; 3] = ["secured", MOVE, PASSWORDS_MOVE];
+const CONCLAVE_ONLY: [&str; 4] = ["secured", MOVE, PASSWORDS_MOVE, BACKUP_JOB];
 
 /// Runs the etcdctl scenarios against the dev server. They mostly wait, so they run at once.
 ///
@@ -108,7 +110,7 @@ pub(crate) fn test(workspace: &Workspace) -> Result<Tally> {
         }
         runner.install(ClientProgram::Etcdctl)?;
         let (runner, server) = (&runner, &StoreProgram::Conclave(workspace.test_server()));
-        let scenarios = select(&["etcdctl", PASSWORDS_MOVE].map(str::to_owned))?;
+        let scenarios = select(&["etcdctl", PASSWORDS_MOVE, BACKUP_JOB].map(str::to_owned))?;
         thread::scope(|scope| {
             let start = |(name, _)| scope.spawn(move || runner.run(name, server));
             let running: Vec<_> = scenarios.into_iter().map(start).collect();

@@ -1,4 +1,4 @@
-//! Starts the script that runs the commands of `docs/containers.md`. The script owns the options.
+//! Starts the script that runs the commands of the container guides. The script owns the options.
 
 use anyhow::Error;
 

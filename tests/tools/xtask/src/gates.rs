@@ -3,7 +3,7 @@
 //! While tests wait for their nodes, the simulation compiles and runs,
 //! at the lowest priority. No test is retried.
 
-use std::{collections::BTreeSet, fs, process::Command};
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use anyhow::{Context, Result, ensure};
 
@@ -141,7 +141,7 @@ fn fault_tests(workspace: &Workspace) -> Result<Command> {
     slow_tests(workspace, "faults")
 }
 
-/// Returns the command for `tests/it`, and installs what the Python client's web examples need.
+/// Returns the command for `tests/it`, and installs `MinIO` and the packages of Python's web examples.
 pub(crate) fn slow_tests(workspace: &Workspace, profile: &str) -> Result<Command> {
     let mut nextest = tests(workspace, profile)?;
     nextest.args(["--test", "it"]);
@@ -151,7 +151,19 @@ pub(crate) fn slow_tests(workspace: &Workspace, profile: &str) -> Result<Command
             tools::ensure_python(workspace, &format!("{WEB_PACKAGES} {}", scripts::MYPY))?;
         nextest.env("CONCLAVE_TEST_WEB_PYTHON", programs.join("python"));
     }
+    let minio = tools::ensure_minio(workspace);
+    name_program(&mut nextest, "CONCLAVE_TEST_MINIO", minio);
     Ok(nextest)
+}
+
+/// Tells the tests where a program is. Without it, its tests report a skip, which fails CI.
+pub(crate) fn name_program(tests: &mut Command, variable: &str, installed: Result<PathBuf>) {
+    match installed {
+        Ok(program) => {
+            tests.env(variable, program);
+        }
+        Err(error) => println!("==> some tests will be skipped: {error:#}"),
+    }
 }
 
 pub(crate) fn tests(workspace: &Workspace, profile: &str) -> Result<Command> {
@@ -214,19 +226,25 @@ pub(crate) fn doc(workspace: &Workspace) -> Result<Tally> {
 /// compiled. A feature that only a dev-dependency enables would cause a second build.
 fn lock(workspace: &Workspace) -> Result<Tally> {
     pass(workspace.cargo(&["tree", "--locked", "--workspace", "--depth", "0"]))?;
-    let builds = |edges: &str| -> Result<BTreeSet<String>> {
+    let builds = |selection: &[&str]| -> Result<BTreeSet<String>> {
         let mut tree = workspace.cargo(&["tree", "--locked", "--prefix=none", "--format={p} {f}"]);
-        tree.args(["--edges", edges]);
+        tree.args(selection);
         let tree = output_of(tree).context("cargo tree failed")?;
         Ok(tree
             .lines()
             .map(|line| line.replace("(*)", "").trim().to_owned())
             .collect())
     };
-    let twice = &builds("no-dev")? - &builds("normal,build,dev")?;
+    let with_tests = builds(&["--edges=normal,build,dev"])?;
+    let twice = &builds(&["--edges=no-dev"])? - &with_tests;
     ensure!(
         twice.is_empty(),
         "`cargo test` compiles these again, with more features: {twice:?}"
+    );
+    let twice = &with_tests - &builds(&["--edges=normal,build,dev", "--workspace"])?;
+    ensure!(
+        twice.is_empty(),
+        "`--workspace` compiles these again, with more features: {twice:?}"
     );
     Ok(Tally::PASS)
 }

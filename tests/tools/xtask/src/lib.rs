@@ -1,4 +1,4 @@
-//! Development tasks: all tests, the dashboard, packages, cross builds and fuzzing. The public items
+//! Development tasks: all tests, the dashboard, the site, packages, cross builds and fuzzing. The public items
 //! are for `tests/tools/measure`.
 //!
 //! This crate compiles before everything else, so it depends only on `anyhow` and `clap`.
@@ -17,6 +17,7 @@ mod containers;
 mod cross;
 mod dashboard;
 pub mod debian;
+mod docs;
 mod fuzz;
 pub mod gates;
 mod lints;

@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::{
-    browser, cross, dashboard,
+    browser, cross, dashboard, docs,
     gates::{self, pass},
     needs::{self, VENV},
     process::path_with,
@@ -20,8 +20,9 @@ const RELEASES: &str = include_str!("../../../released/releases.txt");
 const UPGRADED_RELEASES: usize = 2;
 const SCHEMATHESIS: &str = "schemathesis==4.32.5";
 
-const STEPS: [Step; 15] = [
+const STEPS: [Step; 16] = [
     ("doc", "documentation", gates::doc),
+    ("site", "the site builds, and its links work", site),
     ("rebuild", "the dashboard still builds", rebuild),
     ("units", "unit tests with more rounds and new seeds", units),
     ("faults", "all tests with faults, with new seeds", faults),
@@ -55,6 +56,10 @@ pub(crate) fn run(workspace: &Workspace, only: &[String]) -> Result<StepReport> 
     steps::run(workspace, &STEPS, only, |(.., check)| check(workspace))
 }
 
+fn site(workspace: &Workspace) -> Result<Tally> {
+    docs::site::build(workspace).map(|()| Tally::PASS)
+}
+
 fn rebuild(workspace: &Workspace) -> Result<Tally> {
     dashboard::check_kept(workspace)?;
     dashboard::build(workspace)?;
@@ -74,7 +79,10 @@ fn units(workspace: &Workspace) -> Result<Tally> {
 
 fn faults(workspace: &Workspace) -> Result<Tally> {
     gates::test_server(workspace)?;
-    run_long(workspace, gates::slow_tests(workspace, "long")?, &[])
+    let mut nextest = gates::slow_tests(workspace, "long")?;
+    let seaweedfs = tools::ensure_seaweedfs(workspace);
+    gates::name_program(&mut nextest, "CONCLAVE_TEST_SEAWEEDFS", seaweedfs);
+    run_long(workspace, nextest, &[])
 }
 
 fn simulation(workspace: &Workspace) -> Result<Tally> {

@@ -25,7 +25,7 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
         &["test", "faults", "clients", "browser", "openapi"],
     ),
     ("etcd", "etcd-server", &["clients"]),
-    ("etcdctl", "etcd-client", &["clients"]),
+    ("etcdctl", "etcd-client", &["faults", "clients"]),
     (
         "ip",
         "iproute2",
@@ -68,7 +68,9 @@ const NEEDS: [(&str, &str, &[&str]); 25] = [
 
 /// Names what the wanted steps lack, and installs it as root on Debian.
 pub fn install(workspace: &Workspace, is_wanted: impl Fn(&str) -> bool) {
-    println!("==> missing Rust, npm and Python tools will be installed below ~/.cache/conclave");
+    println!(
+        "==> missing Rust, npm, Python and conda-forge tools will be installed below ~/.cache/conclave"
+    );
     let lacks = |(need, _, steps): &&(&str, &str, &[&str])| {
         steps.iter().any(|step| is_wanted(step)) && !is_there(need)
     };

@@ -21,6 +21,9 @@ const CARGO_DEB: &str = "3.8.0";
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_NEXTEST: &str = "0.9.143";
 const CARGO_FUZZ: &str = "0.13.2";
+const MDBOOK: &str = "0.5.2";
+const MINIO: &str = "minio-server=2025.01.20.14.49.07";
+const SEAWEEDFS: &str = "seaweedfs=4.18";
 pub(crate) const TRUNK: &str = "0.21.14";
 pub(crate) const BINARYEN: &str = "132.0.0";
 /// The Rust target of the dashboard.
@@ -123,6 +126,26 @@ pub(crate) fn ensure_cargo_deb(workspace: &Workspace) -> Result<PathBuf> {
     ensure_one(workspace, "cargo-deb", CARGO_DEB)
 }
 
+/// Installs mdBook when it is missing, and returns its program. It comes from conda-forge if
+/// micromamba is on PATH, and is compiled otherwise.
+///
+/// # Errors
+///
+/// When the installation fails.
+pub(crate) fn ensure_mdbook(workspace: &Workspace) -> Result<PathBuf> {
+    // Both installers use this folder, and micromamba refuses one that cargo made.
+    let installed = cache()?.join(format!("mdbook-{MDBOOK}/bin/mdbook"));
+    if installed.is_file() {
+        return Ok(installed);
+    }
+    let folder = if which("micromamba").is_some() {
+        ensure_conda(workspace, &format!("mdbook={MDBOOK}"))?
+    } else {
+        ensure_one(workspace, "mdbook", MDBOOK)?
+    };
+    Ok(folder.join("mdbook"))
+}
+
 /// Runs these checks of `deny.toml`, and installs cargo-deny when it is missing.
 ///
 /// # Errors
@@ -197,6 +220,16 @@ pub(crate) fn ensure_conda(workspace: &Workspace, packages: &str) -> Result<Path
         fs::write(&done, "").context("marking a tool as installed")?;
     }
     Ok(root.join("bin"))
+}
+
+/// Installs `MinIO` as [`ensure_conda`] does, and returns its program.
+pub(crate) fn ensure_minio(workspace: &Workspace) -> Result<PathBuf> {
+    Ok(ensure_conda(workspace, MINIO)?.join("minio"))
+}
+
+/// Installs `SeaweedFS` as [`ensure_conda`] does, and returns its program.
+pub(crate) fn ensure_seaweedfs(workspace: &Workspace) -> Result<PathBuf> {
+    Ok(ensure_conda(workspace, SEAWEEDFS)?.join("weed"))
 }
 
 /// Installs a package of npm, and returns the path of its program `name`.

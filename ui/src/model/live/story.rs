@@ -20,6 +20,8 @@ const EFFECTS: [&str; 7] = [
     "No majority is",
     "A node that is alone",
 ];
+/// Starts of the sentences that say what a stranger can do. Each needs the problem before it.
+const THREATS: [&str; 2] = ["The second node can", "Both clusters may"];
 const ALL_WORKS: &str = "Reads and writes work.";
 const CHECK_THE_NETWORK: &str = "If it is running, check the network.";
 const DEMO_KEYS: &str = "Press Enter in the demo's terminal, or c if you have cut it off.";
@@ -30,7 +32,7 @@ pub struct TroubleStory {
     /// The most serious problem, without a full stop.
     pub headline: String,
     pub consequence: String,
-    /// The further problems, a sentence each.
+    /// The further problems.
     pub others: Vec<String>,
     /// The next step, in one sentence.
     pub step: String,
@@ -87,6 +89,11 @@ impl TroubleStory {
                     works = "";
                 }
                 effects.push(sentence.to_owned());
+            } else if THREATS.iter().any(|start| sentence.starts_with(start)) {
+                match self.others.as_mut_slice() {
+                    [_, .., problem] => *problem = format!("{problem} {sentence}"),
+                    _ => effects.push(sentence.to_owned()),
+                }
             } else if sentence.ends_with("the cluster works.") {
                 effects.push(sentence.replace(", the cluster", ", and the cluster"));
             } else if let Some(spare) = spare_voters(sentence) {

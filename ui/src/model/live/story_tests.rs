@@ -2,7 +2,7 @@
 
 use conclave_shared::{
     NodeStatus, Role,
-    api::cluster::{DiskState, DiskStatus},
+    api::cluster::{CertificateValidity, DiskState, DiskStatus, Stranger},
 };
 
 use super::*;
@@ -198,7 +198,7 @@ fn a_problem_comes_before_the_count_of_voters() {
         assert_eq!(
             told(&Scene::of(voters).with("node0", failing_backups).story()),
             "The backups of node0 are failing | Reads and writes work. | \
-             Check the directory of -backup-dir on node0. | "
+             Check -backup-dir or -backup-url on node0. | "
         );
     }
     let story = Scene::of(2).with("node0", failing_backups).story();
@@ -219,7 +219,7 @@ fn further_problems_are_named_and_their_steps_are_details() {
     assert_eq!(story.others, ["The backups of node1 are failing."]);
     assert_eq!(
         story.details[0],
-        "Further steps: Check the directory of -backup-dir on node1."
+        "Further steps: Check -backup-dir or -backup-url on node1."
     );
 
     let story = no_majority()
@@ -229,6 +229,37 @@ fn further_problems_are_named_and_their_steps_are_details() {
     assert_eq!(
         story.others,
         ["The data on node1 differs from the majority's."]
+    );
+}
+
+fn stranger(kind: &str) -> Vec<Stranger> {
+    let list = serde_json::json!([
+        {"kind": kind, "node": "node2", "address": "10.0.0.9:12000", "source": "10.0.0.9"}
+    ]);
+    serde_json::from_value(list).unwrap()
+}
+
+#[test]
+fn a_stranger_is_told_with_its_address_its_threat_and_a_step() {
+    let named: fn(&mut NodeStatus) = |it| it.strangers = stranger("name_in_use");
+    assert_eq!(
+        told(&Scene::of(3).with("node1", named).story()),
+        "A second node at 10.0.0.9:12000 keeps asking to join as node2 | Reads and writes work. \
+         The second node can replace node2 once node2 is unreachable for 10 s. | \
+         Stop and disable the service of the second node. | \
+         If it is to replace node2, stop and disable the old machine instead. \
+         A further member needs a name of its own."
+    );
+
+    let scene = Scene::of(3).with("node1", |it| it.strangers = stranger("other_cluster"));
+    let story = scene.without("node2", REFUSED).story();
+    assert_eq!(story.headline, "node2 has been unreachable for 9 s");
+    assert_eq!(
+        story.others,
+        [
+            "Another cluster at 10.0.0.9:12000 lists node1 as its member. \
+          Both clusters may grant the same lock."
+        ]
     );
 }
 
@@ -335,4 +366,36 @@ fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
             "{story:?}"
         );
     }
+}
+
+#[test]
+fn only_an_invalid_certificate_keeps_clients_out() {
+    let at = |now_ms| {
+        let mut scene = Scene::of(3).with("node1", |it| {
+            it.certificate = Some(CertificateValidity {
+                not_before_ms: 1_000,
+                not_after_ms: 7_000,
+            });
+        });
+        let statuses = scene.1.members.iter_mut().flat_map(|it| &mut it.status);
+        statuses.for_each(|it| it.now_ms = now_ms);
+        told(&scene.story())
+    };
+    let refused = "Clients that check the certificate cannot connect there.";
+    let renew = "Renew the files of -tls-cert and -tls-key on node1. | No restart is needed.";
+    assert_eq!(
+        at(500),
+        format!(
+            "The certificate of node1 is not valid yet | {refused} | \
+             Check the clock of node1, or replace the files of -tls-cert and -tls-key there. | "
+        )
+    );
+    assert_eq!(
+        at(6_500),
+        format!("The certificate of node1 expires soon | Reads and writes work. | {renew}")
+    );
+    assert_eq!(
+        at(7_500),
+        format!("The certificate of node1 has expired | {refused} | {renew}")
+    );
 }

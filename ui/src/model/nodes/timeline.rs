@@ -1,4 +1,4 @@
-//! The earlier outages and leader changes that a node has seen, as the rows of a list.
+//! The earlier outages, restarts and leader changes that a node has seen, as the rows of a list.
 
 use conclave_shared::api::timeline::{ClusterChange, ClusterChangeKind, ClusterTimeline};
 
@@ -10,6 +10,9 @@ const REPEAT_MS: u64 = 10 * 60_000;
 const PAUSE_MS: u64 = 5_000;
 /// A node notes a new leader and the end of the pause in one check, which runs twice a second.
 const CHECK_MS: u64 = 250;
+/// A node asks for a member's status this often, so it may notice an outage after the new process has
+/// started.
+const POLL_MS: u64 = 3_000;
 
 /// One finished incident, or several equal ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +31,7 @@ pub struct OutageRow {
     pub repeats: Vec<Self>,
 }
 
-/// A finished outage, or an election.
+/// A finished outage, a restart or an election.
 struct Incident<'a> {
     change: &'a ClusterChange,
     node: &'a str,
@@ -68,6 +71,11 @@ impl<'a> Incident<'a> {
             ClusterChangeKind::Leader => all
                 .find(|pause| ends_pause(change, pause))
                 .and_then(|pause| pause.duration_ms),
+            ClusterChangeKind::Restart => all
+                .find(|outage| last_restart(outage, timeline) == Some(change))
+                .and_then(|outage| outage.duration_ms),
+            // The restart's row tells this outage.
+            _ if last_restart(change, timeline).is_some() => return None,
             _ if change.ongoing || all.any(|leader| ends_pause(leader, change)) => return None,
             _ => change.duration_ms,
         };
@@ -81,7 +89,7 @@ impl<'a> Incident<'a> {
 
     fn end_ms(&self) -> u64 {
         match self.change.kind {
-            ClusterChangeKind::Leader => self.change.time_ms,
+            ClusterChangeKind::Leader | ClusterChangeKind::Restart => self.change.time_ms,
             _ => self.change.time_ms + self.lost_ms.unwrap_or_default(),
         }
     }
@@ -106,6 +114,22 @@ fn ends_pause(leader: &ClusterChange, pause: &ClusterChange) -> bool {
         && (pause.duration_ms).is_some_and(|ms| ms <= PAUSE_MS && ends_then(ms))
 }
 
+/// Returns the last restart of a member during its finished outage.
+fn last_restart<'a>(
+    outage: &ClusterChange,
+    timeline: &'a ClusterTimeline,
+) -> Option<&'a ClusterChange> {
+    if outage.kind != ClusterChangeKind::Unreachable || outage.ongoing {
+        return None;
+    }
+    let period = outage.time_ms.saturating_sub(POLL_MS)..=outage.time_ms + outage.duration_ms?;
+    timeline.changes.iter().rfind(|it| {
+        it.kind == ClusterChangeKind::Restart
+            && it.node == outage.node
+            && period.contains(&it.time_ms)
+    })
+}
+
 /// Describes equal incidents, which are given newest first.
 fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
     let (newest, oldest) = (group.first()?, group.last()?);
@@ -117,6 +141,7 @@ fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
         ClusterChangeKind::Leader => ("", "The leader changed", "Writes paused for"),
         ClusterChangeKind::NoQuorum => (newest.node, "had no majority", "It refused writes for"),
         ClusterChangeKind::Unreachable => (newest.node, "was unreachable", "Away for"),
+        ClusterChangeKind::Restart => (newest.node, "restarted", "Away for"),
         _ => ("", newest.change.text.as_str(), "Lasted"),
     };
     let lost_ms = group
@@ -124,6 +149,10 @@ fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
         .filter_map(|it| it.lost_ms)
         .reduce(|a, b| a + b);
     let in_all = if is_single { "" } else { " in all." };
+    // The length of a quick restart is unknown.
+    let has_quick =
+        kind == ClusterChangeKind::Restart && group.iter().any(|it| it.lost_ms.is_none());
+    let loss = if has_quick { "Away for at least" } else { loss };
     let mut described = OutageRow {
         id: format!(
             "{} {} {}",
@@ -146,7 +175,7 @@ fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use ClusterChangeKind::{Leader, Member, NoQuorum, Other, Unreachable};
+    use ClusterChangeKind::{Leader, Member, NoQuorum, Other, Restart, Unreachable};
 
     use super::*;
 
@@ -242,6 +271,38 @@ pub(crate) mod tests {
         assert_eq!(times, [1_300_000, 1_100_000, 1_000_000]);
         assert_eq!(rows[0].id, seen(&changes[..4])[0].id);
         assert_ne!(rows[0].id, rows[0].repeats[2].id);
+    }
+
+    #[test]
+    fn a_restart_tells_the_outage_that_it_ends() {
+        let restart = |node, at_s| ClusterChange {
+            duration_ms: None,
+            ..ended(Restart, node, at_s, 0)
+        };
+        let changes = [
+            ended(Unreachable, "a", 10, 9),
+            restart("b", 12),
+            restart("a", 17),
+            ended(Unreachable, "a", 100, 3),
+            ended(Unreachable, "a", 1_000, 12),
+            restart("a", 1_001),
+            restart("a", 1_010),
+            restart("a", 1_301),
+        ];
+        let rows = seen(&changes);
+        let expected = [
+            "a restarted 3 times in 5 min | Away for at least 12 s in all.",
+            "a was unreachable | Away for 3 s",
+            "a restarted | Away for 9 s",
+            "b restarted |",
+        ];
+        assert_eq!(lines(&rows), expected);
+        let each = [
+            "a restarted |",
+            "a restarted | Away for 12 s",
+            "a restarted |",
+        ];
+        assert_eq!(lines(&rows[0].repeats), each);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The earlier outages and leader changes that one node has seen.
+//! The earlier outages, restarts and leader changes that one node has seen.
 
 use conclave_shared::api::timeline::ClusterChangeKind;
 use leptos::prelude::*;
@@ -64,7 +64,7 @@ pub(super) fn EarlierOutages() -> impl IntoView {
     view! {
         <section class="nodes-past" aria-labelledby="nodes-past">
             <header>
-                <h2 id="nodes-past">"Earlier outages and leader changes"</h2>
+                <h2 id="nodes-past">"Earlier outages and restarts"</h2>
                 <MessageLine class="hint" testid="node-marks-since" text=source />
             </header>
             <ol data-testid="node-marks">
@@ -116,6 +116,7 @@ fn line(listed: Memo<ListedRow>, opened: RwSignal<Vec<String>>) -> AnyView {
     let icon = match first.kind {
         ClusterChangeKind::Leader => view! { <Mark role=NodeRole::Leader /> }.into_any(),
         ClusterChangeKind::Unreachable => view! { <Mark role=NodeRole::Unreachable /> }.into_any(),
+        ClusterChangeKind::Restart => view! { <Icon name="restart" /> }.into_any(),
         _ => view! { <Icon name="warn" /> }.into_any(),
     };
     let is_open = move || opened.read().contains(&listed.read().row.id);

@@ -4,7 +4,9 @@
 
 mod append_session;
 mod confirmed;
+mod ration;
 mod rules;
+mod slow_appends;
 
 use std::io;
 use std::pin::Pin;
@@ -26,6 +28,7 @@ use crate::storage::Snapshot;
 pub(crate) use append_session::AppendSession;
 pub use append_session::PendingAppends;
 pub(super) use rules::RaftNetwork;
+pub use slow_appends::SlowAppends;
 
 /// Log entries for a member, or a heartbeat.
 pub type AppendRequest = AppendEntriesRequest<TypeConfig>;

@@ -15,9 +15,11 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::rt::WatchReceiver as _;
+use parking_lot::Mutex;
 
 use super::append_session::{AppendSession, PendingAppends};
 use super::confirmed::ConfirmedEntries;
+use super::ration::{Ration, command_bytes};
 use super::{AppendReply, AppendRequest, MemberLink, RpcError, Transport, broken, unreachable};
 use crate::node::Consensus;
 use crate::raft::{LogId, Member, NodeId, TypeConfig, Vote};
@@ -38,6 +40,8 @@ const PAUSE_CHECK: Duration = Duration::from_millis(20);
 /// Least time between two requests for the end of a member's log. Each reply resets openraft's backoff,
 /// so a member that takes only empty requests, as with a full disk, would get entries without a pause.
 const LOG_END_INTERVAL: Duration = Duration::from_secs(1);
+
+const NO_ROOM: &str = "the member has no disk space for entries";
 
 type CheckedReply = Result<AppendReply, RpcError>;
 
@@ -73,8 +77,10 @@ impl<T: Transport> RaftNetworkFactory<TypeConfig> for RaftNetwork<T> {
             consensus: consensus.clone(),
             confirmed: self.confirmed.clone(),
             is_for_heartbeats: false,
-            is_session_unanswered: false,
+            is_probe_lost: false,
             log_end_answered: None,
+            matching_log_end: None,
+            ration: Arc::default(),
         }
     }
 
@@ -94,10 +100,14 @@ pub(in crate::node::consensus) struct RaftClient<L> {
     confirmed: ConfirmedEntries,
     /// openraft sends both heartbeats and entries through `stream_append`, but with separate clients.
     is_for_heartbeats: bool,
-    /// The latest attempt to send entries has had no reply.
-    is_session_unanswered: bool,
+    /// A probe for the end of the member's log has had no reply, and no conflict has brought a hint since.
+    is_probe_lost: bool,
     /// When the member last answered [`Self::ask_for_log_end`].
     log_end_answered: Option<Instant>,
+    /// The leader's last entry when the member last accepted that request.
+    matching_log_end: Option<LogId>,
+    /// Set while the member is short of disk space and has refused entries.
+    ration: Arc<Mutex<Option<Ration>>>,
 }
 
 impl<L: MemberLink> RaftClient<L> {
@@ -110,32 +120,69 @@ impl<L: MemberLink> RaftClient<L> {
             return Ok(stream::empty().boxed());
         };
         let (vote, start) = (first.vote, first.prev_log_id);
+
+        // openraft tries the likely end of a member's log only once. After any error from here on, it
+        // searches the whole log, with a connection and a full request for each step.
+        let is_searching = start.is_some_and(|it| !self.confirmed.includes(self.to, vote, it));
+        let needs_hint = is_searching && std::mem::replace(&mut self.is_probe_lost, true);
+
         if !self.consensus.may_replicate_to(self.to, vote).await {
             let reason = "learners wait for this term's first commit";
             return Err(unreachable(io::Error::other(reason)));
         }
-
-        // openraft tries the likely end of a member's log only once. After a failed attempt it
-        // searches the whole log, with a connection and a full request for each step.
-        let has_failed = std::mem::replace(&mut self.is_session_unanswered, true);
-        let is_searching = start.is_some_and(|it| !self.confirmed.includes(self.to, vote, it));
-        if has_failed
-            && is_searching
-            && let Some(refusal @ Err(_)) = self.ask_for_log_end(&first).await?
-        {
-            self.is_session_unanswered = false;
+        if needs_hint && let Some(refusal @ Err(_)) = self.ask_for_log_end(&first).await? {
+            self.is_probe_lost = false;
             return Ok(stream::iter([self.check(vote, refusal)]).boxed());
         }
 
-        let replies = self
-            .open_session(stream::iter([first]).chain(input))
-            .await?;
+        let replies = self.send_entries(first, input).await?;
         let checked = replies.map(move |reply| {
             let reply = reply?;
-            self.is_session_unanswered = false;
+            if is_searching {
+                // An accepted step of the search brings no hint, so the search goes on.
+                self.is_probe_lost = needs_hint && reply.is_ok();
+            }
             self.check_progress(vote, start, reply)
         });
         Ok(checked.boxed())
+    }
+
+    /// Opens a connection for `first` and `rest`, or for as much of them as the member's [`Ration`] allows.
+    async fn send_entries(
+        &mut self,
+        first: AppendRequest,
+        rest: impl Stream<Item = AppendRequest> + Send + Unpin + 'static,
+    ) -> Result<BoxStream<'static, CheckedReply>, RpcError> {
+        if self.consensus.has_room(self.to) {
+            *self.ration.lock() = None;
+        }
+        let ration = *self.ration.lock();
+        let has_entries = !first.entries.is_empty();
+        let (replies, bytes) = if let Some(ration) = ration {
+            // Waiting here would keep openraft from purging the log and from sending a snapshot.
+            let Some(request) = ration.cut(first, clock::now()) else {
+                return Err(unreachable(io::Error::other(NO_ROOM)));
+            };
+            let bytes = command_bytes(&request);
+            (self.open_session(stream::iter([request])).await?, bytes)
+        } else {
+            let requests = stream::iter([first]).chain(rest);
+            (self.open_session(requests).await?, 0)
+        };
+        let (consensus, to, next) = (self.consensus.clone(), self.to, self.ration.clone());
+        let noted = replies.map(move |reply| match (&reply, ration) {
+            (Ok(Ok(_)), Some(ration)) if has_entries => {
+                *next.lock() = ration.doubled();
+                reply
+            }
+            // A member refuses entries by closing the connection, which can also look like a reset.
+            (Err(_), _) if !consensus.has_room(to) => {
+                *next.lock() = Some(Ration::after_refusal(ration, bytes, clock::now()));
+                Err(unreachable(io::Error::other(NO_ROOM)))
+            }
+            _ => reply,
+        });
+        Ok(noted.boxed())
     }
 
     /// Sends an empty request that follows the leader's last entry. A member without that entry
@@ -144,15 +191,18 @@ impl<L: MemberLink> RaftClient<L> {
         &mut self,
         probe: &AppendRequest,
     ) -> Result<Option<AppendReply>, RpcError> {
-        if let Some(answered) = self.log_end_answered {
-            runtime::sleep(LOG_END_INTERVAL.saturating_sub(clock::since(answered))).await;
-        }
-
         // The metrics may be older or newer than this leadership. An entry of its term is certainly in
         // this leader's log, so the member cannot discard a matching entry because of it.
         let last = self.consensus.raft.data_metrics().borrow_watched().last_log;
         if last.is_none_or(|entry| entry.leader_id.term != probe.vote.leader_id.term) {
             return Ok(None);
+        }
+        // A member that has the last entry would give no hint.
+        if last == self.matching_log_end {
+            return Ok(None);
+        }
+        if let Some(answered) = self.log_end_answered {
+            runtime::sleep(LOG_END_INTERVAL.saturating_sub(clock::since(answered))).await;
         }
         let request = AppendRequest {
             vote: probe.vote,
@@ -163,6 +213,9 @@ impl<L: MemberLink> RaftClient<L> {
         let mut replies = self.open_session(stream::iter([request])).await?;
         let reply = replies.next().await.transpose()?;
         self.log_end_answered = Some(clock::now());
+        if matches!(reply, Some(Ok(_))) {
+            self.matching_log_end = last;
+        }
         Ok(reply)
     }
 

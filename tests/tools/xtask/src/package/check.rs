@@ -1,4 +1,5 @@
-//! Smoke-tests each package: unpacks or installs it, starts the server and fetches the dashboard.
+//! Smoke-tests each package: unpacks or installs it, follows the manual's links, starts the server
+//! and fetches the dashboard.
 
 use std::fs;
 use std::net::TcpListener;
@@ -10,9 +11,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use super::{Package, USER};
-use crate::debian;
 use crate::process::{output_of, run, shown, which};
 use crate::workspace::Workspace;
+use crate::{debian, docs, tools};
 
 /// Timeout for a started node to become ready and serve the dashboard.
 const READY: Duration = Duration::from_secs(20);
@@ -48,6 +49,7 @@ fn zip(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let mut unzip = workspace.command("unzip");
     unzip.arg(path).arg("-d").arg(folder);
     run(unzip)?;
+    docs::check_packaged(folder)?;
     let tests = ["dashboard::", "compatibility::raftdb"];
     if crate::windows::api_tests(workspace, &folder.join("conclave.exe"), &tests)?.failed > 0 {
         bail!("the program of the zip fails under Wine");
@@ -57,6 +59,7 @@ fn zip(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
 
 fn tar(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     unpack(workspace, path, folder, &["--strip-components=1"])?;
+    docs::check_packaged(folder)?;
     static_program(workspace, &folder.join("conclave"), folder)
 }
 
@@ -87,6 +90,12 @@ fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
             .arg(path);
         lintian
     })?;
+    // Small images of Debian tell dpkg to skip /usr/share/doc, so an installation would prove nothing.
+    let unpacked = folder.join("unpacked");
+    let mut extract = workspace.command("dpkg-deb");
+    extract.arg("--extract").arg(path).arg(&unpacked);
+    run(extract)?;
+    docs::check_packaged(&unpacked.join("usr/share/doc/conclave"))?;
     let mut dpkg = workspace.command("dpkg");
     dpkg.arg("--install").arg(path);
     run(dpkg)?;
@@ -98,23 +107,21 @@ fn deb(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
         bail!("the binary still exists after `dpkg --purge`");
     }
     checked?;
-    let mut lesson = workspace.command("unshare");
-    lesson
-        .args([
-            "-np",
-            "--kill-child",
-            "--mount-proc",
-            "/usr/bin/python3",
-            "-B",
-        ])
-        .arg(
-            workspace
-                .root()
-                .join("tests/scripts/manual/three_machines.py"),
-        )
-        .arg(path)
-        .current_dir(folder);
+    let script = "manual/three_machines.py";
+    let mut lesson = isolated(workspace, &["/usr/bin/python3", "-B"], script)?;
+    lesson.arg(path).current_dir(folder);
     run(lesson)
+}
+
+/// Returns the command for a file of `tests/scripts`, as process 1 in a network with no way out.
+fn isolated(workspace: &Workspace, interpreter: &[&str], script: &str) -> Result<Command> {
+    let mut unshare = workspace.command("unshare");
+    unshare
+        .args(["-np", "--kill-child", "--mount-proc"])
+        .args(interpreter)
+        .arg(workspace.root().join("tests/scripts").join(script))
+        .env("CONCLAVE_TEST_MINIO", tools::ensure_minio(workspace)?);
+    Ok(unshare)
 }
 
 /// Starts three nodes from the example configuration, with its hosts replaced by `localhost`.
@@ -171,7 +178,8 @@ fn three_nodes(workspace: &Workspace, folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The server must run as the image's user with only the image's files, and write a backup there.
+/// The server must run as the image's user with only the image's files, and write a backup there
+/// and to a bucket.
 fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let (layers, root) = (folder.join("layers"), folder.join("root"));
     fs::create_dir(&layers).context("creating a folder for the layers")?;
@@ -204,7 +212,11 @@ fn image(workspace: &Workspace, path: &Path, folder: &Path) -> Result<()> {
     let mut node = PackagedNode::start(chroot)?;
     node.has_dashboard(workspace, &ports)?;
     needs_token(workspace, &ports)?;
-    wait_for_backup(&root.join("backups"))
+    wait_for_backup(&root.join("backups"))?;
+    drop(node);
+    let mut bucket = isolated(workspace, &["bash"], "buckets/image.sh")?;
+    bucket.arg(&root).arg(USER).current_dir(folder);
+    run(bucket)
 }
 
 fn wait_for_backup(folder: &Path) -> Result<()> {

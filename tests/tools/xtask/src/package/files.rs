@@ -7,14 +7,14 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use super::licences;
+use crate::docs;
 use crate::process::{output_of, run};
 use crate::workspace::Workspace;
 
 /// Repository files that are packaged unchanged.
-const FILES: [&str; 10] = [
+const FILES: [&str; 9] = [
     "LICENSE-APACHE",
     "LICENSE-MIT",
-    "CHANGELOG.md",
     "packaging/alerts.yml",
     "packaging/back-to-etcd.sh",
     "packaging/compose.yaml",
@@ -40,7 +40,19 @@ pub(super) fn gather(workspace: &Workspace, content: &PackageContent, folder: &P
         let name = from.file_name().context("a file has a name")?;
         fs::copy(&from, folder.join(name)).context(file)?;
     }
+    documentation(workspace, folder)?;
     manual(workspace.cargo(&[]), &folder.join("manual"))
+}
+
+/// Writes `docs/` and the changelog to `folder`.
+///
+/// # Errors
+///
+/// When a link is broken, or a file cannot be copied.
+pub(super) fn documentation(workspace: &Workspace, folder: &Path) -> Result<()> {
+    docs::copy(workspace.root(), folder)?;
+    let changelog = Path::new("CHANGELOG.md");
+    docs::copy_file(workspace.root(), changelog, folder, changelog).map(drop)
 }
 
 /// What every package has: the binary, and the licences of its dependencies.

@@ -1,7 +1,7 @@
 //! Builds the server's packages in `target/package/`: a tarball with a static binary, a Debian
 //! package, a container image and a zip for Windows.
-//! The tarball and the Debian package include manual pages, shell
-//! completions and an example configuration.
+//! The tarball and the Debian package include man pages, shell completions and an example
+//! configuration. All but the image include the manual.
 
 mod build;
 mod check;
@@ -153,19 +153,21 @@ fn zip(
         env!("CARGO_PKG_VERSION"),
         "-x86_64-windows"
     ));
+    if content.exists() {
+        fs::remove_dir_all(&content).context("clearing the zip's content")?;
+    }
     fs::create_dir_all(&content).context("the zip's content")?;
     files.write(workspace, &content)?;
+    files::documentation(workspace, &content)?;
+    for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
+        fs::copy(workspace.root().join(licence), content.join(licence)).context(licence)?;
+    }
     let path = content.with_added_extension("zip");
     let mut zip = workspace.command("zip");
-    zip.args(["--junk-paths", "--filesync", "--recurse-paths"])
+    zip.args(["--quiet", "--filesync", "--recurse-paths"])
         .arg(&path)
-        .arg(content);
-    zip.args([
-        "LICENSE-APACHE",
-        "LICENSE-MIT",
-        "CHANGELOG.md",
-        "docs/platforms.md",
-    ]);
+        .arg(".")
+        .current_dir(content);
     run(zip).map(|()| path)
 }
 

@@ -1,0 +1,326 @@
+//! The message of each failure: the `s3://` URL, the server's code and a remedy.
+//!
+//! A response may repeat the request's credentials, and the URL of a request may hold a token. So a
+//! message quotes nothing of either but a code and a region, and those only if they look like one.
+
+use std::error::Error;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use http::StatusCode;
+use object_store::RetryError;
+use object_store::client::{HttpError, HttpErrorKind};
+
+use super::url::BucketUrl;
+use super::xml::element;
+use crate::runtime::clock;
+
+/// Maximum length of a code or a region.
+const WORD_BYTES: usize = 48;
+
+/// What must be corrected. It selects a command's exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BucketErrorKind {
+    Settings,
+    Credentials,
+    Missing,
+    Clock,
+    Unavailable,
+}
+
+/// A failure, with a message that is safe to show.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct BucketError {
+    pub(crate) kind: BucketErrorKind,
+    text: String,
+}
+
+impl BucketError {
+    pub(super) fn new(kind: BucketErrorKind, text: impl Into<String>) -> Self {
+        let text = text.into();
+        Self { kind, text }
+    }
+
+    /// Begins the message with what has failed.
+    pub(super) fn during(self, action: BucketAction, url: &BucketUrl) -> Self {
+        let verb = match action {
+            BucketAction::Open => "use",
+            BucketAction::List => "list",
+            BucketAction::Upload => "upload",
+            BucketAction::Abort => "abort the upload of",
+            BucketAction::Download => "download",
+            BucketAction::Delete => "delete",
+        };
+        Self::new(self.kind, format!("cannot {verb} `{url}`: {}", self.text))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum BucketAction {
+    Open,
+    List,
+    Upload,
+    Abort,
+    Download,
+    Delete,
+}
+
+impl BucketAction {
+    /// Returns the right that the action needs, as a policy names it.
+    const fn right(self) -> &'static str {
+        match self {
+            Self::Open | Self::List => "s3:ListBucket",
+            Self::Upload => "s3:PutObject",
+            Self::Abort => "s3:AbortMultipartUpload",
+            Self::Download => "s3:GetObject",
+            Self::Delete => "s3:DeleteObject, or set -backup-keep all",
+        }
+    }
+}
+
+/// Why one HTTP request has failed. `server` is `HOST:PORT`.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(super) enum RequestFault {
+    #[error("the request failed ({0})")]
+    Refused(ErrorResponse),
+    #[error("{server} is unreachable: {reason}")]
+    Unreachable { server: String, reason: String },
+    #[error("{server} has not responded for {} s", .limit.as_secs())]
+    Stalled { server: String, limit: Duration },
+    #[error("the connection to {server} was cut")]
+    Cut { server: String },
+    #[error("the certificate of {server} is from an unknown authority")]
+    UnknownAuthority { server: String },
+    #[error("TLS with {server} failed: {reason}")]
+    Handshake { server: String, reason: String },
+    #[error("cannot read `{}`: {reason}", .path.display())]
+    Bundle { path: PathBuf, reason: String },
+    #[error("{server} would get a token without TLS")]
+    NeedsHttps { server: String },
+    #[error("the server's response is not one of S3")]
+    Invalid,
+}
+
+/// The kind decides whether `object_store` repeats the request. All of ours may be repeated.
+impl From<RequestFault> for HttpError {
+    fn from(fault: RequestFault) -> Self {
+        let is_transient = match &fault {
+            RequestFault::Refused(response) => response.is_transient(),
+            other => matches!(
+                other,
+                RequestFault::Unreachable { .. } | RequestFault::Cut { .. }
+            ),
+        };
+        let kind = if is_transient {
+            HttpErrorKind::Request
+        } else {
+            HttpErrorKind::Unknown
+        };
+        Self::new(kind, fault)
+    }
+}
+
+/// Returns an error and its sources.
+pub(super) fn causes<'a>(
+    error: &'a (dyn Error + 'static),
+) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    std::iter::successors(Some(error), |&cause| cause.source())
+}
+
+impl RequestFault {
+    /// Finds the fault behind an error of the library.
+    pub(super) fn of(error: &object_store::Error) -> Self {
+        for cause in causes(error) {
+            if let Some(fault) = cause.downcast_ref::<Self>() {
+                return fault.clone();
+            }
+            // The completion of an upload can fail inside a response with the status 200.
+            if let Some(request) = cause.downcast_ref::<RetryError>()
+                && let (Some(status), Some(body)) = (request.status(), request.body())
+            {
+                return Self::Refused(ErrorResponse::new(status, None, body));
+            }
+        }
+        Self::Invalid
+    }
+
+    pub(super) fn explain(&self, action: BucketAction) -> BucketError {
+        let remedy = match self {
+            Self::Refused(response) => return response.explain(action),
+            Self::Unreachable { .. } => {
+                "check AWS_ENDPOINT_URL, AWS_REGION and the network. No proxy is used"
+            }
+            Self::Stalled { .. } | Self::Cut { .. } => "check the server and the network",
+            Self::UnknownAuthority { .. } => "name the authority's PEM file in AWS_CA_BUNDLE",
+            Self::Handshake { .. } => {
+                "check the server's certificate, and AWS_ENDPOINT_URL: without TLS, it begins with http://"
+            }
+            Self::Bundle { .. } => "check AWS_CA_BUNDLE",
+            Self::NeedsHttps { .. } => "use https:// in AWS_ENDPOINT_URL_STS",
+            Self::Invalid => "check AWS_ENDPOINT_URL",
+        };
+        BucketError::new(BucketErrorKind::Unavailable, format!("{self}; {remedy}"))
+    }
+}
+
+/// What may be shown of a response that reports an error.
+#[derive(Debug, Clone)]
+pub(super) struct ErrorResponse {
+    status: StatusCode,
+    code: Option<String>,
+    /// The bucket's region.
+    region: Option<String>,
+}
+
+/// Returns true for words such as `NoSuchKey`. Keys and tokens have digits, or only one case.
+fn is_code(text: &str) -> bool {
+    let letters = text.replace("SHA256", "").replace("MD5", "");
+    text.len() <= WORD_BYTES
+        && letters.starts_with(|c: char| c.is_ascii_uppercase())
+        && letters.contains(|c: char| c.is_ascii_lowercase())
+        && letters.chars().all(|c| c.is_ascii_alphabetic())
+}
+
+/// Returns true for words such as `eu-west-1`.
+fn is_region(text: &str) -> bool {
+    let Some((area, number)) = text.rsplit_once('-') else {
+        return false;
+    };
+    text.len() <= WORD_BYTES
+        && area.chars().all(|c| c.is_ascii_lowercase() || c == '-')
+        && number.parse::<u8>().is_ok()
+}
+
+/// Returns the kind, the cause and the remedy if the server has not found what a request names.
+fn diagnose_name(
+    code: &str,
+    action: BucketAction,
+) -> Option<(BucketErrorKind, &'static str, &'static str)> {
+    use BucketErrorKind::{Missing, Unavailable};
+    Some(match code {
+        "NoSuchBucket" => (
+            Missing,
+            "the bucket does not exist",
+            "create it, or correct the URL",
+        ),
+        "InvalidBucketName" => (
+            Missing,
+            "no bucket can have this name",
+            "write it in lower case, and check that AWS_ENDPOINT_URL has no wrong path",
+        ),
+        // The endpoint already names the bucket, so the server looks for an object of that name.
+        "NoSuchKey" if action == BucketAction::List => (
+            Unavailable,
+            "the response is no listing",
+            "leave the bucket's name out of AWS_ENDPOINT_URL",
+        ),
+        "NoSuchKey" => (Missing, "the object does not exist", "check the URL"),
+        "NoSuchUpload" => (
+            Missing,
+            "the server has dropped the upload",
+            "let the bucket's rules keep unfinished uploads for a day",
+        ),
+        _ => return None,
+    })
+}
+
+impl ErrorResponse {
+    /// `region` is the value of the header `x-amz-bucket-region`.
+    pub(super) fn new(status: StatusCode, region: Option<&str>, body: &str) -> Self {
+        let code = element(body, "Code").filter(|it| is_code(it));
+        let region = region.or_else(|| element(body, "Region"));
+        Self {
+            status,
+            code: code.map(str::to_owned),
+            region: region.filter(|it| is_region(it)).map(str::to_owned),
+        }
+    }
+
+    fn is_transient(&self) -> bool {
+        matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504)
+            || self.code.as_deref() == Some("RequestTimeout")
+    }
+
+    fn explain(&self, action: BucketAction) -> BucketError {
+        let (kind, cause, remedy) = self.diagnose(action);
+        BucketError::new(kind, format!("{cause} ({self}); {remedy}"))
+    }
+
+    /// Returns the kind, the cause and the remedy.
+    fn diagnose(&self, action: BucketAction) -> (BucketErrorKind, &'static str, String) {
+        use BucketErrorKind::{Clock, Credentials, Unavailable};
+        let code = self.code.as_deref().unwrap_or_default();
+        if let Some((kind, cause, remedy)) = diagnose_name(code, action) {
+            return (kind, cause, remedy.to_owned());
+        }
+        let (kind, cause, remedy) = match (code, self.status.as_u16()) {
+            ("InvalidAccessKeyId" | "SignatureDoesNotMatch", _)
+            | ("InvalidToken" | "InvalidTokenId", _) => (
+                Credentials,
+                "the credentials were refused",
+                "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
+            ),
+            ("ExpiredToken" | "TokenRefreshRequired", _) => (
+                Credentials,
+                "the credentials have expired",
+                "renew them, and restart a node that uses them",
+            ),
+            ("RequestTimeTooSkewed", _) => {
+                let now = UNIX_EPOCH + Duration::from_millis(clock::wall_ms());
+                let now = humantime::format_rfc3339_seconds(now);
+                let remedy = format!("correct this machine's clock, which shows {now}");
+                let cause = "the clocks of this machine and the server differ";
+                return (Clock, cause, remedy);
+            }
+            ("AuthorizationHeaderMalformed" | "IllegalLocationConstraintException", _)
+            | ("InvalidRegion" | "PermanentRedirect" | "TemporaryRedirect", _) => {
+                let region = self.region.as_deref().unwrap_or("the bucket's region");
+                let remedy = format!("set AWS_REGION to {region}");
+                return (Unavailable, "the bucket is in another region", remedy);
+            }
+            ("InvalidObjectState", _) => (
+                Unavailable,
+                "the object is archived",
+                "have the provider restore it first",
+            ),
+            ("InvalidRequest" | "MissingContentMD5", _) if action == BucketAction::Upload => (
+                Unavailable,
+                "the upload was refused",
+                "a bucket with Object Lock needs AWS_CHECKSUM_ALGORITHM=sha256",
+            ),
+            (_, 401 | 403) => return Self::denied(action),
+            ("", 300..=499) => (
+                Unavailable,
+                "the server's response is not one of S3",
+                "check the scheme, port and path in AWS_ENDPOINT_URL",
+            ),
+            _ => (
+                Unavailable,
+                "the request failed",
+                "see the provider's documentation of this error",
+            ),
+        };
+        (kind, cause, remedy.to_owned())
+    }
+
+    fn denied(action: BucketAction) -> (BucketErrorKind, &'static str, String) {
+        let cause = if action == BucketAction::Delete {
+            "the deletion was refused"
+        } else {
+            "access was denied"
+        };
+        let remedy = format!("give the credentials the right {}", action.right());
+        (BucketErrorKind::Credentials, cause, remedy)
+    }
+}
+
+impl fmt::Display for ErrorResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.code {
+            Some(code) => f.write_str(code),
+            None => write!(f, "HTTP {}", self.status.as_u16()),
+        }
+    }
+}

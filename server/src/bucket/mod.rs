@@ -1,0 +1,23 @@
+//! A client of S3-compatible storage, which knows nothing about backups.
+//!
+//! `object_store` signs and retries the requests, and `connector` sends them. The library's errors
+//! can quote tokens, so none leaves this module: `error` words each failure anew.
+//!
+//! Every call blocks, and does its hashing and TLS on the caller's thread. So a transfer takes no
+//! time from the threads that serve clients or run Raft.
+
+mod client;
+mod connector;
+mod error;
+mod settings;
+mod socket;
+#[cfg(test)]
+pub(crate) mod tests;
+mod transfer;
+mod url;
+mod xml;
+
+pub(crate) use self::client::Bucket;
+pub(crate) use self::error::{BucketError, BucketErrorKind};
+pub(crate) use self::transfer::{BucketDownload, BucketUpload};
+pub use self::url::BucketUrl;

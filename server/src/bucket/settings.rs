@@ -1,0 +1,315 @@
+//! The `AWS_` variables. They are no flags, so `conclave config` and process lists never show them.
+//!
+//! `object_store` gets only what is checked here. Left without credentials, it would ask the
+//! instance metadata service at a built-in address.
+
+use std::fs;
+use std::path::PathBuf;
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
+
+use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
+use super::socket::ServerUrl;
+use super::url::is_plain;
+
+const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
+const SECRET_KEY: &str = "AWS_SECRET_ACCESS_KEY";
+const SESSION_TOKEN: &str = "AWS_SESSION_TOKEN";
+const IDENTITY_FILE: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
+const ROLE: &str = "AWS_ROLE_ARN";
+const CONTAINER_SERVICE: &str = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+const CONTAINER_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
+const INSTANCE_SERVICE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
+const ENDPOINT: &str = "AWS_ENDPOINT_URL";
+const TOKEN_SERVICE: &str = "AWS_ENDPOINT_URL_STS";
+const DEFAULT_REGION: &str = "us-east-1";
+
+/// Where credentials come from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum CredentialSource {
+    Variables,
+    /// With the path of the token.
+    WebIdentity(String),
+    /// With the path of the token.
+    Container(String),
+    Instance,
+}
+
+impl CredentialSource {
+    /// Describes why the source gave no credentials.
+    pub(super) fn explain(&self, fault: &RequestFault) -> BucketError {
+        let (service, address, file) = match self {
+            Self::Variables => return fault.explain(BucketAction::Open),
+            Self::WebIdentity(file) => ("token", TOKEN_SERVICE, Some((IDENTITY_FILE, file))),
+            Self::Container(file) => ("metadata", CONTAINER_SERVICE, Some((CONTAINER_FILE, file))),
+            Self::Instance => ("metadata", INSTANCE_SERVICE, None),
+        };
+        if let Some((variable, path)) = file {
+            match fs::read_to_string(path) {
+                Err(error) => {
+                    return no_credentials(format!(
+                        "cannot read `{path}`: {error}; check {variable}"
+                    ));
+                }
+                // The library puts the file into a header as it is.
+                Ok(token) if variable == CONTAINER_FILE && token.contains(['\r', '\n']) => {
+                    return no_credentials(format!(
+                        "the token in `{path}` has a line break; remove it"
+                    ));
+                }
+                Ok(_) => {}
+            }
+        }
+        let cause = match fault {
+            RequestFault::Refused(_) => format!("{fault}; check the role, and who may assume it"),
+            RequestFault::UnknownAuthority { .. }
+            | RequestFault::Bundle { .. }
+            | RequestFault::NeedsHttps { .. } => fault.explain(BucketAction::Open).to_string(),
+            RequestFault::Invalid => format!("its response is invalid; check {address}"),
+            _ => format!("{fault}; check {address} and the network"),
+        };
+        no_credentials(format!(
+            "the {service} service gave no credentials: {cause}"
+        ))
+    }
+}
+
+fn no_credentials(text: String) -> BucketError {
+    BucketError::new(BucketErrorKind::Credentials, text)
+}
+
+fn wrong_setting(text: String) -> BucketError {
+    BucketError::new(BucketErrorKind::Settings, text)
+}
+
+/// The checked variables. It has no `Debug`, because the builder's shows the secret key.
+pub(super) struct BucketSettings {
+    pub(super) builder: AmazonS3Builder,
+    pub(super) source: CredentialSource,
+    /// The file of `AWS_CA_BUNDLE`.
+    pub(super) bundle: Option<PathBuf>,
+}
+
+impl BucketSettings {
+    /// Checks the variables that `lookup` returns. Touches neither a file nor the network.
+    pub(super) fn read(
+        bucket: &str,
+        lookup: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Self, BucketError> {
+        let variables = AwsVariables(lookup);
+        let (builder, source) = variables.credentials()?;
+        let region = variables.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
+        if let Some((name, region)) = &region
+            && !region.chars().all(is_plain)
+        {
+            let text = format!("{name} must be the name of a region, such as eu-west-1");
+            return Err(wrong_setting(text));
+        }
+        let mut builder = builder
+            .with_bucket_name(bucket)
+            .with_region(region.map_or_else(|| DEFAULT_REGION.to_owned(), |it| it.1))
+            // Some providers refuse to delete many objects with one request.
+            .with_disable_bulk_delete(true)
+            .with_allow_http(true);
+        builder = match variables.url(&["AWS_ENDPOINT_URL_S3", ENDPOINT])? {
+            Some(endpoint) => builder.with_endpoint(endpoint),
+            None => {
+                // Amazon's certificates do not cover a host name with further dots.
+                let fits_host = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+                builder.with_virtual_hosted_style_request(bucket.chars().all(fits_host))
+            }
+        };
+        if let Some(algorithm) = variables.get("AWS_CHECKSUM_ALGORITHM") {
+            let algorithm = algorithm.parse::<Checksum>().map_err(|()| {
+                wrong_setting("AWS_CHECKSUM_ALGORITHM must be sha256 or crc64nvme".to_owned())
+            })?;
+            builder = builder.with_checksum_algorithm(algorithm);
+        }
+        Ok(Self {
+            builder,
+            source,
+            bundle: variables.get("AWS_CA_BUNDLE").map(PathBuf::from),
+        })
+    }
+}
+
+/// An error names a variable, and never its value.
+struct AwsVariables<'a>(&'a dyn Fn(&str) -> Option<String>);
+
+impl AwsVariables<'_> {
+    /// A value from a file often ends with a line break, and a template's may be empty.
+    fn get(&self, name: &str) -> Option<String> {
+        let value = (self.0)(name)?;
+        Some(value.trim().to_owned()).filter(|it| !it.is_empty())
+    }
+
+    /// Returns the name and the value of the first variable that is set.
+    fn first(&self, names: &[&'static str]) -> Option<(&'static str, String)> {
+        names.iter().find_map(|&name| Some((name, self.get(name)?)))
+    }
+
+    fn url(&self, names: &[&'static str]) -> Result<Option<String>, BucketError> {
+        let Some((name, url)) = self.first(names) else {
+            return Ok(None);
+        };
+        let server = url.parse().ok().as_ref().and_then(ServerUrl::of);
+        if server.is_none() || url.contains(['?', '#', '@']) {
+            return Err(wrong_setting(format!(
+                "{name} must be http://HOST[:PORT] or https://HOST[:PORT], without a user or a query"
+            )));
+        }
+        Ok(Some(url))
+    }
+
+    /// Returns two values that are useless alone. Half a source never leads to the next source.
+    fn pair(&self, one: &str, other: &str) -> Result<Option<(String, String)>, BucketError> {
+        let (set, unset) = match (self.get(one), self.get(other)) {
+            (Some(_), None) => (one, other),
+            (None, Some(_)) => (other, one),
+            (first, second) => return Ok(first.zip(second)),
+        };
+        Err(no_credentials(format!(
+            "the credentials are incomplete: {set} is set, but {unset} is not"
+        )))
+    }
+
+    fn credentials(&self) -> Result<(AmazonS3Builder, CredentialSource), BucketError> {
+        let builder = AmazonS3Builder::new();
+        if let Some((id, secret)) = self.pair(KEY_ID, SECRET_KEY)? {
+            // These two are sent in headers.
+            for name in [KEY_ID, SESSION_TOKEN] {
+                let value = self.get(name).unwrap_or_default();
+                if !value.chars().all(|c| c.is_ascii_graphic()) {
+                    let text = format!("{name} must be one word of printable ASCII");
+                    return Err(wrong_setting(text));
+                }
+            }
+            let mut builder = builder
+                .with_access_key_id(id)
+                .with_secret_access_key(secret);
+            if let Some(token) = self.get(SESSION_TOKEN) {
+                builder = builder.with_token(token);
+            }
+            return Ok((builder, CredentialSource::Variables));
+        }
+        if let Some((file, role)) = self.pair(IDENTITY_FILE, ROLE)? {
+            let builder = self
+                .with_token_service(builder)?
+                .with_config(AmazonS3ConfigKey::WebIdentityTokenFile, &file)
+                .with_config(AmazonS3ConfigKey::RoleArn, role);
+            return Ok((builder, CredentialSource::WebIdentity(file)));
+        }
+        if let Some((service, file)) = self.pair(CONTAINER_SERVICE, CONTAINER_FILE)? {
+            self.url(&[CONTAINER_SERVICE])?;
+            let builder = builder
+                .with_config(AmazonS3ConfigKey::ContainerCredentialsFullUri, service)
+                .with_config(AmazonS3ConfigKey::ContainerAuthorizationTokenFile, &file);
+            return Ok((builder, CredentialSource::Container(file)));
+        }
+        if let Some(service) = self.url(&[INSTANCE_SERVICE])? {
+            let builder = builder.with_metadata_endpoint(service.trim_end_matches('/'));
+            return Ok((builder, CredentialSource::Instance));
+        }
+        Err(no_credentials(format!(
+            "no credentials are set; set {KEY_ID} and {SECRET_KEY}, or {IDENTITY_FILE} and {ROLE}, \
+             or name a metadata service in {CONTAINER_SERVICE} or {INSTANCE_SERVICE}"
+        )))
+    }
+
+    /// As with Amazon's tools, `AWS_ENDPOINT_URL` also names the token service.
+    fn with_token_service(&self, builder: AmazonS3Builder) -> Result<AmazonS3Builder, BucketError> {
+        let session = self.get("AWS_ROLE_SESSION_NAME");
+        let session = session.unwrap_or_else(|| "conclave".to_owned());
+        let builder = builder.with_config(AmazonS3ConfigKey::RoleSessionName, session);
+        Ok(match self.url(&[TOKEN_SERVICE, ENDPOINT])? {
+            Some(service) => builder.with_config(AmazonS3ConfigKey::StsEndpoint, service),
+            None => builder,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bucket::tests::lookup;
+
+    const KEYS: &str = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=hidden";
+
+    fn read(bucket: &str, variables: &str) -> Result<BucketSettings, BucketError> {
+        BucketSettings::read(bucket, &lookup(variables))
+    }
+
+    fn refusal(variables: &str) -> String {
+        let error = read("acme", variables).err().expect(variables).to_string();
+        assert!(!error.contains("hidden"), "{error}");
+        error
+    }
+
+    #[test]
+    fn missing_or_incomplete_credentials_never_reach_the_library() {
+        for variables in [
+            "",
+            "AWS_ACCESS_KEY_ID= AWS_SECRET_ACCESS_KEY=\n",
+            "AWS_SESSION_TOKEN=hidden",
+            "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI=/path",
+        ] {
+            assert!(refusal(variables).starts_with("no credentials are set; set AWS_"));
+        }
+        for (set, unset) in [
+            (KEY_ID, SECRET_KEY),
+            (SECRET_KEY, KEY_ID),
+            (IDENTITY_FILE, ROLE),
+            (ROLE, IDENTITY_FILE),
+            (CONTAINER_SERVICE, CONTAINER_FILE),
+            (CONTAINER_FILE, CONTAINER_SERVICE),
+        ] {
+            let error = refusal(&format!("{set}=hidden {INSTANCE_SERVICE}=http://localhost"));
+            let cause = format!("{set} is set, but {unset} is not");
+            assert!(error.ends_with(&cause), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_variable_is_named_without_its_value() {
+        for (name, value) in [
+            (ENDPOINT, "hidden:9000"),
+            (ENDPOINT, "ftp://hidden"),
+            (ENDPOINT, "http://"),
+            (ENDPOINT, "http://hidden:99999"),
+            (ENDPOINT, "https://id:hidden@host"),
+            (ENDPOINT, "https://host/?hidden"),
+            (SESSION_TOKEN, "hidden\nhidden"),
+            ("AWS_REGION", "hidden/"),
+            ("AWS_CHECKSUM_ALGORITHM", "hidden"),
+        ] {
+            let error = refusal(&format!("{KEYS} {name}={value}"));
+            assert!(error.starts_with(&format!("{name} must be")), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_amazon_gets_the_bucket_in_the_host_name() {
+        for (bucket, more, expected) in [
+            ("acme", "", "true"),
+            ("acme.example", "", "false"),
+            ("acme", "AWS_ENDPOINT_URL=http://[::1]:9000/", "false"),
+        ] {
+            let settings = read(bucket, &format!("{KEYS} {more}")).unwrap();
+            let key = AmazonS3ConfigKey::VirtualHostedStyleRequest;
+            assert_eq!(settings.builder.get_config_value(&key).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn the_token_of_a_web_identity_goes_to_the_own_endpoint() {
+        let variables = format!("{IDENTITY_FILE}=token {ROLE}=role {ENDPOINT}=https://localhost");
+        let settings = read("acme", &variables).unwrap();
+        let key = AmazonS3ConfigKey::StsEndpoint;
+        let service = settings.builder.get_config_value(&key);
+        assert_eq!(service.as_deref(), Some("https://localhost"));
+        assert_eq!(
+            settings.source,
+            CredentialSource::WebIdentity("token".to_owned())
+        );
+    }
+}

@@ -1,0 +1,291 @@
+//! The client against a scripted server on this machine.
+
+mod logins;
+
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::settings::BucketSettings;
+use super::socket::ProgressWatch;
+use super::transfer::PART_BYTES;
+use super::{Bucket, BucketDownload, BucketError, BucketUpload, BucketUrl};
+
+const KEYS: &str =
+    "AWS_ACCESS_KEY_ID=hidden1 AWS_SECRET_ACCESS_KEY=hidden2 AWS_SESSION_TOKEN=hidden3";
+const NO_STALL: Duration = Duration::from_secs(60);
+pub(crate) const BEGUN: &str = "<Result><UploadId>up</UploadId></Result>";
+
+/// Returns the variables of a text such as `A=1 B=2`.
+pub(super) fn lookup(variables: &str) -> impl Fn(&str) -> Option<String> {
+    move |name| {
+        let mut pairs = variables.split(' ').filter_map(|it| it.split_once('='));
+        pairs.find(|it| it.0 == name).map(|it| it.1.to_owned())
+    }
+}
+
+/// A server that passes the head of each request to a script, and then closes the connection.
+pub(crate) struct ScriptedS3 {
+    endpoint: String,
+    /// The first line and the body's length of each request.
+    pub(crate) requests: Arc<Mutex<Vec<(String, u64)>>>,
+}
+
+impl ScriptedS3 {
+    pub(crate) fn start(script: impl Fn(&str, &TcpStream) + Send + 'static) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = Self {
+            endpoint: format!("http://{}", listener.local_addr().unwrap()),
+            requests: Arc::default(),
+        };
+        let requests = server.requests.clone();
+        thread::spawn(move || {
+            for socket in listener.incoming().map(Result::unwrap) {
+                let (mut input, mut head) = (BufReader::new(&socket), String::new());
+                while input.read_line(&mut head).unwrap() > 2 {}
+                let mut lines = head.lines();
+                let first = lines.next().unwrap_or_default().to_owned();
+                let length = lines.find_map(|line| line.strip_prefix("content-length: "));
+                let mut body = input.take(length.map_or(0, |it| it.parse().unwrap()));
+                let bytes = io::copy(&mut body, &mut io::sink()).unwrap();
+                requests.lock().push((first, bytes));
+                script(&head, &socket);
+            }
+        });
+        server
+    }
+
+    fn client(&self, credentials: &str, watch: ProgressWatch) -> Bucket {
+        let variables = format!("{credentials} AWS_ENDPOINT_URL={}", self.endpoint);
+        let settings = BucketSettings::read("acme", &lookup(&variables)).unwrap();
+        Bucket::with(settings, watch).unwrap()
+    }
+
+    pub(crate) fn bucket(&self) -> Bucket {
+        self.client(KEYS, watch(NO_STALL))
+    }
+}
+
+fn watch(limit: Duration) -> ProgressWatch {
+    let report = Arc::new(|| {});
+    ProgressWatch { limit, report }
+}
+
+/// Sends a response that announces `length` bytes.
+fn send(mut socket: &TcpStream, status: u16, length: usize, body: &str) {
+    let head = format!("HTTP/1.1 {status} X\r\netag: \"e\"\r\ncontent-length: {length}\r\n\r\n");
+    socket.write_all((head + body).as_bytes()).unwrap();
+}
+
+pub(crate) fn reply(socket: &TcpStream, status: u16, body: &str) {
+    send(socket, status, body.len(), body);
+}
+
+fn prefix() -> BucketUrl {
+    BucketUrl::parse("s3://acme/prod/").unwrap()
+}
+
+fn names(bucket: &Bucket) -> Result<Vec<String>, BucketError> {
+    bucket.list(&prefix(), |name, _| Some(name.to_owned()))
+}
+
+fn page(keys: &[&str], more: &str) -> String {
+    let time = "<LastModified>2027-01-01T00:00:00Z</LastModified>";
+    let object = |key: &&str| format!("<Contents><Key>{key}</Key><Size>1</Size>{time}</Contents>");
+    let objects: String = keys.iter().map(object).collect();
+    format!("<ListBucketResult>{objects}{more}</ListBucketResult>")
+}
+
+#[test]
+fn a_listing_reads_every_page_whatever_the_foreign_names_are() {
+    let server = ScriptedS3::start(|head, socket| {
+        let body = if head.contains("continuation-token=next") {
+            let folders = "<CommonPrefixes><Prefix>prod//</Prefix></CommonPrefixes>\
+                           <CommonPrefixes><Prefix>prod/../</Prefix></CommonPrefixes>";
+            page(&["prod/b", "prod/deeper/c"], folders)
+        } else {
+            let keys = ["prod/", "prod/..", "prod/a", "prod/a\tb", "prod/a&#x1;"];
+            page(&keys, "<NextContinuationToken>next</NextContinuationToken>")
+        };
+        reply(socket, 200, &body);
+    });
+    assert_eq!(names(&server.bucket()).unwrap(), ["a", "b"]);
+    assert_eq!(
+        server.requests.lock()[0].0,
+        "GET /acme?delimiter=%2F&list-type=2&prefix=prod%2F HTTP/1.1"
+    );
+}
+
+#[test]
+fn a_web_page_is_no_empty_listing() {
+    let server = ScriptedS3::start(|_, socket| reply(socket, 200, "<html></html>"));
+    let error = names(&server.bucket()).unwrap_err().to_string();
+    assert!(error.ends_with("S3; check AWS_ENDPOINT_URL"), "{error}");
+}
+
+#[test]
+fn each_refusal_has_its_own_message_without_the_echoed_credentials() {
+    for (status, code, expected) in [
+        (
+            403,
+            "SignatureDoesNotMatch",
+            "refused (SignatureDoesNotMatch); check AWS_",
+        ),
+        (400, "ExpiredToken", "expired (ExpiredToken); renew"),
+        (
+            403,
+            "AccessDenied",
+            "(AccessDenied); give the credentials the right s3:ListBucket",
+        ),
+        (
+            301,
+            "PermanentRedirect",
+            "(PermanentRedirect); set AWS_REGION to eu-west-1",
+        ),
+        (
+            403,
+            "RequestTimeTooSkewed",
+            "differ (RequestTimeTooSkewed); correct",
+        ),
+        (404, "NoSuchBucket", "does not exist (NoSuchBucket); create"),
+        (400, "InvalidBucketName", "write it in lower case"),
+        (404, "NoSuchKey", "name out of AWS_ENDPOINT_URL"),
+        (503, "SlowDown", "failed (SlowDown); see"),
+        (403, "hidden3", "denied (HTTP 403)"),
+    ] {
+        let server = ScriptedS3::start(move |head, socket| {
+            assert!(head.contains("hidden1") && head.contains("hidden3"));
+            let more = format!("<Region>eu-west-1</Region><Message>{head}</Message>");
+            reply(
+                socket,
+                status,
+                &format!("<Error><Code>{code}</Code>{more}</Error>"),
+            );
+        });
+        let error = names(&server.bucket()).unwrap_err().to_string();
+        assert!(error.starts_with("cannot list `s3://acme/prod/`: "));
+        assert!(error.contains(expected), "{error}");
+        assert!(!error.contains("hidden"), "{error}");
+        let attempts = if status == 503 { 4 } else { 1 };
+        assert_eq!(server.requests.lock().len(), attempts, "{code}");
+    }
+}
+
+#[test]
+fn an_upload_has_equal_parts_and_can_fail_inside_a_success() {
+    let server = ScriptedS3::start(|head, socket| {
+        let body = if head.contains("?uploads") {
+            BEGUN
+        } else if head.starts_with("POST") {
+            "<Error><Code>InvalidPart</Code><Message>hidden3</Message></Error>"
+        } else {
+            ""
+        };
+        reply(socket, 200, body);
+    });
+    let mut upload = BucketUpload::begin(&server.bucket(), &prefix().join("a"), 0).unwrap();
+    let chunk = Bytes::from(vec![7; 3 << 20]);
+    for _ in 0..6 {
+        upload.write(chunk.clone()).unwrap();
+    }
+    let error = upload.complete().unwrap_err().to_string();
+    assert!(error.contains("failed (InvalidPart); see"), "{error}");
+    upload.abort().unwrap();
+
+    let requests = server.requests.lock();
+    let parts = requests.iter().filter(|it| it.0.starts_with("PUT"));
+    let sizes = Vec::from_iter(parts.map(|it| it.1 as usize));
+    assert_eq!(sizes, [PART_BYTES, PART_BYTES, 2 << 20]);
+    let last = &requests.last().unwrap().0;
+    assert_eq!(last, "DELETE /acme/prod/a?uploadId=up HTTP/1.1");
+}
+
+#[test]
+fn an_upload_that_the_server_has_dropped_counts_as_aborted() {
+    let server = ScriptedS3::start(|head, socket| {
+        if head.contains("?uploads") {
+            return reply(socket, 200, BEGUN);
+        }
+        reply(socket, 404, "<Error><Code>NoSuchUpload</Code></Error>");
+    });
+    let mut upload = BucketUpload::begin(&server.bucket(), &prefix().join("a"), 0).unwrap();
+    upload.write(Bytes::from("x")).unwrap();
+    let error = upload.complete().unwrap_err().to_string();
+    assert!(error.contains("has dropped the upload"), "{error}");
+    upload.abort().unwrap();
+}
+
+#[test]
+fn a_deletion_takes_one_plain_request_and_names_the_way_without_it() {
+    let denied = "<Error><Code>AccessDenied</Code></Error>";
+    let server = ScriptedS3::start(move |_, socket| reply(socket, 403, denied));
+    let error = server.bucket().delete(&prefix().join("a")).unwrap_err();
+    assert!(error.to_string().ends_with("-backup-keep all"), "{error}");
+    assert_eq!(server.requests.lock()[0].0, "DELETE /acme/prod/a HTTP/1.1");
+}
+
+#[test]
+fn a_cut_download_never_looks_like_the_end() {
+    let server = ScriptedS3::start(|head, socket| {
+        if !head.contains("range: ") {
+            send(socket, 200, 10, "half");
+        }
+    });
+    let mut download = BucketDownload::begin(&server.bucket(), &prefix().join("a")).unwrap();
+    for _ in 0..2 {
+        let error = download.read_to_end(&mut Vec::new()).unwrap_err();
+        assert!(error.to_string().contains("was cut"), "{error}");
+    }
+    assert!(download.failure.is_some());
+}
+
+#[test]
+fn a_download_that_stalls_fails_without_a_retry() {
+    let server = ScriptedS3::start(|_, mut socket| {
+        send(socket, 200, 10, "half");
+        // Returns when the client gives up.
+        drop(socket.read_exact(&mut [0]));
+    });
+    let bucket = server.client(KEYS, watch(Duration::from_secs(2)));
+    let mut download = BucketDownload::begin(&bucket, &prefix().join("a")).unwrap();
+    let error = download.read_to_end(&mut Vec::new()).unwrap_err();
+    assert!(error.to_string().contains("not responded"), "{error}");
+}
+
+#[test]
+fn only_time_without_progress_is_limited() {
+    const LIMIT: Duration = Duration::from_secs(2);
+    const BYTES: usize = 30;
+    let server = ScriptedS3::start(|head, mut socket| {
+        if head.contains("list-type") {
+            // Returns when the client gives up.
+            drop(socket.read_exact(&mut [0]));
+            return;
+        }
+        send(socket, 200, BYTES, "");
+        for _ in 0..BYTES {
+            thread::sleep(LIMIT / 20);
+            socket.write_all(b"x").unwrap();
+        }
+    });
+    let reports = Arc::new(AtomicUsize::new(0));
+    let counted = reports.clone();
+    let report = Arc::new(move || {
+        counted.fetch_add(1, Ordering::Relaxed);
+    });
+    let limit = LIMIT;
+    let bucket = server.client(KEYS, ProgressWatch { limit, report });
+    let mut download = BucketDownload::begin(&bucket, &prefix().join("a")).unwrap();
+    assert_eq!(download.read_to_end(&mut Vec::new()).unwrap(), BYTES);
+    assert!(reports.load(Ordering::Relaxed) > 2);
+
+    let error = names(&bucket).unwrap_err().to_string();
+    assert!(error.contains("has not responded for 2 s"), "{error}");
+    assert_eq!(server.requests.lock().len(), 2, "a stall is not retried");
+}

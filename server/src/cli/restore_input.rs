@@ -1,0 +1,291 @@
+//! What `restore --in` names: a file, a pipe, an object, or the newest backup below a prefix.
+//!
+//! It never falls back to an older backup, because that would silently lose writes.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use super::backup::multi_file;
+use super::backup_source::PROGRESS;
+use super::revisions::date;
+use super::tool::{Status, ToolError};
+use crate::backup::ScheduledBackup;
+use crate::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
+use crate::runtime::clock;
+
+/// An open backup.
+pub(super) struct RestoreInput {
+    /// The file's path, or the object's URL.
+    pub(super) path: PathBuf,
+    /// The file with the multi-master keys, if one lies beside the backup.
+    pub(super) second_file: Option<PathBuf>,
+    pub(super) reader: RestoreReader,
+}
+
+pub(super) enum RestoreReader {
+    Local(Box<dyn Read + Send>),
+    Object(Box<ObjectReader>),
+}
+
+/// A download that reports its progress.
+pub(super) struct ObjectReader {
+    download: BucketDownload,
+    /// The backup before this one, if this one was chosen as the newest.
+    previous: Option<BucketUrl>,
+    reported_at: Instant,
+    say: fn(&str),
+}
+
+impl From<BucketError> for ToolError {
+    fn from(error: BucketError) -> Self {
+        let status = match error.kind {
+            BucketErrorKind::Settings => Status::Usage,
+            BucketErrorKind::Credentials => Status::Denied,
+            BucketErrorKind::Missing => Status::NoInput,
+            BucketErrorKind::Clock => Status::Clock,
+            BucketErrorKind::Unavailable => Status::Unavailable,
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
+impl RestoreInput {
+    pub(super) fn open(path: &Path, say: fn(&str)) -> Result<Self, ToolError> {
+        if let Some(url) = path.to_str().filter(|text| BucketUrl::has_scheme(text)) {
+            let wrong = |reason: &str| ToolError::new(Status::Usage, format!("--in: {reason}"));
+            return Self::download(BucketUrl::parse(url).map_err(wrong)?, say);
+        }
+        let file = open_local(path, say).map_err(|error| unreadable_file(path, &error))?;
+        Ok(Self {
+            path: path.to_owned(),
+            second_file: find_multi_file(path),
+            reader: RestoreReader::Local(file),
+        })
+    }
+
+    fn download(mut url: BucketUrl, say: fn(&str)) -> Result<Self, ToolError> {
+        let (bucket, mut previous) = (Bucket::open(&url, || {})?, None);
+        let download = match BucketLookup::of(&bucket, &url)? {
+            BucketLookup::Object(download) => *download,
+            BucketLookup::Prefix(backups) => {
+                (url, previous) = choose(&url.into_prefix(), backups)?;
+                say(&format!("the newest backup is `{url}`"));
+                BucketDownload::begin(&bucket, &url)?
+            }
+        };
+        say(&format!("reading {} bytes", download.bytes));
+        Ok(Self {
+            path: url.to_string().into(),
+            second_file: None,
+            reader: RestoreReader::Object(Box::new(ObjectReader {
+                download,
+                previous,
+                reported_at: clock::now(),
+                say,
+            })),
+        })
+    }
+}
+
+/// What a URL names.
+enum BucketLookup {
+    Object(Box<BucketDownload>),
+    /// With the scheduled backups below it, and their sizes.
+    Prefix(Vec<(ScheduledBackup, u64)>),
+}
+
+impl BucketLookup {
+    fn of(bucket: &Bucket, url: &BucketUrl) -> Result<Self, BucketError> {
+        let list = || {
+            let prefix = url.clone().into_prefix();
+            bucket.list(&prefix, |name, bytes| {
+                Some((ScheduledBackup::of(name)?, bytes))
+            })
+        };
+        if url.is_prefix() {
+            return list().map(Self::Prefix);
+        }
+        let download = BucketDownload::begin(bucket, url);
+        let may_be_prefix = match &download {
+            // Some servers show a folder as an empty object.
+            Ok(download) => download.bytes == 0,
+            Err(error) => error.kind == BucketErrorKind::Missing,
+        };
+        // `-backup-url` takes a prefix without its last `/`, so the same text works here.
+        if may_be_prefix
+            && let Ok(backups) = list()
+            && !backups.is_empty()
+        {
+            return Ok(Self::Prefix(backups));
+        }
+        Ok(Self::Object(Box::new(download?)))
+    }
+}
+
+/// Returns the newest of the backups below a prefix, and the one before it. Each comes with its size.
+fn choose(
+    prefix: &BucketUrl,
+    backups: Vec<(ScheduledBackup, u64)>,
+) -> Result<(BucketUrl, Option<BucketUrl>), ToolError> {
+    let mut clusters = BTreeMap::<String, Vec<_>>::new();
+    for (backup, bytes) in backups {
+        let of_cluster = clusters.entry(backup.cluster().to_owned()).or_default();
+        of_cluster.push((backup, bytes));
+    }
+    let clusters = clusters.values_mut();
+    let mut newest = Vec::from_iter(clusters.filter_map(|backups| {
+        let first = ScheduledBackup::take_newest(backups)?;
+        Some((first, ScheduledBackup::take_newest(backups)))
+    }));
+    let url = |backup: &ScheduledBackup| prefix.join(&backup.name());
+    if let [((backup, _), previous)] = &newest[..] {
+        return Ok((url(backup), previous.as_ref().map(|it| url(&it.0))));
+    }
+    if newest.is_empty() {
+        let text =
+            format!("`{prefix}` has no scheduled backup; check the prefix, or name an object");
+        return Err(ToolError::new(Status::NoInput, text));
+    }
+    let mut text = format!(
+        "`{prefix}` has backups of {} clusters, and the newest may be that of an empty one. \
+         Pass one of these URLs to --in:",
+        newest.len()
+    );
+    newest.sort_by_key(|((backup, _), _)| backup.wall_ms());
+    for ((backup, bytes), _) in newest.iter().rev() {
+        let time = date(backup.wall_ms());
+        text += &format!("\n  {}  {time}  {bytes} bytes", url(backup));
+    }
+    Err(ToolError::new(Status::Usage, text))
+}
+
+impl RestoreReader {
+    /// Corrects the error of a failed reading: a cut download says nothing about the backup.
+    pub(super) fn blame(&self, error: ToolError) -> ToolError {
+        let Self::Object(object) = self else {
+            return error;
+        };
+        if let Some(failure) = &object.download.failure {
+            return failure.clone().into();
+        }
+        match &object.previous {
+            Some(url) if error.status == Status::Data => ToolError::new(
+                Status::Data,
+                format!(
+                    "{error}\nthe previous backup is `{url}`; to restore it, pass that URL to --in"
+                ),
+            ),
+            _ => error,
+        }
+    }
+}
+
+impl Read for RestoreReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let object = match self {
+            Self::Local(file) => return file.read(buffer),
+            Self::Object(object) => object,
+        };
+        let length = object.download.read(buffer)?;
+        if clock::since(object.reported_at) > PROGRESS {
+            object.reported_at = clock::now();
+            let (received, bytes) = (object.download.received_bytes, object.download.bytes);
+            (object.say)(&format!("{received} of {bytes} bytes"));
+        }
+        Ok(length)
+    }
+}
+
+fn unreadable_file(path: &Path, error: &io::Error) -> ToolError {
+    let error = ToolError::reading(path, error);
+    if !path.to_string_lossy().contains("://") {
+        return error;
+    }
+    // The URL is not quoted, because a signed one contains credentials.
+    let text = "--in takes no other URL than s3://BUCKET/PREFIX/; \
+                the server's address belongs in AWS_ENDPOINT_URL";
+    ToolError::new(error.status, text.to_owned())
+}
+
+fn open_local(path: &Path, say: fn(&str)) -> io::Result<Box<dyn Read + Send>> {
+    if path == Path::new("-") {
+        return Ok(Box::new(io::stdin()));
+    }
+    let file = File::open(path)?;
+    if let Some(found) = file.metadata().ok().filter(std::fs::Metadata::is_file) {
+        say(&format!("reading {} bytes", found.len()));
+    }
+    Ok(Box::new(file))
+}
+
+/// Returns a path, and its target if it is a link such as `latest`.
+fn with_target(path: &Path) -> impl Iterator<Item = PathBuf> {
+    [Some(path.to_owned()), path.canonicalize().ok()]
+        .into_iter()
+        .flatten()
+}
+
+fn find_multi_file(path: &Path) -> Option<PathBuf> {
+    let mut files = with_target(path).map(|name| multi_file(&name));
+    files.find(|file| path != Path::new("-") && file.symlink_metadata().is_ok())
+}
+
+/// Returns true if a file or an object has the name of a scheduled backup.
+pub(super) fn is_scheduled(path: &Path) -> bool {
+    with_target(path).any(|path| {
+        let name = path.file_name().and_then(|name| name.to_str());
+        name.and_then(ScheduledBackup::of).is_some()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the name of a backup of 1 January 2027.
+    fn name(node: &str, hour: u8, cluster: &str, number: u64) -> String {
+        format!("{node}-20270101T{hour:02}0000Z-{cluster}-{number}.backup")
+    }
+
+    fn chosen(names: &[&String]) -> Result<(String, Option<String>), ToolError> {
+        let backups = names.iter().map(|it| (ScheduledBackup::of(it).unwrap(), 7));
+        let (newest, previous) = choose(&BucketUrl::parse("s3://b").unwrap(), backups.collect())?;
+        let name = |url: BucketUrl| url.to_string().replace("s3://b/", "");
+        Ok((name(newest), previous.map(name)))
+    }
+
+    #[test]
+    fn times_order_the_nodes_and_numbers_order_the_backups_of_one_node() {
+        let before_reset_of_clock = name("a", 23, "c", 9);
+        let (of_a, of_b) = (name("a", 5, "c", 10), name("b-1", 6, "c", 2));
+        let found = chosen(&[&before_reset_of_clock, &of_b, &of_a]).unwrap();
+        assert_eq!(found, (of_b, Some(of_a.clone())));
+        assert_eq!(chosen(&[&of_a]).unwrap(), (of_a, None));
+    }
+
+    #[test]
+    fn no_cluster_or_several_are_refused() {
+        assert_eq!(chosen(&[]).unwrap_err().status, Status::NoInput);
+        let (old, full) = (name("a", 1, "full", 1), name("a", 2, "full", 2));
+        let empty = name("a", 3, "empty", 1);
+        let error = chosen(&[&old, &full, &empty]).unwrap_err().to_string();
+        assert_eq!(
+            Vec::from_iter(error.lines().skip(1)),
+            [
+                format!("  s3://b/{empty}  2027-01-01T03:00:00Z  7 bytes"),
+                format!("  s3://b/{full}  2027-01-01T02:00:00Z  7 bytes"),
+            ]
+        );
+    }
+
+    #[test]
+    fn a_scheduled_name_is_recognised_in_a_path_and_in_a_url() {
+        let name = name("a", 1, "c", 1);
+        assert!(is_scheduled(Path::new(&format!("folder/{name}"))));
+        assert!(is_scheduled(Path::new(&format!("s3://b/prod/{name}"))));
+        assert!(!is_scheduled(Path::new(&format!("{name}/nightly.backup"))));
+    }
+}

@@ -1,0 +1,96 @@
+//! Notices the members' restarts. Each handshake names the sender's process, so a process is noticed
+//! even if it ends before anybody asks for its status.
+
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use crate::raft::NodeId;
+use crate::runtime::clock;
+
+/// Most processes that are remembered, and most restarts that wait to be taken. The oldest go first.
+const LIMIT: usize = 256;
+
+/// This node's time from one start to its stop.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnProcess {
+    number: u64,
+    started: Instant,
+}
+
+impl OwnProcess {
+    /// Returns a process that starts now, with a random number.
+    #[must_use]
+    pub fn starting() -> Self {
+        Self {
+            number: rand::random(),
+            started: clock::now(),
+        }
+    }
+
+    pub(in crate::network) fn report(self) -> ProcessReport {
+        ProcessReport {
+            number: self.number,
+            uptime_ms: clock::millis(clock::since(self.started)),
+        }
+    }
+}
+
+/// Ends a member's first frame. Versions before 0.8.0 neither send nor read it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::network) struct ProcessReport {
+    number: u64,
+    uptime_ms: u64,
+}
+
+/// The processes that members have named, and the restarts among them.
+#[derive(Debug, Default)]
+pub(super) struct MemberProcesses {
+    /// Earlier processes stay, because a late handshake of one of them is no restart.
+    known: VecDeque<(NodeId, u64)>,
+    restarts: VecDeque<(NodeId, Instant)>,
+}
+
+impl MemberProcesses {
+    pub(super) fn note(&mut self, id: NodeId, process: ProcessReport) {
+        if self.known.contains(&(id, process.number)) {
+            return;
+        }
+        if self.known.iter().any(|(member, _)| *member == id) {
+            let (now, uptime) = (clock::now(), Duration::from_millis(process.uptime_ms));
+            let started = now.checked_sub(uptime).unwrap_or(now);
+            push_bounded(&mut self.restarts, (id, started));
+        }
+        push_bounded(&mut self.known, (id, process.number));
+    }
+
+    pub(super) fn take_restarts(&mut self) -> Vec<(NodeId, Instant)> {
+        self.restarts.drain(..).collect()
+    }
+}
+
+fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
+    if queue.len() == LIMIT {
+        queue.pop_front();
+    }
+    queue.push_back(item);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_further_process_of_a_member_is_one_restart() {
+        let mut processes = MemberProcesses::default();
+        let [first, second, third, other] = [(); 4].map(|()| OwnProcess::starting());
+        processes.note(2, other.report());
+        for process in [first, first, second, first, third, second, third] {
+            processes.note(1, process.report());
+        }
+        let members: Vec<_> = processes.take_restarts().iter().map(|it| it.0).collect();
+        assert_eq!(members, [1, 1]);
+        assert_eq!(processes.take_restarts(), []);
+    }
+}
