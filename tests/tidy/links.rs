@@ -7,14 +7,14 @@ use std::{fs, iter};
 
 use super::{SourceFile, assert_none, sources};
 
-fn is_page(source: &SourceFile) -> bool {
-    let is_markdown = source.path.extension().is_some_and(|name| name == "md");
-    let folder = source.path.parent();
-    is_markdown && folder.is_some_and(|folder| folder == Path::new("") || folder.ends_with("docs"))
+/// Returns every Markdown file of the repository.
+pub(super) fn pages() -> Vec<SourceFile> {
+    let is_markdown = |it: &SourceFile| it.path.extension().is_some_and(|name| name == "md");
+    sources().into_iter().filter(is_markdown).collect()
 }
 
 /// Returns the numbered lines outside of code blocks.
-fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
+pub(super) fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut is_code = false;
     (1..).zip(text.lines()).filter(move |(_, line)| {
         let is_fence = line.trim_start().starts_with("```");
@@ -24,7 +24,7 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Returns the targets of the links and pictures in a line.
-fn targets(line: &str) -> impl Iterator<Item = &str> {
+pub(super) fn targets(line: &str) -> impl Iterator<Item = &str> {
     let kinds = [("](", ')'), ("src=\"", '"'), ("srcset=\"", '"')];
     kinds.into_iter().flat_map(move |(start, end)| {
         let rests = line.split(start).skip(1);
@@ -50,11 +50,12 @@ fn anchors(text: &str) -> BTreeSet<String> {
     anchors
 }
 
-fn exists(page: &SourceFile, target: &str) -> bool {
+/// Returns whether a link on the page at this path of the repository works.
+pub(super) fn exists(page: &Path, target: &str) -> bool {
     let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
     let path = match file {
-        "" => page.path.clone(),
-        file => page.path.with_file_name(file),
+        "" => page.to_owned(),
+        file => page.with_file_name(file),
     };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path);
     match anchor {
@@ -66,10 +67,10 @@ fn exists(page: &SourceFile, target: &str) -> bool {
 #[test]
 fn links_of_the_documentation_lead_to_files_and_headings() {
     let mut violations = Vec::new();
-    for page in sources().iter().filter(|source| is_page(source)) {
+    for page in pages() {
         for (line, text) in prose(&page.text) {
             let relative = targets(text).filter(|target| !target.contains("://"));
-            for target in relative.filter(|target| !exists(page, target)) {
+            for target in relative.filter(|target| !exists(&page.path, target)) {
                 violations.push(page.violation(line, format!("`{target}` does not exist")));
             }
         }

@@ -16,6 +16,7 @@ mod dockerfile;
 mod flags;
 mod gateway;
 mod links;
+mod manual;
 mod modules;
 mod names;
 mod tables;
