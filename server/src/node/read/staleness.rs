@@ -287,12 +287,15 @@ mod tests {
     #[test]
     fn memory_is_bounded_while_the_state_lags() {
         let contact = Contact::default();
-        for index in 0..1_000 {
-            contact.note_freshness(clock::now(), freshness(1_000 - index, 1_000 + index));
+        // The ages are short, because an `Instant` on Windows cannot precede the machine's start.
+        contact.note_freshness(clock::now(), freshness(9, 1_000));
+        for covers in 1_001..1_999 {
+            contact.note_freshness(clock::now(), freshness(5, covers));
         }
+        contact.note_freshness(clock::now(), freshness(1, 1_999));
         assert_eq!(contact.0.lock().ahead.len(), REMEMBERED);
         let age = |applied| contact.age(applied).expect("the oldest is remembered");
-        assert!(age(1_500) >= Duration::from_secs(1_000));
+        assert!(age(1_500) >= Duration::from_secs(9));
         assert!(
             age(1_999) < Duration::from_secs(2),
             "the newest is kept too"
