@@ -120,17 +120,30 @@ fn bar(row: &RatioRow, middle: u32, x: impl Fn(f64) -> f64) -> String {
     let (label, figure) = (BARS_LEFT - 8.0, x(row.high.max(1.0)) + 8.0);
     let (top, width) = (middle - 8, x(median) - BARS_LEFT);
     let (low, high) = (x(row.low), x(row.high));
+    let rounded = round_to_tenths(median);
     format!(
         r#"<text class="label" x="{label}" y="{baseline}">{name}</text>
 <rect x="{BARS_LEFT}" y="{top}" width="{width:.0}" height="16"/><path d="M{low:.0} {middle}H{high:.0}"/>
-<text x="{figure:.0}" y="{baseline}">{median:.1}</text>
+<text x="{figure:.0}" y="{baseline}">{rounded:.1}</text>
 "#
     )
+}
+
+/// Rounds halves up, as the manual's tables do. `{:.1}` alone prints 3.05 as 3.0.
+fn round_to_tenths(ratio: f64) -> f64 {
+    let hundredths = (ratio * 100.0).round();
+    (hundredths / 10.0).round() / 10.0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn halves_are_rounded_up() {
+        let printed = [3.04, 3.05, 2.25, 1.15].map(|it| format!("{:.1}", round_to_tenths(it)));
+        assert_eq!(printed, ["3.0", "3.1", "2.3", "1.2"]);
+    }
 
     #[test]
     fn only_rows_with_several_rounds_beside_a_peer_are_drawn() {
