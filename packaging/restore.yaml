@@ -25,7 +25,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: restore
-      image: conclave:0.8.0
+      image: conclave:0.9.0
       args: [restore, --in, "-", --out, /data, --id, conclave-0]
       envFrom:
         - secretRef: {name: conclave-bucket, optional: true}
