@@ -39,6 +39,28 @@ async fn files_are_stored_byte_for_byte_without_git_and_system_files() {
 }
 
 #[tokio::test]
+async fn env_files_are_left_out_and_their_keys_are_not_pruned() {
+    let cluster = Cluster::single().await;
+    for name in [".env", ".env.local", "sub/.env/bin", ".envoy", "prod.env"] {
+        save(&cluster, &format!("d/{name}"), "secret");
+    }
+    for name in [".env", ".env.gone", "sub/.env/old"] {
+        conclave(&cluster, &format!("put app/{name} stored"), 0).await;
+    }
+    let applied = conclave(&cluster, "apply d app --prune", 0).await;
+    let notice = "`.env.local` is left out";
+    assert!(applied.stderr.contains(notice), "{applied:?}");
+    let expected = [
+        (".env", "stored"),
+        ("sub/.env/old", "stored"),
+        (".envoy", "secret"),
+        ("prod.env", "secret"),
+    ];
+    assert_folder(&cluster, "app/", "value", &expected).await;
+    conclave(&cluster, "diff app --source d", 0).await;
+}
+
+#[tokio::test]
 async fn a_kubernetes_volume_gives_each_file_once() {
     let cluster = Cluster::single().await;
     save(&cluster, "d/..2026_01_31/a", "1");

@@ -202,3 +202,26 @@ async fn exports_of_etcd_and_consul_are_applied_only_if_they_are_complete() {
     conclave(&cluster, "diff app --source consul", 0).await;
     assert_folder(&cluster, "app/st", "value", &[("ädte", "Zürich\n")]).await;
 }
+
+#[tokio::test]
+async fn import_skips_leased_keys_and_refuses_what_a_failed_export_leaves() {
+    let cluster = Cluster::single().await;
+    put(&cluster[0], "app/a", "1").await;
+    let lease = grant(&cluster[0], 600_000).await;
+    attach(&cluster[0], &lease, &["app/leader"]).await;
+    let export = conclave(&cluster, "export", 0).await.stdout;
+    save(&cluster, "all", export);
+    let imported = conclave(&cluster, "import all --under copy/", 0).await;
+    assert!(imported.stderr.contains("`app/leader`"), "{imported:?}");
+    assert_eq!(imported.stdout, "1\n");
+    assert_folder(&cluster, "copy/app/", "value", &[("a", "1")]).await;
+
+    let keys_only = r#"{"kvs":[{"key":"YXBwL2E="}]}"#;
+    for content in ["", "[]", r#"{"header":{}}"#, keys_only] {
+        save(&cluster, "part", content);
+        let refused = conclave(&cluster, "import part", 65).await;
+        refused.assert_refused(&["--allow-empty"]);
+        conclave(&cluster, "import part --allow-empty --dry-run", 0).await;
+    }
+    assert_folder(&cluster, "app/a", "value", &[("", "1")]).await;
+}

@@ -65,11 +65,10 @@ pub(super) async fn assert_every_form(
     let applied = conclave(&cluster, &format!("apply {name} app"), 0).await;
     assert!(applied.stderr.contains(warning), "{applied:?}");
     assert_folder(&cluster, "app/", "value", expected).await;
-    // Its content does not tell such a file from a `.env` file.
-    let format_flag = if name.ends_with(".properties") {
-        " --format properties"
-    } else {
-        ""
+    let format_flag = match name.to_lowercase().rsplit('.').next() {
+        Some("json" | "jsonc") => String::new(),
+        _ if name.starts_with(".env") => " --format env".to_owned(),
+        ending => format!(" --format {}", ending.expect("an ending")),
     };
     for text in [
         clean.trim_end().to_owned(),
@@ -79,7 +78,7 @@ pub(super) async fn assert_every_form(
         let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         for bytes in [little, big, text.into_bytes()] {
             // The second name says nothing about the format, like that of a pipe.
-            for (name, flag) in [(name, ""), ("63", format_flag)] {
+            for (name, flag) in [(name, ""), ("63", &*format_flag)] {
                 save(&cluster, name, &bytes);
                 conclave(&cluster, &format!("diff app --source {name}{flag}"), 0).await;
             }
@@ -155,10 +154,6 @@ async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
         (".env", b"A=1\nB=\"open\nC=3", "closing quote"),
         (".env", b"A=1\nB=Z\xfcrich", "UTF-8"),
         (".env", large.as_bytes(), "1 MiB"),
-        ("piped", b"a = 1\nb = two words", "TOML"),
-        ("piped", b"\n404: Not Found", "--format yaml"),
-        ("a.conf", b"[a]\nb = slip\nc = \"d\"", "--format"),
-        ("nginx.conf", b"\nevents {}", "directory"),
     ] {
         save(&cluster, name, content);
         let exit = conclave(&cluster, &format!("apply {name} app --prune"), 65).await;
@@ -166,6 +161,28 @@ async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
     }
     conclave(&cluster, "apply absent app", 66).await;
     assert_folder(&cluster, "app/", "value", &[("old", "1")]).await;
+}
+
+#[tokio::test]
+async fn a_name_without_a_format_needs_the_flag_unless_the_text_is_json() {
+    let cluster = Cluster::single().await;
+    for (name, content) in [
+        ("app.conf", "[sms]\nphone = +4930"),
+        ("app.cfg", "phone=+4930"),
+        ("piped", "phone: 1\nfax: 2"),
+        ("piped", "404: Not Found"),
+        ("nginx.conf", "events {}"),
+    ] {
+        save(&cluster, name, content);
+        let exit = conclave(&cluster, &format!("apply {name} app"), 65).await;
+        exit.assert_refused(&[name, "--format", "directory"]);
+    }
+    assert_folder(&cluster, "app/", "value", &[]).await;
+    conclave(&cluster, "apply app.conf app --format ini", 0).await;
+    save(&cluster, "app.conf", "\n{\"a\": 1}");
+    conclave(&cluster, "apply app.conf app", 0).await;
+    let expected = [("a", "1"), ("sms/phone", "+4930")];
+    assert_folder(&cluster, "app/", "value", &expected).await;
 }
 
 #[tokio::test]

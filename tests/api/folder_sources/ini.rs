@@ -1,9 +1,9 @@
-//! INI files, also those that are valid TOML or `.env` files.
+//! INI files.
 
 use conclave_tests::Cluster;
 
 use super::files::assert_every_form;
-use super::{assert_keys, assert_refusals, conclave};
+use super::{assert_keys, assert_refusals};
 
 #[tokio::test]
 async fn ini_is_read_however_it_was_saved() {
@@ -42,83 +42,17 @@ empty =
 }
 
 #[tokio::test]
-async fn the_syntax_of_toml_and_env_keeps_its_meaning_and_a_doubt_gets_a_warning() {
+async fn an_ini_file_that_is_also_valid_toml_is_read_as_ini() {
     let cluster = Cluster::single().await;
-    for (name, content, key, is_doubtful) in [
-        ("a.ini", "[a]\nb = \"c\" # note", ("a/b", "c"), false),
-        ("a.ini", "[a]\nb = \"c\\\"d\"", ("a/b", "c\"d"), true),
-        ("a.ini", "[a]\nb = 1 # note", ("a/b", "1"), true),
-        ("a.ini", "[a]\nb = [\n1,\n]", ("a/b", "[1]"), false),
-        ("a.ini", "[[a]]\nb = 1", ("a", r#"[{"b":1}]"#), false),
-        ("a.ini", "export A=b", ("A", "b"), true),
-        ("a.cfg", "[a.b]\nc = 1_000", ("a/b/c", "1000"), true),
-        ("a.cfg", r#"{"a": 1}"#, ("a", "1"), false),
-        ("a.conf", "[a.b]\nc = true", ("a/b/c", "true"), true),
-        (
-            "a.conf",
-            "[a]\nb = \"\"\"\nc=d\ne=f\ng=h\"\"\"",
-            ("a/b", "c=d\ne=f\ng=h"),
-            false,
-        ),
-        ("a.ini", "[a]\nb = +4930", ("a/b", "+4930"), true),
-        ("a.ini", "[a]\nb = \"C:\\temp\"", ("a/b", r"C:\temp"), true),
-        ("a.ini", "[a]\nb.c = 1", ("a/b.c", "1"), true),
-        ("a.cfg", "[a]\nb = 1.2.3", ("a/b", "1.2.3"), false),
-        ("a.conf", "[a]\nb = c d", ("a/b", "c d"), false),
+    for (content, key) in [
+        ("[a]\nb = +4930", ("a/b", "+4930")),
+        ("[a]\nb = 1_000", ("a/b", "1_000")),
+        ("[a]\nb = \"C:\\temp\"", ("a/b", r"C:\temp")),
+        ("[a]\nb.c = \"d\"", ("a/b.c", "d")),
+        ("[a]\nb = \"c\" # note", ("a/b", "c")),
     ] {
-        let warnings = assert_keys(&cluster, name, content, &[key]).await;
-        assert_eq!(
-            warnings.contains("--format ini"),
-            is_doubtful,
-            "{content}: {warnings}"
-        );
-    }
-}
-
-#[tokio::test]
-async fn a_name_that_depends_on_the_guessed_format_gets_a_warning_that_the_flag_ends() {
-    let cluster = Cluster::single().await;
-    for (name, content, keys, format) in [
-        ("php.ini", "[D]\na.b = \"c\"", &[("D/a/b", "c")][..], "toml"),
-        (
-            "php.ini",
-            "[D]\na.b = \"c\"\n; note",
-            &[("D/a.b", "c")],
-            "ini",
-        ),
-        (
-            "php.ini",
-            "; note\n[D]\na.b = \"c\"",
-            &[("D/a.b", "c")],
-            "ini",
-        ),
-        (
-            "sysctl.conf",
-            "a.b = 1\nc=2",
-            &[("a/b", "1"), ("c", "2")],
-            "toml",
-        ),
-        (
-            "sysctl.conf",
-            "c=2\na.b = 1",
-            &[("a.b", "1"), ("c", "2")],
-            "env",
-        ),
-        ("a.conf", "a = {b = 1}", &[("a/b", "1")], "toml"),
-        ("a.ini", "; note\nexport A=b", &[("export A", "b")], "ini"),
-    ] {
-        let warnings = assert_keys(&cluster, name, content, keys).await;
-        assert!(
-            warnings.contains(&format!("as with --format {format}")),
-            "{content}: {warnings}"
-        );
-        let named = conclave(
-            &cluster,
-            &format!("diff {name} --source {name} --format {format}"),
-            0,
-        )
-        .await;
-        assert!(!named.stderr.contains("warning"), "{named:?}");
+        let warnings = assert_keys(&cluster, "a.ini", content, &[key]).await;
+        assert!(!warnings.contains("warning"), "{content}: {warnings}");
     }
 }
 
@@ -164,5 +98,5 @@ async fn bad_ini_is_refused_with_its_line() {
         ("[a]\ntwo words", "INI"),
         ("\nglobal\n  daemon", "directory"),
     ];
-    assert_refusals("a.cfg", &cases).await;
+    assert_refusals("a.ini", &cases).await;
 }

@@ -41,7 +41,7 @@ async fn a_guessed_encoding_or_format_gets_a_warning() {
     let cluster = Cluster::single().await;
     let warnings = assert_keys(&cluster, "a.properties", b"a=Z\xfcrich", &[("a", "Zürich")]).await;
     assert!(warnings.contains("ISO 8859-1"), "{warnings}");
-    let warnings = assert_keys(&cluster, "piped", r"a=b\:c", &[("a", r"b\:c")]).await;
+    let warnings = assert_keys(&cluster, "a.env", r"a=b\:c", &[("a", r"b\:c")]).await;
     assert!(warnings.contains("--format properties"), "{warnings}");
 }
 

@@ -16,10 +16,10 @@ prints 0 conclave ls -r --count
 conditions 128 | exits 0 '"succeeded":true' nested txn
 prints 5 conclave format 5
 conditions 128 | exits 0 '"succeeded":true' nested txn
-jq '.more = true' etcd.json | exits 0 incomplete conclave import - --dry-run
-jq '[.kvs[1] | .version = 1]' etcd.json | exits 65 'binary keys' conclave import - --strict
+jq '.more = true' etcd.json | exits 65 incomplete conclave import - --dry-run
+jq '[.kvs[1] | .version = 1]' etcd.json | exits 65 'may be base64' conclave import -
 exits 65 4,096 conclave import etcd.json --under x
-prints 3 conclave import etcd.json --strict
+prints 3 conclave import etcd.json
 
 prints binary conclave get "$binary"
 prints binary conclave get --key-base64 "$(encode "$binary")"
@@ -34,7 +34,7 @@ prints 4 eval 'conclave watch k/ --now --first | wc -l'
 prints "$(encode "$binary")" conclave watch k/ --now --first -- jq -r '.key_base64 // empty'
 
 conclave export k/ >own.json
-prints 3 conclave import own.json --skip-unchanged --strict
+prints 3 conclave import own.json --skip-unchanged
 cmp own.json <(conclave export k/)
 prints 3 conclave import own.json --strip-prefix k/ --under c/
 prints binary conclave get $'c/\xff'

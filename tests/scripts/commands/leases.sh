@@ -46,8 +46,8 @@ conclave export /s/ >exported
 END
 prints '60s\t2\t-\n/s/a\n/s/b\nlease\nlease' conclave hold /s/a 1 --ttl 1m -- sh inside
 prints '' conclave ls /s/
-exits 0 '2 of the keys lose their lease' conclave import exported
-prints null eval 'conclave get /s/a --json | jq .lease'
+exits 0 'skipped 2 of the keys' conclave import exported
+prints '' conclave ls /s/
 
 exits 7 '' conclave hold k 1 -- sh -c 'exit 7'
 exits 127 absent conclave hold k 1 -- absent

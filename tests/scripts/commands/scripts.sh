@@ -37,13 +37,13 @@ logs watch "put $(conclave put k 2) k"; kill $watcher
 exits 77 'nothing was imported' conclave import mixed --dry-run
 exits 77 'nothing was imported' conclave import mixed
 prints 0 conclave ls k/ --count
-exits 0 'no keys' conclave import - </dev/null
-exits 65 'no keys' conclave import - --strict </dev/null
+prints 0 conclave import - --allow-empty </dev/null
+exits 65 'no keys' conclave import - </dev/null
 prints 2 conclave import - --skip-unchanged <<<'{"key": "k", "value": "2"} {"key": "k2", "value": "2"}'
 prints '2\n1' eval 'conclave export k | jq .version'
 
 exits 65 empty conclave put k --non-empty </dev/null
-exits 0 --non-empty conclave put k </dev/null
+exits 65 'standard input is empty' conclave put k </dev/null
 exits 0 '--file -' conclave put k -
 exits 69 'write -- before it' conclave put k -alocalhost --timeout 100ms </dev/null
 exits 77 "\`echo\` is watched as a prefix" conclave watch k echo changed

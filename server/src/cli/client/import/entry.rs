@@ -12,8 +12,6 @@ use serde_json::value::RawValue;
 
 use crate::cli::client::key_name;
 
-pub(super) const LOST_LEASE: &str = "lose their lease, and do not expire";
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli::client) enum ExportFormat {
     /// conclave export
@@ -44,6 +42,7 @@ pub(super) struct ExportEntry {
     value_base64: Option<String>,
     content_type: Option<String>,
     ttl_ms: Option<u64>,
+    has_lease: bool,
     /// The entry's names out of [`EXPORT_FIELDS`].
     fields: Vec<&'static str>,
     warnings: Vec<&'static str>,
@@ -65,11 +64,7 @@ impl ExportEntry {
     }
 
     /// Returns the program that has written this entry, whether it stands in a list or on a line.
-    pub(super) fn recognise(&mut self, is_in_list: bool) -> Result<ExportFormat, String> {
-        let is_encoded_text = |text: &str| {
-            let decoded = BASE64_STANDARD.decode(text).map(String::from_utf8);
-            matches!(decoded, Ok(Ok(text)) if text.chars().all(|it| it.is_whitespace() || !it.is_control()))
-        };
+    pub(super) fn recognise(&self, is_in_list: bool) -> Result<ExportFormat, String> {
         let key = &self.key;
         let has_revisions = self.has_any(&REVISION_FIELDS);
         let is_own = self.has_any(&OWN_FIELDS);
@@ -81,21 +76,15 @@ impl ExportEntry {
             Ok(ExportFormat::Conclave)
         } else if self.has_any(&["flags"]) {
             Ok(ExportFormat::Consul)
-        } else if has_revisions && is_encoded_text(key) {
+        } else if has_revisions && BASE64_STANDARD.decode(key).is_ok() {
             Err(format!(
                 "the key `{key}` may be base64; add --from etcd if it is, else --from conclave"
             ))
         } else if !is_in_list || has_revisions || self.has_any(&["ttl_ms"]) {
-            let may_be_binary = has_revisions && BASE64_STANDARD.decode(key).is_ok();
-            self.warn_if(may_be_binary, "are read as text, but may be etcd's binary keys in base64; --from names the format");
             Ok(ExportFormat::Conclave)
-        } else if self.value.as_deref().is_none_or(is_encoded_text) {
-            self.warnings
-                .push("are read as Consul's, with values in base64; --from names the format");
-            Ok(ExportFormat::Consul)
         } else {
             Err(format!(
-                "the value of `{key}` is not base64 of a text; add --from conclave to store it as it is, or --from consul to decode it"
+                "the value of `{key}` may be text or base64; add --from conclave to store it as it is, or --from consul to decode it"
             ))
         }
     }
@@ -138,7 +127,7 @@ impl ExportEntry {
             value,
             content_type: self.content_type,
             ttl_ms: self.ttl_ms,
-            has_lease: self.warnings.contains(&LOST_LEASE),
+            has_lease: self.has_lease,
             warnings: self.warnings,
         })
     }
@@ -170,7 +159,7 @@ impl<'de> Visitor<'de> for ExportEntry {
                 Some("value_base64") => self.value_base64 = fields.next_value()?,
                 Some("content_type") => self.content_type = fields.next_value()?,
                 Some("ttl_ms") => self.ttl_ms = fields.next_value()?,
-                Some("lease") => self.warn_if(is_set(fields.next_value()?), LOST_LEASE),
+                Some("lease") => self.has_lease = is_set(fields.next_value()?),
                 Some("flags") => {
                     self.warn_if(is_set(fields.next_value()?), "lose their Consul flags")
                 }

@@ -13,7 +13,7 @@ use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, V
 use serde_json::error::Category;
 use serde_json::value::RawValue;
 
-use super::entry::{ExportEntry, ExportFormat, ImportedKey, LOST_LEASE};
+use super::entry::{ExportEntry, ExportFormat, ImportedKey};
 
 /// The advice for an input that is not JSON at all.
 pub(in crate::cli::client) const USE_APPLY: &str =
@@ -29,33 +29,8 @@ const MESSAGE_END_CHARS: usize = 200;
 type KeySink<'a> = &'a mut dyn FnMut(ImportedKey) -> Result<(), String>;
 
 /// Calls `sink` for each key of the input, which is UTF-8 or UTF-16. Without `format`, it is
-/// recognised. Returns warnings. An error names the entry.
-pub(super) fn read(
-    input: impl Read,
-    format: Option<ExportFormat>,
-    sink: KeySink<'_>,
-) -> Result<Vec<String>, String> {
-    read_entries(input, format, sink).map(|totals| totals.warnings())
-}
-
-/// As [`read`], for a plan: missing keys or values are an error, and a lease gets no warning.
-pub(in crate::cli::client) fn read_complete(
-    input: impl Read,
-    format: Option<ExportFormat>,
-    sink: KeySink<'_>,
-) -> Result<Vec<String>, String> {
-    let mut totals = read_entries(input, format, sink)?;
-    if let Some(reason) = totals.missing_keys() {
-        return Err(reason);
-    }
-    if totals.lacks_values() {
-        return Err("no entry has a value; export without --keys-only".to_owned());
-    }
-    totals.key_warnings.remove(LOST_LEASE);
-    Ok(totals.warnings())
-}
-
-fn read_entries(
+/// recognised. An error names the entry. A listing that lacks some of its keys is an error.
+pub(in crate::cli::client) fn read(
     input: impl Read,
     format: Option<ExportFormat>,
     sink: KeySink<'_>,
@@ -103,7 +78,7 @@ fn read_entries(
         json.into_iter().try_for_each(|entry| reader.take(entry?))
     };
     let Err(error) = read else {
-        return Ok(reader.totals);
+        return reader.totals.missing_keys().map_or(Ok(reader.totals), Err);
     };
     let reason = shorten(&reader.refusal.unwrap_or_else(|| match error.classify() {
         Category::Syntax if reader.totals.entries == 0 => {
@@ -149,9 +124,9 @@ impl<R: Read> Read for LimitedInput<'_, R> {
     }
 }
 
-#[derive(Default)]
-struct InputTotals {
-    entries: u64,
+#[derive(Debug, Default)]
+pub(in crate::cli::client) struct InputTotals {
+    pub(super) entries: u64,
     has_values: bool,
     /// etcd's fields `more` and `count`.
     has_more: bool,
@@ -165,28 +140,17 @@ impl InputTotals {
         (self.has_more || self.stated_entries > entries).then(|| format!("the listing is incomplete: etcd has more keys than these {entries}; export without --limit"))
     }
 
-    const fn lacks_values(&self) -> bool {
-        self.entries > 0 && !self.has_values
+    /// Fails for the output of etcdctl's `--keys-only`, which would empty every key.
+    pub(in crate::cli::client) fn check_values(&self) -> Result<(), String> {
+        if self.entries > 0 && !self.has_values {
+            return Err("no entry has a value; export without --keys-only".to_owned());
+        }
+        Ok(())
     }
 
-    fn warnings(&self) -> Vec<String> {
-        let mut all: Vec<_> = self
-            .key_warnings
-            .iter()
-            .map(|(text, count)| format!("{count} of the keys {text}"))
-            .collect();
-        if let Some(warning) = self.missing_keys() {
-            all.push(warning);
-        } else if self.entries == 0 {
-            all.push("the input has no keys; the export may have failed".to_owned());
-        }
-        if self.lacks_values() {
-            all.push(
-                "no entry has a value, as with etcdctl's --keys-only: all these keys become empty"
-                    .to_owned(),
-            );
-        }
-        all
+    pub(in crate::cli::client) fn warnings(&self) -> impl Iterator<Item = String> {
+        let warnings = self.key_warnings.iter();
+        warnings.map(|(text, count)| format!("{count} of the keys {text}"))
     }
 }
 
@@ -211,7 +175,7 @@ struct EntryReader<'a> {
 }
 
 impl EntryReader<'_> {
-    fn decode(&mut self, mut entry: ExportEntry) -> Result<ImportedKey, String> {
+    fn decode(&mut self, entry: ExportEntry) -> Result<ImportedKey, String> {
         self.totals.has_values |= entry.has_value();
         let format = self
             .format
@@ -362,29 +326,25 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_input_has_a_warning() {
-        let warnings = |text: &str| {
-            read(text.as_bytes(), None, &mut |_| Ok(()))
-                .unwrap()
-                .concat()
-        };
-        for (text, wanted) in [
-            ("", "no keys"),
-            (
-                r#"{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}"#,
-                "incomplete",
-            ),
-            (r#"{"count":"5","header":{}}"#, "incomplete"),
-            (r#"{"count":1,"kvs":[{"key":"YQ=="}]}"#, "--keys-only"),
-            (r#"[{"key":"a","value":"MQ=="}]"#, "read as Consul's"),
-            (r#"{"key":"a","value":"","ttl":5}"#, "unknown fields"),
+    fn an_incomplete_listing_is_refused() {
+        for text in [
+            r#"{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true}"#,
+            r#"{"count":"5","header":{}}"#,
         ] {
-            assert!(warnings(text).contains(wanted), "{text}");
+            assert!(keys(text.as_bytes()).unwrap_err().contains("incomplete"));
         }
-        assert_eq!(
-            warnings(r#"{"count":1,"kvs":[{"key":"YQ==","value":"MQ==","version":1}]}"#),
-            ""
-        );
+    }
+
+    #[test]
+    fn lost_fields_and_values_are_noticed() {
+        let totals = |text: &str| read(text.as_bytes(), None, &mut |_| Ok(())).unwrap();
+        let unknown = totals(r#"{"key":"a","value":"","ttl":5}"#);
+        assert!(unknown.warnings().any(|it| it.contains("unknown fields")));
+        let keys_only = totals(r#"{"count":1,"kvs":[{"key":"YQ=="}]}"#);
+        assert!(keys_only.check_values().is_err());
+        let whole = totals(r#"{"count":1,"kvs":[{"key":"YQ==","value":"MQ==","version":1}]}"#);
+        assert_eq!(whole.check_values(), Ok(()));
+        assert_eq!(whole.warnings().count(), 0);
     }
 
     #[test]
@@ -405,7 +365,7 @@ mod tests {
             ),
             ("{\"key\":\"a\",\"value\":\"\"}\n{\"key\":", "entry 2: EOF"),
             (
-                r#"[{"key":"a","value":"!"}]"#,
+                r#"[{"key":"a","flags":0,"value":"!"}]"#,
                 "entry 1: the value of `a` is not base64",
             ),
             (
@@ -413,8 +373,8 @@ mod tests {
                 "entry 1: the key is not base64",
             ),
             (
-                r#"[{"key":"a","value":"true"}]"#,
-                "entry 1: the value of `a` is not base64 of a text",
+                r#"[{"key":"a","value":"MQ=="}]"#,
+                "entry 1: the value of `a` may be text or base64",
             ),
             (
                 r#"[{"key":"YQ==","mod_revision":2}]"#,

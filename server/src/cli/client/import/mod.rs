@@ -27,12 +27,12 @@ use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
 pub(super) use self::entry::ExportFormat;
-pub(super) use self::formats::{USE_APPLY, read_complete, shorten};
+pub(super) use self::formats::{USE_APPLY, read, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
-existing keys. Prints the number of keys. Keys that start with / need data format 4. Binary keys,
-and keys above 1,024 bytes, need format 5: see conclave format.
+existing keys. Keys with a lease are skipped. Prints the number of keys. Keys that start with / need
+data format 4. Binary keys, and keys above 1,024 bytes, need format 5: see conclave format.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
@@ -69,9 +69,9 @@ pub(in crate::cli) struct ImportFlags {
         hide_default_value = true
     )]
     strip_prefix: String,
-    /// Refuse input that would get a warning, such as an empty or incomplete export.
+    /// Accept an input without keys or without values, which is what a failed export leaves.
     #[arg(long)]
-    strict: bool,
+    allow_empty: bool,
     /// Do not write the keys that already have this value and type, and no TTL or lease.
     #[arg(long)]
     skip_unchanged: bool,
@@ -93,6 +93,8 @@ struct ImportPlan<'a> {
     operations: (Vec<String>, usize),
     /// Hashes of all keys. The keys themselves could fill the memory.
     seen: HashSet<u64>,
+    /// The first key with a lease, and the number of such keys.
+    leased: Option<(String, u64)>,
     /// The first key that starts with `/`.
     with_slash: Option<String>,
     /// The first key that is binary or long.
@@ -130,6 +132,12 @@ impl ImportPlan<'_> {
     }
 
     fn add(&mut self, entry: ImportedKey) -> Result<(), String> {
+        // The copy would have no holder, and so would stay for ever as a lock or a registered service.
+        if entry.has_lease {
+            let first = || (key_name::shown(&entry.key), 0);
+            self.leased.get_or_insert_with(first).1 += 1;
+            return Ok(());
+        }
         let key = self.name(&entry.key)?;
         if entry.value.len() > limits::VALUE_BYTES {
             return Err(format!(
@@ -234,24 +242,34 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
         failure: None,
         operations: (Vec::new(), 0),
         seen: HashSet::new(),
+        leased: None,
         with_slash: None,
         binary_or_long: None,
     };
-    let read = formats::read(input, flags.from, &mut |entry| plan.add(entry));
+    let totals = read(input, flags.from, &mut |entry| plan.add(entry));
     let invalid =
         |reason: String| ToolError::new(Status::Data, format!("nothing was imported: {reason}"));
-    let warnings =
-        read.map_err(|reason| plan.failure.as_ref().map_or(invalid(reason), no_space))?;
-    if flags.strict && !warnings.is_empty() {
-        return Err(invalid(warnings.join("; ")));
+    let totals =
+        totals.map_err(|reason| plan.failure.as_ref().map_or(invalid(reason), no_space))?;
+    if !flags.allow_empty {
+        let empty = |reason: &str| invalid(format!("{reason}, or add --allow-empty"));
+        if totals.entries == 0 {
+            return Err(empty("the input has no keys; check that the export worked"));
+        }
+        totals.check_values().map_err(|reason| empty(&reason))?;
     }
     if let Some(key) = &plan.binary_or_long {
         check_binary_or_long(cluster, key).await?;
     } else if let Some(key) = &plan.with_slash {
         check_leading_slash(cluster, key).await?;
     }
-    for warning in warnings {
-        say(&format!("warning: {warning} (--strict refuses such input)"));
+    for warning in totals.warnings() {
+        say(&format!("warning: {warning}"));
+    }
+    if let Some((first, count)) = &plan.leased {
+        say(&format!(
+            "skipped {count} of the keys, such as `{first}`, because they have a lease; for a permanent copy, use `conclave get` and `conclave put`"
+        ));
     }
     let keys = plan.seen.len() as u64;
     Ok((plan.into_file().map_err(|error| no_space(&error))?, keys))

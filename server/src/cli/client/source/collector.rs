@@ -24,11 +24,12 @@ pub(super) fn too_large() -> String {
     "a source may have 512 MiB and 1,000,000 keys; split it by folder".to_owned()
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(super) struct KeyCollector<'a> {
     folder: &'a str,
     source_folder: Option<String>,
     keys: BTreeMap<Vec<u8>, SourceValue>,
+    spared: Vec<Vec<u8>>,
     bytes: usize,
     /// Number of relative names that start with the target folder's name.
     doubled_names: usize,
@@ -57,11 +58,30 @@ impl<'a> KeyCollector<'a> {
             .map_or(Ok(()), |rest| self.insert(rest, value))
     }
 
+    /// Leaves out a file with private settings. A key of its name is neither written nor pruned.
+    pub(super) fn spare(&mut self, name: &[u8]) {
+        let Some(key) = self.key_of(name) else {
+            return;
+        };
+        self.warn(|| {
+            format!(
+                "`{}` is left out, because such files often have passwords; to store it, use `conclave put KEY --file FILE`",
+                key_name::shown(name)
+            )
+        });
+        self.spared.push(key);
+    }
+
+    /// Returns `None` for a name outside `--source-folder`.
+    fn key_of(&self, name: &[u8]) -> Option<Vec<u8>> {
+        let source_folder = self.source_folder.as_deref().unwrap_or_default();
+        let rest = name.strip_prefix(source_folder.as_bytes())?;
+        Some([self.folder.as_bytes(), rest].concat())
+    }
+
     /// Takes back [`Self::add`]. Returns false if there is no such key.
     pub(super) fn remove(&mut self, name: &[u8]) -> bool {
-        let source_folder = self.source_folder.as_deref().unwrap_or_default();
-        let rest = name.strip_prefix(source_folder.as_bytes());
-        let key = rest.map(|rest| [self.folder.as_bytes(), rest].concat());
+        let key = self.key_of(name);
         let Some((key, value)) = key.and_then(|key| self.keys.remove_entry(&key)) else {
             return false;
         };
@@ -74,15 +94,6 @@ impl<'a> KeyCollector<'a> {
     /// Returns false if only one folder of the source counts, also for the limits.
     pub(super) const fn takes_all(&self) -> bool {
         self.source_folder.is_none()
-    }
-
-    /// Names a key that only one side has, or that has two values.
-    pub(super) fn first_difference(&self, other: &Self) -> Option<String> {
-        let mut names = self.keys.keys().chain(other.keys.keys());
-        let differs = |key: &&Vec<u8>| {
-            self.keys.get(*key).map(|it| &it.bytes) != other.keys.get(*key).map(|it| &it.bytes)
-        };
-        names.find(differs).map(|key| key_name::shown(key))
     }
 
     /// Adds a key that has its whole name. An export does not record which folder was exported, so
@@ -149,11 +160,6 @@ impl<'a> KeyCollector<'a> {
         self.nulls.get_or_insert_with(|| (first(), 0)).1 += 1;
     }
 
-    /// Adds a warning about the whole source, which is always shown.
-    pub(super) fn warn_first(&mut self, warning: String) {
-        self.warnings.insert(0, warning);
-    }
-
     /// Returns the keys and the warnings.
     pub(super) fn finish(mut self) -> Result<(SourceKeys, Vec<String>), String> {
         let folder = self.folder;
@@ -182,6 +188,10 @@ impl<'a> KeyCollector<'a> {
                 crate::util::shell::flag("--source-folder", folder)
             ));
         }
-        Ok((SourceKeys(self.keys), self.warnings))
+        let keys = SourceKeys {
+            values: self.keys,
+            spared: self.spared,
+        };
+        Ok((keys, self.warnings))
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
     for diagnostic in diagnostics {
         let line = diagnostic.line();
         if let Some(reason) = dotenv_fault(diagnostic.code()) {
-            return Err(SourceError::Syntax(format!(
+            return Err(SourceError::Other(format!(
                 "line {line}: not a valid .env file: {reason}"
             )));
         }

@@ -3,8 +3,6 @@
 /// Each variant holds the message for the user.
 #[derive(Debug)]
 pub(super) enum SourceError {
-    /// A line breaks the rules of the format, so the file may have another format.
-    Syntax(String),
     /// The same source may be accepted with more memory.
     NoMemory(String),
     /// An export or a flag is wrong, so the advice to store the file whole would not help.
@@ -14,10 +12,8 @@ pub(super) enum SourceError {
 
 impl SourceError {
     pub(super) fn map_message(mut self, change: impl FnOnce(&str) -> String) -> Self {
-        let (Self::Syntax(message)
-        | Self::NoMemory(message)
-        | Self::WithoutAdvice(message)
-        | Self::Other(message)) = &mut self;
+        let (Self::NoMemory(message) | Self::WithoutAdvice(message) | Self::Other(message)) =
+            &mut self;
         *message = change(message);
         self
     }
@@ -27,10 +23,7 @@ impl SourceError {
     }
 
     pub(super) fn into_message(self) -> String {
-        let (Self::Syntax(message)
-        | Self::NoMemory(message)
-        | Self::WithoutAdvice(message)
-        | Self::Other(message)) = self;
+        let (Self::NoMemory(message) | Self::WithoutAdvice(message) | Self::Other(message)) = self;
         message
     }
 }

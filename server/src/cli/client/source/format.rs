@@ -1,4 +1,5 @@
-//! Recognises the format of a source file: by its name, or else by how it starts.
+//! The format of a source file. Only its name decides, because the same text can have different keys
+//! and values as INI, TOML, YAML or `.env`. JSON needs no name: it has one meaning.
 
 use std::path::Path;
 
@@ -6,22 +7,9 @@ use clap::ValueEnum;
 use conclave_shared::plan::JsonSlice;
 use conclave_shared::plan::source::JsonFormat;
 
-use super::ini_overlap::{self, ENV, INI, NamedReader, TOML};
-
-/// Endings that say more than any other part of a file's name.
-const ENDINGS: [&str; 9] = [
-    "json",
-    "jsonc",
-    "jsonl",
-    "ndjson",
-    "toml",
-    "yaml",
-    "yml",
-    "properties",
-    "env",
-];
-/// Endings that count anywhere in a name, as in `.env.prod` or `app.ini.example`.
+/// Endings that state a format wherever they stand, as in `.env.prod` or `app.ini.example`.
 const INNER_ENDINGS: [&str; 3] = ["env", "properties", "ini"];
+const UNKNOWN: &str = "only JSON and exports are recognised without a file ending such as .yaml, .toml, .ini, .properties or .env; name the format with --format";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum SourceFormat {
@@ -40,104 +28,53 @@ pub(super) enum SourceFormat {
     Consul,
 }
 
-/// Returns the part of a file's name that states its format, in lower case.
-pub(super) fn ending(path: &Path) -> String {
-    let name = path
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .to_lowercase();
-    let last = name.rsplit_once('.').unwrap_or_default().1;
-    let inner = INNER_ENDINGS
-        .into_iter()
-        .find(|it| name.split('.').skip(1).any(|part| part == *it));
-    match inner {
-        Some("env") if last == "ini" => "env.ini",
-        Some(inner) if !ENDINGS.contains(&last) => inner,
-        _ => last,
-    }
-    .to_owned()
-}
-
 /// How a file is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reading {
-    Named(SourceFormat),
-    Guessed(SourceFormat),
-    Either([NamedReader; 2]),
+    As(SourceFormat),
     JsonOrExport,
 }
 
 impl Reading {
-    pub(super) fn recognise(ending: &str, text: &str) -> Result<Self, String> {
-        Ok(match ending {
-            "json" | "jsonc" => Self::JsonOrExport,
-            "jsonl" | "ndjson" => Self::Named(SourceFormat::Export),
-            "toml" => Self::Named(SourceFormat::Toml),
-            "yaml" | "yml" => Self::Named(SourceFormat::Yaml),
-            "properties" => Self::Named(SourceFormat::Properties),
-            "env" => Self::Named(SourceFormat::Env),
-            "env.ini" => Self::Either([ENV, INI]),
-            "ini" | "cnf" | "cfg" => Self::of_ini_name(ending, text),
-            _ => match SourceFormat::of_first_line(text)? {
-                SourceFormat::Json => Self::JsonOrExport,
-                format => Self::Guessed(format),
-            },
+    /// Returns `None` if the name states no format, as with `app.conf` or a pipe.
+    pub(super) fn of_name(path: &Path) -> Option<Self> {
+        let name = path.file_name()?.to_string_lossy().to_lowercase();
+        let mut endings = name.split('.').skip(1).collect::<Vec<_>>();
+        Self::of_ending(endings.pop()?).or_else(|| {
+            let inner = endings.into_iter().rfind(|it| INNER_ENDINGS.contains(it));
+            Self::of_ending(inner?)
         })
     }
 
-    fn of_ini_name(ending: &str, text: &str) -> Self {
-        // Programs use `.cfg` for any format.
-        let is_vague = ending == "cfg";
-        let other = match SourceFormat::of_first_line(text) {
-            Ok(SourceFormat::Json) => return Self::JsonOrExport,
-            Ok(SourceFormat::Yaml) if is_vague => return Self::Guessed(SourceFormat::Yaml),
-            Ok(SourceFormat::Toml) => TOML,
-            Ok(SourceFormat::Env) => ENV,
-            _ => return Self::Named(SourceFormat::Ini),
-        };
-        if is_vague || ini_overlap::has_other_syntax(text) {
-            Self::Either([other, INI])
+    fn of_ending(ending: &str) -> Option<Self> {
+        Some(Self::As(match ending {
+            "json" | "jsonc" => return Some(Self::JsonOrExport),
+            "jsonl" | "ndjson" => SourceFormat::Export,
+            "toml" => SourceFormat::Toml,
+            "yaml" | "yml" => SourceFormat::Yaml,
+            "ini" | "cnf" => SourceFormat::Ini,
+            "properties" => SourceFormat::Properties,
+            "env" => SourceFormat::Env,
+            _ => return None,
+        }))
+    }
+
+    /// Accepts a text that starts like a JSON object, or like a list of objects.
+    pub(super) fn of_unnamed(text: &str) -> Result<Self, String> {
+        let text = text.trim_start();
+        let is_object = ["{", "//", "/*"].iter().any(|it| text.starts_with(it));
+        let is_list = text
+            .strip_prefix('[')
+            .is_some_and(|rest| rest.trim_start().starts_with(['{', ']']));
+        if is_object || is_list {
+            Ok(Self::JsonOrExport)
         } else {
-            Self::Either([INI, other])
+            Err(UNKNOWN.to_owned())
         }
     }
 }
 
 impl SourceFormat {
-    fn of_first_line(text: &str) -> Result<Self, String> {
-        let mut lines = (1..)
-            .zip(text.lines().map(str::trim))
-            .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-        let Some((number, line)) = lines.next() else {
-            return Ok(Self::Env);
-        };
-        let is_json_list = line
-            .strip_prefix('[')
-            .is_some_and(|rest| matches!(rest.trim_start().chars().next(), None | Some('{' | ']')));
-        let (name, rest) = line.split_at(line.find(['=', ':']).unwrap_or(line.len()));
-        let is_spaced = name.ends_with([' ', '\t']) && !name.starts_with("export ");
-        let starts_with_any = |starts: &[&str]| starts.iter().any(|it| line.starts_with(it));
-        if starts_with_any(&["{", "//", "/*"]) || is_json_list {
-            Ok(Self::Json)
-        } else if line.starts_with(';')
-            || (line.starts_with('[') && ini_overlap::has_mostly_bare_text(text))
-        {
-            Ok(Self::Ini)
-        } else if line.starts_with('[') || (rest.starts_with('=') && is_spaced) {
-            Ok(Self::Toml)
-        } else if rest.starts_with('=') {
-            Ok(Self::Env)
-        } else if starts_with_any(&["---", "%YAML", "- "]) || rest == ":" || rest.starts_with(": ")
-        {
-            // A failed download leaves a line such as `404: Not Found`, which must not prune a folder.
-            lines.next().map(|_| Self::Yaml).ok_or_else(|| format!("line {number}: this single line may be YAML or an error message; add --format yaml if it is YAML"))
-        } else {
-            Err(format!(
-                "line {number}: the format is not recognised; add --format"
-            ))
-        }
-    }
-
     /// Tells an export from a nested object.
     pub(super) fn of_json(text: &str) -> Result<Self, String> {
         if text.trim_start().starts_with('[') {
@@ -153,6 +90,31 @@ impl SourceFormat {
             JsonFormat::Export => Ok(Self::Export),
             JsonFormat::EtcdListing => Ok(Self::Etcd),
             JsonFormat::Ambiguous => Err("this may be an export of one key, or an object with the names `key` and `value`; add --format export or --format json".to_owned()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_ending_that_states_a_format_decides() {
+        for (name, format) in [
+            ("dir.yaml/APP.TOML", Some(SourceFormat::Toml)),
+            (".env", Some(SourceFormat::Env)),
+            (".env.prod", Some(SourceFormat::Env)),
+            (".env.yml", Some(SourceFormat::Yaml)),
+            ("prod.env.ini", Some(SourceFormat::Ini)),
+            ("app.ini.example", Some(SourceFormat::Ini)),
+            ("my.cnf", Some(SourceFormat::Ini)),
+            ("app.conf", None),
+            ("app.cfg", None),
+            ("env", None),
+            ("-", None),
+        ] {
+            let reading = Reading::of_name(Path::new(name));
+            assert_eq!(reading, format.map(Reading::As), "{name}");
         }
     }
 }

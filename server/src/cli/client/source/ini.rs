@@ -55,7 +55,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
                 (name, String::new())
             }
             _ => {
-                return Err(SourceError::Syntax(at_line(
+                return Err(SourceError::Other(at_line(
                     number,
                     "not valid INI: expected [section] or name = value",
                 )));
@@ -133,7 +133,7 @@ fn is_line_end(rest: &str) -> bool {
     rest.is_empty() || (rest.trim_start().starts_with(COMMENT_MARKS) && !rest.contains('\n'))
 }
 
-pub(super) fn has_comment(value: &str) -> bool {
+fn has_comment(value: &str) -> bool {
     let mut words = value.split_whitespace().skip(1);
     words.any(|word| word.starts_with(COMMENT_MARKS))
 }

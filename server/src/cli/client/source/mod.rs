@@ -8,7 +8,6 @@ mod dotenv;
 mod error;
 mod format;
 mod ini;
-mod ini_overlap;
 mod json;
 mod memory;
 mod nested_toml;
@@ -43,7 +42,7 @@ const STORE_WHOLE: &str =
 
 #[derive(Debug, Default, Args)]
 pub(super) struct SourceFlags {
-    /// The format of a source file [default: recognised from its name and content].
+    /// The format of a source file [default: by its ending, else JSON or an export].
     #[arg(long, value_name = "FORMAT", requires = "source")]
     format: Option<SourceFormat>,
     /// Use only this folder of the source, such as staging/ of an export that is meant for prod/.
@@ -56,20 +55,33 @@ pub(super) struct SourceFlags {
 
 /// A source's values, by their whole names in the target folder.
 #[derive(Debug)]
-pub(super) struct SourceKeys(BTreeMap<Vec<u8>, SourceValue>);
+pub(super) struct SourceKeys {
+    values: BTreeMap<Vec<u8>, SourceValue>,
+    /// The keys of the files and directories that were left out. What is stored there stays as it is.
+    spared: Vec<Vec<u8>>,
+}
 
 impl SourceKeys {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.keys().all(|key| is_reserved(key))
+        self.values.keys().all(|key| is_reserved(key))
     }
 
     /// Gives each value without a type that of the `current` key, or else a default.
     pub(super) fn into_wanted(self, current: &KeySet) -> KeySet {
-        let typed = self.0.into_iter().map(|(key, value)| {
+        let typed = self.values.into_iter().map(|(key, value)| {
             let value = value.into_wanted(current.get(&key));
             (key, value)
         });
-        typed.collect()
+        let mut wanted: KeySet = typed.collect();
+        for name in self.spared {
+            let starting = current.range(name.clone()..);
+            for (key, value) in starting.take_while(|(key, _)| key.starts_with(&name)) {
+                if matches!(key[name.len()..], [] | [b'/', ..]) {
+                    wanted.insert(key.clone(), value.clone());
+                }
+            }
+        }
+        wanted
     }
 }
 
@@ -88,7 +100,7 @@ pub(super) fn read(
         })?;
         let fits_in_a_key = bytes.len() <= limits::VALUE_BYTES;
         read_file(path, bytes, flags, &mut keys).map_err(|error| {
-            let is_settings = matches!(error, SourceError::Syntax(_) | SourceError::Other(_));
+            let is_settings = matches!(error, SourceError::Other(_));
             let advice = if is_settings && fits_in_a_key {
                 STORE_WHOLE
             } else {
@@ -120,14 +132,14 @@ fn read_file(
     flags: &SourceFlags,
     keys: &mut KeyCollector<'_>,
 ) -> Result<(), SourceError> {
-    let format = flags.format;
     if bytes.len() > SOURCE_BYTES {
         return Err(SourceError::Other(collector::too_large()));
     }
     // For the decoded text, and for a reader's copy of one huge value.
     memory::check_room(2 * bytes.len())?;
-    let ending = format::ending(path);
-    let is_properties = format.map_or(ending == "properties", |it| it == SourceFormat::Properties);
+    let named = flags.format.map(Reading::As);
+    let named = named.or_else(|| Reading::of_name(path));
+    let is_properties = named == Some(Reading::As(SourceFormat::Properties));
     let text = &match decode(&bytes) {
         // Java's resource bundles fall back to ISO 8859-1 too.
         Err(_) if is_properties && !bytes.contains(&0) && Encoding::for_bom(&bytes).is_none() => {
@@ -140,38 +152,14 @@ fn read_file(
     if text.trim().is_empty() {
         return Ok(());
     }
-    let reading = format.map_or_else(
-        || Reading::recognise(&ending, text),
-        |it| Ok(Reading::Named(it)),
-    )?;
-    let chosen_by_content = match reading {
-        Reading::Guessed(SourceFormat::Toml) => Some(ini_overlap::TOML),
-        Reading::Guessed(SourceFormat::Env) => Some(ini_overlap::ENV),
-        Reading::Guessed(SourceFormat::Ini) | Reading::Named(SourceFormat::Ini) => {
-            Some(ini_overlap::INI)
-        }
-        _ => None,
-    };
-    if let Some((name, _)) = chosen_by_content.filter(|_| format.is_none()) {
-        ini_overlap::warn_of_names(text, name, keys);
-    }
-    match reading {
-        Reading::Named(SourceFormat::Yaml) | Reading::Guessed(SourceFormat::Yaml)
-            if flags.document.is_some() =>
-        {
+    match named.map_or_else(|| Reading::of_unnamed(text), Ok)? {
+        Reading::As(SourceFormat::Yaml) if flags.document.is_some() => {
             yaml::read(text, flags.document, keys)
         }
         _ if flags.document.is_some() => Err(SourceError::WithoutAdvice(
             "--document is for YAML files".to_owned(),
         )),
-        Reading::Named(format) => read_as(format, text, keys),
-        Reading::Guessed(format) => read_as(format, text, keys).map_err(|error| match error {
-            SourceError::Syntax(reason) => SourceError::Syntax(
-                reason + "; if the format is another, such as ini or properties, add --format",
-            ),
-            other => other,
-        }),
-        Reading::Either(readers) => ini_overlap::read(text, readers, keys),
+        Reading::As(format) => read_as(format, text, keys),
         Reading::JsonOrExport => {
             let text = &json::without_comments(text)?;
             match SourceFormat::of_json(text)? {
@@ -220,7 +208,7 @@ fn read_export(
     format: Option<ExportFormat>,
     keys: &mut KeyCollector<'_>,
 ) -> Result<(), SourceError> {
-    let read = import::read_complete(text.as_bytes(), format, &mut |entry| {
+    let read = import::read(text.as_bytes(), format, &mut |entry| {
         let value = SourceValue {
             content_type: entry.content_type,
             is_temporary: entry.has_lease || entry.ttl_ms.is_some(),
@@ -230,9 +218,9 @@ fn read_export(
             .map_err(SourceError::into_message)
     });
     // The reader's advice names the flag of `import`. In `diff`, that flag takes a revision.
-    let with_own_flag = |message: String| message.replace(" --from", " --format");
     let refusal = |message: String| {
-        let message = with_own_flag(message.replace(import::USE_APPLY, ""));
+        let message = message.replace(import::USE_APPLY, "");
+        let message = message.replace(" --from", " --format");
         // Any JSON list is tried as an export, even a program's own data.
         if text.contains("\"key\"") || text.contains("\"Key\"") {
             SourceError::WithoutAdvice(message)
@@ -240,8 +228,10 @@ fn read_export(
             SourceError::Other(message)
         }
     };
-    for warning in read.map_err(refusal)? {
-        keys.warn(|| with_own_flag(warning));
+    let totals = read.map_err(refusal)?;
+    totals.check_values().map_err(refusal)?;
+    for warning in totals.warnings() {
+        keys.warn(|| warning);
     }
     Ok(())
 }
@@ -272,40 +262,4 @@ fn about(path: &Path, message: &str) -> String {
 
 fn invalid(path: &Path, reason: &str) -> ToolError {
     ToolError::new(Status::Data, about(path, reason))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_syntax_error_in_a_guessed_format_suggests_another_format() {
-        for (name, text, is_suggested) in [
-            ("env", "A=1\nB='2\n", true),
-            ("toml", "a = 1\nb = [\n", true),
-            ("yaml", "a: 1\nb: [\n", true),
-            ("ini", "; a\nb c\n", true),
-            ("named.toml", "a = 1\nb = [\n", false),
-            ("yaml", "a: 1\n'b: not c': 2\n'b: not c': 3\n", false),
-        ] {
-            let keys = &mut KeyCollector::default();
-            let error =
-                read_file(Path::new(name), text.into(), &SourceFlags::default(), keys).unwrap_err();
-            let message = error.into_message();
-            assert_eq!(message.ends_with("add --format"), is_suggested, "{message}");
-        }
-    }
-
-    #[test]
-    fn a_lack_of_memory_does_not_choose_the_other_format() {
-        let greedy: ini_overlap::NamedReader = ("toml", |_, _| {
-            memory::check_room(usize::MAX).map_err(|error| error.at_line(1))
-        });
-        let read = ini_overlap::read(
-            "a = 1",
-            [greedy, ini_overlap::INI],
-            &mut KeyCollector::default(),
-        );
-        assert!(matches!(read, Err(SourceError::NoMemory(_))), "{read:?}");
-    }
 }

@@ -22,7 +22,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
     let root = DeTable::parse(text).map_err(|error| {
         let reason = format!("not valid TOML: {}", error.message());
         match error.span() {
-            Some(span) => SourceError::Syntax(at_offset(text, span.start, &reason)),
+            Some(span) => SourceError::Other(at_offset(text, span.start, &reason)),
             None => SourceError::Other(reason),
         }
     })?;

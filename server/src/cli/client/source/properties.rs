@@ -16,7 +16,7 @@ const ENTRY_BYTES: usize = ESCAPE_BYTES * (limits::LONG_KEY_BYTES + limits::VALU
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     for entry in PropertiesIter::new_with_encoding(prepare(text)?.as_bytes(), UTF_8) {
         let entry = entry.map_err(|error| {
-            SourceError::Syntax(at_line(
+            SourceError::Other(at_line(
                 error.line_number().unwrap_or(1),
                 r"not a valid .properties file: \u needs the four hex digits of a character; write \\ for a backslash",
             ))

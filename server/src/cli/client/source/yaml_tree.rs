@@ -269,7 +269,7 @@ fn syntax_error(text: &str, error: &ScanError) -> SourceError {
     let hint = near
         .find(|(_, it)| it.contains('\u{a0}'))
         .map(|(line, _)| format!("; line {line} has a no-break space (U+00A0)"));
-    SourceError::Syntax(format!(
+    SourceError::Other(format!(
         "line {line}: not valid YAML: {}{}",
         error.info(),
         hint.unwrap_or_default()
