@@ -28,7 +28,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::sync::SemaphorePermit;
 
 use crate::faults::links::{Links, ProcessId};
 use crate::secured::TestSecret;
@@ -59,7 +58,7 @@ pub struct Cluster {
     secret: Option<Arc<TestSecret>>,
     links: Option<Links>,
     root: TempDir,
-    _permit: SemaphorePermit<'static>,
+    _permit: slots::Slot,
 }
 
 impl Cluster {

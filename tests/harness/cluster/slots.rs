@@ -1,7 +1,8 @@
 //! Limits the nodes that one test process runs at once. With nextest, each test is a process, and
 //! `.config/nextest.toml` has the limits.
 
-use std::sync::LazyLock;
+use std::cell::RefCell;
+use std::sync::{Arc, LazyLock, Weak};
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -16,6 +17,20 @@ static SLOTS: LazyLock<Semaphore> = LazyLock::new(|| {
     raise_file_limit();
     Semaphore::new(MAX_NODES)
 });
+
+/// A test's share of the limit.
+pub(crate) type Slot = Arc<SemaphorePermit<'static>>;
+
+thread_local! {
+    /// The slot of the test that runs on this thread.
+    static HELD: RefCell<Weak<SemaphorePermit<'static>>> = const { RefCell::new(Weak::new()) };
+}
+
+fn hold(permit: SemaphorePermit<'static>) -> Slot {
+    let slot = Arc::new(permit);
+    HELD.set(Arc::downgrade(&slot));
+    slot
+}
 
 fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
@@ -32,14 +47,18 @@ fn raise_file_limit() {
 }
 
 /// Waits until `nodes` more nodes (Conclave or etcd) fit under the limit.
-pub(crate) async fn take(nodes: usize) -> SemaphorePermit<'static> {
+pub(crate) async fn take(nodes: usize) -> Slot {
+    // Tests that each have a cluster and wait for a second one would block each other for ever.
+    if let Some(slot) = HELD.with_borrow(Weak::upgrade) {
+        return slot;
+    }
     let permit = SLOTS.acquire_many(nodes.min(MAX_NODES) as u32).await;
-    permit.expect("the semaphore is never closed")
+    hold(permit.expect("the semaphore is never closed"))
 }
 
 /// Waits until no other cluster runs or waits. This does not queue: the other tests would have to
 /// wait until the longest running one has ended.
-pub(super) async fn take_all() -> SemaphorePermit<'static> {
+pub(super) async fn take_all() -> Slot {
     let group = std::env::var("NEXTEST_TEST_GROUP");
     assert!(
         group.ok().is_none_or(|it| it == "alone"),
@@ -47,7 +66,7 @@ pub(super) async fn take_all() -> SemaphorePermit<'static> {
     );
     loop {
         if let Ok(permit) = SLOTS.try_acquire_many(MAX_NODES as u32) {
-            return permit;
+            return hold(permit);
         }
         crate::wait::before_retry().await;
     }

@@ -20,7 +20,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tokio::sync::SemaphorePermit;
 
 use crate::campaign::{Dialect, System};
 use crate::cluster::slots;
@@ -57,7 +56,7 @@ pub fn binary() -> Option<PathBuf> {
 pub struct EtcdCluster {
     members: Members,
     links: Option<Links>,
-    _permit: SemaphorePermit<'static>,
+    _permit: slots::Slot,
 }
 
 impl EtcdCluster {
