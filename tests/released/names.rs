@@ -57,7 +57,7 @@ const COMMANDS: &[&str] = &[
 const ERRORS: &str = "shared/src/api/error.rs";
 
 /// Each setting with a non-default value, in configuration file syntax.
-const SETTINGS: [(&str, &str); 43] = [
+const SETTINGS: [(&str, &str); 44] = [
     ("id", r#""n1""#),
     ("haddr", r#""h:1""#),
     ("raddr", r#""r:2""#),
@@ -84,6 +84,7 @@ const SETTINGS: [(&str, &str); 43] = [
     ("ownerless-lease-users", r#"["a", "b"]"#),
     ("initial-format", "4"),
     ("backup-dir", r#""backups""#),
+    ("backup-url", r#""s3://bucket/prefix/""#),
     ("backup-every", r#""2h""#),
     ("backup-keep", "3"),
     ("hosts", r#"["a.example", "b.example"]"#),
