@@ -1,5 +1,5 @@
-// The dashboard on a secured cluster, and the warning of an open node that others can reach. The
-// browser is told the keys of node0 and node1, but not that of node2, and ignores no other TLS error.
+// The dashboard on a secured cluster, and on an open node that has a stored token. The browser is
+// told the keys of node0 and node1, but not that of node2, and ignores no other TLS error.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { createHash, X509Certificate } from 'node:crypto';
@@ -279,18 +279,13 @@ test('over plain HTTP to a name that is not loopback, the page sends no token', 
   assert.ok(!requests.some((request) => request.headers().authorization));
 });
 
-test('an open node that others can reach says so in one grey line, and gets no token', async (t) => {
+test('an open node that others can reach gets no token', async (t) => {
   const raft = await freePort();
   const node = makeNode('open', { http: await freePort(), raft, listen: raft, raftHost: 'n0.test' });
   t.after(node.stop);
   await node.start();
   const { page, requests, complaints } = await visit(t, `${node.url}/ui/`, { bypassCSP: true, ...storing(node.url, admin) });
   await live(page);
-  await shows(page, 'exposed', /^Anyone who reaches this node can read, change and delete everything\./);
-  assert.ok((await page.getByTestId('exposed').boundingBox()).height < 40);
-  await page.getByRole('button', { name: 'How to close it' }).click();
-  await page.getByText(/the node at n0\.test:\d+\. Start it with -secure/).waitFor();
-  await inspect(page, 'security-exposed');
   assert.equal(await page.getByTestId('log-out').count(), 0);
   assert.ok(!requests.some((request) => request.headers().authorization));
   assert.deepEqual(complaints, []);

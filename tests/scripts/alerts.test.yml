@@ -89,16 +89,6 @@ tests:
       - eval_time: 35m
         expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveBackupOverdue",alertstate="firing"})
         exp_samples: [{labels: '{severity="critical",instance="never"}', value: 1}, {labels: '{severity="critical",instance="stops"}', value: 1}]
-  - name: one node runs with its stored secret until a restart
-    interval: 1m
-    input_series:
-      - {series: 'conclave_secret_fallback{instance="well"}', values: 0x5}
-      - {series: 'conclave_secret_fallback{instance="stored"}', values: 1 1 1 0 0 0}
-    promql_expr_test:
-      - eval_time: 1m
-        expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveSecretFallback",alertstate="firing"})
-        exp_samples: [{labels: '{severity="critical",instance="stored"}', value: 1}]
-      - {eval_time: 4m, expr: 'ALERTS{alertname="ConclaveSecretFallback",alertstate="firing"}'}
   - name: a node has healed, and its old files are then deleted
     interval: 1m
     input_series:

@@ -7,7 +7,7 @@ use conclave_shared::api::access::SecurityMode;
 
 use super::image::is_in_image;
 use super::{Config, FormationMode};
-use crate::security::{SECRET_FILE, Secret, SecretFileError, was_secured};
+use crate::security::{OpenTo, SECRET_FILE, Secret, SecretFileError, was_secured};
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub enum SecretError {
         if is_in_image() { " The image is secured by default; -insecure starts an open node." } else { "" }
     )]
     Missing,
-    /// `-insecure` or `-securing`, which both admit everybody, does not fit this node.
+    /// `-insecure` or `-securing`, which both admit callers without credentials, does not fit this node.
     #[error("{0}")]
     Insecure(String),
     #[error("{0}")]
@@ -35,10 +35,10 @@ pub enum SecretError {
 }
 
 impl SecretError {
-    /// Returns true if only the operator can help. A missing file may still arrive before the next start.
+    /// Returns true if only the operator can help, by changing a setting or the file that it names.
     #[must_use]
     pub const fn is_configuration(&self) -> bool {
-        !matches!(self, Self::Unreadable(SecretFileError::Unusable(_)))
+        !matches!(self, Self::Unreadable(SecretFileError::Stored(_)))
     }
 }
 
@@ -50,16 +50,20 @@ impl Config {
         self.secure || self.secret_file.is_some() || stored.is_some_and(|path| path.exists())
     }
 
-    /// Returns true if the running node has a secret, and still admits everybody.
+    /// Returns true if the running node has a secret, and still admits callers without credentials.
     #[must_use]
     pub fn is_securing(&self) -> bool {
         self.security.as_ref().is_some_and(|it| it.is_securing)
     }
 
-    /// Returns why the running node uses its stored secret instead of the file of `-secret`.
+    /// Returns who needs no credentials while the node is open or being secured.
     #[must_use]
-    pub fn secret_error(&self) -> Option<String> {
-        self.security.as_ref()?.secret_error.clone()
+    pub const fn open_to(&self) -> OpenTo {
+        if self.insecure {
+            OpenTo::Everybody
+        } else {
+            OpenTo::PrivateAddresses
+        }
     }
 
     /// Returns the mode in which the node runs if it has a secret.
@@ -91,7 +95,7 @@ impl Config {
             ));
         }
         Ok(
-            "-securing is set: anyone who reaches this node can still read, change and delete \
+            "-securing is set: anyone with a private address can still read, change and delete \
              everything. Remove it once all members have the secret and all clients have tokens.",
         )
     }
@@ -134,22 +138,8 @@ impl Config {
             Some(secret) => Ok(SecretPlan::Use(Box::new(secret))),
             None if self.secure && is_founder => Ok(SecretPlan::Create),
             None if self.secure => Err(SecretError::Missing),
-            None => {
-                warnings.extend(self.open_warning());
-                Ok(SecretPlan::Open)
-            }
+            None => Ok(SecretPlan::Open),
         }
-    }
-
-    /// Returns the warning for running without a secret. Returns `None` if the node uses only
-    /// loopback addresses, or if `-insecure` is set.
-    #[must_use]
-    pub fn open_warning(&self) -> Option<String> {
-        let address = self.reachable_address().filter(|_| !self.insecure)?;
-        Some(format!(
-            "anyone who reaches {address} can read, change and delete everything. Start with -secure to close the \
-             node, or with -insecure if it is meant to be open."
-        ))
     }
 }
 

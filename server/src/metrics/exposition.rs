@@ -193,8 +193,6 @@ impl Scrape {
         let mode = self.status.as_ref().and_then(|it| it.security);
         let securing = mode.map(|it| u64::from(it == SecurityMode::Securing));
         page.gauge(&SECURING, securing)?;
-        let fallback = self.status.as_ref().map(|it| it.secret_error.is_some());
-        page.gauge(&SECRET_FALLBACK, fallback.map(u64::from))?;
         page.counter(&OPEN_REQUESTS, inner.open_requests.load(Ordering::Relaxed))?;
         let clients = inner.open_clients.load(Ordering::Relaxed);
         page.gauge(&OPEN_CLIENTS, Some(clients))

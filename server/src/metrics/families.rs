@@ -35,11 +35,9 @@ families! {
     ABANDONED = Counter "conclave_abandoned_writes", "",
         "Writes whose clients gave up after waiting for at least 0.5 s.";
     REFUSED = Counter "conclave_refused", "",
-        "Requests and client certificates that a secured node refused for lack of TLS, a valid token or a permission";
+        "Requests and client certificates that a node refused for a public address, or for lack of TLS, a valid token or a permission";
     SECURING = Gauge "conclave_securing", "",
-        "1 if this node has a secret, but still admits everybody because of -securing.";
-    SECRET_FALLBACK = Gauge "conclave_secret_fallback", "",
-        "1 if this node runs with its stored secret, because the file of -secret was missing or damaged.";
+        "1 if this node has a secret, but still admits private addresses without credentials because of -securing.";
     OPEN_REQUESTS = Counter "conclave_open_requests", "",
         "Requests without credentials that a node with -securing has admitted.";
     OPEN_CLIENTS = Gauge "conclave_open_clients", "",

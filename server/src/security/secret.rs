@@ -30,19 +30,17 @@ pub struct Secret {
     others: Vec<Self>,
     /// The ID of a secret that the file has more than once.
     repeated: Option<String>,
-    /// Why the file of `-secret` was not used, if this is the stored secret in its place.
-    pub(super) file_error: Option<String>,
 }
 
 /// Why a node that needs a secret has none.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SecretFileError {
-    /// The system refuses to read the file of `-secret`.
-    #[error("{0}; -secret must name a file that the node's user can read")]
-    Inaccessible(String),
-    /// The files are missing or damaged.
+    /// The file of `-secret` is missing, unreadable or damaged.
     #[error("{0}")]
-    Unusable(String),
+    Named(String),
+    /// The secret in the data directory is missing, unreadable or damaged.
+    #[error("{0}")]
+    Stored(String),
 }
 
 impl fmt::Debug for Secret {
@@ -115,7 +113,6 @@ impl Secret {
             pair,
             others: Vec::new(),
             repeated: None,
-            file_error: None,
         };
         // Signing and verifying one certificate proves that the key and the CA certificate belong
         // together.
@@ -132,8 +129,8 @@ impl Secret {
     /// # Errors
     ///
     /// A secret is configured or was used before, but none can be read. The node must then refuse
-    /// to start, instead of running unsecured. The stored secret stands in only for a missing or
-    /// damaged `file`: an unreadable one may hold the replacement of a leaked secret.
+    /// to start, instead of running unsecured. The stored secret never stands in for `file`,
+    /// which may be meant to replace a leaked secret.
     pub fn find(
         file: Option<&Path>,
         directory: Option<&Path>,
@@ -156,54 +153,28 @@ impl Secret {
                 "every user of this machine can read the secret: run {command}"
             ));
         }
-        let mut problems = Vec::new();
-        for path in paths {
-            let shown = path.display();
-            match Self::read(path) {
-                // The file may be meant to remove a secret, which must not stay valid unnoticed.
-                Ok(secret) if !problems.is_empty() && !secret.others.is_empty() => {
-                    problems.push(format!("the secret is being changed, so repair that file, or start without -secret to use `{shown}`"));
-                }
-                Ok(mut secret) => {
-                    warnings.extend(
-                        problems
-                            .iter()
-                            .map(|problem| format!("{problem}; using `{shown}`")),
-                    );
-                    warnings.extend(secret.repetition_warning(path));
-                    let previous = stored.as_deref().filter(|it| *it != path);
-                    if let Some(Ok(previous)) = previous.map(Self::read) {
-                        warnings.extend(secret.change_warning(&previous, path));
-                    }
-                    secret.file_error = problems.pop();
-                    return Ok(Some(secret));
-                }
-                Err(error) => {
-                    let cause = crate::platform::files::explain(path, &error);
-                    let problem = format!("cannot read the secret `{shown}`: {cause}");
-                    let missing_or_damaged = [io::ErrorKind::NotFound, io::ErrorKind::InvalidData];
-                    if file == Some(path) && !missing_or_damaged.contains(&error.kind()) {
-                        return Err(SecretFileError::Inaccessible(problem));
-                    }
-                    problems.push(problem);
-                }
+        let Some(&path) = paths.first() else {
+            return check_never_secured(directory).map(|()| None);
+        };
+        let previous = stored.as_deref().filter(|it| *it != path);
+        let secret = Self::read(path).map_err(|error| {
+            let cause = crate::platform::files::explain(path, &error);
+            let problem = format!("cannot read the secret `{}`: {cause}", path.display());
+            let step = "-secret must name a secret file that the node's user can read";
+            match (file, previous) {
+                (None, _) => SecretFileError::Stored(problem),
+                (Some(_), None) => SecretFileError::Named(format!("{problem}; {step}")),
+                (Some(_), Some(previous)) => SecretFileError::Named(format!(
+                    "{problem}; {step}. To keep the previous secret `{}`, start without -secret",
+                    previous.display()
+                )),
             }
+        })?;
+        warnings.extend(secret.repetition_warning(path));
+        if let Some(Ok(previous)) = previous.map(Self::read) {
+            warnings.extend(secret.change_warning(&previous, path));
         }
-        // Only secured nodes have a certificate, so a certificate without a secret means that the
-        // secret was lost.
-        if let Some(path) = directory
-            .map(|directory| directory.join(certificate::FILE))
-            .filter(|path| stored.is_none() && path.exists())
-        {
-            problems.push(format!(
-                "this node was secured, but its secret is missing: start with -secret FILE, or delete `{}` to run it without TLS and tokens",
-                path.display()
-            ));
-        }
-        match problems.is_empty() {
-            true => Ok(None),
-            false => Err(SecretFileError::Unusable(problems.join("; "))),
-        }
+        Ok(Some(secret))
     }
 
     /// Returns a warning if the file at `path`, from which this was read, has a secret twice.
@@ -320,6 +291,18 @@ impl Secret {
     pub fn token_key(&self) -> TokenKey {
         let others = self.others.iter().map(|it| it.pair.key.secret_pkcs8_der());
         TokenKey::derive(self.pair.key.secret_pkcs8_der(), others)
+    }
+}
+
+/// Only secured nodes have a certificate, so a certificate without a secret means that the secret
+/// was lost.
+fn check_never_secured(directory: Option<&Path>) -> Result<(), SecretFileError> {
+    match directory.map(|directory| directory.join(certificate::FILE)) {
+        Some(path) if path.exists() => Err(SecretFileError::Stored(format!(
+            "this node was secured, but its secret is missing: start with -secret FILE, or delete `{}` to run it without TLS and tokens",
+            path.display()
+        ))),
+        _ => Ok(()),
     }
 }
 

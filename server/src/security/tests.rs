@@ -102,7 +102,8 @@ fn a_secret_is_read_however_it_was_saved() {
 fn a_directory_with_a_secret_never_counts_as_open() {
     let folder = tempfile::tempdir().unwrap();
     let (directory, stored) = (folder.path(), folder.path().join(SECRET_FILE));
-    let gone = directory.join("gone");
+    let (gone, damaged) = (directory.join("gone"), directory.join("damaged"));
+    fs::write(&damaged, "").unwrap();
     let find = |file| {
         let mut warnings = Vec::new();
         let found = Secret::find(file, Some(directory), &mut warnings);
@@ -120,10 +121,11 @@ fn a_directory_with_a_secret_never_counts_as_open() {
         old.id()
     );
     let id = Some(new.id().to_owned());
-    assert_eq!(find(None), Ok((id.clone(), 0)));
-    assert_eq!(find(Some(&gone)), Ok((id, 1)));
-    let unreadable = find(Some(directory));
-    assert!(matches!(unreadable, Err(SecretFileError::Inaccessible(_))));
+    assert_eq!(find(None), Ok((id, 0)));
+    for file in [&gone, &damaged, directory] {
+        let found = find(Some(file));
+        assert!(matches!(found, Err(SecretFileError::Named(_))), "{found:?}");
+    }
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt as _;

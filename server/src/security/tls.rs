@@ -71,8 +71,6 @@ pub async fn starts_with_tls(stream: &TcpStream) -> io::Result<bool> {
 pub struct NodeSecurity {
     /// The first one signs.
     pub secret_ids: Vec<String>,
-    /// Why the stored secret is used instead of the file of `-secret`.
-    pub secret_error: Option<String>,
     /// The node also admits peers and clients without credentials.
     pub is_securing: bool,
     pub token_key: TokenKey,
@@ -146,7 +144,6 @@ impl NodeSecurity {
 
         Ok(Self {
             secret_ids: secret.ids(),
-            secret_error: secret.file_error.clone(),
             is_securing: mode == SecurityMode::Securing,
             token_key: secret.token_key(),
             credentials: Credentials::root(secret),

@@ -27,7 +27,6 @@ pub enum ProblemKind {
     MultiUnsent,
     HealedAhead,
     Healed,
-    StoredSecret,
     CertificateExpired,
     CertificateNotYetValid,
     /// The files of `-tls-cert` are not in use.
@@ -55,7 +54,7 @@ pub(super) struct ProblemWords {
 /// The label, the summary and the advice of each kind. `@` stands for the members' names, `#` for
 /// their number, `[one|several]` for words that depend on it, and `%` for [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
-const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
@@ -119,9 +118,6 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
     (ProblemKind::Healed, "Healed",
         "@ [has|have] healed, and still [has|have] the old files.",
         "Check the disk of @, then delete the old files, so that it can heal again."),
-    (ProblemKind::StoredSecret, "Stored secret",
-        "The file of -secret was missing or damaged on @, so the stored secret is still in force.",
-        "Repair the file, and restart @."),
     (ProblemKind::CertificateExpired, "Certificate expired",
         "The [certificate|certificates] of @ [has|have] expired.",
         "Renew the files of -tls-cert and -tls-key on @. No restart is needed."),

@@ -241,10 +241,6 @@ fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
         }
     }
     found.extend(status.healed.as_ref().map(|it| healing(node, it)));
-    if let Some(error) = &status.secret_error {
-        let cause = format!("At the start of {node}: {error}.");
-        found.push((ProblemKind::StoredSecret, Some(cause)));
-    }
     if let Some(error) = &status.certificate_error {
         let cause = format!("{node} does not use the files of -tls-cert: {error}.");
         found.push((ProblemKind::Certificate, Some(cause)));

@@ -15,7 +15,7 @@ for flags in "-join $IP:11000" "-cluster $IP:11000" '-discover mdns' -inmem; do
   needs_secret -id b "${b[@]}" $flags b
 done
 exits 64 'needs TLS, and this node has no secret' conclave -cluster https://$IP:11000 b
-exits 1 'cannot read the secret `gone`' conclave -secret gone b
+exits 78 'cannot read the secret `gone`' conclave -secret gone b
 start b -secure "${b[@]}" -join https://$IP:11000 -secret a/secret
 ready $IP:11001
 stop b
@@ -27,12 +27,9 @@ exits 0 'chmod 600 b/secret' doctor "${b[@]}" b
 exits 0 'not valid for 127.0.0.2' doctor -haddr 127.0.0.2:11001 -raddr $IP:12001 b
 
 c=(-haddr $IP:11002 -raddr $IP:12002)
-warning="anyone who reaches $IP:11002 can read, change and delete everything"
 start c "${c[@]}"
 ready $IP:11002
-logs c "$warning"
-exits 0 "warn  security: $warning" doctor "${c[@]}" c
-answers 200 '"security":"open","secret_id":null,"secret_ids":[],"exposed":true' $IP:11002/api/status
+answers 200 '"security":"open","secret_id":null,"secret_ids":[]' $IP:11002/api/status
 answers 201 '' -H 'Authorization: Bearer ignored' -X PUT $IP:11002/api/keys/a -d kept
 exits 1 '' test -e c/secret -o -e c/certificate
 stop c
@@ -49,14 +46,11 @@ rm c/certificate
 start c "${c[@]}" -insecure
 ready $IP:11002
 answers 200 kept $IP:11002/api/keys/a
-answers 200 '"exposed":false' $IP:11002/api/status
-exits 1 '' grep "$warning" c.log
 
 # Without a second word, these commands name a data directory.
 for name in secret token; do
   "$CONCLAVE" $name -id local >local.log 2>&1 &
   pids[local]=$!
   logs local "data in $name"
-  exits 1 '' grep 'anyone who reaches' local.log
   stop local
 done

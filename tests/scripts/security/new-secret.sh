@@ -46,7 +46,7 @@ move_clients new
 for n in 0 1 2; do step $n -secret new-old; done
 answers 200 '' -H "Authorization: Bearer $(<old.token)" "$api/status"
 answers 200 '' --http1.1 --cert old.pem "https://$IP:13000/v3/kv/put" -d "$(put app/x)"
-exits 0 'the secret is being changed' with_node examine 0 -secret mistyped
+exits 0 'cannot read the secret' with_node examine 0 -secret mistyped
 for n in 0 1 2; do step $n -secret new; done
 finish_writers
 eventually members_have "$new, $new, $new"

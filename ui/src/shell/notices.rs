@@ -7,7 +7,6 @@ use crate::{
     api::{Claims, Health, Live, http::unanswered},
     browser::after,
     model::{
-        access::is_loopback,
         locks::{
             hold::{HoldState, TabClaim},
             words,
@@ -55,31 +54,6 @@ fn OpenDoor(
         .into_any()
     };
     (move || is_shown.get().then(line)).into_any()
-}
-
-/// The notice of a node that other machines can reach without a token.
-#[component]
-pub(super) fn Exposed() -> impl IntoView {
-    let live = Live::from_context();
-    let remedy = Memo::new(move |_| {
-        let status = live.status.get().filter(|status| status.exposed)?;
-        let own = status
-            .members
-            .iter()
-            .find(|member| member.node == status.node);
-        let mut addresses = own
-            .into_iter()
-            .flat_map(|member| [&member.http, &member.raft]);
-        // The status does not have the addresses of -hlisten and -rlisten.
-        let reachable = addresses.find(|address| !is_loopback(address));
-        Some(format!(
-            "Other machines can reach {}. Start it with -secure to close it, or with -insecure if it \
-             is meant to be open.",
-            reachable.map_or("this node".to_owned(), |it| format!("the node at {it}"))
-        ))
-    });
-    let text = "Anyone who reaches this node can read, change and delete everything.";
-    view! { <OpenDoor testid="exposed" label="Security warning" text remedy /> }
 }
 
 /// The notice of a cluster in which some node has a secret, and still serves clients without a token.

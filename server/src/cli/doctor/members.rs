@@ -162,7 +162,6 @@ fn of_status(client: &MemberProbe, status: &NodeStatus) -> impl Iterator<Item = 
         super::replicas::of_node(status),
         super::backups::of_node(status),
         super::security::of_node(client, status),
-        super::security::fallback(status),
     ];
     findings.into_iter().flatten()
 }

@@ -353,7 +353,6 @@ async fn by_reports(config: &Config, probed: &ProbedNode) -> Vec<Finding> {
 
 fn problems_of(node: &NodeStatus) -> impl Iterator<Item = Finding> {
     let findings = [
-        security::fallback(node),
         disk::of_node(node),
         memory::of_node(node),
         replicas::of_node(node),

@@ -111,7 +111,6 @@ impl ProbedNode {
             Some(etcd) => node.etcd.is_none() || !network::is_held(&etcd.listen).await,
             None => node.etcd.is_some(),
         };
-        let is_open = node.secret_id.is_none() && config.secret_file.is_none();
         let flags = [
             ("-id", config.name_given && config.name != node.node),
             ("-haddr", has_other_http),
@@ -132,10 +131,6 @@ impl ProbedNode {
                     && config.secret_file.is_none(),
             ),
             ("-securing", is_securing(node) && !config.securing),
-            (
-                "-insecure or the listen addresses",
-                is_open && !has_other_http && node.exposed != config.open_warning().is_some(),
-            ),
         ];
         let different = flags.into_iter().filter(|(_, differs)| *differs);
         different.map(|(flag, _)| flag).collect()

@@ -1,4 +1,4 @@
-//! Checks the secret and the certificate, and warns of an open node that other machines can reach.
+//! Checks the secret and the certificate.
 
 use conclave_shared::NodeStatus;
 use conclave_shared::api::access::SecurityMode;
@@ -12,6 +12,7 @@ use crate::runtime::clock;
 use crate::security::{CustomCertificate, missing_from_certificate};
 
 const WHAT: &str = "security";
+const STILL_SECURING: &str = "runs with -securing, so it still admits clients without a token";
 
 /// Returns the findings, and a client for the member checks that logs in with the node's secret.
 pub(super) fn examine(
@@ -75,34 +76,17 @@ fn secret_ids(node: &NodeStatus) -> &[String] {
     }
 }
 
-/// Warns of a node that reports that it admits everybody.
+/// Warns of a node that reports that it runs with `-securing`.
 pub(super) fn exposure(node: &NodeStatus) -> Option<Finding> {
-    let text = if is_securing(node) {
-        "runs with -securing, so it still admits everybody"
-    } else if node.exposed {
-        "is open: anyone who reaches it can read, change and delete everything. Start it with \
-         -secure, or with -insecure if it is meant to be open"
-    } else {
-        return None;
-    };
-    Some(Finding::warn(WHAT, format!("node `{}` {text}", node.node)))
-}
-
-/// Reports a node that could not use the file of `-secret` at its start.
-pub(super) fn fallback(status: &NodeStatus) -> Option<Finding> {
-    let (id, error) = (status.secret_id.as_ref()?, status.secret_error.as_ref()?);
-    let text = format!(
-        "node `{}` still runs with its stored secret {id} (at its start: {error}); repair the file, and restart the node",
-        status.node
-    );
-    Some(Finding::warn(WHAT, text))
+    let text = format!("node `{}` {STILL_SECURING}", node.node);
+    is_securing(node).then(|| Finding::warn(WHAT, text))
 }
 
 /// Reports a member at which a change of security is not finished.
 pub(super) fn of_node(probe: &MemberProbe, status: &NodeStatus) -> Option<Finding> {
     let ids = secret_ids(status);
     let text = match probe.secret.as_ref().map(|it| it.ids()) {
-        _ if is_securing(status) => "runs with -securing, so it still admits everybody".to_owned(),
+        _ if is_securing(status) => STILL_SECURING.to_owned(),
         Some(_) if ids.is_empty() => {
             "has no secret yet: keep -securing until every member has it".to_owned()
         }
