@@ -263,6 +263,33 @@ async fn browsers_write_through_proxies_and_not_under_foreign_names() {
     }
 }
 
+/// Reads a path with a `Host` header that has `name` and the node's port.
+async fn status_under(node: &TestNode, name: &str, path: &str, headers: &str) -> u16 {
+    let port = node.ports().http;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {name}:{port}\r\n{headers}\r\n\r\n");
+    raw(node, &request).await.status
+}
+
+#[tokio::test]
+async fn programs_that_resemble_browsers_may_use_any_name() {
+    let cluster = Cluster::single().await;
+    let under_alias =
+        async |path, headers| status_under(&cluster[0], "kv.example", path, headers).await;
+    let powershell = "User-Agent: Mozilla/5.0 (Windows NT; en-US) WindowsPowerShell/5.1";
+    let node_js = "User-Agent: node\r\nAccept-Language: *\r\nSec-Fetch-Mode: cors";
+    for program in [powershell, node_js] {
+        assert_eq!(under_alias("/api/status", program).await, 200, "{program}");
+    }
+    for page in [
+        "User-Agent: Mozilla/5.0 PowerShell/7\r\nAccept-Language: en",
+        "User-Agent: node\r\nAccept-Language: *",
+        "Sec-Fetch-Mode: cors\r\nSec-Fetch-Site: same-origin",
+    ] {
+        assert_eq!(under_alias("/api/status", page).await, 421, "{page}");
+        assert_eq!(under_alias("/livez", page).await, 200, "{page}");
+    }
+}
+
 #[tokio::test]
 async fn json_from_windows_is_read_or_explained() {
     let cluster = Cluster::single().await;

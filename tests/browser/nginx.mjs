@@ -16,7 +16,7 @@ export async function startNginx(nodes, { isUnderPath, streamsTo }) {
   const [port, folder] = [await freePort(), mkdtempSync(join(tmpdir(), 'conclave-nginx-'))];
   // As root, nginx runs its workers as another user.
   chmodSync(folder, 0o755);
-  const streams = streamsTo ? `location /api/events { proxy_pass http://127.0.0.1:${streamsTo.port}; proxy_set_header Host $http_host; }` : '';
+  const streams = streamsTo ? `location /api/events { proxy_pass http://127.0.0.1:${streamsTo.port}; proxy_set_header Host $http_host; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; }` : '';
   const server = (isUnderPath ? AT_ROOT.replace(/location \/ \{.*?\}.*?\}/s, () => LOCATION) : AT_ROOT)
     .replace(/:1100(\d)/g, (_, at) => `:${nodes[at].port}`)
     .replace('location / {', (own) => `${streams} ${own}`)

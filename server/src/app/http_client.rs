@@ -33,7 +33,8 @@ pub(crate) enum HttpFailure {
     /// The reply identified the address as a Raft port.
     #[error("{0}")]
     RaftPort(String),
-    /// The two sides have different secrets, or only one has a secret.
+    /// The two sides have different secrets, only one has a secret, or this node needs one because
+    /// its address is public.
     #[error("{0}")]
     Secret(String),
 }
@@ -82,6 +83,10 @@ pub(crate) async fn send(
     match serde_json::from_slice(&body) {
         Ok(problem) if security.is_none() && needs_credentials(&problem) => {
             Err(HttpFailure::Secret(NEEDS_SECRET.to_owned()))
+        }
+        // A node's token allows everything, so only its address can be the cause.
+        Ok(problem) if problem.code == ErrorCode::Forbidden => {
+            Err(HttpFailure::Secret(problem.detail))
         }
         _ => Ok((status, body)),
     }

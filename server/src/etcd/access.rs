@@ -16,6 +16,7 @@ use crate::gateway::{Caller, GatewayError};
 use crate::runtime::clock;
 use crate::security::{
     CertificateAccess, MaybeTls, NodeSecurity, TokenCache, VerifiedToken, mentions_token,
+    securing_refusal,
 };
 use crate::serving::{Edge, OpenClient};
 
@@ -50,11 +51,21 @@ impl EtcdClient {
     }
 
     /// Returns the caller, and an error if it has no token with a valid signature.
-    pub(super) fn identify(&self, headers: &HeaderMap) -> (Caller, Result<(), Status>) {
-        if self.security.is_securing && !self.has_credentials(headers) {
-            return (Caller::open(self.address, self.is_tls), Ok(()));
-        }
-        let token = self.token(headers);
+    pub(super) fn identify(
+        &self,
+        edge: &Edge,
+        headers: &HeaderMap,
+    ) -> (Caller, Result<(), Status>) {
+        let token = if self.security.is_securing && !self.has_credentials(headers) {
+            let Some(public) = edge.public_caller(self.address, headers) else {
+                return (Caller::open(self.address, self.is_tls), Ok(()));
+            };
+            let step = "use https:// with a token or a client certificate";
+            let reason = securing_refusal(public, step);
+            Err(error::own(Code::Unauthenticated, reason))
+        } else {
+            self.token(headers)
+        };
         let caller = Caller {
             address: self.address,
             is_tls: self.is_tls,

@@ -33,7 +33,7 @@ use super::deadline::CallDeadline;
 use super::http2::{self, PING_INTERVAL, PING_TIMEOUT};
 use super::methods::{MethodHandler, MethodRow};
 use super::websocket::{WebSocketRelay, is_handshake};
-use super::{error, grpc, json};
+use super::{error, grpc, json, probes};
 use crate::metrics::{self, Level, Method, RequestLabels, RequestedWait, Route, SlowClient};
 use crate::runtime::clock;
 use crate::security::{MaybeTls, is_refused_certificate, starts_with_tls};
@@ -308,7 +308,7 @@ async fn answer_and_record(
     response
 }
 
-/// Returns the edge with the caller, the audit entry, and whether the caller's token is accepted.
+/// Returns the edge with the caller, the audit entry, and whether the caller is accepted.
 fn identify(
     connection: &EtcdConnection,
     row: Option<&MethodRow>,
@@ -317,7 +317,7 @@ fn identify(
     let (mut edge, headers) = (connection.edge.clone(), request.headers());
     let (mut audit, mut identified, mut is_open) = (None, Ok(()), true);
     if let Some(client) = &connection.client {
-        let (caller, token) = client.identify(headers);
+        let (caller, token) = client.identify(&edge, headers);
         is_open = caller.is_open;
         edge = edge.with_caller(caller, request);
         audit = Some(AuditEntry::new(edge.clone()));
@@ -326,6 +326,12 @@ fn identify(
         }
         if row.map_or(request.uri().path() == "/metrics", MethodRow::needs_token) {
             client.report_missing_credentials(&edge, headers);
+        }
+    } else if let Some(public) = edge.public_caller(connection.address.ip(), headers) {
+        let is_probe = || probes::is_health_check(request.uri().path());
+        if !row.map_or_else(is_probe, MethodRow::is_health_check) {
+            let refusal = edge.refuse_public(public);
+            identified = Err(error::own(Code::PermissionDenied, refusal.detail));
         }
     }
     if is_open && row.is_some_and(|row| row.class != Method::Read) {

@@ -64,8 +64,10 @@ pub(super) async fn answer(
     {
         request.headers_mut().entry(HOST).or_insert(host);
     }
-    browser::check(&call.edge, &request)
-        .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
+    if !probes::is_health_check(request.uri().path()) {
+        browser::check(&call.edge, &request)
+            .map_err(|refusal| error::own(Code::PermissionDenied, refusal.detail))?;
+    }
     let is_stream = row.is_some_and(|row| matches!(row.handler, MethodHandler::Stream(_)));
     let is_websocket = is_stream && websocket::is_handshake(&request);
     let (parts, chunks) = request.into_parts();

@@ -135,7 +135,11 @@ impl MethodRow {
 
     /// Probes need no token, and a login ignores it: it may be the one to replace.
     pub(super) fn needs_token(&self) -> bool {
-        self.grpc != AUTHENTICATE && !self.grpc.starts_with("grpc.health.")
+        self.grpc != AUTHENTICATE && !self.is_health_check()
+    }
+
+    pub(super) fn is_health_check(&self) -> bool {
+        self.grpc.starts_with("grpc.health.")
     }
 }
 

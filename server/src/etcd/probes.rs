@@ -22,6 +22,12 @@ const SERVICE_UNKNOWN: i32 = 3;
 /// A check by etcd's name, and why it fails.
 type ProbeCheck = (&'static str, Option<&'static str>);
 
+/// Returns true for the paths that answer everybody, because load balancers may probe from public
+/// addresses.
+pub(super) fn is_health_check(path: &str) -> bool {
+    matches!(path.split('/').nth(1), Some("health" | "livez" | "readyz"))
+}
+
 /// Returns `None` if the request is no probe.
 pub(super) fn answer(edge: &Edge, request: &Parts) -> Option<Result<Response<Body>, Status>> {
     if !matches!(request.method, Method::GET | Method::HEAD) {

@@ -1,4 +1,4 @@
-//! Identifies the caller of each request on a secured node.
+//! Identifies the caller of each request on a secured node, and refuses public callers of an open one.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::gateway::{Caller, GatewayError};
 use crate::http::error::Failure;
 use crate::http::routes::ROUTER;
 use crate::metrics::Route;
-use crate::security::{NodeSecurity, TokenCache, mentions_token};
+use crate::security::{NodeSecurity, TokenCache, mentions_token, securing_refusal};
 use crate::serving::{Edge, OpenClient};
 
 /// How often an open connection checks that its token is still valid.
@@ -65,20 +65,23 @@ impl SecuredClient {
                 .iter()
                 .any(|it| mentions_token(it.as_bytes()))
         };
-        if self.security.is_securing && !has_token() {
-            *cache = TokenCache::default();
-            if !ROUTER.is_public(request) {
-                self.open.report(edge, self.address, request.headers());
-            }
-            return (Caller::open(self.address, self.is_tls), None);
-        }
-        let verified = match self.is_private() {
-            true => bearer(request.headers()).and_then(|text| {
+        let verified = if self.security.is_securing && !has_token() {
+            let Some(public) = edge.public_caller(self.address, request.headers()) else {
+                *cache = TokenCache::default();
+                if !ROUTER.is_public(request) {
+                    self.open.report(edge, self.address, request.headers());
+                }
+                return (Caller::open(self.address, self.is_tls), None);
+            };
+            Err(self.needs_token(public))
+        } else if self.is_private() {
+            bearer(request.headers()).and_then(|text| {
                 cache
                     .verify(&self.security.token_key, text)
                     .map_err(unauthenticated)
-            }),
-            false => Err(tls_required(edge, request.headers())),
+            })
+        } else {
+            Err(tls_required(edge, request.headers()))
         };
         let (token, refusal) = match verified {
             Ok(token) => {
@@ -101,6 +104,16 @@ impl SecuredClient {
             },
             refusal,
         )
+    }
+
+    /// Returns the refusal of a public caller by a node with `-securing`, with a secured node's code.
+    fn needs_token(&self, public: IpAddr) -> Failure {
+        let code = match self.is_private() {
+            true => ErrorCode::Unauthenticated,
+            false => ErrorCode::TlsRequired,
+        };
+        let step = "use https:// with a token from conclave token create";
+        Failure::new(code, securing_refusal(public, step))
     }
 
     pub(crate) fn set_latest_request(&self, edge: Edge) {
@@ -139,6 +152,23 @@ impl SecuredClient {
                 return;
             }
         }
+    }
+}
+
+/// Returns an open node's refusal of a request that comes from a public address.
+pub(crate) fn public_refusal(edge: &Edge, peer: IpAddr, request: &Request) -> Option<Failure> {
+    let public = edge.public_caller(peer, request.headers())?;
+    (!is_probe(request)).then(|| edge.refuse_public(public).into())
+}
+
+/// Some load balancers probe from public addresses.
+fn is_probe(request: &Request) -> bool {
+    let mut uri = request.uri().clone();
+    ROUTER.remove_extra_slashes(&mut uri);
+    match uri.path() {
+        "/livez" | "/readyz" => true,
+        "/" | "*" => request.method() == Method::OPTIONS,
+        _ => false,
     }
 }
 

@@ -17,6 +17,7 @@ mod files;
 mod listed_clients;
 mod refusal;
 mod secret;
+mod sources;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -31,6 +32,7 @@ pub use etcd_tls::EtcdTls;
 pub use files::read_text;
 pub use listed_clients::{AllowedName, CertificateAccess, client_name};
 pub use secret::{SECRET_FILE, Secret, SecretFileError};
+pub use sources::{OpenTo, public_refusal, securing_refusal};
 pub use tls::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_refused_certificate,
     is_secret_mismatch, name_refused_secret, socket_of, starts_with_tls,

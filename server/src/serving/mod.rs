@@ -1,5 +1,5 @@
 //! What the HTTP port and the etcd port share: the accept loop, the threads, the limits, the checks
-//! of browsers and the audit log. Nothing here knows the messages of either API.
+//! of browsers and public callers, and the audit log. Nothing here knows the messages of either API.
 
 mod account;
 mod audit;
@@ -10,6 +10,7 @@ mod edge;
 mod listener;
 mod open_clients;
 mod options;
+mod public_callers;
 mod refusal;
 mod slow_clients;
 mod stream;

@@ -19,12 +19,13 @@ const PERIOD: Duration = Duration::from_secs(3_600);
 /// Maximum number of addresses logged in one period. The metrics count all clients.
 const ADDRESSES: usize = 4_096;
 
-/// The addresses that were logged in the current period, and the start of that period.
+/// The addresses that were logged in the current period, and the start of that period. An open node
+/// keeps the public addresses that it refuses here.
 #[derive(Debug, Default)]
 pub(super) struct OpenClientLog(Mutex<(HashSet<IpAddr>, Option<Instant>)>);
 
 impl OpenClientLog {
-    fn is_due(&self, address: IpAddr, now: Instant) -> bool {
+    pub(super) fn is_due(&self, address: IpAddr, now: Instant) -> bool {
         let (logged, start) = &mut *self.0.lock();
         if start.is_none_or(|start| now.duration_since(start) >= PERIOD) {
             logged.clear();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::HostCheck;
-use crate::security::NodeSecurity;
+use crate::security::{NodeSecurity, OpenTo};
 
 /// Limits of the listener and its connections.
 #[derive(Debug, Clone)]
@@ -36,8 +36,8 @@ pub struct HttpOptions {
     pub read_only: bool,
     /// TLS settings and the token key; `None` for an open node (one without a secret).
     pub security: Option<Arc<NodeSecurity>>,
-    /// Protection against DNS rebinding; `None` if the node is secured or reachable from other
-    /// machines.
+    pub open_to: OpenTo,
+    /// Protection against DNS rebinding; `None` if every client needs credentials.
     pub host_check: Option<HostCheck>,
 }
 
@@ -57,6 +57,7 @@ impl Default for HttpOptions {
             request_bytes: None,
             read_only: false,
             security: None,
+            open_to: OpenTo::PrivateAddresses,
             host_check: None,
         }
     }

@@ -70,6 +70,8 @@ async fn through(name: &str, args: &[&str], configure: fn(&str) -> String) {
     .await;
     hold_a_lock(&proxy).await;
     write_read_and_watch(&proxy).await;
+    let from_outside = Request::get(KEY).header("X-Forwarded-For", "203.0.113.7");
+    send(&proxy, from_outside, 403).await;
 }
 
 async fn send(proxy: &str, request: Request, status: u16) -> Response {

@@ -18,6 +18,16 @@ async fn flags_and_the_directory_decide_whether_a_node_is_secured() {
 }
 
 #[tokio::test]
+async fn public_addresses_need_credentials_or_insecure() {
+    run("security/public.sh").await;
+}
+
+#[tokio::test]
+async fn browsers_reach_an_open_cluster_only_under_its_names() {
+    run("security/host-names.sh").await;
+}
+
+#[tokio::test]
 async fn an_open_cluster_is_secured_without_a_failed_write() {
     run("security/securing.sh").await;
 }

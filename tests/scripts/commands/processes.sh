@@ -32,7 +32,8 @@ prints 'a/b c' conclave lock 'a/b c' -- printenv CONCLAVE_LOCK
 # nginx decodes paths when it serves the API under one. The lock must be renewed there too.
 temporary=$(printf '%s_temp_path .;' client_body proxy fastcgi uwsgi scgi)
 echo "daemon off; master_process off; user root; pid nginx.pid; events {} http { access_log off; $temporary
-  server { listen 8080; location /kv/ { proxy_pass http://127.0.0.1:11000/; } } }" >nginx.conf
+  server { listen 8080; location /kv/ { proxy_pass http://127.0.0.1:11000/;
+    proxy_set_header X-Forwarded-For \$proxy_add_x_forwarded_for; } } }" >nginx.conf
 /usr/sbin/nginx -p . -e stderr -c nginx.conf &
 exits 0 '' conclave lock 'a/b c' -a http://localhost:8080/kv/ --ttl 6s -- sh -c 'sleep 7; conclave put a 1'
 prints "$(ulimit -n)" conclave lock job -- sh -c 'ulimit -n'

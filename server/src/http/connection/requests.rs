@@ -9,8 +9,10 @@ use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
+use axum::response::IntoResponse as _;
 use http::{Request, Response};
 use http_body::{Body as _, Frame, SizeHint};
+use http_body_util::Either;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -20,7 +22,8 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::head_timer::HeadTimer;
-use crate::http::access::SecuredClient;
+use crate::http::access::{SecuredClient, public_refusal};
+use crate::http::error::Failure;
 use crate::http::measure::RequestTimer;
 use crate::http::service::{RequestService, service_for};
 use crate::metrics::{RequestedWait, Route};
@@ -49,7 +52,7 @@ struct ReadyConnection {
     client: Option<Arc<SecuredClient>>,
     /// `None` on a secured node, where every write has a token.
     label: Option<DefaultLabel>,
-    source: Option<IpAddr>,
+    source: IpAddr,
 }
 
 impl HttpConnection {
@@ -69,9 +72,10 @@ impl HttpConnection {
     /// Performs the TLS handshake if the node is secured and the client begins one.
     async fn handshake(&self, socket: TcpStream) -> io::Result<ReadyConnection> {
         let options = self.edge.options();
-        let address = socket.peer_addr().ok();
+        let address = socket.peer_addr()?;
+        let from = address.ip();
         let wrap = |socket| {
-            let stream = ClientStream::new(socket, &self.edge, address);
+            let stream = ClientStream::new(socket, &self.edge, Some(address));
             (stream.socket_options(), stream)
         };
         let Some(security) = &options.security else {
@@ -81,12 +85,12 @@ impl HttpConnection {
                 socket_options,
                 timer: HeadTimer::default(),
                 client: None,
-                label: address.map(|it| DefaultLabel::new(it.ip())),
-                source: address.map(|it| it.ip()),
+                label: Some(DefaultLabel::new(from)),
+                source: from,
             });
         };
         let timer = HeadTimer::with_first_deadline(clock::now() + options.header_timeout);
-        let (from, is_tls) = (socket.peer_addr()?.ip(), starts_with_tls(&socket).await?);
+        let is_tls = starts_with_tls(&socket).await?;
         let (socket_options, stream) = wrap(socket);
         let stream = match is_tls {
             true => Box::pin(security.accept_client(stream, from)).await?,
@@ -99,7 +103,7 @@ impl HttpConnection {
             timer,
             client,
             label: security.is_securing.then(|| DefaultLabel::new(from)),
-            source: Some(from),
+            source: from,
         })
     }
 
@@ -122,7 +126,7 @@ impl HttpConnection {
                 request.extensions_mut().insert(socket_options.clone());
             }
             // Lets the join handlers name a stranger by its IP address.
-            if let (Route::Cluster, Some(source)) = (begun.route, source) {
+            if begun.route == Route::Cluster {
                 request.extensions_mut().insert(source);
             }
             let request = request.map(|body| WatchedBody::wrap(body, &socket_options));
@@ -132,7 +136,11 @@ impl HttpConnection {
                     .get_mut()
                     .set_default_label(label.of(request.headers()));
             }
-            answer(service, request, begun)
+            let refusal = match client {
+                None => public_refusal(&self.edge, source, &request),
+                Some(_) => None,
+            };
+            answer(service, request, refusal, begun)
         });
         let connection = http1::Builder::new()
             .timer(timer)
@@ -239,10 +247,17 @@ impl http_body::Body for WatchedBody {
 async fn answer(
     mut service: RequestService,
     request: Request<Body>,
+    refusal: Option<Failure>,
     begun: RequestTimer,
 ) -> Result<Response<impl http_body::Body<Data = bytes::Bytes, Error: Into<BoxError>>>, Infallible>
 {
-    let (Ok(response), waited) = RequestedWait::summed(service.call(request)).await;
+    let (response, waited) = match refusal {
+        None => {
+            let (Ok(response), waited) = RequestedWait::summed(service.call(request)).await;
+            (response.map(Either::Left), waited)
+        }
+        Some(refusal) => (refusal.into_response().map(Either::Right), Duration::ZERO),
+    };
     begun.end(service.get_ref().metrics(), &response, waited);
     Ok(response)
 }

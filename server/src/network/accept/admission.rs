@@ -1,5 +1,5 @@
 //! The start of a connection to the Raft port: performs the TLS handshake, or refuses a caller with
-//! the wrong protocol.
+//! the wrong protocol, or with a public address and no secret.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,13 +12,16 @@ use tokio::net::TcpStream;
 use super::stray_http;
 use crate::network::wire::{Connection, HelloAck, framed, send, set_socket_options};
 use crate::raft::NodeId;
-use crate::security::{MaybeTls, NEEDS_SECRET, NodeSecurity, starts_with_tls};
+use crate::security::{
+    MaybeTls, NEEDS_SECRET, NodeSecurity, OpenTo, public_refusal, securing_refusal, starts_with_tls,
+};
 
 /// Maximum size of the set of logged refusals. The set is cleared when full.
 const REFUSALS: usize = 256;
 
 pub(super) struct PeerAdmission {
     security: Option<Arc<NodeSecurity>>,
+    open_to: OpenTo,
     /// Named in the error for HTTP clients that connect to this port by mistake.
     http_address: String,
     /// Refusals already logged, so that retries do not log them again.
@@ -26,9 +29,14 @@ pub(super) struct PeerAdmission {
 }
 
 impl PeerAdmission {
-    pub(in crate::network) fn new(http_address: &str, security: Option<Arc<NodeSecurity>>) -> Self {
+    pub(in crate::network) fn new(
+        http_address: &str,
+        security: Option<Arc<NodeSecurity>>,
+        open_to: OpenTo,
+    ) -> Self {
         Self {
             security,
+            open_to,
             http_address: http_address.to_owned(),
             refusals: Mutex::default(),
         }
@@ -50,25 +58,29 @@ impl PeerAdmission {
         }
         set_socket_options(&stream)?;
         let (warning, reason) = match (&self.security, starts_with_tls(&stream).await?) {
-            (None, false) => return Ok(Some(framed(MaybeTls::Left(stream)))),
             (Some(security), true) => {
                 return Ok(Some(framed(security.accept_peer(stream, from).await?)));
             }
-            (Some(security), false) if security.is_securing => {
+            (Some(security), false) if !security.is_securing => (
+                other_kind("it has no secret, and this node has one"),
+                NEEDS_SECRET.to_owned(),
+            ),
+            (None, true) => (
+                other_kind("it has a secret, and this node has none"),
+                "it has no secret".to_owned(),
+            ),
+            (_, false) if self.open_to.admits(from) => {
                 return Ok(Some(framed(MaybeTls::Left(stream))));
             }
-            (Some(_), false) => ("it has no secret, and this node has one", NEEDS_SECRET),
-            (None, true) => (
-                "it has a secret, and this node has none",
-                "it has no secret",
-            ),
+            (Some(_), false) => {
+                let reason = securing_refusal(from, "start that node with the cluster's -secret");
+                (reason.clone(), reason)
+            }
+            (None, false) => (public_refusal(from), public_refusal(from)),
         };
-        self.warn_once(&format!(
-            "refused a node at {from}: {warning}; start all nodes with the same -secret. \
-             Only a node with -securing works with both kinds"
-        ));
+        self.warn_once(&format!("refused a node at {from}: {warning}"));
         let mut connection = framed(MaybeTls::Left(stream));
-        send(&mut connection, &HelloAck::Refused(reason.to_owned())).await?;
+        send(&mut connection, &HelloAck::Refused(reason)).await?;
         // Closing with unread input would reset the connection, and the caller could lose the
         // refusal.
         tokio::io::copy(connection.get_mut(), &mut tokio::io::sink()).await?;
@@ -106,4 +118,12 @@ impl PeerAdmission {
         }
         refusals.insert((from, reason.to_owned()))
     }
+}
+
+/// Returns the warning about a caller of which only one side has a secret.
+fn other_kind(difference: &str) -> String {
+    format!(
+        "{difference}; start all nodes with the same -secret. Only a node with -securing works \
+         with both kinds"
+    )
 }

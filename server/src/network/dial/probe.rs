@@ -87,7 +87,7 @@ mod tests {
     use crate::network::PeerServer;
     use crate::network::wire::{framed, receive_introduced, send_introduced};
     use crate::raft::ClusterId;
-    use crate::security::MaybeTls;
+    use crate::security::{MaybeTls, OpenTo};
 
     const CLUSTER: ClusterId = ClusterId([7; 16]);
 
@@ -139,7 +139,7 @@ mod tests {
     #[tokio::test]
     async fn a_starting_node_answers_for_no_id() {
         let (listener, address) = listen().await;
-        let starting = PeerServer::start(vec![listener], "n:1", None);
+        let starting = PeerServer::start(vec![listener], "n:1", None, OpenTo::PrivateAddresses);
         assert!(!patient().probe(9, &address).await.unwrap());
         starting.stop().await;
     }

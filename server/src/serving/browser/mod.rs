@@ -12,8 +12,12 @@ pub use host_check::HostCheck;
 
 /// Refuses what a browser sends on behalf of another site.
 pub(crate) fn check<B>(edge: &Edge, request: &Request<B>) -> Result<(), RequestRefusal> {
-    if let Some(hosts) = &edge.options().host_check {
-        hosts.check(request.headers())?;
+    // Probes show no data, and some monitors pose as browsers.
+    let is_probe = matches!(request.uri().path(), "/livez" | "/readyz");
+    if let Some(hosts) = &edge.options().host_check
+        && !is_probe
+    {
+        hosts.check(edge, request.headers())?;
     }
     cross_site::check(edge, request.method(), request.headers())
 }
