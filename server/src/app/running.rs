@@ -390,9 +390,7 @@ fn node_options(
             .iter()
             .flat_map(|it| it.secret_ids.clone())
             .collect(),
-        secret_error: config.secret_error(),
         is_securing: config.is_securing(),
-        is_exposed: config.security.is_none() && config.open_warning().is_some(),
         is_demo: crate::config::demo::is_in_demo(),
         metrics: metrics.clone(),
         memory,
@@ -538,9 +536,7 @@ mod tests {
             raft: options,
             ui_build: "",
             secret_ids: Vec::new(),
-            secret_error: None,
             is_securing: false,
-            is_exposed: false,
             is_demo: false,
             read_only: false,
             non_voter: false,

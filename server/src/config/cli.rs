@@ -91,14 +91,14 @@ pub(crate) struct Flags {
         hide_env_values = true
     )]
     secret: Option<PathBuf>,
-    /// With -secret: still admit nodes and clients without credentials, so that an open cluster can
+    /// With -secret: still admit private addresses without credentials, so that an open cluster can
     /// be secured node by node.
     #[arg(long, env = "CONCLAVE_SECURING", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
           value_parser = BoolishValueParser::new())]
     securing: bool,
-    /// Run without a secret on purpose: do not warn that other machines can reach this open node.
+    /// Run without a secret on purpose: also admit nodes and clients with public addresses.
     #[arg(long, env = "CONCLAVE_INSECURE", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,

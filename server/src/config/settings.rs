@@ -142,20 +142,6 @@ pub struct Config {
 }
 
 impl Config {
-    /// Returns true if every advertised and listen address is `localhost` or a loopback address.
-    /// Host names are not resolved.
-    #[must_use]
-    pub fn is_local(&self) -> bool {
-        self.reachable_address().is_none()
-    }
-
-    /// Returns the first address that is not a loopback address.
-    pub(super) fn reachable_address(&self) -> Option<&HostPort> {
-        let addresses = [&self.http, &self.http_listen, &self.raft, &self.raft_listen];
-        let mut all = addresses.into_iter().chain(self.etcd_addresses());
-        all.find(|address| !address.is_loopback())
-    }
-
     /// Returns the advertised and the listen address of the etcd API, if it is served.
     pub fn etcd_addresses(&self) -> impl Iterator<Item = &HostPort> {
         self.etcd

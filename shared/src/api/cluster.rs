@@ -306,14 +306,6 @@ pub struct NodeStatus {
     /// and for older versions.
     #[serde(default)]
     pub secret_ids: Vec<String>,
-    /// True if the node has no secret, is reachable from other machines, and was started without
-    /// `-insecure`.
-    #[serde(default)]
-    pub exposed: bool,
-    /// Why the file of `-secret` was not used at the start. The node then runs with the secret in
-    /// its data directory. Null otherwise, and for versions before 0.5.0.
-    #[serde(default)]
-    pub secret_error: Option<String>,
     /// Why the node does not use the present files of `-tls-cert` and `-tls-key`. Null otherwise,
     /// and for versions before 0.6.0.
     #[serde(default)]

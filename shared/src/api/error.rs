@@ -115,7 +115,7 @@ error_codes! {
     Diverged = "diverged", 503, retry: false, [Backup];
     /// The node is stopping.
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
-    /// The access token does not allow the request. `detail` names the missing permission.
+    /// The access token does not allow the request. `detail` names the missing permission. On an open node: the caller has a public address.
     Forbidden = "forbidden", 403, retry: false, [Token];
     /// The request id was used for a different request.
     IdempotencyKeyReused = "idempotency_key_reused", 422, retry: false, [Write];
@@ -191,7 +191,7 @@ error_codes! {
     TooManyVoters = "too_many_voters", 409, retry: false, [Members];
     /// The access token is missing, invalid, expired or revoked. `detail` says which.
     Unauthenticated = "unauthenticated", 401, retry: false, [Token];
-    /// A browser used a host name that is not in `-hosts`.
+    /// A browser used a host name that is neither a member's nor in `-hosts`.
     UnknownHost = "unknown_host", 421, retry: false, [Any];
     /// `Content-Encoding` is not gzip, deflate, br or identity.
     UnsupportedEncoding = "unsupported_encoding", 415, retry: false, [Body];

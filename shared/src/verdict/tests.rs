@@ -289,20 +289,6 @@ fn only_an_untrusted_signing_secret_is_a_danger() {
 }
 
 #[test]
-fn a_stored_secret_in_force_is_named_with_and_without_a_majority() {
-    let mut nodes = first(3, 3);
-    nodes[0].secret_error = Some("no such file".to_owned());
-    for (up, tone) in [(3, Tone::Warn), (1, Tone::Danger)] {
-        let found = verdict(&nodes[..up], &[]);
-        assert_eq!(found.tone, tone);
-        let text = format!("{found:?}");
-        assert!(text.contains("start of node0: no such file."), "{text}");
-        assert!(text.contains("Repair the file"), "{text}");
-        assert!(!found.headline.contains("Healthy"), "{found:?}");
-    }
-}
-
-#[test]
 fn two_leaders_are_a_failure_only_within_one_term() {
     let mut all = first(3, 3);
     all[1].role = Role::Leader;

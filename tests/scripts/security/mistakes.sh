@@ -3,7 +3,7 @@
 # shellcheck source=tests/scripts/security/load.sh
 source "$(dirname "$0")/load.sh"
 
-one=$(conclave secret create one | cut -d ' ' -f 4)
+conclave secret create one
 two=$(conclave secret create two | cut -d ' ' -f 4)
 conclave secret certificate one >ca.pem
 
@@ -44,21 +44,13 @@ for file in loop . two/below; do exits 78 'cannot read the secret' conclave -sec
 exits 78 'cannot read the secret' conclave -secret loop empty
 exits 0 'FAIL  security: cannot read the secret' doctor -secret loop alone
 
-# The stored secret replaces a missing or damaged file. That shows until the restart, also after a repair.
+# The stored secret never stands in, because the file may be meant to replace it after a leak.
 head -n 3 two >damaged
-metrics() { curl --silent -H "Authorization: Bearer $(conclave token create m status -secret one)" "https://$IP:11009/metrics"; }
 for file in missing damaged; do
-  start alone "${alone[@]}" -secret $file
-  ready "$IP:11009"
-  cp two $file
-  exits 0 'the stored secret is still in force' conclave status -a "$IP:11009" -secret one
-  exits 0 "still runs with its stored secret $one" doctor "${alone[@]}" -secret $file alone
-  exits 0 $'\nconclave_secret_fallback 1' metrics
-  stop alone
+  exits 78 'start without -secret' conclave -secret $file alone
+  exits 0 'FAIL  security: cannot read the secret' doctor "${alone[@]}" -secret $file alone
 done
-start alone "${alone[@]}"
-ready "$IP:11009"
-exits 0 $'\nconclave_secret_fallback 0' metrics
+cmp one alone/secret
 
 # Debian gives a machine's own name a loopback address.
 printf '%s\n' '127.0.0.1 localhost' '127.0.1.1 own.example' "$IP peer.example" >hosts

@@ -49,9 +49,9 @@ for years in +30 -50; do
   eventually grep "^$(date -u -d "$((years * 365)) days" +%Y)-" n0.log
 done
 stop n0
-start n0 -secret gone
+exits 78 'cannot read the secret `gone`' conclave -secret gone n0
+start n0
 is_back
-logs n0 'cannot read the secret `gone`'
 
 # A member with the wrong secret takes no part, and the previous secret is kept.
 stop n0

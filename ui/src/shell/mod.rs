@@ -47,7 +47,6 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
             <rail::Rail layers />
             <div class="column">
                 <div class="bars">
-                    <notices::Exposed />
                     <notices::Securing />
                     {move || has_panel.get().then(TroublePanel)}
                     <announcer::Announcer />
