@@ -32,6 +32,7 @@ mod ordinary_requests;
 mod past_listings;
 mod permissions;
 mod platform;
+mod private_files;
 mod read_only;
 mod request_log;
 mod requests;

@@ -1,11 +1,11 @@
 //! Opens the data directory at the start of a node.
 
-use anyhow::Context as _;
+use std::path::Path;
 
 use super::earlier_data;
 use super::rejoin::moving;
 use crate::config::Config;
-use crate::platform::files;
+use crate::platform::{IS_WINDOWS, files};
 use crate::storage::DataDirectory;
 
 /// Locks the data directory, and creates it if needed. Returns `None` with `-inmem`.
@@ -13,20 +13,32 @@ pub(super) fn open(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
     let Some(path) = &config.data_dir else {
         return Ok(None);
     };
-    if config.is_secured() {
-        files::keep_new_files_private();
-    }
     crate::storage::refuse_root(path)?;
     earlier_data::warn(config, path);
     let directory = DataDirectory::open(path)?;
-    if config.is_secured() {
-        files::keep_folder_private(path)
-            .with_context(|| format!("cannot make `{}` private", path.display()))?;
-    }
+    // Only now is it known that this is no foreign directory, such as the user's home.
+    make_private(config, path);
     if moving::undo(&directory)? {
         tracing::warn!(
             "a healing or a move to another cluster was interrupted and has been rolled back"
         );
     }
     Ok(Some(directory))
+}
+
+/// Takes other users' rights away, also on an open node: it may be secured later, and it goes on
+/// writing to the same files.
+fn make_private(config: &Config, path: &Path) {
+    let shown = path.display();
+    match files::keep_folder_private(path) {
+        // Some file systems take their modes only from the options of the mount.
+        Err(error) => tracing::warn!(
+            "cannot make `{shown}` private: {error}. Mount it so that only this user can read it"
+        ),
+        Ok(()) if IS_WINDOWS && config.is_secured() => tracing::warn!(
+            "access lists are experimental on Windows: check with `icacls \"{shown}\" /t` that only \
+             this user can read the secret and the data"
+        ),
+        Ok(()) => {}
+    }
 }

@@ -15,6 +15,7 @@ use super::secret;
 use super::secret::CredentialFlags;
 use super::tool::{Report, Status, ToolError, how_to_log_in};
 use crate::config::values::duration;
+use crate::platform::files;
 use crate::runtime::clock;
 use crate::security::{Secret, TokenText, client_name, revocation_key, token_name};
 use crate::util::text::escape_controls;
@@ -43,7 +44,7 @@ Exit codes: 0 done, 64 invalid command line, 65 a file is damaged, 66 no such fi
 #[derive(Debug, Parser)]
 #[command(name = "conclave token", bin_name = "conclave token", max_term_width = 100, disable_help_subcommand = true, after_help = TOKEN_HELP)]
 pub(super) enum TokenCommand {
-    /// Prints a new token. No node has to run.
+    /// Prints a new token. No node has to run. A file that takes the output gets the mode 0600.
     #[command(after_help = TOKEN_HELP)]
     Create {
         /// The name that history and logs show: 1 to 32 characters from a-z 0-9 . - _
@@ -142,7 +143,10 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             let token = token.map_err(|reason| ToolError::new(Status::Usage, reason))?;
             match certificate {
                 Some(path) => write_certificate(&secret, &claims, path),
-                None => Ok(Report::new(token.expose().to_owned())),
+                None => {
+                    make_output_private();
+                    Ok(Report::new(token.expose().to_owned()))
+                }
             }
         }
         TokenCommand::Show { token } => show(token),
@@ -161,6 +165,16 @@ pub(super) async fn run(command: &TokenCommand, say: fn(&str)) -> Result<Report,
             credentials,
             ..
         } => revoke(credentials, name, at, say).await,
+    }
+}
+
+/// Makes a file private to which standard output is redirected: the shell has created it with its umask.
+fn make_output_private() {
+    if let Ok(output) = files::standard_output()
+        && files::is_on_disk(&output).unwrap_or(false)
+    {
+        // Best effort: the file may be another user's.
+        drop(files::set_file_mode(&output, files::PRIVATE));
     }
 }
 

@@ -98,7 +98,7 @@ for n in 0 1 2; do
   eventually has_all $n
   answers 410 revision_gone --globoff "${auth[@]}" "https://${hosts[n]}:11000/api/events?since=$lost_token"
   [ -z "$(find root$n/data -mindepth 1 ! -name lost+found \( -perm /077 -o ! -uid "${user%:*}" \))" ] || fail "$(ls -lR root$n/data)"
-  [ "$(stat -c %a root$n/data)" = 755 ] || fail "the volume's mode has changed"
+  [ "$(stat -c %a root$n/data)" = 700 ] || fail "the volume is not private"
   ! grep ERROR node$n.log || fail "node$n has logged an error"
 done
 for old in $token $lost_token; do

@@ -22,6 +22,8 @@ pub(in crate::platform) const BUSY_CODES: [i32; 3] = [
 pub(in crate::platform) const UNSUPPORTED_CODES: [i32; 2] =
     [Errno::NOTSUP.raw_os_error(), Errno::NOTTY.raw_os_error()];
 const SET_GROUP_ID: u32 = 0o2000;
+/// The rights of the group and of all other users.
+const SHARED: u32 = 0o077;
 
 pub(in crate::platform) fn open_directory(path: &Path) -> io::Result<File> {
     File::open(path)
@@ -77,13 +79,38 @@ pub fn default_mode() -> u32 {
 
 /// Makes every file and folder that this process creates from now on private to its user. That
 /// includes the files of libraries, which take no mode. Windows needs [`keep_folder_private`].
+///
+/// Child processes inherit this, so a command that runs its user's program must not call it.
 pub fn keep_new_files_private() {
     umask(Mode::RWXG | Mode::RWXO);
 }
 
-/// Makes the files in a folder private, on a system where they inherit their folder's permissions.
-pub const fn keep_folder_private(_: &Path) -> io::Result<()> {
-    Ok(())
+/// Makes a folder and everything in it private, as far as this user owns it. Links in the folder are
+/// not followed. Blocks.
+///
+/// # Errors
+///
+/// A mode cannot be changed, as on a file system that has none. The other files are still changed.
+pub fn keep_folder_private(path: &Path) -> io::Result<()> {
+    let mut result = revoke_shared_rights(path, &path.metadata()?);
+    for entry in fs::read_dir(path)? {
+        let path = entry?.path();
+        let changed = path.symlink_metadata().and_then(|found| {
+            if found.is_dir() && found.uid() == super::user_id() {
+                return keep_folder_private(&path);
+            }
+            revoke_shared_rights(&path, &found)
+        });
+        result = result.and(changed);
+    }
+    result
+}
+
+fn revoke_shared_rights(path: &Path, found: &Metadata) -> io::Result<()> {
+    if found.is_symlink() || found.uid() != super::user_id() || found.mode() & SHARED == 0 {
+        return Ok(());
+    }
+    fs::set_permissions(path, Permissions::from_mode(found.mode() & !SHARED))
 }
 
 /// Returns the command that makes a file private. `quoted` quotes a path for a POSIX shell.

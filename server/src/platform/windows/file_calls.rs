@@ -146,12 +146,7 @@ pub const fn default_mode() -> u32 {
 pub const fn keep_new_files_private() {}
 
 pub fn keep_folder_private(path: &Path) -> io::Result<()> {
-    set_mode(path, PRIVATE_FOLDER)?;
-    tracing::warn!(
-        "access lists are experimental on Windows: check with `icacls \"{}\" /t` that only this user can read the secret and the data",
-        path.display()
-    );
-    Ok(())
+    set_mode(path, PRIVATE_FOLDER)
 }
 
 #[must_use]
