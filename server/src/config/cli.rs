@@ -228,8 +228,9 @@ pub(crate) struct Flags {
           default_value_t = HistoryOptions::default().bytes)]
     history_bytes: u64,
 
-    /// Maximum age of the changes in the history.
-    #[arg(long, env = "CONCLAVE_HISTORY_AGE", value_name = "TIME", default_value = "168h",
+    /// Maximum age of the changes in the history. Age counts by the clock, also while nothing is
+    /// written.
+    #[arg(long, env = "CONCLAVE_HISTORY_AGE", value_name = "TIME", default_value = "90d",
           value_parser = duration)]
     history_age: Duration,
 

@@ -41,7 +41,7 @@ impl Default for HistoryOptions {
             revisions: 100_000,
             uses_spare_disk: true,
             bytes: 1 << 30,
-            age: Duration::from_secs(7 * 24 * 60 * 60),
+            age: Duration::from_secs(90 * 24 * 60 * 60),
         }
     }
 }

@@ -156,7 +156,7 @@ fn each_value_says_where_it_comes_from() {
         "# id = \"r:2\"  # default".to_owned(),
         "data-dir = \"dir\"  # flag DATA_DIR".to_owned(),
         "inmem = false  # default".to_owned(),
-        "history-age = \"168h\"  # default".to_owned(),
+        "history-age = \"90d\"  # default".to_owned(),
     ] {
         assert!(
             text.lines().any(|one| one == line),
