@@ -14,7 +14,7 @@ pub(super) fn open(config: &Config) -> anyhow::Result<Option<DataDirectory>> {
         return Ok(None);
     };
     crate::storage::refuse_root(path)?;
-    earlier_data::warn(config, path);
+    earlier_data::refuse(config, path)?;
     let directory = DataDirectory::open(path)?;
     // Only now is it known that this is no foreign directory, such as the user's home.
     make_private(config, path);

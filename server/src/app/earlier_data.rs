@@ -1,5 +1,5 @@
-//! Warns of data that a node leaves behind in an earlier default data directory. That directory
-//! follows the node's name, which follows `-raddr` unless `-id` is set.
+//! Keeps a node from starting empty while its data lies in an earlier default data directory. That
+//! directory follows the node's name, which follows `-raddr` unless `-id` is set.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,37 +7,45 @@ use std::path::{Path, PathBuf};
 use super::bootstrap::PeerFlags;
 use super::parts::peer_flags;
 use crate::config::Config;
-use crate::config::cli::default_directory;
-use crate::storage::IDENTITY_FILE;
-use crate::util::shell::quoted_path;
+use crate::storage::{
+    DataDirectory, DirectoryError, Formation, IDENTITY_FILE, LowerBound, ResetRecord,
+    is_bound_to_name,
+};
+use crate::util::shell::{flag, quoted_path};
 
 /// Maximum number of directories to name.
 const SHOWN: usize = 5;
 
-/// Warns if `path` is a new default data directory beside used ones.
-pub(super) fn warn(config: &Config, path: &Path) {
-    if path != default_directory(&config.name).as_path() || is_used(path) {
-        return;
+/// Checks a data directory before it is created.
+///
+/// # Errors
+///
+/// `path` is a new default data directory, and one beside it may have this node's data.
+pub(super) fn refuse(config: &Config, path: &Path) -> anyhow::Result<()> {
+    if config.data_dir_given || has_had_member(path) {
+        return Ok(());
     }
-    // The members of a cluster on one machine have their directories side by side.
-    let seeks_others = matches!(peer_flags(config), PeerFlags::Join | PeerFlags::Group);
-    if seeks_others && config.raft.is_loopback() {
-        return;
-    }
-    for earlier in used_beside(path).iter().take(SHOWN) {
-        tracing::warn!(
-            "this node starts empty in `{}`, but `{}` has a node's data. The default directory \
-             depends on -id and -raddr. To use that data, restart with -data-dir {} and the \
-             earlier -id, if there was one",
-            path.display(),
-            earlier.display(),
-            quoted_path(earlier)
-        );
-    }
+    let earlier = used_beside(path);
+    let earlier = earlier.iter().filter(|it| may_be_own(config, it));
+    let choices: Vec<_> = earlier.take(SHOWN).map(|it| flags_for(it)).collect();
+    anyhow::ensure!(
+        choices.is_empty(),
+        "this node would start empty in `{}`, beside the data of a stopped node. The default data \
+         directory depends on -id and -raddr. To use that data, start with {}. To start a new node, \
+         add -data-dir {}",
+        path.display(),
+        choices.join(", or with "),
+        quoted_path(path)
+    );
+    Ok(())
 }
 
-fn is_used(path: &Path) -> bool {
-    path.join(IDENTITY_FILE).exists()
+/// A node that was reset, is moving or must heal may have no identity. The files of a start that has
+/// failed do not count.
+fn has_had_member(path: &Path) -> bool {
+    is_bound_to_name(path)
+        || !matches!(ResetRecord::read(path), Ok(None))
+        || LowerBound::read(path).is_some()
 }
 
 fn used_beside(path: &Path) -> Vec<PathBuf> {
@@ -45,7 +53,43 @@ fn used_beside(path: &Path) -> Vec<PathBuf> {
         return Vec::new();
     };
     let paths = entries.flatten().map(|entry| entry.path());
-    let mut used: Vec<_> = paths.filter(|it| is_used(it)).collect();
+    let mut used: Vec<_> = paths.filter(|it| it.join(IDENTITY_FILE).exists()).collect();
     used.sort_unstable();
     used
+}
+
+/// Returns false if a used directory is certainly not the one that this start means.
+fn may_be_own(config: &Config, earlier: &Path) -> bool {
+    let Ok(directory) = DataDirectory::look_at(earlier) else {
+        return true;
+    };
+    // No node can start from the directory of a removed member.
+    if matches!(directory.identity(None), Ok(Some(it)) if it.formation == Formation::Removed) {
+        return false;
+    }
+    // The members of a cluster on one machine have their directories side by side, and start in any order.
+    if config.raft.is_loopback() && !config.may_derive_addresses() {
+        let has_own_address = directory.address_of_holder() == Some(config.http.to_string());
+        match peer_flags(config) {
+            PeerFlags::Join => return false,
+            // Nodes that have all changed their names would form an empty cluster.
+            PeerFlags::Group if !has_own_address => return false,
+            PeerFlags::Group | PeerFlags::GroupOfOne | PeerFlags::Absent => {}
+        }
+    }
+    // A node that runs is another node.
+    !matches!(
+        DataDirectory::open_stopped(earlier),
+        Err(DirectoryError::Locked(_))
+    )
+}
+
+/// Returns the flags that start the node of a used directory.
+fn flags_for(earlier: &Path) -> String {
+    let identity = DataDirectory::look_at(earlier).and_then(|it| it.identity(None));
+    let directory = format!("-data-dir {}", quoted_path(earlier));
+    match identity {
+        Ok(Some(identity)) => format!("{} {directory}", flag("-id", &identity.name)),
+        Ok(None) | Err(_) => directory,
+    }
 }

@@ -351,6 +351,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     Ok(Config {
         etcd: flags.etcd_addresses(&http_listen)?,
         address_origin: flags.address_origin(),
+        data_dir_given: flags.data_directory(None).is_some(),
         memory_limit: memory.map(|bytes| MemoryLimit::new(bytes, !flags.inmem)),
         tls_files: flags.tls_cert.zip(flags.tls_key),
         clients: flags.clients,

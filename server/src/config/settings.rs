@@ -124,6 +124,8 @@ pub struct Config {
     pub initial_format: u8,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
+    /// The data directory was set explicitly, so it does not depend on the node's name.
+    pub data_dir_given: bool,
     pub env: String,
     pub raft_options: RaftOptions,
     /// A clean stop removes the node from its cluster first.

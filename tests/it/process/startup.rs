@@ -335,28 +335,45 @@ async fn the_directory_is_data_and_the_name_when_none_is_given() {
 }
 
 #[tokio::test]
-async fn a_new_default_directory_names_the_earlier_one() {
+async fn a_new_default_directory_is_refused_beside_earlier_data() {
     let folder = TempDir::new().expect("a temporary folder");
-    let earlier = folder.path().join("data/localhost_12000");
-    fs::create_dir_all(&earlier).expect("a directory");
-    fs::write(earlier.join("node.json"), "{}").expect("a written file");
     let ports = Ports::reserve();
     let (http, raft) = (local(ports.http), local(ports.raft));
     let nobody = local(Ports::reserve().http);
-    // The taken port ends each start after the warning.
+    let earlier = folder.path().join("data/earlier");
+    fs::create_dir_all(&earlier).expect("a directory");
+    let identity = serde_json::json!({
+        "format": 5, "cluster_id": "0".repeat(32), "node_id": 1, "name": "old", "formation": "formed"
+    })
+    .to_string();
+    fs::write(earlier.join("node.json"), &identity).expect("a written file");
+    let lock = earlier.join("LOCK");
+    fs::write(&lock, &nobody).expect("a written file");
+    // The taken port ends each start that is not refused.
     let _holder = TcpListener::bind(("127.0.0.1", ports.http)).expect("a free port");
-    for (more, warns) in [
-        (vec![], true),
-        (vec!["-join", nobody.as_str()], false),
-        (vec!["-data-dir", "data/chosen"], false),
-    ] {
-        let mut args = vec!["-haddr", http.as_str(), "-raddr", raft.as_str()];
-        args.extend(more);
+    let (refused, accepted) = ("-id old -data-dir data/earlier", "cannot listen");
+    let start = async |more: &[&str], outcome: &str| {
+        let args = [&["-id", "new", "-haddr", &http, "-raddr", &raft], more].concat();
         let exit = run_in(folder.path(), &args, &[], REFUSED_WITHIN).await;
-        exit.assert_refused(&[&ports.http.to_string()]);
-        let has_warned = exit.stderr.contains("-data-dir data/localhost_12000");
-        assert_eq!(has_warned, warns, "{args:?}: {}", exit.stderr);
-    }
+        exit.assert_refused(&[outcome]);
+    };
+    start(&[], refused).await;
+    assert!(!folder.path().join("data/new").exists());
+    start(&["-data-dir", "data/new"], accepted).await;
+    start(&["-cluster", &nobody], accepted).await;
+    fs::write(&lock, &http).expect("a written file");
+    start(&["-cluster", &nobody], refused).await;
+    start(&["-join", &nobody], accepted).await;
+
+    let running = fs::File::open(&lock).expect("the lock file");
+    running.lock().expect("a lock");
+    start(&[], accepted).await;
+    running.unlock().expect("no lock");
+    // The files that the failed starts have left change nothing.
+    start(&[], refused).await;
+    let removed = identity.replace("formed", "removed");
+    fs::write(earlier.join("node.json"), removed).expect("a written file");
+    start(&[], accepted).await;
 }
 
 #[tokio::test]
