@@ -56,6 +56,45 @@ async fn flags_win_over_the_environment_and_that_over_the_file() {
 }
 
 #[tokio::test]
+async fn in_memory_is_refused_beside_a_data_directory() {
+    let folder = TempDir::new().expect("a temporary folder");
+    let used = folder.path().join("data/used");
+    fs::create_dir_all(&used).expect("a directory");
+    fs::write(used.join("node.json"), "").expect("a written file");
+    fs::write(folder.path().join("memory.toml"), "inmem = true").expect("a written file");
+    fs::write(folder.path().join("disk.toml"), "data-dir = 'd'").expect("a written file");
+    let (in_memory, image) = (("CONCLAVE_INMEM", "true"), ("CONCLAVE_IN_IMAGE", "true"));
+    let [variable, of_image] = ["d", "/data"].map(|it| ("CONCLAVE_DATA_DIR", it));
+    let in_image = match Path::new("/data/node.json").exists() {
+        true => 64,
+        false => 0,
+    };
+    for (line, env, code, source) in [
+        ("-inmem d", &[][..], 64, "flag DATA_DIR"),
+        ("-inmem -data-dir d", &[], 64, "flag -data-dir"),
+        ("-inmem", &[variable], 64, "CONCLAVE_DATA_DIR"),
+        ("-inmem -c disk.toml", &[], 78, "disk.toml:1"),
+        ("./d", &[in_memory], 64, "CONCLAVE_INMEM"),
+        ("-c memory.toml d", &[], 78, "memory.toml:1"),
+        ("-id used", &[in_memory], 64, "data/used"),
+        ("doctor -inmem d", &[], 64, "flag DATA_DIR"),
+        ("-inmem", &[of_image], 64, "/data"),
+        ("-inmem", &[image, variable], 64, "CONCLAVE_DATA_DIR"),
+        ("config -inmem", &[image, of_image], in_image, "volume"),
+        ("config -id used -inmem", &[], 0, ""),
+        ("config -inmem=false d", &[in_memory], 0, ""),
+    ] {
+        let args: Vec<_> = line.split(' ').collect();
+        let exit = run_in(folder.path(), &args, env, DONE_WITHIN).await;
+        assert_eq!(exit.status.code(), Some(code), "{line}: {exit:#?}");
+        if code != 0 {
+            exit.assert_refused(&["remove -inmem", source]);
+        }
+    }
+    assert!(!folder.path().join("d").exists());
+}
+
+#[tokio::test]
 async fn what_is_wrong_in_a_file_is_named_with_its_line() {
     let folder = TempDir::new().expect("a temporary folder");
     for (file, names) in [

@@ -27,7 +27,7 @@ async fn founders() -> Cluster {
 
 #[tokio::test]
 async fn a_node_alone_has_the_newest_format_once_it_is_ready() {
-    for flag in ["-inmem=false", "-inmem=true"] {
+    for flag in ["-inmem=false", "-inmem"] {
         let cluster = Cluster::builder().nodes(1).args(&[flag]).start().await;
         assert_eq!(cluster[0].status_number("format").await, 5, "{flag}");
     }

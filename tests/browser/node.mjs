@@ -60,7 +60,8 @@ export function makeNode(id, ports, flags = []) {
   const directory = mkdtempSync(join(tmpdir(), 'conclave-browser-'));
   const args = ['-id', id, '-haddr', `localhost:${ports.http}`, '-raddr', `${ports.raftHost ?? 'localhost'}:${ports.raft}`];
   if (ports.listen) args.push('-rlisten', `localhost:${ports.listen}`);
-  args.push(...flags, directory);
+  args.push(...flags);
+  if (!flags.includes('-inmem')) args.push(directory);
   let child;
   let ended;
   let output = '';

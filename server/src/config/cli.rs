@@ -266,7 +266,8 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_LOG_FORMAT", value_enum, default_value = "text")]
     log_format: LogFormat,
 
-    /// Data directory, as an alternative to the argument [default: ./data/ID].
+    /// Data directory, as an alternative to the argument. It cannot be used with -inmem
+    /// [default: ./data/ID].
     #[arg(long, env = "CONCLAVE_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 

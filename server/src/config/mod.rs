@@ -9,6 +9,7 @@ pub(crate) mod demo;
 mod file;
 mod forming;
 pub(crate) mod image;
+pub(crate) mod in_memory;
 pub(crate) mod layers;
 mod own_address;
 mod security;

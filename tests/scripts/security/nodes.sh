@@ -65,6 +65,6 @@ start n0 -secret n0/secret.old
 ready localhost:11000
 
 # The secret may come from a pipe, and the member may be named by its Raft address.
-start z "${other[@]}" -join :12001 -inmem -secret <(cat s1)
+"$CONCLAVE" -id z "${other[@]}" -join :12001 -inmem -secret <(cat s1) >z.log 2>&1 &
 ready localhost:11009
-[ ! -e z ]
+[ ! -e data/z ]

@@ -18,7 +18,8 @@ use super::secret::{SecretCommand, matches_of};
 use super::slips;
 use super::token::TokenCommand;
 use super::usage::{ConfigFlags, OVERVIEW, node_command};
-use crate::config::cli::{Flags, default_directory, node_name, resolve};
+use crate::config::cli::{Flags, node_name, resolve};
+use crate::config::in_memory::refuse_ignored_directory;
 use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
@@ -180,7 +181,7 @@ pub(super) fn node_of_file(path: &Path) -> Result<Config, EarlyExit> {
         CompatEnvironment::default(),
     );
     let layers = Layers::new(node_command(), &arguments, &none)?;
-    configure(Flags::from_arg_matches(layers.matches())?, &layers, &none)
+    resolve_layers(Flags::from_arg_matches(layers.matches())?, &layers, &none)
 }
 
 fn doctor(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
@@ -228,16 +229,16 @@ fn first_node_address(list: &str) -> Option<HostPort> {
 fn show(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(ConfigFlags::command(), arguments, compat_env)?;
     let ConfigFlags { flags } = ConfigFlags::from_arg_matches(layers.matches())?;
-    let data_dir = flags.data_directory(None);
     let config = configure(flags, &layers, compat_env)?;
-    let data_dir = data_dir.unwrap_or_else(|| default_directory(&config.name));
     let address = |address: &HostPort| address.to_string();
     // Settings whose defaults depend on other settings.
     let mut derived = vec![
         ("hlisten", address(&config.http_listen)),
         ("rlisten", address(&config.raft_listen)),
-        ("data-dir", data_dir.to_string_lossy().into_owned()),
     ];
+    if let Some(data_dir) = &config.data_dir {
+        derived.push(("data-dir", data_dir.to_string_lossy().into_owned()));
+    }
     // In a saved file, these would keep the node from deriving its addresses.
     if !config.may_derive_addresses() {
         derived.extend([
@@ -248,7 +249,19 @@ fn show(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invoca
     Ok(Invocation::Show(layers.effective(&config.name, &derived)))
 }
 
+/// Returns the configuration of a node that is to start.
 fn configure(
+    flags: Flags,
+    layers: &Layers,
+    compat_env: &CompatEnvironment,
+) -> Result<Config, EarlyExit> {
+    let data_dir = flags.data_directory(None);
+    let config = resolve_layers(flags, layers, compat_env)?;
+    refuse_ignored_directory(&config, data_dir.as_deref(), layers)?;
+    Ok(config)
+}
+
+fn resolve_layers(
     flags: Flags,
     layers: &Layers,
     compat_env: &CompatEnvironment,

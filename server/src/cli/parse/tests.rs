@@ -87,8 +87,6 @@ fn a_switch_of_the_file_can_be_taken_back() {
     assert_eq!(run(&["-c", &path]).unwrap().data_dir, None);
     let config = run(&["-c", &path, "-inmem=false", "d"]).unwrap();
     assert_eq!(config.data_dir, Some(PathBuf::from("d")));
-    let config = run(&["-inmem", "d"]).unwrap();
-    assert_eq!(config.data_dir, None, "`d` is not the value of -inmem");
 }
 
 #[test]
