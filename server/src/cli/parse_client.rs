@@ -2,8 +2,7 @@
 //!
 //! Before these commands existed, `conclave status` started a node in the directory `./status`. Such
 //! a line still starts a node if that directory is a node's, or if the line has a flag that only a
-//! node takes. The commands that came after version 0.3.0 also start a node when they stand alone,
-//! except on a terminal.
+//! node takes.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use clap::{ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
 
 use super::client::ClientCommand;
 use super::secret::matches_of;
-use super::{is_on_terminal, print_stderr, slips};
+use super::{print_stderr, slips};
 use crate::config::ConfigError;
 use crate::config::cli::Flags;
 use crate::config::layers::{EarlyExit, without_empty_variable};
@@ -101,10 +100,8 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
 
 /// Returns true if a line with a newer command's name keeps its meaning, provided that a node accepts it.
 fn stays_node(name: &str, arguments: &[OsString]) -> bool {
-    let flags = || arguments.iter().skip(1).filter_map(flag_name);
-    let is_alone = flags().all(|flag| flag == "secret");
-    NEWER.contains(&name)
-        && (flags().any(|flag| !COMMON.contains(&flag)) || is_alone && !is_on_terminal())
+    let mut flags = arguments.iter().skip(1).filter_map(flag_name);
+    NEWER.contains(&name) && flags.any(|flag| !COMMON.contains(&flag))
 }
 
 fn is_common(argument: &OsString) -> bool {

@@ -139,7 +139,8 @@ fn node_or_tool(
     match command {
         None => {
             let words = arguments.get(parse_client::command_index(&arguments)..);
-            match words.and_then(slips::mistyped_command_with_arguments) {
+            let mistyped = words.and_then(slips::mistyped_command_with_arguments);
+            match slips::lone_word(&arguments).or(mistyped) {
                 Some(hint) => Err(ConfigError::Usage(hint).into()),
                 None => node(&arguments, compat_env, None),
             }

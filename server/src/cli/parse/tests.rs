@@ -192,6 +192,32 @@ fn commands_come_first_and_directories_of_their_names_are_paths() {
 }
 
 #[test]
+fn a_lone_word_is_no_new_data_directory() {
+    for word in [
+        "whoami",
+        "node0",
+        "stauts",
+        "token",
+        "Cargo.toml",
+        "größe",
+        "-",
+    ] {
+        let error = run(&[word]).unwrap_err().to_string();
+        assert!(error.contains("is not a command"), "{error}");
+        assert!(error.contains(&format!("./{word}")), "{error}");
+    }
+    let error = run(&["conclave_eyJhbGc"]).unwrap_err().to_string();
+    assert!(!error.contains("eyJ"), "a token is not repeated: {error}");
+    for line in ["./whoami", "whoami/", "-id n whoami", "src", "."] {
+        let words: Vec<_> = line.split(' ').collect();
+        assert_eq!(
+            run(&words).unwrap().data_dir,
+            words.last().map(PathBuf::from)
+        );
+    }
+}
+
+#[test]
 fn help_and_version_are_no_data_directories() {
     for (line, word) in [
         ("conclave help", "-haddr"),
