@@ -384,7 +384,7 @@ async fn every_node_shows_itself_and_all_members() {
     for node in cluster.nodes() {
         let status = node.status().await;
         assert_eq!(status["node"], node.name());
-        assert_eq!(status["env"], "dev");
+        assert_eq!(status["env"], "");
         for field in [
             "id",
             "cluster_id",

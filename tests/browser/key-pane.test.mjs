@@ -256,7 +256,7 @@ test('a multi-master key is found by its name, and its draft survives another sc
   await page.keyboard.press('Control+Home');
   await page.keyboard.type('ab');
   await by('nav-nodes').first().click();
-  await page.waitForFunction(() => document.title.startsWith('● dev · Nodes'));
+  await page.waitForFunction(() => document.title.startsWith('● Nodes'));
   await write('unseen');
   await page.goBack();
   await by('multi-save').press('Enter');
@@ -279,7 +279,7 @@ test('"New key" keeps its text until the key is created or the user cancels', as
     await by('key-value').fill('typed');
     await page.mouse.click(5, 500);
     await by('nav-nodes').first().click();
-    await page.waitForFunction(() => document.title.startsWith('● dev · Nodes'));
+    await page.waitForFunction(() => document.title.startsWith('● Nodes'));
     await page.goBack();
     await begin();
     assert.equal(await by('key-value').inputValue(), 'typed');

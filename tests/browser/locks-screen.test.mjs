@@ -145,10 +145,10 @@ test('a tab takes a lock, renews it, says so on every screen, and can leave a li
   const { holder, token } = await lock('tab/own');
   assert.equal(holder.owner, 'dashboard - Ada');
   assert.equal(await mine(page, 'tab/own').getAttribute('data-token'), String(token));
-  await page.waitForFunction(() => document.title === '\u26bf dev · Locks · Conclave');
+  await page.waitForFunction(() => document.title === '\u26bf Locks · Conclave');
 
   await page.getByTestId('nav-events').click();
-  await page.waitForFunction(() => document.title === '\u26bf dev · Events · Conclave');
+  await page.waitForFunction(() => document.title === '\u26bf Events · Conclave');
   let lowest = SHORT_MS;
   await eventually('a renewal', async () => {
     const { ttl_ms } = await lock('tab/own');
@@ -374,7 +374,7 @@ test('the screen is left again and again while news of locks come, and the dashb
       for (const [place, title] of [['nav-keys', 'Keys'], ['nav-locks', 'Locks']]) {
         // A click of the browser waits for frames; this one does not.
         await page.getByTestId(place).evaluate((link) => link.click());
-        await page.waitForFunction((title) => document.title === `dev · ${title} · Conclave`, title);
+        await page.waitForFunction((title) => document.title === `${title} · Conclave`, title);
       }
       // What the screen does of itself when news come, it has begun.
       await row(page, 'busy').waitFor();

@@ -103,7 +103,7 @@ test('a healthy member has its free disk space and memory, and the title has the
   await healthy();
   await shows(peerPage, 'node-disk', /^[\d.]+ [KMGT]iB$/);
   await shows(peerPage, 'node-memory', /^[\d.]+ [KMGT]iB$/);
-  assert.equal(await peerPage.title(), 'dev · Nodes · Conclave');
+  assert.equal(await peerPage.title(), 'Nodes · Conclave');
 });
 
 test('a long task of the page is not a silence of its node', async () => {

@@ -131,7 +131,7 @@ test('the details of a node have its facts', async () => {
   await page.waitForURL(`**/ui/nodes?node=${leader}`);
   const detail = page.getByTestId('node-detail');
   const status = await cluster.status(leader);
-  for (const hasText of [status.state_hash.hash, status.cluster_id, status.env]) {
+  for (const hasText of [status.state_hash.hash, status.cluster_id]) {
     await detail.getByTestId('node-more').filter({ hasText }).waitFor({ state: 'attached' });
   }
   await says(detail.getByTestId('node-facts'), new RegExp(`Term${status.term}Data.*Disk sync(<|Slow sync )?[\\d.,]+ m?s`));

@@ -148,9 +148,11 @@ test('"Add a node" passes the settings on, and the verdict names a node that lac
   t.after(first.stop);
   const page = await siteAt(t, first.url).visit('nodes?add=true');
   await shows(page, 'join-command', /-etcd-addr localhost:\d+ -env prod -round-trip 60ms node1/);
+  await page.getByTestId('env').filter({ hasText: /^prod$/ }).waitFor();
+  await page.waitForFunction(() => document.title.endsWith('prod · Nodes · Conclave'));
   const second = await startNode('node1', ['-join', `localhost:${first.port}`]);
   t.after(second.stop);
-  const problem = /-env is prod on node0, but dev on node1.*-round-trip is 60ms on node0, but 50ms on node1.*etcd API is off on node1/;
+  const problem = /-env is prod on node0, but not set on node1.*-round-trip is 60ms on node0, but 50ms on node1.*etcd API is off on node1/;
   await shows(page, 'bar', problem);
   await shows(page, 'join-progress', 'is a voter');
   assert.equal(await page.getByTestId('verdict').textContent(), 'Settings differ');

@@ -50,7 +50,7 @@ test('what is shown is in the address: reload and Back bring it back', async () 
   await page.getByTestId('table').waitFor();
   await page.getByTestId('nav-nodes').click();
   await at(page, 'nodes');
-  assert.equal(await page.title(), 'dev · Nodes · Conclave');
+  assert.equal(await page.title(), 'Nodes · Conclave');
   await page.goBack();
   await page.getByTestId('table').waitFor();
   assert.equal(new URL(page.url()).search, '?range=15m&table=keys');

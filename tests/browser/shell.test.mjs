@@ -52,7 +52,7 @@ test('the status line is on every screen and says who answers, who leads and how
     await line.getByTestId('connection').filter({ hasText: /^Live$/ }).waitFor();
     await page.getByTestId(screen ? 'verdict' : 'headline').getByText('Single node').waitFor();
     await line.getByTestId('verdict').waitFor({ state: screen ? 'visible' : 'hidden' });
-    assert.equal(await line.getByTestId('env').textContent(), (await call(node, 'GET', '/api/status')).env);
+    assert.equal(await line.getByText('Environment').isVisible(), false);
     assert.equal(await page.getByTestId('bar').count(), 0);
   }
   assert.deepEqual(complaints, []);

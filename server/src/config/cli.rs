@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
+use conclave_shared::api::cluster::DEFAULT_ENV;
 use conclave_shared::limits;
 use conclave_shared::memory_limit::MemoryLimit;
 
@@ -186,9 +187,10 @@ pub(crate) struct Flags {
           value_parser = BoolishValueParser::new())]
     inmem: bool,
 
-    /// Environment name, shown in the status. -discover only finds nodes of the same environment.
-    #[arg(long, env = "CONCLAVE_ENV", value_name = "NAME", default_value = "dev")]
-    env: String,
+    /// Environment name, shown in the status. -discover only finds nodes of the same environment
+    /// [default: none, which -discover takes for dev].
+    #[arg(long, env = "CONCLAVE_ENV", value_name = "NAME")]
+    env: Option<String>,
 
     /// Maximum round-trip time between voters, 50ms to 2s; use the same value on all voters. A larger
     /// value delays the election after a leader fails. A distant read replica needs its own value,
@@ -326,7 +328,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     let raft_options = raft_options(&flags);
     let name_given = flags.id.is_some();
     let name = node_name(flags.id.clone().unwrap_or_else(|| raft.to_string()))?;
-    if !is_name(&flags.env) {
+    if !flags.env.as_deref().is_none_or(is_name) {
         return Err(ConfigError::Env);
     }
     let data_dir = flags.data_directory(Some(default_directory(&name)));
@@ -375,7 +377,8 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         non_voter: flags.non_voter,
         initial_format: flags.initial_format,
         data_dir,
-        env: flags.env,
+        shown_env: flags.env.clone().unwrap_or_default(),
+        env: flags.env.unwrap_or_else(|| DEFAULT_ENV.to_owned()),
         raft_options,
         leave_on_stop: flags.leave_on_stop,
         read_only: flags.read_only,

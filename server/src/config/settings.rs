@@ -126,7 +126,10 @@ pub struct Config {
     pub data_dir: Option<PathBuf>,
     /// The data directory was set explicitly, so it does not depend on the node's name.
     pub data_dir_given: bool,
+    /// The environment in which `-discover` finds nodes.
     pub env: String,
+    /// The environment in the status; empty without `-env`.
+    pub shown_env: String,
     pub raft_options: RaftOptions,
     /// A clean stop removes the node from its cluster first.
     pub leave_on_stop: bool,

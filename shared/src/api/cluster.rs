@@ -7,6 +7,9 @@ pub use super::membership::{
     TransferResult,
 };
 
+/// The environment in which a node without `-env` discovers others.
+pub const DEFAULT_ENV: &str = "dev";
+
 /// A node's role in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -173,6 +176,7 @@ pub struct NodeStatus {
     pub node: String,
     pub id: u64,
     pub cluster_id: String,
+    /// The setting `-env`; empty if it is not set.
     pub env: String,
     pub role: Role,
     pub term: u64,

@@ -1,12 +1,19 @@
 //! The verdict on members that were started with different settings.
 
 use super::{HealthVerdict, MemberViews, listed};
-use crate::api::cluster::NodeStatus;
+use crate::api::cluster::{DEFAULT_ENV, NodeStatus};
 
 impl MemberViews<'_> {
     /// Adds differing settings to the verdict on a cluster that takes writes.
     pub(super) fn warn_of_settings(self, verdict: &mut HealthVerdict) {
-        self.compare(verdict, "-env", |it| Some(it.env.clone()));
+        // A node without `-env` discovers the nodes of the default, which is what 0.8.0 reports for it.
+        let unset = match self.reporting(&|it| it.env == DEFAULT_ENV).is_empty() {
+            true => "not set",
+            false => DEFAULT_ENV,
+        };
+        self.compare(verdict, "-env", |it| {
+            Some(if it.env.is_empty() { unset } else { &it.env }.to_owned())
+        });
         // Older versions report 0, and use 50 ms. A distant read replica has its own value.
         self.compare(verdict, "-round-trip", |it| {
             (!it.is_read_replica()).then(|| format!("{}ms", it.round_trip_ms.max(50)))
@@ -29,7 +36,7 @@ impl MemberViews<'_> {
         self,
         verdict: &mut HealthVerdict,
         flag: &str,
-        setting: fn(&NodeStatus) -> Option<String>,
+        setting: impl Fn(&NodeStatus) -> Option<String>,
     ) {
         let mut groups = Vec::new();
         let members = self.cluster.members.iter();

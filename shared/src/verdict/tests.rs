@@ -256,6 +256,16 @@ fn different_settings_are_named_and_are_no_danger() {
     assert!(found.headline.contains("-env is prod on node1"));
 }
 
+#[test]
+fn no_environment_equals_the_default_one() {
+    let mut nodes = first(3, 3);
+    nodes[0].env = "dev".to_owned();
+    assert_eq!(verdict(&nodes, &[]).tone, Tone::Calm);
+    nodes[0].env = "prod".to_owned();
+    let headline = verdict(&nodes, &[]).headline;
+    assert!(headline.ends_with("-env is prod on node0, but not set on node1 and node2."));
+}
+
 /// Three members, whose secrets are the letters of their text.
 fn with_secrets(mode: SecurityMode, secrets: [&str; 3]) -> Vec<NodeStatus> {
     let mut nodes = first(3, 3);

@@ -87,7 +87,7 @@ fn follow_screen(screen: Memo<Screen>) {
         if let Some(verdict) = health.verdict.get().filter(|it| it.tone != Tone::Calm) {
             title += &format!("{} · ", verdict.label);
         }
-        if let Some(env) = env.get() {
+        if let Some(env) = env.get().filter(|it| !it.is_empty()) {
             title += &format!("{env} · ");
         }
         if screen.get() != Screen::Overview {

@@ -44,6 +44,8 @@ pub(super) fn StatusLine(screen: Memo<Screen>) -> impl IntoView {
     let label = move || health.verdict.get().map(|it| it.label).unwrap_or_default();
     let has_headline = move || screen.get() == Screen::Overview || health.trouble().is_some();
     let is_unknown = move || live.status.read().is_none();
+    let env = of(|it| it.env.clone());
+    let has_no_env = move || env.read().is_empty();
     let limit = of(|it| if it.read_only { "read-only" } else { "" }.to_owned());
     view! {
         <div class="status-line" data-testid="status-line">
@@ -56,9 +58,9 @@ pub(super) fn StatusLine(screen: Memo<Screen>) -> impl IntoView {
                 <Span class="cut" text=label />
             </p>
             <dl class="facts" hidden=is_unknown>
-                <div class="fact env" title=of(|it| format!("Cluster {}", it.cluster_id))>
+                <div class="fact env" hidden=has_no_env title=of(|it| format!("Cluster {}", it.cluster_id))>
                     <dt>"Environment"</dt>
-                    <dd><Span class="cut" testid="env" text=of(|it| it.env.clone()) /></dd>
+                    <dd><Span class="cut" testid="env" text=env /></dd>
                 </div>
                 <div class="fact led">
                     <dt>"Leader"</dt>

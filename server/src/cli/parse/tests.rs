@@ -313,6 +313,20 @@ fn defaults_are_those_of_keyval() {
 }
 
 #[test]
+fn only_discovery_has_a_default_environment() {
+    let (_folder, path) = file(&shown(&[], None).unwrap());
+    for (line, env, shown) in [
+        (&[][..], "dev", ""),
+        (&["-c", &path], "dev", ""),
+        (&["-env", "dev"], "dev", "dev"),
+        (&["-env", "prod"], "prod", "prod"),
+    ] {
+        let config = run(line).unwrap();
+        assert_eq!((&*config.env, &*config.shown_env), (env, shown));
+    }
+}
+
+#[test]
 fn port_alone_sets_both_ports_as_consens_would() {
     let config = with_port(&[], Some("3000")).unwrap();
     assert_eq!(config.http.to_string(), "localhost:3000");

@@ -4,7 +4,6 @@ use conclave_shared::{ClusterStatus, NodeStatus, api::access::SecurityMode};
 
 use crate::model::access::is_loopback;
 
-const DEFAULT_ENV: &str = "dev";
 const DEFAULT_ROUND_TRIP_MS: u64 = 50;
 
 /// Returns a command for a node that joins through the node with this status, and has its settings.
@@ -46,7 +45,7 @@ pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
     if let Some(etcd) = etcd {
         command += &format!(" -etcd-addr {}", address(etcd));
     }
-    if status.env != DEFAULT_ENV {
+    if !status.env.is_empty() {
         command += &format!(" -env {}", quoted(&status.env));
     }
     // A distant read replica has a longer round trip than the voters.
@@ -99,7 +98,7 @@ mod tests {
     #[test]
     fn the_command_has_a_free_name_and_addresses_that_fit_the_cluster() {
         let mut status = status(Role::Leader, 2);
-        status.env = "dev".to_owned();
+        status.env.clear();
         assert_eq!(
             command(&status, None),
             "conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 \
