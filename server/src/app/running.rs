@@ -379,7 +379,7 @@ fn node_options(
 ) -> NodeOptions {
     NodeOptions {
         cluster: identity.cluster,
-        env: config.env.clone(),
+        env: config.shown_env.clone(),
         member: member_of(config, identity),
         raft: config.raft_options,
         ui_build: crate::http::UI_BUILD,
