@@ -8,7 +8,6 @@ use std::path::Path;
 
 use super::tool::{Report, Status, ToolError};
 use crate::multi;
-use crate::platform::files;
 use crate::security::SECRET_FILE;
 use crate::storage::{
     DataDirectory, DeletionError, DirectoryError, FormerMember, LowerBound, MultiFolder,
@@ -64,9 +63,6 @@ fn look_at(path: &Path) -> Result<DataDirectory, ToolError> {
 /// Locks the directory, and ends an interrupted move as a start does.
 fn lock(path: &Path) -> Result<DataDirectory, ToolError> {
     refuse_root(path).map_err(|error| ToolError::new(Status::Denied, error.to_string()))?;
-    if path.join(SECRET_FILE).exists() {
-        files::keep_new_files_private();
-    }
     let directory = DataDirectory::open(path).map_err(|error| match error {
         DirectoryError::Locked(_) => ToolError::new(
             Status::Busy,
