@@ -182,10 +182,11 @@ impl TestNode {
     ///
     /// The process is already running or cannot be started.
     pub fn spawn(&mut self) {
+        let is_in_memory = self.args.iter().any(|it| it == "-inmem");
         let mut command = binary::command(self.binary.as_deref(), self.host.as_ref());
         command
             .args(&self.args)
-            .arg(self.data_dir())
+            .args((!is_in_memory).then(|| self.data_dir()))
             .envs(self.env.iter().map(|(name, value)| (name, value)))
             .current_dir(self.working_dir());
         command.envs(

@@ -11,9 +11,10 @@ needs_secret() {
   [[ $(tail -n 1 out) == *'Then start every node with -secret FILE.' ]] || fail "$(<out)"
 }
 b=(-haddr $IP:11001 -raddr $IP:12001)
-for flags in "-join $IP:11000" "-cluster $IP:11000" '-discover mdns' -inmem; do
+for flags in "-join $IP:11000" "-cluster $IP:11000" '-discover mdns'; do
   needs_secret -id b "${b[@]}" $flags b
 done
+needs_secret -id b "${b[@]}" -inmem
 exits 64 'needs TLS, and this node has no secret' conclave -cluster https://$IP:11000 b
 exits 78 'cannot read the secret `gone`' conclave -secret gone b
 start b -secure "${b[@]}" -join https://$IP:11000 -secret a/secret
