@@ -10,7 +10,7 @@ use std::os::unix::fs::{
 pub use std::os::unix::fs::{FileExt, symlink};
 use std::path::Path;
 
-use rustix::fs::Mode;
+use rustix::fs::{Access, Mode, access};
 use rustix::io::Errno;
 use rustix::process::umask;
 
@@ -96,7 +96,8 @@ pub fn keep_folder_private(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let path = entry?.path();
         let changed = path.symlink_metadata().and_then(|found| {
-            if found.is_dir() && found.uid() == super::user_id() {
+            // Another user's folder can have this user's files, but `lost+found` or a snapshot cannot.
+            if found.is_dir() && access(&path, Access::READ_OK | Access::WRITE_OK).is_ok() {
                 return keep_folder_private(&path);
             }
             revoke_shared_rights(&path, &found)
