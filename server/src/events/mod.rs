@@ -13,6 +13,7 @@
 //!
 //! `subscriptions` tells a watch when to read, `search` finds its changes, and `past` undoes them.
 
+mod age;
 mod filter;
 mod name_range;
 mod past;
@@ -27,6 +28,7 @@ mod trimmed;
 
 use std::collections::VecDeque;
 use std::io;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
@@ -36,6 +38,7 @@ use crate::raft::timeouts::HISTORY_WAIT;
 use crate::runtime::{self, clock};
 use crate::state::{ChangeSet, Record};
 
+pub use age::AgeClock;
 pub use filter::{ChangeKind, Filter};
 pub use name_range::{NameRange, RangeEnd};
 pub use past::{ChangeLocation, PastKeys, PastRecord, ReplacedRecords};
@@ -135,6 +138,9 @@ struct EventsInner {
     selections: parking_lot::Mutex<Selections>,
     past_counts: parking_lot::Mutex<VecDeque<past::PastCount>>,
     trimmed: parking_lot::Mutex<trimmed::DelayedFloor>,
+    max_age: OnceLock<Duration>,
+    /// The last revision that is known to be older than `max_age`.
+    expired: AtomicU64,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
     /// Wakes the readers of all changes.
@@ -269,18 +275,20 @@ impl Events {
 
     /// Returns the newest `TAIL_BYTES` of changes, and any older ones not yet archived. Stops at a
     /// single revision larger than `TAIL_BYTES`, which a snapshot does not store; after a crash,
-    /// history may then report a gap.
+    /// history may then report a gap. Leaves out the changes above the age limit.
     #[must_use]
     pub fn tail(&self) -> Tail {
         // Without a working archive, only the size limit applies.
         let taken = self.taken().unwrap_or(u64::MAX);
+        let expired = self.expired();
         let ring = self.0.ring.read();
         let mut tail = Tail {
-            floor: ring.floor(),
+            floor: ring.floor().max(expired),
             entries: Vec::new(),
         };
         let mut bytes = 0;
-        for entry in ring.iter().rev() {
+        let is_young = |entry: &RingEntry| expired == 0 || entry.revision() > expired;
+        for entry in ring.iter().rev().take_while(|it| is_young(it)) {
             bytes += entry.bytes();
             // Keep unarchived changes even above the limit: they are stored nowhere else.
             let is_elsewhere = entry.revision() <= taken;

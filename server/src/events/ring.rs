@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
-use super::{Filter, NameRange};
+use super::{AgeClock, Filter, NameRange};
 use crate::state::{Change, ChangeSet};
 
 /// Size limit of the ring, bytes; the newest entry always stays.
@@ -150,6 +150,7 @@ pub(super) struct Ring {
     bytes: usize,
     floor: u64,
     applied: u64,
+    age_clock: AgeClock,
     /// Maximum number of entries.
     most: usize,
 }
@@ -167,6 +168,7 @@ impl Ring {
             bytes: 0,
             floor: 0,
             applied: 0,
+            age_clock: AgeClock::default(),
             most,
         }
     }
@@ -182,6 +184,7 @@ impl Ring {
 
     pub(super) fn push(&mut self, now: Instant, entry: Arc<RingEntry>) {
         self.bytes += entry.bytes();
+        self.age_clock.note_write(entry.set().wall_time_ms, now);
         self.entries.push_back(RingSlot {
             revision: entry.revision(),
             published: now,
@@ -267,6 +270,10 @@ impl Ring {
             Some(slot) => slot.revision,
             None => self.floor,
         }
+    }
+
+    pub(super) const fn age_clock(&self) -> AgeClock {
+        self.age_clock
     }
 
     pub(super) const fn applied(&self) -> u64 {

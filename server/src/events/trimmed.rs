@@ -1,5 +1,5 @@
-//! Hides from new readers what the archive has trimmed. The ring keeps those changes for the streams
-//! that are already open.
+//! Hides from new readers what the archive has trimmed, and what is above the age limit. The ring
+//! keeps those changes for the streams that are already open.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -9,7 +9,7 @@ use crate::runtime::clock;
 
 /// A client that has just listed can follow from that revision for this long, even with the
 /// smallest history.
-const FLOOR_DELAY: Duration = Duration::from_secs(3);
+pub(super) const FLOOR_DELAY: Duration = Duration::from_secs(3);
 
 /// The archive's floor, delayed by [`FLOOR_DELAY`].
 #[derive(Debug, Default)]
@@ -45,6 +45,7 @@ impl Events {
     /// Returns the last revision that is hidden.
     pub(super) fn trimmed(&self) -> u64 {
         let floor = self.0.trimmed.lock().at(clock::now());
+        let floor = floor.max(self.expired());
         // The archive is ahead of the ring while the log is replayed.
         floor.min(self.0.ring.read().last())
     }
@@ -61,8 +62,8 @@ impl Events {
         Ok(())
     }
 
-    /// As [`Self::tail`], without the hidden changes. Raft's snapshots keep them, for the open
-    /// streams of a follower that installs one.
+    /// As [`Self::tail`], without any hidden change. Raft's snapshots keep those that are young
+    /// enough, for the open streams of a follower that installs one.
     #[must_use]
     pub fn backup_tail(&self) -> Tail {
         let trimmed = self.trimmed();

@@ -66,7 +66,7 @@ const GATHER: Duration = Duration::from_millis(20);
 /// A reader of the history ends this pause.
 const QUIET_GATHER: Duration = Duration::from_millis(100);
 const QUIET_BYTES: usize = 16 << 10;
-/// Pages are trimmed by their age when no change has arrived for this long.
+/// Longest time without a change until pages are trimmed by their age.
 const IDLE: Duration = Duration::from_secs(5);
 /// Interval between free-space checks while older revisions depend on them.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -81,6 +81,7 @@ const MEMORY_BYTES: u64 = 64 << 20;
 const SEGMENT_BYTES: u64 = 16 << 20;
 const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
 const SEGMENTS: u64 = 64;
+const PAGES_PER_AGE: u32 = 64;
 
 /// Retention limits. The oldest pages are trimmed while any limit is exceeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +91,7 @@ pub struct Limits {
     /// Maximum total size of the change sets and their postings, in bytes. Disk usage adds sled and
     /// up to one segment (16 MiB, or 1/64 of this limit).
     pub bytes: u64,
-    /// Maximum age, by the leader's or this node's wall clock, whichever is earlier.
+    /// Maximum age, as [`crate::events::AgeClock`] counts it.
     pub age: Duration,
 }
 
@@ -99,12 +100,17 @@ impl Default for Limits {
         Self {
             revisions: 100_000,
             bytes: 1 << 30,
-            age: Duration::from_secs(7 * 24 * 3600),
+            age: Duration::from_secs(90 * 24 * 3600),
         }
     }
 }
 
 impl Limits {
+    /// Returns the time that a page may span. A page is trimmed by its newest change.
+    fn page_span(&self) -> Duration {
+        self.age / PAGES_PER_AGE
+    }
+
     fn segment_bytes(&self) -> u64 {
         let usual = (self.bytes / 8).clamp(LEAST_SEGMENT_BYTES, SEGMENT_BYTES);
         usual.max(self.bytes / SEGMENTS)
@@ -211,6 +217,8 @@ impl History {
         has_room: impl Fn() -> bool + Send + Sync + 'static,
     ) -> runtime::Task {
         events.attach(Arc::new(self.clone()));
+        events.limit_age(self.0.limits.age);
+        let idle = self.0.limits.page_span().clamp(DISK_CHECK_INTERVAL, IDLE);
         let history = self.clone();
         runtime::spawn(async move {
             let mut left = TrimBacklog::Some;
@@ -218,12 +226,13 @@ impl History {
                 if !has_room() {
                     let inner = history.0.clone();
                     drop(runtime::blocking(move || inner.free_space()).await);
+                    events.make_room();
                     left = TrimBacklog::Some;
                     runtime::sleep(ROOM).await;
                     continue;
                 }
                 let patience = match left {
-                    TrimBacklog::Nothing => IDLE,
+                    TrimBacklog::Nothing => idle,
                     TrimBacklog::WhenDiskFills => DISK_CHECK_INTERVAL,
                     TrimBacklog::Some => GATHER,
                 };

@@ -12,7 +12,6 @@ use super::page;
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, HistoryInner};
-use crate::runtime::clock;
 use crate::util::floor_file;
 
 /// Maximum pages dropped in one step, and index entries removed: more than a write adds, but too few
@@ -95,6 +94,11 @@ impl HistoryInner {
         }
         if writer.cleaned_floor != Some(floor) {
             store.trim_runs(floor)?;
+            // Every later time still resolves to the newest change, although that is trimmed.
+            if writer.second > 0 && writer.newest_in_second == floor {
+                let name = page::time_name(writer.second);
+                store.index.insert(&name, &floor.to_be_bytes())?;
+            }
             if !clean_index(&store.index, floor)? {
                 return Ok(TrimBacklog::Some);
             }
@@ -105,9 +109,7 @@ impl HistoryInner {
 
     /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.
     fn drop_pages(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
-        // Use the earlier clock, so that one wrong clock cannot expire the history.
-        let now = clock::wall_ms().min(writer.wall_ms);
-        let too_old = now.saturating_sub(clock::millis(self.limits.age));
+        let too_old = writer.age_clock.cutoff_ms(self.limits.age);
         let disk_limit = self.disk_limit.get();
         let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
         // A size that cannot be read now, as without a free descriptor, is read in the next step.
@@ -174,8 +176,9 @@ fn needless_entry(index: &Index, floor: u64) -> io::Result<Option<Vec<u8>>> {
     if let Some(oldest) = page::next(index, 0)?.filter(|it| it.header.last <= floor) {
         return Ok(Some(page::page_name(oldest.first).to_vec()));
     }
+    // The state at the floor can still be read, so its time stays.
     if let Some((name, revision)) = index.first(&page::time_name(0), &page::time_name(u64::MAX))?
-        && page::number(&revision, 0)? <= floor
+        && page::number(&revision, 0)? < floor
     {
         return Ok(Some(name));
     }

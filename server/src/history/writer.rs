@@ -10,12 +10,9 @@ use super::page::{self, PageHeader, PageRecord, Totals};
 use super::store::Store;
 use super::trim::TrimBacklog;
 use super::{HistoryInner, Stats};
-use crate::events::RingEntry;
+use crate::events::{AgeClock, RingEntry};
 use crate::runtime::clock;
 use crate::state::ChangeSet;
-
-/// A page is trimmed by its newest change, so it may span only this fraction of the age limit.
-const PAGES_PER_AGE: u32 = 64;
 
 /// State that only the writing task uses.
 #[derive(Debug, Default)]
@@ -32,8 +29,7 @@ pub(super) struct PageWriter {
     /// indexed only when a later second begins.
     pub(super) second: u64,
     pub(super) newest_in_second: u64,
-    /// Wall clock time of the newest change that has one.
-    pub(super) wall_ms: u64,
+    pub(super) age_clock: AgeClock,
     /// The floor that `floor_file` holds.
     pub(super) recorded_floor: u64,
     /// The floor up to which the index has no needless entries.
@@ -57,9 +53,7 @@ impl PageWriter {
         header.bytes += (body + postings.sum::<usize>()) as u64;
         header.last = set.revision;
         header.wall_ms = header.wall_ms.max(set.wall_time_ms);
-        if set.wall_time_ms > 0 {
-            self.wall_ms = set.wall_time_ms;
-        }
+        self.age_clock.note_write(set.wall_time_ms, clock::now());
         self.first.get_or_insert(set.revision);
     }
 
@@ -222,7 +216,7 @@ impl HistoryInner {
         }
         let first_ms = self.first_open_wall_ms();
         let span_ms = first_ms.map(|first| entry.set().wall_time_ms.saturating_sub(first));
-        if span_ms > Some(clock::millis(self.limits.age / PAGES_PER_AGE)) {
+        if span_ms > Some(clock::millis(self.limits.page_span())) {
             self.close_page(store, writer)?;
         }
         let start = writer.body.len();

@@ -77,6 +77,51 @@ async fn a_trimmed_value_reaches_only_the_streams_that_were_open() {
 }
 
 #[tokio::test]
+async fn an_idle_node_forgets_a_deleted_value_and_still_serves_the_present() {
+    let builder = Cluster::builder().nodes(1);
+    let mut cluster = builder.args(&["-history-age", "1s"]).start().await;
+    let node = &cluster[0];
+    node.put("/api/keys/other", "kept").await;
+    let written = node.put("/api/keys/password", PASSWORD).await;
+    let written = written.expect_number("conclave-revision");
+    let deleted = node.delete("/api/keys/password").await;
+    let deleted = deleted.expect_number("conclave-revision");
+    let earlier = [
+        format!("/api/keys/password?revision={written}"),
+        format!("/api/keys?revision={written}"),
+    ];
+    wait_for("a trimmed history", RECOVERED_WITHIN, async || {
+        let oldest = node.status_number("oldest_revision").await;
+        let status = node.get(&earlier[0]).await.status;
+        let is_gone = oldest > deleted && status == 410;
+        is_gone.then_some(()).ok_or(format!("{oldest}, {status}"))
+    })
+    .await;
+
+    for _start in 0..2 {
+        let node = &cluster[0];
+        for target in earlier
+            .iter()
+            .chain([&format!("/api/events?since={written}")])
+        {
+            node.get(target).await.expect_status(410);
+        }
+        let running = format!("--from={}", node.http_address());
+        assert!(!backup_has_password(&cluster, &running).await);
+        let present = node
+            .get(&format!("/api/keys/other?revision={deleted}"))
+            .await;
+        assert_eq!(present.text(), "kept");
+        let resume = Request::get(&format!("/api/events?since={deleted}"));
+        EventStream::expect_open(&node.http_address(), &resume).await;
+        let stopped = format!("--data-dir={}", text(&node.data_dir()));
+        cluster[0].stop().await;
+        assert!(!backup_has_password(&cluster, &stopped).await);
+        cluster[0].start().await;
+    }
+}
+
+#[tokio::test]
 async fn a_rebuilt_history_does_not_keep_old_changes_beside_new_ones() {
     let mut cluster = Cluster::builder()
         .nodes(1)

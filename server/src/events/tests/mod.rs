@@ -53,6 +53,26 @@ fn revisions(taken: &EventBatch) -> Vec<u64> {
     }
 }
 
+#[test]
+fn changes_above_the_age_limit_are_hidden_even_without_an_archive() {
+    let events = Events::default();
+    events.limit_age(Duration::from_secs(3_600));
+    let at = |revision, hours: u64| ChangeSet {
+        wall_time_ms: hours * 3_600_000,
+        ..set(revision, 1)
+    };
+    events.publish(vec![at(1, 0), at(2, 1)], 2);
+    assert_eq!(events.oldest(), 1);
+
+    events.publish(vec![at(3, 3)], 3);
+    assert_eq!(events.oldest(), 3);
+    assert!(events.check_not_trimmed(1).is_err());
+    for tail in [events.tail(), events.backup_tail()] {
+        let kept = Vec::from_iter(tail.entries.iter().map(|entry| entry.revision()));
+        assert_eq!((tail.floor, kept), (2, vec![3]));
+    }
+}
+
 /// An in-memory archive that advances only when the test advances it.
 #[derive(Default)]
 struct FakeArchive {

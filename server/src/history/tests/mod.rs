@@ -2,6 +2,7 @@
 //!
 //! To replay a random test, set `CONCLAVE_TEST_SEED=<seed>` to the value it printed.
 
+mod age;
 mod bounds;
 mod damage;
 mod disk_limit;

@@ -218,7 +218,7 @@ fn Foot(feed: ChangeFeed) -> impl IntoView {
             )
         });
         oldest.unwrap_or_default()
-            + "By default, history ends after 7 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
+            + "By default, history ends after 90 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
     };
     view! {
         <div class="ev-foot">
