@@ -107,7 +107,7 @@ async fn a_restart_makes_a_backup_only_if_one_is_due_and_removes_only_own_files(
 }
 
 #[tokio::test]
-async fn restore_suspects_a_missing_multi_master_part_only_under_another_name() {
+async fn a_backup_lacks_no_part_and_takes_no_second_file_under_any_name() {
     let folder = TempDir::new().unwrap();
     let target = folder.path();
     let cluster = single(target, "-backup-keep=1").await;
@@ -115,9 +115,10 @@ async fn restore_suspects_a_missing_multi_master_part_only_under_another_name() 
     std::os::unix::fs::symlink(&name, target.join("latest")).unwrap();
     fs::copy(target.join(&name), target.join("copy")).unwrap();
     for file in [name.as_str(), "latest", "copy"] {
+        fs::write(target.join(format!("{file}.multi")), "older").unwrap();
         let verified = run(target, &["restore", "--dry-run", "--in", file], 0).await;
         let has_hint = verified.stderr.contains("no multi-master part");
-        assert_eq!(has_hint, file == "copy", "{verified:?}");
+        assert!(!has_hint, "{verified:?}");
     }
 }
 

@@ -113,10 +113,9 @@ async fn a_stopped_node_is_saved_and_damage_is_named() {
         let verify = [&["restore", "--in", "b", "--dry-run"], out].concat();
         let verified = run(&folder, &verify, 0).await;
         assert!(verified.stdout.contains("keys 100"), "{verified:?}");
-        assert!(verified.stderr.contains("no multi-master part"));
+        assert!(!verified.stderr.contains("no multi-master part"));
     }
     let restored = run(&folder, &["restore", "--in", "b", "--out", "r/new"], 0).await;
-    assert!(restored.stderr.contains("no multi-master part"));
     assert!(restored.stdout.contains("keys 100"), "{}", restored.stdout);
     assert_eq!(names(&folder), ["b", "r"]);
     assert_eq!(names(&folder.join("r")), ["new"]);

@@ -76,6 +76,8 @@ conclave backup --from-etcd "https://$old" "${tls[@]}" --out etcd.backup
 stop "$etcd" TERM
 mkdir data
 conclave restore --in etcd.backup --out data/n0 --id n0 --haddr 127.0.0.1:11000 --raddr 127.0.0.1:12000
+# This etcd has demanded client certificates.
+node_flags+=(-insecure)
 start_cluster 3
 left=$(seconds_left on_new)
 echo "measured: an event's lease had $left_before s left on etcd, and $left s after the move"

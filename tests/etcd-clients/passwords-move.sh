@@ -96,6 +96,7 @@ for pid in "$first" "$second" "${node_pids[@]}"; do stop "$pid"; done
 unset ETCDCTL_CACERT
 mkdir data
 conclave restore --in nightly.db --out data/n0 --id n0 --haddr 127.0.0.1:11000 --raddr 127.0.0.1:12000
+node_flags+=(-insecure)
 start_cluster 1
 at "$endpoints" get --prefix --keys-only /app/load/ | sort >restored
 same "no acknowledged key is missing" "" "$(comm -23 expected restored)"

@@ -232,7 +232,11 @@ async fn record(folder: &Path) {
     let exit = run_in(&node.working_dir(), &backup, &[], DONE_WITHIN).await;
     assert_eq!(exit.status.code(), Some(0), "{exit:#?}");
     for file in [BACKUP.to_owned(), format!("{BACKUP}.multi")] {
-        fs::copy(node.working_dir().join(&file), folder.join(&file)).expect("a backup");
+        let saved = node.working_dir().join(&file);
+        // Only versions before 0.9.0 write the second file.
+        if file == BACKUP || saved.exists() {
+            fs::copy(saved, folder.join(&file)).expect("a backup");
+        }
     }
     cluster.assert_converged().await;
     let short = cluster[0].get("/api/keys/short-lived").await;

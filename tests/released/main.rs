@@ -41,6 +41,7 @@ mod python;
 mod recording;
 mod routes;
 mod secured;
+mod secured_backup;
 mod shape;
 mod sources;
 mod turn;

@@ -17,10 +17,11 @@ pub(crate) struct BackupContents {
     pub(crate) snapshot: Backup,
 }
 
-/// Encodes what precedes the snapshot: nothing, unless there are multi-master keys. Each step blocks.
+/// Encodes what precedes the snapshot. Each step blocks.
 fn multi_part(multi: &MultiState) -> impl Iterator<Item = io::Result<Vec<u8>>> + Send + use<> {
-    let part = std::iter::once(Ok(BOTH_PARTS.to_vec())).chain(state_file::records(multi.clone()));
-    (multi.keys() > 0).then_some(part).into_iter().flatten()
+    // A state without keys still lists the changes that it has seen, which no restore uses.
+    let state = (multi.keys() > 0).then(|| multi.clone());
+    std::iter::once(Ok(BOTH_PARTS.to_vec())).chain(state_file::records(state.unwrap_or_default()))
 }
 
 impl BackupContents {

@@ -25,5 +25,6 @@ pub(crate) use padded::{PADDED, PaddedBackup, PaddedReader};
 pub(crate) use schedule::BackupScheduler;
 
 /// The first bytes of a backup with both key spaces. No snapshot begins with them: they would be a
-/// record length far above the limit.
+/// record length far above the limit. The multi-master part follows even if it is empty, so that
+/// `restore` looks for no second file.
 pub(crate) const BOTH_PARTS: &[u8] = b"conclave backup 1\n";

@@ -1,23 +1,21 @@
 //! `conclave backup`: a node's state as a snapshot, and its multi-master keys as a state file.
 //!
-//! They are two files, or one stream: [`BOTH_PARTS`], the state file, then the snapshot. In that
-//! order, a stream that is cut off anywhere is not a valid backup. Without multi-master keys, the
-//! stream is only the snapshot.
+//! They are one stream, in a file as in a pipe: [`crate::backup::BOTH_PARTS`], the state file, then the
+//! snapshot. In that order, a stream that is cut off anywhere is not a valid backup.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
 use conclave_shared::ReadLevel;
 
-use super::backup_source::{BackupOrigin, BackupReader};
+use super::backup_source::{BackupOrigin, BackupReader, MultiPart};
 use super::damaged_directory::DamageFlags;
 use super::from_etcd::EtcdLoginFlags;
 use super::output::{BackupOutput, is_stream, parent};
 use super::secret::CredentialFlags;
 use super::tool::{Report, ToolError, cannot_make, say_age_and_memory, summary};
-use crate::backup::BOTH_PARTS;
 use crate::bucket::BucketUrl;
+use crate::multi::MultiState;
 use crate::multi::state_file::MultiTotals;
 use crate::storage::StateSummary;
 
@@ -25,8 +23,8 @@ use crate::storage::StateSummary;
 ///
 /// Reads from a running node over HTTP without interrupting it, or from the data directory of a
 /// stopped node. A backup of a running node contains every write acknowledged before it began. The
-/// file is verified before it gets its final name, and never overwrites an existing file. Any
-/// multi-master keys are saved in FILE.multi; standard output and pipes get everything in one stream.
+/// file is verified before it gets its final name, and never overwrites an existing file. It also
+/// has the multi-master keys, and only its owner can read it.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave backup",
@@ -122,88 +120,61 @@ pub(super) async fn run(options: &BackupFlags, say: fn(&str)) -> Result<Report, 
         return Err(cannot_make(&options.out, reason));
     }
     let source = BackupReader::open(options, say).await?;
-    match is_stream(&options.out) {
-        true => to_stream(&source, &options.out, say).await,
-        false => to_files(&source, &options.out, say).await,
+    let path = options.out.as_path();
+    let is_aside = is_stream(path);
+    let (mut out, beside, name) = if is_aside {
+        (BackupOutput::stream(path)?, None, "the backup".to_owned())
+    } else {
+        let name = format!("`{}`", path.display());
+        (BackupOutput::file(path)?, Some(parent(path)), name)
+    };
+    let (multi, snapshot) = match source.multi(beside).await {
+        Ok(Some(part)) => (Ok(part.copy_to(&mut out)?), source.snapshot(beside).await?),
+        Ok(None) => {
+            // A node that refuses leaves the output empty.
+            let snapshot = source.snapshot(beside).await?;
+            let empty = MultiPart::Loaded(MultiState::default());
+            (Ok(empty.copy_to(&mut out)?), snapshot)
+        }
+        // Keep the backup of the Raft state even if the multi-master keys cannot be saved.
+        Err(failure) => {
+            let snapshot = source.snapshot(beside).await?;
+            refuse_second_file(path)?;
+            (Err(without_multi(&failure)), snapshot)
+        }
+    };
+    let figures = snapshot.copy_to(&mut out)?;
+    let mut text = format!("saved {name}: {}", describe(&figures, &out));
+    out.publish()?;
+    let totals: MultiTotals = multi.as_ref().copied().unwrap_or_default();
+    say_age_and_memory(&figures, totals, say);
+    if totals.keys > 0 {
+        text += &format!("\n  multi-master keys {}", totals.keys);
     }
+    multi.inspect_err(|_| say(&text))?;
+    Ok(Report {
+        is_aside,
+        ..Report::new(text)
+    })
 }
 
-/// Returns the name of the file that holds a backup's multi-master keys.
+/// Returns the file in which `restore` looks for the keys of a backup without a multi-master part.
 pub(super) fn multi_file(backup: &Path) -> PathBuf {
     backup.with_added_extension("multi")
 }
 
-async fn to_files(
-    source: &BackupReader<'_>,
-    path: &Path,
-    say: fn(&str),
-) -> Result<Report, ToolError> {
-    let multi_path = multi_file(path);
-    let mut out = BackupOutput::file(path, source.is_secured())?;
-    // FILE.multi must not exist, even if there are no multi-master keys to save: `restore` would
-    // mistake an old file for part of this backup.
-    let mut multi_out = BackupOutput::file(&multi_path, source.is_secured())?;
-    let beside = Some(parent(path));
-    let mut text = format!("saved `{}`: ", path.display());
-    let figures = source.copy_snapshot(&mut out, beside).await?;
-    text += &describe(&figures, &out);
-    let saved = match source.multi(beside).await {
-        Ok(Some(part)) => part.copy_to(&mut multi_out),
-        Ok(None) => Ok(MultiTotals::default()),
-        Err(failure) => Err(failure),
-    };
-    say_age_and_memory(&figures, saved.as_ref().copied().unwrap_or_default(), say);
-    match saved {
-        Ok(MultiTotals { keys: 0, .. }) => {}
-        Ok(MultiTotals { keys, .. }) => {
-            let (name, digest) = (multi_path.display(), multi_out.digest());
-            multi_out.publish()?;
-            text += &format!("\nsaved `{name}`: multi-master keys {keys}\n  sha256 {digest}");
-        }
-        // Keep the backup of the Raft state even if the multi-master keys cannot be saved.
-        Err(failure) => {
-            out.publish()?;
-            say(&text);
-            return Err(without_multi(&failure));
-        }
+/// Fails if `restore` would mistake an old file for the missing part of this backup.
+fn refuse_second_file(backup: &Path) -> Result<(), ToolError> {
+    let second = multi_file(backup);
+    if is_stream(backup) || second.symlink_metadata().is_err() {
+        return Ok(());
     }
-    out.publish()?;
-    Ok(Report::new(text))
-}
-
-async fn to_stream(
-    source: &BackupReader<'_>,
-    path: &Path,
-    say: fn(&str),
-) -> Result<Report, ToolError> {
-    let mut out = BackupOutput::stream(path, source.is_secured())?;
-    let (mut multi_line, mut failure) = (String::new(), None);
-    let mut multi = MultiTotals::default();
-    match source.multi(None).await {
-        Ok(Some(part)) => {
-            let written = out.write_all(BOTH_PARTS);
-            written.map_err(|error| ToolError::writing(path, &error))?;
-            multi = part.copy_to(&mut out)?;
-            multi_line = format!("\n  multi-master keys {}", multi.keys);
-        }
-        Ok(None) => {}
-        Err(error) => failure = Some(without_multi(&error)),
-    }
-    let figures = source.copy_snapshot(&mut out, None).await?;
-    let summary = describe(&figures, &out);
-    out.publish()?;
-    say_age_and_memory(&figures, multi, say);
-    let text = format!("saved the backup: {summary}{multi_line}");
-    match failure {
-        None => Ok(Report {
-            is_aside: true,
-            ..Report::new(text)
-        }),
-        Some(failure) => {
-            say(&text);
-            Err(failure)
-        }
-    }
+    let reason = format!(
+        "the multi-master keys cannot be saved, and a restore would take the older ones in `{}`; \
+         choose another file name",
+        second.display()
+    );
+    Err(cannot_make(backup, &reason))
 }
 
 /// Summarises the replicated state and the whole output.

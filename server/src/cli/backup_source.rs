@@ -20,11 +20,11 @@ use super::left_source;
 use super::output::{BackupOutput, Tee};
 use super::tool::{Status, ToolError};
 use super::work_folder::{UNFINISHED, WorkFolder};
+use crate::backup::BOTH_PARTS;
 use crate::multi::state_file::MultiTotals;
 use crate::multi::{MultiState, state_file};
 use crate::runtime::clock;
-use crate::security::SECRET_FILE;
-use crate::storage::{DataDirectory, StateSummary};
+use crate::storage::{DataDirectory, FullState, StateSummary};
 
 /// Where a backup is taken from.
 #[derive(Debug)]
@@ -51,6 +51,12 @@ pub(super) struct RunningSource<'a> {
     options: &'a BackupFlags,
     client: Conclave,
     say: fn(&str),
+}
+
+/// A replicated state that is ready to be copied.
+pub(super) enum SnapshotPart<'a> {
+    Download(Box<Download<'a>>),
+    Loaded(Box<FullState>),
 }
 
 /// Multi-master keys that are ready to be copied.
@@ -90,46 +96,25 @@ impl<'a> BackupReader<'a> {
         })
     }
 
-    pub(super) fn is_secured(&self) -> bool {
-        match self {
-            Self::Running(source) => source.options.credentials.logs_in(),
-            Self::Stopped(directory, ..) => left_source::secret_directory(directory.path())
-                .join(SECRET_FILE)
-                .exists(),
-            Self::Etcd(source) => source.is_secured(),
-        }
-    }
-
-    /// Copies the replicated state. Temporary files go into the folder `beside`, if there is one.
-    pub(super) async fn copy_snapshot(
+    /// Opens the replicated state. Temporary files go into the folder `beside`, if there is one.
+    pub(super) async fn snapshot(
         &self,
-        out: &mut BackupOutput,
         beside: Option<&Path>,
-    ) -> Result<StateSummary, ToolError> {
+    ) -> Result<SnapshotPart<'_>, ToolError> {
         match self {
             Self::Running(source) => {
                 let path = format!("/api/cluster/snapshot?level={}", source.options.level);
-                let mut download = source.download(&path).await?;
-                let copied = StateSummary::of_snapshot(Tee(&mut download, &mut *out));
-                copied.map_err(|error| out.blame(&error, download.failure(&error)))
+                let download = source.download(&path).await?;
+                Ok(SnapshotPart::Download(Box::new(download)))
             }
             Self::Stopped(directory, damage, say) => {
                 let work = scratch(directory, beside)?;
-                let unreadable = |error: &io::Error| ToolError::reading(directory.path(), error);
-                let (node, _) = damaged_directory::read(directory, &work).await?;
+                let (mut node, _) = damaged_directory::read(directory, &work).await?;
                 damage.check(&node, *say)?;
-                let whole = node.state;
-                let written = whole.write(&mut *out);
-                written.map_err(|error| out.blame(&error, unreadable(&error)))?;
-                Ok(whole.figures())
+                node.state.is_secured = left_source::is_secured(directory.path());
+                Ok(SnapshotPart::Loaded(Box::new(node.state)))
             }
-            Self::Etcd(source) => {
-                let whole = source.read().await?;
-                whole.write(&mut *out).map_err(|error| {
-                    out.blame(&error, ToolError::new(Status::Data, error.to_string()))
-                })?;
-                Ok(whole.figures())
-            }
+            Self::Etcd(source) => Ok(SnapshotPart::Loaded(Box::new(source.read().await?))),
         }
     }
 
@@ -172,9 +157,32 @@ fn scratch(directory: &DataDirectory, beside: Option<&Path>) -> Result<WorkFolde
     }
 }
 
+/// Returns the error of a failed write of data that is already in memory.
+fn unwritten(out: &BackupOutput, error: &io::Error) -> ToolError {
+    out.blame(error, ToolError::new(Status::Data, error.to_string()))
+}
+
+impl SnapshotPart<'_> {
+    pub(super) fn copy_to(self, out: &mut BackupOutput) -> Result<StateSummary, ToolError> {
+        match self {
+            Self::Download(mut download) => {
+                let copied = StateSummary::of_snapshot(Tee(&mut download, &mut *out));
+                copied.map_err(|error| out.blame(&error, download.failure(&error)))
+            }
+            Self::Loaded(whole) => {
+                let written = whole.write(&mut *out);
+                written.map_err(|error| unwritten(out, &error))?;
+                Ok(whole.figures())
+            }
+        }
+    }
+}
+
 impl MultiPart<'_> {
-    /// Copies the keys.
+    /// Copies the keys, as the beginning of a backup.
     pub(super) fn copy_to(self, out: &mut BackupOutput) -> Result<MultiTotals, ToolError> {
+        let begun = out.write_all(BOTH_PARTS);
+        begun.map_err(|error| unwritten(out, &error))?;
         match self {
             Self::Download(mut download) => {
                 let name = Path::new("/api/multi/snapshot");
@@ -188,9 +196,8 @@ impl MultiPart<'_> {
                     footprint: state.footprint(),
                 };
                 let written = state_file::records(state).try_for_each(|it| out.write_all(&it?));
-                written.map(|()| totals).map_err(|error| {
-                    out.blame(&error, ToolError::new(Status::Data, error.to_string()))
-                })
+                written.map_err(|error| unwritten(out, &error))?;
+                Ok(totals)
             }
         }
     }

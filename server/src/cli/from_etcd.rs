@@ -59,6 +59,8 @@ pub(super) fn choose_variables(command: Command, arguments: &[OsString]) -> Comm
 /// A running etcd as the source of a backup.
 pub(super) struct EtcdSource {
     endpoints: Vec<EtcdEndpoint>,
+    /// The command logs in, with a password or a client certificate.
+    is_secured: bool,
     say: fn(&str),
 }
 
@@ -96,13 +98,11 @@ impl EtcdSource {
         if endpoints.is_empty() {
             return Err(usage("name an endpoint, such as localhost:2379".to_owned()));
         }
-        Ok(Self { endpoints, say })
-    }
-
-    pub(super) fn is_secured(&self) -> bool {
-        self.endpoints
-            .iter()
-            .any(|it| it.tls.is_some() || it.login.is_some())
+        Ok(Self {
+            endpoints,
+            is_secured: flags.user.is_some() || flags.cert.is_some(),
+            say,
+        })
     }
 
     pub(super) async fn read(&self) -> Result<FullState, ToolError> {
@@ -125,7 +125,9 @@ impl EtcdSource {
         })?;
         let (keys, leases) = (state.len(), state.leases().len());
         (self.say)(&format!("read from etcd: keys {keys}, leases {leases}"));
-        Ok(FullState::of_etcd(state))
+        let mut whole = FullState::of_etcd(state);
+        whole.is_secured = self.is_secured;
+        Ok(whole)
     }
 }
 

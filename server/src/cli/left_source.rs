@@ -5,13 +5,24 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::multi::{self, MultiState};
-use crate::storage::{DataDirectory, DirectoryError, directory_of_left};
+use crate::security::{SECRET_FILE, was_secured};
+use crate::storage::{DataDirectory, DirectoryError, directory_of_left, secured_mark};
 
 /// Returns the directory that has the secret of the Raft files in `source`, if they have one.
 pub(super) fn secret_directory(source: &Path) -> PathBuf {
-    let has_own = source.join(crate::security::SECRET_FILE).exists();
+    let has_own = source.join(SECRET_FILE).exists();
     let around = directory_of_left(source).filter(|_| !has_own);
     around.unwrap_or_else(|| source.to_owned())
+}
+
+/// Returns true if the Raft files in `source` are those of a secured cluster.
+pub(super) fn is_secured(source: &Path) -> bool {
+    let directory = secret_directory(source);
+    // Only the certificate can show that a node with a secret still admits everybody.
+    if directory.join(secured_mark::FILE).exists() {
+        return was_secured(&directory);
+    }
+    directory.join(SECRET_FILE).exists() || secured_mark::awaits_secret(source)
 }
 
 /// Copies the multi-master keys that belong to `source` into the directory `to`, and returns them.

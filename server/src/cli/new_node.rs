@@ -75,19 +75,36 @@ pub(super) fn new_member(requested: &NewNode, before: Option<&Member>) -> Member
     }
 }
 
+/// What a new data directory has of its cluster's secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SecretState {
+    /// The cluster is not known to have had one.
+    Unknown,
+    Stored,
+    /// The cluster was secured, so the node refuses to start without a secret or `-insecure`.
+    Awaited,
+}
+
 /// Returns the instructions for starting the new cluster, and for the members of the old one. Those
 /// may be healthy production, as beside a staging cluster.
-pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
+pub(super) fn how_to_start(member: &Member, out: &Path, secret: SecretState) -> String {
     const MULTI: &str = "  a reset keeps the folder `multi`, so that unsent multi-master changes reach the \
          new cluster;\n  add --without-multi if such old changes would undo a deliberate restore";
     const FIRST: &str = "if this replaces the old cluster, first stop and disable its services, also on \
          machines that are down";
     const REJOIN: &str = "if this replaces the old cluster, reset each of its other members";
+    const AWAITED: &str = "\n  the cluster was secured, so the node starts only with -secret FILE, or \
+         with -insecure for an open copy";
     let Member { name, http, raft } = member;
+    let (own_secret, reason, joining_secret) = match secret {
+        SecretState::Unknown => ("", "", ""),
+        SecretState::Stored => ("", "", " -secret FILE"),
+        SecretState::Awaited => (" -secret FILE", AWAITED, " -secret FILE"),
+    };
     if is_in_image() {
         return format!(
             "{FIRST}\n\
-             start it:   the container of `{name}`, with its usual settings and this volume\n\
+             start it:   the container of `{name}`, with its usual settings and this volume{reason}\n\
              {REJOIN}, on its volume:   conclave reset\n\
              {MULTI}\n\
              then add nodes:   the other containers, with reset or new volumes"
@@ -98,10 +115,10 @@ pub(super) fn how_to_start(member: &Member, out: &Path) -> String {
     let prefix = if is_command { "./" } else { "" };
     format!(
         "{FIRST}\n\
-         start it:   conclave {} {} {} {prefix}{}\n\
+         start it:   conclave {} {} {}{own_secret} {prefix}{}{reason}\n\
          {REJOIN}:   conclave reset --data-dir DIR\n\
          {MULTI}\n\
-         then add nodes, with reset or new directories:   conclave -id NAME … {} DIR",
+         then add nodes, with reset or new directories:   conclave -id NAME …{joining_secret} {} DIR",
         flag("-id", name),
         flag("-haddr", http),
         flag("-raddr", raft),

@@ -9,12 +9,14 @@ use clap::Parser;
 use super::damaged_directory::{self, DamageFlags};
 use super::left_source;
 use super::new_directory::NewDirectory;
-use super::new_node::{NewNode, how_to_start, new_member};
+use super::new_node::{NewNode, SecretState, how_to_start, new_member};
 use super::revisions;
 use super::tool::{Report, Status, ToolError, summary};
 use super::work_folder::WorkFolder;
 use crate::security::Secret;
-use crate::storage::{DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode};
+use crate::storage::{
+    DataDirectory, IDENTITY_FILE, Identity, LowerBound, StoppedNode, secured_mark,
+};
 
 /// Creates a new one-node cluster from the data directory of a dead member.
 ///
@@ -76,7 +78,9 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
     };
     refuse_inside(out, &options.data_dir)?;
     let new = NewDirectory::at(out, &[])?;
-    let (node, identity) = read(&dead, &new.work, say).await?;
+    let (mut node, identity) = read(&dead, &new.work, say).await?;
+    let is_secured = left_source::is_secured(dead.path());
+    node.state.is_secured = is_secured;
     options.damage.check(&node, say)?;
     let figures = node.state.figures();
     let found = describe(identity.as_ref(), &node);
@@ -95,7 +99,13 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         .await
         .map_err(|error| ToolError::writing(out, &error))?;
     let multi = copy_multi(dead.path(), &new.path(), say)?;
-    let secured = copy_secret(&left_source::secret_directory(dead.path()), &new.path())?;
+    let kept = copy_secret(&left_source::secret_directory(dead.path()), &new.path())?;
+    let secret = match kept {
+        Some(_) => SecretState::Stored,
+        None if is_secured => SecretState::Awaited,
+        None => SecretState::Unknown,
+    };
+    let secured = kept.unwrap_or_default();
     new.publish(say)?;
     Ok(Report::new(format!(
         "{found}{multi}{secured}\n{}new cluster {} of node `{}` (id {}) in `{}`; `{}` is unchanged\n{}",
@@ -105,7 +115,7 @@ pub(super) async fn run(options: &Recover, say: fn(&str)) -> Result<Report, Tool
         made.id,
         out.display(),
         options.data_dir.display(),
-        how_to_start(&member, out)
+        how_to_start(&member, out, secret)
     )))
 }
 
@@ -143,8 +153,11 @@ async fn read(
     Ok((node, identity))
 }
 
-/// Copies the secret, so that the new cluster is secured too. Returns a line for the report.
-fn copy_secret(from: &Path, to: &Path) -> Result<String, ToolError> {
+/// Copies the secret, if there is one. Returns a line for the report.
+fn copy_secret(from: &Path, to: &Path) -> Result<Option<String>, ToolError> {
+    if secured_mark::awaits_secret(from) {
+        return Ok(None);
+    }
     let damaged = |reason| {
         ToolError::new(
             Status::Data,
@@ -152,15 +165,15 @@ fn copy_secret(from: &Path, to: &Path) -> Result<String, ToolError> {
         )
     };
     let Some(secret) = Secret::find(None, Some(from), &mut Vec::new()).map_err(damaged)? else {
-        return Ok(String::new());
+        return Ok(None);
     };
     secret
         .store_in(to)
         .map_err(|error| ToolError::writing(to, &error))?;
-    Ok(format!(
+    Ok(Some(format!(
         "\n  secret {} is kept: tokens stay valid, and joining nodes need -secret",
         secret.id()
-    ))
+    )))
 }
 
 /// Copies the multi-master keys from one data directory to another. Returns a line for the report.

@@ -8,7 +8,7 @@ use clap::Parser;
 
 use super::etcd_snapshot;
 use super::new_directory::NewDirectory;
-use super::new_node::{NewNode, how_to_start, new_member};
+use super::new_node::{NewNode, SecretState, how_to_start, new_member};
 use super::output::Tee;
 use super::restore_input::{RestoreInput, RestoreReader, is_scheduled};
 use super::revisions;
@@ -26,7 +26,8 @@ use crate::storage::{FullState, StateSummary};
 /// cluster, and its revisions and fencing tokens are above all of that cluster. If this replaces the
 /// old cluster, first stop and disable its services, also on machines that are down. Then run
 /// conclave reset on each old member before it joins. A reset keeps the folder `multi`; add
-/// --without-multi if old multi-master changes would undo the restore.
+/// --without-multi if old multi-master changes would undo the restore. A backup has no secret, so
+/// the node of a secured cluster starts only with -secret, or with -insecure.
 #[derive(Debug, Parser)]
 #[command(
     name = "conclave restore",
@@ -45,8 +46,8 @@ Exit codes: 0 restored or verified, 64 invalid command line, 65 the file is dama
 cannot be created, 74 disk error, 77 no valid credentials for the bucket, 78 the clock is wrong."
 )]
 pub(super) struct Restore {
-    /// The backup, a pipe, or `-` for standard input. FILE.multi is restored too, if it exists.
-    /// Also the `s3://` URL of an object, or of a prefix for its newest backup.
+    /// The backup, a pipe, or `-` for standard input. Also the `s3://` URL of an object, or of a
+    /// prefix for its newest backup. If FILE has no multi-master part, FILE.multi is restored too.
     #[arg(long, value_name = "FILE")]
     pub(super) r#in: PathBuf,
 
@@ -77,6 +78,14 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     let (whole, multi) = parts.map_err(|error| input.reader.blame(error))?;
     let (figures, member) = (whole.figures(), new_member(&options.node, None));
     let first = revisions::first(&options.node, &whole)?;
+    let (secret, last_steps) = match whole.is_secured {
+        true => (SecretState::Awaited, ""),
+        // Versions before 0.9.0 do not record it.
+        false => (
+            SecretState::Unknown,
+            "a backup has no secret: if the cluster was secured, add -secret FILE to both commands, and ",
+        ),
+    };
     let unwritable = |error| ToolError::writing(out, &error);
     let identity = whole
         .found(&new.path(), &member, 0, first)
@@ -91,8 +100,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
     say_contents(&figures, multi, say);
     Ok(Report::new(format!(
         "restored `{}`: {}\n{multi_line}{}new cluster {} of node `{}` (id {}) in `{}`\n{}\n\
-         a backup has no secret: if the cluster was secured, add -secret FILE to both commands, \
-         and repeat the revocations made since the backup",
+         {last_steps}repeat the revocations made since the backup",
         path.display(),
         summary(&figures),
         revisions::describe(first),
@@ -100,7 +108,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
         identity.name,
         identity.id,
         out.display(),
-        how_to_start(&member, out)
+        how_to_start(&member, out, secret)
     )))
 }
 
@@ -109,7 +117,7 @@ pub(super) async fn run(options: &Restore, say: fn(&str)) -> Result<Report, Tool
 enum FoundMultiKeys<'a> {
     /// The file that has them, with their totals.
     In(&'a Path, MultiTotals),
-    /// A padded or a scheduled backup never has a second file, so the cluster had no such keys.
+    /// The part is empty, or the backup is of a kind that never has a second file.
     Absent,
     /// The cluster had none, or the backup's second file is missing.
     Unknown,
@@ -134,17 +142,17 @@ fn read_parts<'a>(
     }
     refuse_compressed(&start, path)?;
     if start != PADDED {
-        let (whole, multi) = read_unpadded(start, &mut input, (path, second_file), read_multi)?;
-        let otherwise = if is_scheduled(path) {
-            FoundMultiKeys::Absent
+        let (second_file, otherwise) = if is_scheduled(path) {
+            (None, FoundMultiKeys::Absent)
         } else {
-            FoundMultiKeys::Unknown
+            (second_file, FoundMultiKeys::Unknown)
         };
+        let (whole, multi) = read_unpadded(start, &mut input, (path, second_file), read_multi)?;
         return Ok((whole, multi.unwrap_or(otherwise)));
     }
     let mut backup = PaddedReader::new(input).map_err(|error| unreadable(path, &error))?;
     let start = read_start(&mut backup, path)?;
-    let (whole, multi) = read_unpadded(start, &mut backup, (path, second_file), read_multi)?;
+    let (whole, multi) = read_unpadded(start, &mut backup, (path, None), read_multi)?;
     backup.finish().map_err(|error| unreadable(path, &error))?;
     Ok((whole, multi.unwrap_or(FoundMultiKeys::Absent)))
 }
@@ -177,7 +185,10 @@ fn read_unpadded<'a>(
     let mut multi = None;
     if start == BOTH_PARTS {
         start.clear();
-        multi = Some(FoundMultiKeys::In(path, read_multi(&mut input, path)?));
+        multi = Some(match read_multi(&mut input, path)? {
+            MultiTotals { keys: 0, .. } => FoundMultiKeys::Absent,
+            totals => FoundMultiKeys::In(path, totals),
+        });
     }
     let whole = FullState::of_snapshot(start.chain(input));
     let whole = whole.map_err(|error| unreadable(path, &error))?;
@@ -205,8 +216,12 @@ fn dry_run(
     if let FoundMultiKeys::In(path, MultiTotals { keys, .. }) = multi {
         multi_line = format!("verified `{}`: multi-master keys {keys}\n", path.display());
     }
+    let secret_line = match whole.is_secured {
+        true => "the cluster was secured: a restored node needs -secret FILE\n",
+        false => "",
+    };
     Ok(Report::new(format!(
-        "verified `{}`: {}\n{multi_line}dry run: nothing was created",
+        "verified `{}`: {}\n{multi_line}{secret_line}dry run: nothing was created",
         path.display(),
         summary(&figures)
     )))

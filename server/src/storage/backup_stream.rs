@@ -6,6 +6,7 @@
 use std::io::{self, Write};
 
 use bytes::Bytes;
+use conclave_shared::api::access::SecurityMode;
 use futures::executor::block_on;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -72,20 +73,20 @@ fn trimmed(mut tail: Tail) -> (Tail, usize) {
 }
 
 impl PinnedState {
-    /// Starts encoding, and returns once the size is known. Cancel safe.
+    /// Starts encoding, and returns once the size is known. `security` is the node's. Cancel safe.
     ///
     /// # Errors
     ///
     /// `OutOfMemory` if the backup was ended to save memory. Also fails if no thread can be started.
-    pub async fn encode(self) -> io::Result<BackupStream> {
+    pub async fn encode(self, security: SecurityMode) -> io::Result<BackupStream> {
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
         let (size_sender, size) = oneshot::channel();
         let encode = move || {
-            let counted = self.write(&sender, EncodingPass::Count);
+            let counted = self.write(&sender, EncodingPass::Count, security);
             let has_size = counted.is_ok();
             if size_sender.send(counted).is_ok() && has_size {
                 // The reader notices the missing bytes.
-                drop(self.write(&sender, EncodingPass::Send));
+                drop(self.write(&sender, EncodingPass::Send, security));
             }
         };
         let thread = std::thread::Builder::new().name("backup-encoder".to_owned());
@@ -98,19 +99,25 @@ impl PinnedState {
         })
     }
 
-    fn write(&self, chunks: &mpsc::Sender<Bytes>, pass: EncodingPass) -> io::Result<u64> {
+    fn write(
+        &self,
+        chunks: &mpsc::Sender<Bytes>,
+        pass: EncodingPass,
+        security: SecurityMode,
+    ) -> io::Result<u64> {
         let mut out = ChunkWriter {
             chunks,
             end: self.end.token(),
             pass,
             bytes: 0,
         };
-        match snapshot_file::write(
+        match snapshot_file::write_backup(
             &mut out,
             &self.meta,
             &self.state,
             &self.requests,
             &self.tail,
+            security,
         ) {
             Ok(()) => Ok(out.bytes),
             Err(_) if out.end.is_cancelled() => {

@@ -68,12 +68,16 @@ async fn a_snapshot_without_multi_master_keys_lacks_no_part() {
 }
 
 #[tokio::test]
-async fn a_snapshot_needs_the_permission_for_backups_and_is_audited() {
+async fn a_secured_snapshot_needs_the_permission_for_backups_and_is_marked_and_audited() {
     let served = secured().await;
     client(&served, "app write:app/")
         .refused(SNAPSHOT, &json!({}), (7, "permission denied"))
         .await;
-    download(&mut client(&served, "nightly read:")).await;
+    let file = download(&mut client(&served, "nightly read:")).await;
+    let folder = served.cluster.folder();
+    std::fs::write(folder.join("nightly.db"), file).unwrap();
+    let exit = run(folder, &["restore", "--in", "nightly.db", "--dry-run"], 0).await;
+    assert!(exit.stdout.contains("the cluster was secured"), "{exit:?}");
     served.cluster[0]
         .wait_logs(&["audit: backup", SNAPSHOT, "token=nightly"])
         .await;

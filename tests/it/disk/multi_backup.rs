@@ -1,6 +1,7 @@
 //! `backup`, `restore` and `recover` keep the multi-master keys.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use conclave_tests::http::assert_problem;
@@ -59,6 +60,15 @@ fn piped(folder: &Path, source: &[&str]) -> Vec<u8> {
     output.stdout
 }
 
+/// Saves both key spaces with plain HTTP, as `NAME` and `NAME.multi`.
+async fn download_pair(cluster: &Cluster, name: &str) {
+    for (ending, part) in [("", "cluster"), (".multi", "multi")] {
+        let download = cluster[0].get(&format!("/api/{part}/snapshot")).await;
+        let file = cluster.folder().join(format!("{name}{ending}"));
+        fs::write(file, &download.body).expect("a written file");
+    }
+}
+
 fn flip_a_bit(file: &Path) {
     let mut bytes = fs::read(file).expect("a file");
     bytes[100] ^= 1;
@@ -72,21 +82,20 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
     let folder = cluster.folder().to_owned();
     let (data, http) = (text(&cluster[0].data_dir()), cluster[0].http_address());
     let saved = run(&folder, &["backup", "--from", &http, "--out", "live"], 0).await;
-    assert!(
-        saved.stdout.contains("`live.multi`: multi-master keys 3"),
-        "{saved:?}"
-    );
+    assert!(saved.stdout.contains("multi-master keys 3"), "{saved:?}");
     let stream = piped(&folder, &["--from", &http]);
     // A stream that ends after its first part is no backup either.
-    let snapshot = fs::read(folder.join("live")).unwrap();
+    assert!(stream == fs::read(folder.join("live")).unwrap());
+    assert!(!folder.join("live.multi").exists());
+    download_pair(&cluster, "pair").await;
+    let snapshot = fs::read(folder.join("pair")).unwrap();
     fs::write(
         folder.join("cut"),
         stream.strip_suffix(&snapshot[..]).unwrap(),
     )
     .unwrap();
     run(&folder, &["restore", "--in", "cut", "--out", "new"], 65).await;
-    fs::write(folder.join("stream"), stream).unwrap();
-    std::os::unix::fs::symlink("live", folder.join("latest")).unwrap();
+    std::os::unix::fs::symlink("pair", folder.join("latest")).unwrap();
     cluster[0].kill();
     // Append a torn record. The tools must not truncate it in the source directory.
     let log = cluster[0].data_dir().join(LOG);
@@ -108,7 +117,7 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
         files == contents(&cluster[0].data_dir()),
         "the original has changed"
     );
-    for (backup, out) in [("latest", "new1"), ("stopped", "new2"), ("stream", "new3")] {
+    for (backup, out) in [("latest", "new1"), ("stopped", "new2"), ("live", "new3")] {
         run(
             &folder,
             &["restore", "--in", backup, "--out", out, "--id", "node0"],
@@ -136,19 +145,25 @@ async fn every_tool_keeps_all_keys_and_both_values_of_a_conflict() {
 }
 
 #[tokio::test]
-async fn the_second_file_exists_only_with_such_keys_and_is_never_replaced() {
+async fn a_file_is_private_and_takes_no_keys_from_an_older_second_file() {
     let cluster = Cluster::single().await;
     let (folder, http) = (cluster.folder(), cluster[0].http_address());
+    let key = format!("{KEYS}/deleted");
+    cluster[0].put(&key, "old").await.expect_status(201);
+    download_pair(&cluster, "a").await;
+    fs::remove_file(folder.join("a")).unwrap();
+    cluster[0].delete(&key).await.expect_status(200);
+
     run(folder, &["backup", "--from", &http, "--out", "a"], 0).await;
-    assert!(!folder.join("a.multi").exists());
-    fs::write(folder.join("b.multi"), "older").unwrap();
-    let refused = run(folder, &["backup", "--from", &http, "--out", "b"], 73).await;
-    refused.assert_refused(&["b.multi"]);
-    assert!(!folder.join("b").exists());
+    let mode = fs::metadata(folder.join("a")).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
     assert_eq!(
         piped(folder, &["--from", &http]),
         fs::read(folder.join("a")).unwrap()
     );
+    let restored = run(folder, &["restore", "--in", "a", "--out", "new"], 0).await;
+    assert!(!restored.stderr.contains("multi-master"), "{restored:?}");
+    assert!(!folder.join("new/multi").exists());
     let foreign = Request::get("/api/multi/snapshot").header("Sec-Fetch-Site", "cross-site");
     assert_problem(&cluster[0].send(&foreign).await, 403, "cross_site");
 }
@@ -158,7 +173,7 @@ async fn damage_is_named_and_costs_no_other_keys() {
     let mut cluster = filled().await;
     let folder = cluster.folder().to_owned();
     let (data, http) = (text(&cluster[0].data_dir()), cluster[0].http_address());
-    run(&folder, &["backup", "--from", &http, "--out", "a"], 0).await;
+    download_pair(&cluster, "a").await;
     let file = folder.join("a.multi");
     let whole = fs::read(&file).unwrap();
     flip_a_bit(&file);
@@ -194,6 +209,14 @@ async fn damage_is_named_and_costs_no_other_keys() {
     let partial = run(&folder, &["backup", "--from", &http, "--out", "b"], 69).await;
     partial.assert_refused(&["multi-master keys were not saved", LOG]);
     assert!(folder.join("b").exists() && !folder.join("b.multi").exists());
+    let verified = run(&folder, &["restore", "--in", "b", "--dry-run"], 0).await;
+    assert!(verified.stderr.contains("no multi-master part"));
+
+    // A restore would complete such a backup with an older second file.
+    fs::write(folder.join("c.multi"), whole).unwrap();
+    let refused = run(&folder, &["backup", "--from", &http, "--out", "c"], 73).await;
+    refused.assert_refused(&["c.multi"]);
+    assert!(!folder.join("c").exists());
 }
 
 #[tokio::test]
@@ -236,14 +259,8 @@ async fn a_dry_run_finds_the_keys_in_a_stream_and_in_a_download() {
     let cluster = filled().await;
     let (folder, http) = (cluster.folder(), cluster[0].http_address());
     fs::write(folder.join("stream"), piped(folder, &["--from", &http])).unwrap();
-    for (name, part) in [
-        ("alone", "cluster"),
-        ("both", "cluster"),
-        ("both.multi", "multi"),
-    ] {
-        let download = cluster[0].get(&format!("/api/{part}/snapshot")).await;
-        fs::write(folder.join(name), &download.body).unwrap();
-    }
+    download_pair(&cluster, "both").await;
+    fs::copy(folder.join("both"), folder.join("alone")).unwrap();
     for (name, has_keys) in [("stream", true), ("both", true), ("alone", false)] {
         let exit = run(folder, &["restore", "--in", name, "--dry-run"], 0).await;
         assert_eq!(exit.stdout.contains("multi-master keys 3"), has_keys);

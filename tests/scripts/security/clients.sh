@@ -63,7 +63,8 @@ exits 64 'the name of a file' conclave backup --from $u -token "$(<token)" -cace
 CONCLAVE_SECRET=$(<s1) exits 64 'the name of a file' conclave config
 CONCLAVE_SECRET=$(<s1) exits 64 'the name of a file' conclave token create a admin
 
-exits 0 'add -secret FILE' conclave restore --in b.snap --out restored
+exits 0 'starts only with -secret FILE' conclave restore --in b.snap --out restored
+exits 78 'comes from a secured cluster' conclave restored
 
 # A recovered cluster keeps its secret and its revocations.
 stop a

@@ -19,8 +19,7 @@ use crate::util::text::escape_controls;
 
 /// This role allows everything, even if it was never created.
 const ROOT_ROLE: &[u8] = b"root";
-const OPEN_AFTER_RESTORE: &str =
-    "The restored data is open to everybody unless the nodes are started with -secret FILE";
+const AFTER_RESTORE: &str = "Start the restored nodes with -secret FILE";
 
 /// Returns what the operator must do to keep the data protected; `None` without authentication.
 pub(super) async fn warning(members: &mut SourceMembers<'_>) -> Option<String> {
@@ -29,7 +28,7 @@ pub(super) async fn warning(members: &mut SourceMembers<'_>) -> Option<String> {
         Ok(false) => return None,
         Err(status) => {
             return Some(format!(
-                "warning: cannot check whether etcd has authentication: {}. {OPEN_AFTER_RESTORE}",
+                "warning: cannot check whether etcd has authentication: {}. {AFTER_RESTORE}",
                 escape_controls(status.message())
             ));
         }
@@ -52,7 +51,7 @@ pub(super) async fn warning(members: &mut SourceMembers<'_>) -> Option<String> {
     };
     Some(format!(
         "warning: etcd has authentication, but a backup has no users or passwords. \
-         {OPEN_AFTER_RESTORE}.\n{next_step}"
+         {AFTER_RESTORE}.\n{next_step}"
     ))
 }
 

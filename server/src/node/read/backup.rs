@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::ReadLevel;
+use conclave_shared::api::access::SecurityMode;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
@@ -60,7 +61,8 @@ impl Node {
         if level != ReadLevel::Stale {
             self.check_replicas().await?;
         }
-        let stream = self.pin_state().await?.encode().await;
+        let security = self.status().security.unwrap_or(SecurityMode::Open);
+        let stream = self.pin_state().await?.encode(security).await;
         let stream = stream.map_err(|error| match error.kind() {
             io::ErrorKind::OutOfMemory => ServiceError::Overloaded,
             _ => ServiceError::Internal(format!("cannot encode a backup: {error}")),

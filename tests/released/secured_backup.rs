@@ -1,0 +1,29 @@
+//! A backup that version 0.9.0 has taken of a secured node, with `conclave backup --out FILE`.
+
+use std::path::Path;
+
+use conclave_tests::Cluster;
+use conclave_tests::tools::{run, text};
+
+use crate::recording;
+
+#[tokio::test]
+async fn a_secured_clusters_backup_restores_whole_and_starts_open_only_on_request() {
+    // A release that is being recorded may not know the mark.
+    if recording::target().is_some() {
+        return;
+    }
+    let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/secured_backup/backup.snap");
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let node = &mut cluster[0];
+    let (from, to, folder) = (text(&backup), text(&node.data_dir()), node.working_dir());
+    let restore = ["restore", "--in", &from, "--out", &to, "--id", "node0"];
+    run(&folder, &[&restore[..], &["--keep-revisions"]].concat(), 0).await;
+
+    let refused = run(&folder, &["-id", "node0", &to], 78).await;
+    refused.assert_refused(&["-secret", "-insecure"]);
+    node.add_args(["-insecure"]);
+    node.start().await;
+    assert_eq!(node.get("/api/keys/greeting").await.text(), "hello");
+    assert_eq!(node.get("/api/multi/keys/order").await.text(), "lamp");
+}
