@@ -38,6 +38,7 @@ mod request_log;
 mod requests;
 mod reset_command;
 mod scheduled_backups;
+mod secured_backups;
 mod stream_refusals;
 mod tools;
 mod transactions;
