@@ -43,7 +43,15 @@ async fn restore_with(cluster: &mut Cluster, flags: &[&str]) {
         "--id",
         "node0",
     ];
-    run(cluster.folder(), &[&args, flags].concat(), 0).await;
+    // With other addresses, the node's update of them would add a revision at any moment.
+    let (http, raft) = (cluster[0].http_address(), cluster[0].raft_address());
+    let addresses = ["--haddr", &http, "--raddr", &raft];
+    run(
+        cluster.folder(),
+        &[&args[..], &addresses, flags].concat(),
+        0,
+    )
+    .await;
     cluster[0].start().await;
 }
 

@@ -21,7 +21,15 @@ async fn restore(cluster: &mut Cluster, flags: &[&str]) {
     fs::remove_dir_all(cluster[0].data_dir()).expect("the old directory");
     let out = text(&cluster[0].data_dir());
     let args = ["restore", "--in", "b", "--out", &out, "--id", "node0"];
-    run(cluster.folder(), &[&args, flags].concat(), 0).await;
+    // With other addresses, the node's update of them would add a revision at any moment.
+    let (http, raft) = (cluster[0].http_address(), cluster[0].raft_address());
+    let addresses = ["--haddr", &http, "--raddr", &raft];
+    run(
+        cluster.folder(),
+        &[&args[..], &addresses, flags].concat(),
+        0,
+    )
+    .await;
     cluster[0].start().await;
 }
 
