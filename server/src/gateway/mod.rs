@@ -85,6 +85,7 @@ struct GatewayInner {
     ownerless_lease_users: OnceLock<Vec<String>>,
     draining: CancellationToken,
     pins: Pins,
+    hold: suspension::RequestHold,
     tokens_in_use: tokens_in_use::TokensInUse,
     /// Held by the one call that polls for the end of the start.
     start_poller: Mutex<()>,
@@ -117,6 +118,7 @@ impl Gateway {
             ownerless_lease_users: OnceLock::new(),
             draining: CancellationToken::new(),
             pins: Pins::default(),
+            hold: suspension::RequestHold::default(),
             tokens_in_use: tokens_in_use::TokensInUse::default(),
             start_poller: Mutex::default(),
         });
@@ -207,6 +209,7 @@ impl Gateway {
     /// Makes the node available to all APIs.
     pub fn attach(&self, node: Node) {
         self.shared.node.store(Some(Arc::new(node)));
+        self.release_requests();
         self.shared.attached.notify_waiters();
     }
 
