@@ -340,6 +340,7 @@ mod tests {
             id: 2,
             match_index: 95,
             silent_ms: 0,
+            in_memory: false,
             last_ack_ms: None,
             behind: false,
         }

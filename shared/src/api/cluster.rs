@@ -74,6 +74,9 @@ pub struct FollowerProgress {
     /// behind is not healthy, and a learner that is behind is not promoted.
     #[serde(default)]
     pub behind: bool,
+    /// True if the leader knows that the follower runs with `-inmem`; else absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub in_memory: bool,
 }
 
 impl FollowerProgress {

@@ -98,6 +98,7 @@ pub(crate) mod tests {
             match_index: 40,
             last_ack_ms: Some(90),
             silent_ms: 90,
+            in_memory: false,
             behind: false,
         }
     }

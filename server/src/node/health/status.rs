@@ -185,6 +185,7 @@ impl Node {
                     last_ack_ms: follower.last_ack.map(clock::millis),
                     silent_ms: clock::millis(health.silence),
                     behind: health.is_behind,
+                    in_memory: self.0.peers.is_in_memory(follower.id),
                 })
             })
             .collect()
