@@ -47,6 +47,8 @@ pub(super) struct RunningNode {
     pub(super) node: Node,
     /// The identity as it was at the start.
     pub(super) identity: Identity,
+    /// When the node founded its cluster without flags, if that was at this start.
+    pub(super) founded_alone_at: Option<Instant>,
     pub(super) peers: Peers,
     /// Tasks that stop with the node.
     pub(super) tasks: Vec<Task>,
@@ -268,10 +270,9 @@ async fn start_node(
         .on_disk(disk.clone());
     let voting = recall_voting_modes(config, &identity, addresses.voting_modes());
     let local = local(config, &identity, voting, multi, &machine.published());
-    let full_disks = FullDisks::default();
+    let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());
     let (returned, returning) = mpsc::channel(RETURNING);
     let network = PeerTransport::new(&local, &addresses, full_disks.clone(), returned);
-    let syncs = storage.log.monitor();
     let setup = ConsensusSetup {
         cluster: identity.cluster,
         id: identity.id,
@@ -325,6 +326,7 @@ async fn start_node(
         _background_tasks: background_tasks,
         recorder,
         identity,
+        founded_alone_at: None,
         bound: None,
         log: storage.log,
         multi: multi.clone(),
@@ -458,7 +460,9 @@ fn local(
         security: config.security.clone(),
         memory: MemoryLimits::new(config.memory_limit, multi.footprint()),
         state: Some(state.clone()),
-        process: Some(crate::network::OwnProcess::starting()),
+        process: Some(crate::network::OwnProcess::starting(
+            config.data_dir.as_deref(),
+        )),
     }
 }
 

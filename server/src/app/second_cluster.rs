@@ -1,13 +1,15 @@
 //! Keeps a sole voter from serving beside a cluster that claims it. Both would grant the same locks.
 //!
-//! A cluster claims a node if it has a member with that node's name and Raft address. A restored or
-//! recovered node is also claimed by every cluster that its flags list or discover. A suspension
-//! begins only if that cluster has a leader, so that the rest of a lost cluster blocks no recovery.
+//! A cluster claims a node if it has a member with that node's name and Raft address. For a node
+//! that has just founded its cluster without flags, the address is enough: its name may have been
+//! forgotten with its directory. A restored or recovered node is also claimed by every cluster that its
+//! flags list or discover. A suspension begins only if that cluster has a leader, so that the rest of
+//! a lost cluster blocks no recovery.
 //!
 //! Any node, not only a sole voter, reports the callers whose cluster claims it as strangers.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use conclave_shared::verdict::is_cut_off;
 use conclave_shared::{MemberAddress, NodeStatus, Role};
@@ -19,10 +21,11 @@ use super::peer_status::{self, leads_with_quorum};
 use super::running::RunningNode;
 use crate::config::Config;
 use crate::formation::normalised;
-use crate::network::PeerAddress;
+use crate::network::{MAX_REDIAL_PAUSE, PeerAddress};
 use crate::node::{ForeignNode, Node};
-use crate::runtime;
+use crate::runtime::{self, clock};
 use crate::storage::{Formation, Identity, RivalCluster};
+use crate::util::shell::quoted;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between checks, however many new callers there are.
@@ -36,6 +39,31 @@ const CALLER_AGE: Duration = Duration::from_secs(10);
 const MAX_CLAIM_WAIT: Duration = Duration::from_secs(3);
 /// Time for other nodes to answer a query by mDNS.
 const DISCOVERY_WAIT: Duration = Duration::from_secs(2);
+/// For this long, a founder is claimed by its address alone. Later it may have data of its own.
+const NEW_FOUNDER_TIME: Duration = Duration::from_secs(60);
+/// Longest time that a founder allows for a peer's handshake, whatever `-round-trip` is.
+const MAX_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
+/// Longest further wait of a founder for callers to answer and to elect a leader. Their last leader
+/// may have been this node's predecessor. The whole wait is shorter than a client's default timeout.
+const MAX_ELECTION_WAIT: Duration = Duration::from_secs(4);
+const FOUNDER_POLL: Duration = Duration::from_millis(50);
+
+/// What a member of another cluster must share with this node to be a claim.
+#[derive(Debug, Clone, Copy)]
+enum ClaimRule {
+    NameAndAddress,
+    Address,
+}
+
+impl ClaimRule {
+    fn matches(self, config: &Config, member: &MemberAddress) -> bool {
+        let has_address = normalised(&member.raft) == normalised(&config.raft.to_string());
+        match self {
+            Self::NameAndAddress => has_address && member.node == config.name,
+            Self::Address => has_address,
+        }
+    }
+}
 
 /// Returns true for a restored or recovered node. Every other node that founds a cluster alone has
 /// the id 1, in any version.
@@ -64,6 +92,50 @@ pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &Runni
     }
 }
 
+/// Gives the members of another cluster the time to dial a new founder, which must not serve yet.
+/// Suspends the founder if they claim it.
+pub(super) async fn await_claims(parts: &NodeParts<'_>, started: &RunningNode) {
+    let (config, node) = (parts.config, &started.node);
+    let checking = "it is checking that no other cluster has a member at its Raft address";
+    parts.gateway.set_starting(checking);
+    let wait = MAX_REDIAL_PAUSE + MAX_HANDSHAKE_TIME.min(4 * config.raft_options.round_trip);
+    let until = clock::now() + wait;
+    let check = async {
+        loop {
+            let is_due = clock::now() >= until;
+            let callers = callers_of_other_clusters(parts, node, &started.identity);
+            let statuses = peer_status::of_peers(config, &callers).await;
+            let mut claims = statuses.iter().filter(|it| {
+                it.role != Role::Removed && is_claimed_by(config, ClaimRule::Address, it, &statuses)
+            });
+            if let Some(other) = claims.clone().find(|it| has_leader(it)) {
+                return node.set_suspension(Some(explain_claim(config, other, &started.identity)));
+            }
+
+            // A caller that has not answered, or has no leader yet, may still claim this node.
+            let is_open = claims.next().is_some() || (statuses.is_empty() && !callers.is_empty());
+            if is_due && !is_open {
+                return;
+            }
+            runtime::sleep(FOUNDER_POLL).await;
+        }
+    };
+    drop(tokio::time::timeout(wait + MAX_ELECTION_WAIT, check).await);
+}
+
+/// Includes the followers, which dial no member for Raft.
+fn callers_of_other_clusters(
+    parts: &NodeParts<'_>,
+    node: &Node,
+    own: &Identity,
+) -> Vec<PeerAddress> {
+    let mut callers = parts.peers.callers().within(CALLER_AGE);
+    callers.retain(|it| it.cluster != own.cluster);
+    let refused = node.foreign_callers(CALLER_AGE);
+    callers.extend(refused.iter().flat_map(|it| addresses_of(&it.0)));
+    callers
+}
+
 /// Suspends and resumes the node, and reports claims. Returns only if the node is an older copy of a
 /// member.
 pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
@@ -75,10 +147,11 @@ pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findi
         own_cluster_id: started.identity.cluster.to_string(),
         checks_listed: checks_listed(parts, &started.identity),
         rival: stored_rival(parts, &started.identity),
+        founded_alone_at: started.founded_alone_at,
         checks_left: 0,
         has_logged: false,
     };
-    if guard.rival.is_some() {
+    if guard.rival.is_some() || (guard.is_new_founder() && node.suspension().is_some()) {
         guard.checks_left = CHECKS_TO_RESUME;
     }
     if guard.checks_listed {
@@ -112,7 +185,9 @@ async fn report_claims(config: &Config, node: &Node) {
         };
 
         // A removed node keeps its last membership, but serves nothing.
-        if other.role != Role::Removed && is_claimed_by(config, other, &statuses) {
+        if other.role != Role::Removed
+            && is_claimed_by(config, ClaimRule::NameAndAddress, other, &statuses)
+        {
             node.note_claim(caller, *called_at);
         }
     }
@@ -137,13 +212,14 @@ fn addresses_of(caller: &ForeignNode) -> Vec<PeerAddress> {
     addresses
 }
 
-fn is_own_entry(config: &Config, member: &MemberAddress) -> bool {
-    member.node == config.name && normalised(&member.raft) == normalised(&config.raft.to_string())
+/// Returns whether a node of another cluster has a leader.
+fn has_leader(other: &NodeStatus) -> bool {
+    !is_cut_off(other) || (other.role != Role::Leader && other.raft_leader.is_some())
 }
 
 /// Returns whether `other` has this node as a member, and no leader among `all` contradicts that.
-fn is_claimed_by(config: &Config, other: &NodeStatus, all: &[NodeStatus]) -> bool {
-    let has_entry = |it: &NodeStatus| it.members.iter().any(|member| is_own_entry(config, member));
+fn is_claimed_by(config: &Config, rule: ClaimRule, other: &NodeStatus, all: &[NodeStatus]) -> bool {
+    let has_entry = |it: &NodeStatus| it.members.iter().any(|member| rule.matches(config, member));
     let mut leaders = all
         .iter()
         .filter(|it| it.cluster_id == other.cluster_id && leads_with_quorum(it));
@@ -157,11 +233,33 @@ struct SoleVoterGuard<'a> {
     own_cluster_id: String,
     checks_listed: bool,
     rival: Option<RivalCluster>,
+    founded_alone_at: Option<Instant>,
     checks_left: u32,
     has_logged: bool,
 }
 
 impl SoleVoterGuard<'_> {
+    fn is_new_founder(&self) -> bool {
+        self.founded_alone_at
+            .is_some_and(|at| clock::since(at) < NEW_FOUNDER_TIME)
+    }
+
+    fn is_rival(&self, cluster_id: &str) -> bool {
+        self.rival
+            .as_ref()
+            .is_some_and(|it| it.cluster_id == cluster_id)
+    }
+
+    fn rule_for(&self, cluster_id: &str) -> ClaimRule {
+        // A suspension by the address outlasts the founder's first minute, and a restart.
+        let continues = self.is_rival(cluster_id) && !is_restored(self.identity);
+        if self.is_new_founder() || continues {
+            ClaimRule::Address
+        } else {
+            ClaimRule::NameAndAddress
+        }
+    }
+
     /// Waits until other nodes can see this node as a leader. Of two restored nodes that start
     /// together, at least one then finds the other.
     async fn wait_until_visible(&self) {
@@ -187,8 +285,16 @@ impl SoleVoterGuard<'_> {
             it.cluster.to_string() == self.own_cluster_id && self.node.is_later_id(it.id)
         };
         let later_voter = peers.iter().find(is_later_voter).cloned();
+        if self.is_new_founder() {
+            peers.extend(callers_of_other_clusters(
+                self.parts,
+                self.node,
+                self.identity,
+            ));
+        }
         if let Some(rival) = &self.rival {
-            let others = rival.members.iter().filter(|it| !is_own_entry(config, it));
+            let rule = self.rule_for(&rival.cluster_id);
+            let others = rival.members.iter().filter(|it| !rule.matches(config, it));
             peers.extend(peer_status::addresses(&rival.cluster_id, others));
         }
         let asked = peer_status::of_peers(config, &peers);
@@ -215,11 +321,11 @@ impl SoleVoterGuard<'_> {
         listed.retain(|it| it.cluster_id != self.own_cluster_id);
         let mut claiming = members
             .iter()
-            .filter(|it| is_claimed_by(config, it, &members));
+            .filter(|it| is_claimed_by(config, self.rule_for(&it.cluster_id), it, &members));
         if let Some(other) = listed.iter().find(|it| self.counts(it)) {
             self.suspend(other, explain_listed(other)).await;
         } else if let Some(other) = claiming.find(|it| self.counts(it)) {
-            self.suspend(other, explain_claim(other, self.identity))
+            self.suspend(other, explain_claim(config, other, self.identity))
                 .await;
         } else if let Some(caller) = later_voter {
             self.stop_serving(explain_later_voter(&caller));
@@ -233,15 +339,14 @@ impl SoleVoterGuard<'_> {
 
     /// Returns whether the claim of `other` begins or continues a suspension.
     fn counts(&self, other: &NodeStatus) -> bool {
-        let is_rival = self.rival.as_ref().map(|it| &it.cluster_id) == Some(&other.cluster_id);
         // A follower in this node's own cluster may be following this node, and a leader
         // may be committing its own removal.
-        let has_leader = if other.cluster_id == self.own_cluster_id {
+        let is_led = if other.cluster_id == self.own_cluster_id {
             leads_with_quorum(other) && other.members.iter().any(|it| it.id == other.id && it.voter)
         } else {
-            !is_cut_off(other) || (other.role != Role::Leader && other.raft_leader.is_some())
+            has_leader(other)
         };
-        other.role != Role::Removed && (is_rival || has_leader)
+        other.role != Role::Removed && (self.is_rival(&other.cluster_id) || is_led)
     }
 
     fn stop_serving(&mut self, reason: String) {
@@ -305,7 +410,13 @@ fn explain_listed(other: &NodeStatus) -> String {
     )
 }
 
-fn explain_claim(other: &NodeStatus, own: &Identity) -> String {
+fn explain_claim(config: &Config, other: &NodeStatus, own: &Identity) -> String {
+    let find = |rule: ClaimRule| other.members.iter().find(|it| rule.matches(config, it));
+    if find(ClaimRule::NameAndAddress).is_none()
+        && let Some(member) = find(ClaimRule::Address)
+    {
+        return explain_address(other, &member.node);
+    }
     let keep = "To use this node's data, stop and disable the services of the other cluster, or \
                 remove the member there";
     let give_up = format!(
@@ -323,6 +434,18 @@ fn explain_claim(other: &NodeStatus, own: &Identity) -> String {
         "it is a cluster of its own, but `{}` of cluster {} has a member with this node's name and \
          address. {steps}",
         other.node, other.cluster_id
+    )
+}
+
+fn explain_address(other: &NodeStatus, member: &str) -> String {
+    let name = quoted(member.as_bytes());
+    format!(
+        "it is a cluster of its own, but `{}` of cluster {} has the member `{member}` at this node's \
+         Raft address. To be that member, start this node with -id {name} and the member's data \
+         directory. If that member is gone, run `conclave members remove {name} --addr {}`",
+        other.node,
+        other.cluster_id,
+        http_address(other)
     )
 }
 

@@ -1,10 +1,45 @@
 //! A suspended node serves no keys, locks or streams. It still reports its status, gives backups and
 //! changes its members.
+//!
+//! A new founder learns only after a moment whether it is suspended. Its requests are held until then.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::Notify;
 
 use super::{Gateway, Need};
 use crate::node::{Node, ServiceError};
 
+/// Whether requests wait for a starting node, instead of failing with `starting`.
+#[derive(Debug, Default)]
+pub(super) struct RequestHold {
+    is_on: AtomicBool,
+    ended: Notify,
+}
+
 impl Gateway {
+    /// Holds requests until a node is attached.
+    pub(crate) fn hold_requests(&self) {
+        self.shared.hold.is_on.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn release_requests(&self) {
+        self.shared.hold.is_on.store(false, Ordering::SeqCst);
+        self.shared.hold.ended.notify_waiters();
+    }
+
+    pub(crate) fn holds_requests(&self) -> bool {
+        self.shared.hold.is_on.load(Ordering::SeqCst)
+    }
+
+    /// Waits while requests are held. The caller limits the wait. Cancel safe.
+    pub(crate) async fn requests_released(&self) {
+        let ended = self.shared.hold.ended.notified();
+        if self.holds_requests() {
+            ended.await;
+        }
+    }
+
     /// Ends the streams of a suspended node, or wakes the streams that wait for it to serve again.
     pub(crate) fn follow_suspension(&self) {
         if self.suspension().is_some() {

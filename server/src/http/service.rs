@@ -25,6 +25,8 @@ use crate::serving::{AuditEntry, Edge, browser};
 
 /// Maximum length of a redirect's `Location` header.
 const LOCATION_BYTES: usize = 16 << 10;
+/// The routes that tell a starting node from a dead one.
+const NEVER_HELD: [&str; 2] = ["/livez", "/api/cluster/here"];
 
 /// Answers requests; cheap to clone.
 #[derive(Debug, Clone)]
@@ -61,6 +63,18 @@ impl HttpService {
     }
 
     fn respond(&self, request: Request<Body>) -> ResponseFuture {
+        if !self.edge.holds_requests() || NEVER_HELD.contains(&request.uri().path()) {
+            return self.respond_now(request);
+        }
+        let service = self.clone();
+        Box::pin(async move {
+            let limit = service.edge.options().starting_wait;
+            drop(tokio::time::timeout(limit, service.edge.requests_released()).await);
+            service.respond_now(request).await
+        })
+    }
+
+    fn respond_now(&self, request: Request<Body>) -> ResponseFuture {
         match &self.client {
             None => answer(&self.edge, request, None, false),
             Some(client) => answer_secured(&self.edge, client, request),

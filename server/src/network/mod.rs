@@ -31,7 +31,7 @@ pub use accept::waiting::{InviteHandler, WaitingNode};
 pub use dial::addresses::Addresses;
 pub use dial::dns::connect;
 pub use dial::restarts::OwnProcess;
-pub use multi::share;
+pub use multi::{MAX_REDIAL_PAUSE, share};
 pub use peek::peek_caller;
 pub use raft::client::PeerTransport;
 pub use raft::conflicts::ConflictGuard;

@@ -35,7 +35,9 @@ const COPY_SILENT: Duration = Duration::from_secs(30);
 const LOOK: Duration = Duration::from_millis(100);
 /// Dial timeout, and the minimum and maximum reconnect delay.
 const DIAL: Duration = Duration::from_secs(5);
-const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+const PAUSE: (Duration, Duration) = (Duration::from_millis(50), MAX_REDIAL_PAUSE);
+/// Every member dials a missing member at least this often, with or without a leader.
+pub const MAX_REDIAL_PAUSE: Duration = Duration::from_secs(1);
 
 type Sink = SplitSink<Connection, bytes::Bytes>;
 

@@ -226,6 +226,8 @@ async fn an_address_that_another_cluster_has_now_is_reported_on_both_sides() {
         &cluster.folder().join("other"),
         cluster[moved].ports(),
     );
+    // A founder without flags would be suspended.
+    other.add_args(["-cluster", &other.http_address()]);
     other.start().await;
     let cluster_id = cluster[leader].status().await["cluster_id"].clone();
     let name = cluster[leader].name().to_owned();

@@ -14,13 +14,15 @@ pub(super) mod join;
 pub(super) mod marks;
 mod predecessor;
 pub(super) mod presence;
+mod replacement;
 mod survey;
 mod wrong_cluster;
 
 use super::loopback;
-use super::parts::{NodeParts, group, members_named};
+use super::parts::{NodeParts, group, members_named, peer_flags};
 use super::running::{RunningNode, start};
 use super::second_cluster;
+use crate::config::Config;
 use crate::formation::DirectoryId;
 use crate::node::RaftStartError;
 use crate::raft::ClusterId;
@@ -36,6 +38,11 @@ pub(super) use evidence::{IdFault, OwnLog};
 pub(super) use identity::{StartPlan, load, plan};
 pub(super) use inquiry::{Findings, Inquiry};
 pub(super) use survey::{Survey, open};
+
+/// Returns true if the node is going to found a cluster without flags.
+pub(super) fn founds_alone(config: &Config, survey: &Survey) -> bool {
+    decide(survey.state, peer_flags(config), NameHolder::Unknown) == StartDecision::Found
+}
 
 /// Carries out a plan, and starts the node.
 pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
@@ -86,6 +93,7 @@ async fn found(
     storage: Storage,
     own: Option<DirectoryId>,
 ) -> anyhow::Result<RunningNode> {
+    parts.gateway.hold_requests();
     let identity = Identity {
         format: parts.config.initial_format,
         cluster: ClusterId::random(),
@@ -99,7 +107,10 @@ async fn found(
     tracing::info!(cluster = %identity.cluster, "forming a new cluster {}", identity.cluster);
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
-    start(parts, storage, identity).await
+    let mut started = start(parts, storage, identity).await?;
+    started.founded_alone_at = Some(runtime::clock::now());
+    Box::pin(second_cluster::await_claims(parts, &started)).await;
+    Ok(started)
 }
 
 /// Resumes as the member recorded in the data directory.
