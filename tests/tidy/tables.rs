@@ -57,6 +57,11 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         "node",
         &["raft", "state", "runtime", "metrics", "events", "util"],
     ),
+    // For the comparison of addresses.
+    (
+        "node/members",
+        &["raft", "state", "runtime", "util", "formation"],
+    ),
     ("node/read/history", &["state", "runtime", "history"]),
     ("node/read/backup", &["runtime", "storage"]),
     // The only folder of `node` that holds the Raft handle and the published state.

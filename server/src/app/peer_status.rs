@@ -151,6 +151,17 @@ pub(super) fn leads_with_quorum(status: &NodeStatus) -> bool {
     status.role == Role::Leader && status.has_quorum()
 }
 
+/// Returns the status of the leader that `member` follows or is, if that leader has a quorum.
+pub(super) async fn leader_known_to(config: &Config, member: &NodeStatus) -> Option<NodeStatus> {
+    if leads_with_quorum(member) {
+        return Some(member.clone());
+    }
+    let members = member.members.iter();
+    let followed = members.filter(|it| member.known_leader() == Some(&it.node));
+    let statuses = of_peers(config, &addresses(&member.cluster_id, followed)).await;
+    statuses.into_iter().find(leads_with_quorum)
+}
+
 /// Returns the statuses of a cluster's leaders that have a quorum.
 pub(super) async fn leaders(
     parts: &NodeParts<'_>,

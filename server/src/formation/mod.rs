@@ -150,6 +150,16 @@ pub fn normalised(address: &str) -> String {
     }
 }
 
+/// Compares two addresses. Different loopback addresses can belong to different processes.
+#[must_use]
+pub fn is_same_address(one: &str, other: &str) -> bool {
+    let socket = str::parse::<std::net::SocketAddr>;
+    match (socket(one), socket(other)) {
+        (Ok(one), Ok(other)) => one == other,
+        _ => normalised(one) == normalised(other),
+    }
+}
+
 /// A founding member: its Raft id and its directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Founder {

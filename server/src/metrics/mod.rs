@@ -373,6 +373,7 @@ mod tests {
             match_index,
             last_ack_ms: None,
             silent_ms: 0,
+            in_memory: false,
             behind: false,
         };
         assert_eq!(lag(&follower(0), 153_000), None);

@@ -159,7 +159,7 @@ pub struct JoinRequest {
     pub http: String,
     /// Address of the joining node's peer protocol, `host:port`; the leader dials it.
     pub raft: String,
-    /// Replaces a live member of the same name.
+    /// Replaces a member of the same name, even a live one or one at another address.
     pub replace: bool,
 }
 

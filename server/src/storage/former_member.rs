@@ -47,6 +47,7 @@ impl FormerMember {
             Some(ResetRecord {
                 name: left.name,
                 taken_names: left.taken_names,
+                original_gone: false,
             })
         });
         if let Some(record) = record {

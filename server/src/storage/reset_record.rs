@@ -21,6 +21,10 @@ pub struct ResetRecord {
     /// Of a copy: the names of its original and the other members, which a second reset refuses too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub taken_names: Vec<String>,
+    /// The operator has confirmed that the member of this name is gone, so the node may replace it from
+    /// any address.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub original_gone: bool,
 }
 
 impl ResetRecord {
@@ -30,6 +34,7 @@ impl ResetRecord {
         Self {
             name,
             taken_names: Vec::new(),
+            original_gone: false,
         }
     }
 

@@ -21,6 +21,7 @@ pub(crate) mod moved_addresses;
 mod moving;
 mod old_leaders;
 mod older_copies;
+mod other_addresses;
 mod read_replica_churn;
 mod read_replicas;
 mod replaced_ids;

@@ -16,6 +16,13 @@ pub(super) async fn reset(node: &TestNode) {
     run(&node.working_dir(), &args, 0).await;
 }
 
+/// Lets the node replace the member of its name from any address.
+pub(super) async fn reset_without_original(node: &TestNode) {
+    let directory = text(&node.data_dir());
+    let args = ["reset", "--data-dir", &directory, "--original-gone"];
+    run(&node.working_dir(), &args, 0).await;
+}
+
 fn set_flags(node: &mut TestNode, flags: &[&str]) {
     node.set_args(node.usual_args());
     node.add_args(flags.iter().copied());

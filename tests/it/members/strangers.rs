@@ -10,6 +10,8 @@ use conclave_tests::tools::{run, text};
 use conclave_tests::wait::{observe_for, try_wait_for};
 use conclave_tests::{Cluster, Ports, TestNode, wait_for};
 
+use super::reset_nodes::reset_without_original;
+
 /// Returns the output of `conclave status`.
 async fn status_text(node: &TestNode) -> String {
     let address = node.http_address();
@@ -48,7 +50,8 @@ async fn a_node_that_keeps_asking_for_a_running_members_name_is_reported_until_i
     let folder = cluster.folder().join("without-secret");
     let mut without_secret = TestNode::new(cluster[holder].name(), &folder, Ports::reserve());
     call_only(&mut without_secret, &cluster[called]);
-    let mut second = cluster.namesake_of(holder);
+    let mut second = cluster.clone_of(holder).await;
+    reset_without_original(&second).await;
     call_only(&mut second, &cluster[called]);
 
     let address = second.raft_address();

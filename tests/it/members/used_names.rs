@@ -73,11 +73,13 @@ async fn a_join_ends_beside_a_running_member_with_advice_that_its_directory_acce
     // The wait for a stopped member ends at `-join-timeout`.
     cluster[added].kill();
     let mut impatient = cluster.namesake_of(added);
+    impatient.move_to(cluster[added].ports());
     impatient.add_args(["-join", &member, "-join-timeout", "1s"]);
     impatient.assert_start_fails(&["join"]).await;
 
     // No wait lets a read replica replace a voter.
     let mut replica = cluster.namesake_of(added);
+    replica.move_to(cluster[added].ports());
     replica.add_args(["-non-voter", "-join", &member, "-join-timeout", LONG]);
     replica.assert_start_fails(&["refused the join"]).await;
 }

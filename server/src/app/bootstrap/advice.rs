@@ -1,7 +1,7 @@
 //! The next step for an operator whose node cannot use its data directory.
 //!
-//! An empty node replaces the member of its name as soon as that member reboots. So no advice may lead
-//! to such a node beside a member that is to stay.
+//! An empty or reset node can replace the member of its name when that member reboots. So no advice may
+//! lead to such a node beside a member that is to stay.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::raft::NodeId;
 use crate::storage::{
     HealingRecord, delete_command, is_bound_to_name, reset_advice, reset_command,
 };
-use crate::util::shell::quoted_path;
+use crate::util::shell::{quoted, quoted_path};
 
 /// Returns the advice for the node `own`. `members` is its last known membership, or empty.
 pub(super) fn after_damage(directory: &Path, own: NodeId, members: &[MemberAddress]) -> String {
@@ -69,14 +69,14 @@ pub(super) fn for_copy(directory: &Path, reason: &str) -> String {
 pub(super) fn for_other_address(directory: &Path) -> String {
     format!(
         "To keep that member, stop and disable this node, and do not empty its directory. To replace \
-         that member, first stop and disable it. Then stop this node, run `{}` (it keeps the secret \
-         and the folder `multi`), and start it with -join",
+         that member, first stop and disable it. Then stop this node, run `{} --original-gone` (it \
+         keeps the secret and the folder `multi`), and start it with -join",
         reset_command(directory)
     )
 }
 
 /// Adds the next step to a leader's refusal of this node's name.
-pub(super) fn for_used_name(directory: Option<&Path>, refusal: &str) -> String {
+pub(super) fn for_used_name(name: &str, directory: Option<&Path>, refusal: &str) -> String {
     // Leaders up to 0.7.0 add advice of their own, which a reset directory refuses.
     let refusal = refusal
         .replace(
@@ -92,8 +92,10 @@ pub(super) fn for_used_name(directory: Option<&Path>, refusal: &str) -> String {
         None => "start it with another -id".to_owned(),
     };
     format!(
-        "{refusal}. To replace that member, first stop and disable it. To keep it, stop and disable \
-         this node, or give this node a new name: {rename}"
+        "{refusal}. To replace that member, first stop and disable it; from another Raft address, then \
+         run `conclave members remove {}`. To keep it, stop and disable this node, or give this node a \
+         new name: {rename}",
+        quoted(name.as_bytes())
     )
 }
 
@@ -126,12 +128,12 @@ mod tests {
         for refusal in of_0_7_0 {
             let directory = tempfile::tempdir().unwrap();
             for path in [None, Some(directory.path())] {
-                let text = for_used_name(path, refusal);
+                let text = for_used_name("n", path, refusal);
                 assert!(text.ends_with("start it with another -id"), "{text}");
             }
             let record = ResetRecord::named(Some("n".to_owned()));
             record.write(directory.path()).unwrap();
-            let text = for_used_name(Some(directory.path()), refusal);
+            let text = for_used_name("n", Some(directory.path()), refusal);
             assert!(text.starts_with("`n` is a "), "{text}");
             assert!(text.contains("--id NEW-NAME"), "{text}");
             assert!(!text.contains("another -id"), "{text}");

@@ -5,14 +5,12 @@
 
 use std::time::Duration;
 
-use std::net::SocketAddr;
-
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::decision::{FaultCause, NameHolder};
 use crate::app::peer_status::leads_with_quorum;
 use crate::config::HostPort;
-use crate::formation::normalised;
+use crate::formation::is_same_address;
 use crate::node::{EntryPresence, is_dead};
 use crate::raft::{EntryId, NodeId};
 
@@ -91,14 +89,6 @@ impl IdFault {
     /// Returns true if the files are damaged, and not just of another time than the cluster.
     pub(super) const fn is_damage(&self) -> bool {
         matches!(self.cause, FaultCause::Damaged)
-    }
-}
-
-/// Compares two addresses. Different loopback addresses can belong to different processes.
-pub(super) fn is_same_address(one: &str, other: &str) -> bool {
-    match (one.parse::<SocketAddr>(), other.parse::<SocketAddr>()) {
-        (Ok(one), Ok(other)) => one == other,
-        _ => normalised(one) == normalised(other),
     }
 }
 

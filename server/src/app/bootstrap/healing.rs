@@ -172,7 +172,7 @@ impl Healer<'_> {
     fn advice(&self, obstacle: &HealingObstacle) -> String {
         let Some(path) = self.parts.directory.map(DataDirectory::path) else {
             let advice = "Start the node again, with -join. If another machine has its name, choose \
-                          another -id: with -inmem it replaces that member at once";
+                          another -id";
             return advice.to_owned();
         };
         match obstacle {

@@ -7,12 +7,11 @@ use futures::FutureExt as _;
 use futures::future::{OptionFuture, join, join_all};
 
 use super::decision::{DirectoryState, NameHolder};
-use super::evidence::{
-    IdFault, LeaderAnswer, OwnFacts, ProbeAnswer, is_same_address, time_to_reach,
-};
+use super::evidence::{IdFault, LeaderAnswer, OwnFacts, ProbeAnswer, time_to_reach};
 use crate::app::parts::{NodeParts, members_named};
 use crate::app::peer_status::{self, answer_limit, asker, leads_with_quorum};
 use crate::config::{AddressOrigin, HostPort};
+use crate::formation::is_same_address;
 use crate::network::{PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry};
 use crate::node::EntryPresence;
 use crate::raft::EntryId;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use conclave_shared::{ErrorCode, Problem};
 
 use super::advice;
+use super::replacement::{NameCheck, Successor};
 use crate::app::http_client::{self, HttpFailure};
 use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
@@ -144,24 +145,18 @@ pub(super) async fn ask(config: &Config, through: JoinOptions<'_>) -> Result<(),
         name: config.name.clone(),
         http: config.http.to_string(),
         raft: config.raft.to_string(),
-        // A node without a directory is a new member at every start.
-        replace: config.data_dir.is_none(),
+        replace: false,
     };
-    let mut answer = ask_until(
-        &request,
-        through.targets,
-        through.limit,
-        REACHED_WITHIN,
-        config.security.as_ref(),
-    )
-    .await;
+    let successor = Successor::of(config);
+    let ask = |target, deadline| ask_as(&successor, config, target, &request, deadline);
+    let mut answer = ask_until(&request.raft, through, REACHED_WITHIN, ask).await;
     if let Err(NotAdded::Refused {
         code: Some(ErrorCode::NameInUse),
         reason,
         ..
     }) = &mut answer
     {
-        *reason = advice::for_used_name(config.data_dir.as_deref(), reason);
+        *reason = advice::for_used_name(&config.name, config.data_dir.as_deref(), reason);
     }
     answer
 }
@@ -225,14 +220,13 @@ pub(in crate::app) async fn finish(config: Config, through: Vec<HostPort>, node:
     }
 }
 
-/// Sends `request` to each target in turn, for up to `limit`. Gives up earlier on a final refusal,
-/// or when leaders have failed to connect to this node for `reached_within`.
-async fn ask_until(
-    request: &JoinRequest,
-    targets: &[HostPort],
-    limit: Duration,
+/// Asks each target in turn, until the limit. Gives up earlier on a final refusal, or when leaders
+/// have failed to connect to this node at `raft` for `reached_within`.
+async fn ask_until<'a, A: Future<Output = JoinAnswer>>(
+    raft: &str,
+    JoinOptions { targets, limit, .. }: JoinOptions<'a>,
     reached_within: Duration,
-    security: Option<&Arc<NodeSecurity>>,
+    ask: impl Fn(&'a HostPort, Instant) -> A,
 ) -> Result<(), NotAdded> {
     let deadline = clock::now() + limit;
     let mut last = String::new();
@@ -242,7 +236,7 @@ async fn ask_until(
         let mut reasons = Vec::new();
         let unreached_before = unreached.take();
         for target in targets {
-            let reason = match ask_one(target, request, deadline, security).await {
+            let reason = match ask(target, deadline).await {
                 JoinAnswer::Added => return Ok(()),
                 JoinAnswer::Later(reason) => reason,
                 JoinAnswer::No(code, reason) => {
@@ -252,8 +246,7 @@ async fn ask_until(
                         let by = target.clone();
                         let reason = match is_unreached {
                             true => format!(
-                                "{reason}. Check -raddr: the leader must reach this node at {}",
-                                request.raft
+                                "{reason}. Check -raddr: the leader must reach this node at {raft}"
                             ),
                             false => reason,
                         };
@@ -280,6 +273,36 @@ async fn ask_until(
             });
         }
         tokio::time::sleep(PAUSE.min(left)).await;
+    }
+}
+
+/// Sends `request` to one member, unless it could evict a member that this node may not replace.
+async fn ask_as(
+    successor: &Successor<'_>,
+    config: &Config,
+    target: &HostPort,
+    request: &JoinRequest,
+    deadline: Instant,
+) -> JoinAnswer {
+    let security = config.security.as_ref();
+    let may_replace = match Box::pin(successor.check(config, target)).await {
+        NameCheck::Refused(reason) => return JoinAnswer::No(Some(ErrorCode::NameInUse), reason),
+        NameCheck::Unconfirmed(reason) => return JoinAnswer::Later(reason),
+        NameCheck::NoConflict => false,
+        NameCheck::MayReplace => true,
+    };
+    match ask_one(target, request, deadline, security).await {
+        // `replace` would also evict a running member, so only this refusal may lead to it.
+        JoinAnswer::No(Some(ErrorCode::NameInUse), reason)
+            if may_replace && JoinRequest::lacks_only_address(&reason) =>
+        {
+            let replacing = JoinRequest {
+                replace: true,
+                ..request.clone()
+            };
+            ask_one(target, &replacing, deadline, security).await
+        }
+        answer => answer,
     }
 }
 
@@ -385,7 +408,9 @@ mod tests {
             };
             let targets = std::slice::from_ref(&self.address);
             let request_count = || self.request_count.load(Ordering::Relaxed);
-            let result = ask_until(&request, targets, limit, reached_within, None).await;
+            let ask = |target, deadline| ask_one(target, &request, deadline, None);
+            let through = JoinOptions::new(targets, limit);
+            let result = ask_until(&request.raft, through, reached_within, ask).await;
             result
                 .map(|()| request_count())
                 .map_err(|error| format!("after {}: {error}", request_count()))

@@ -1,14 +1,16 @@
 //! Lets a node with `-join` wait for its name, whose holder has just stopped.
 //!
 //! The leader frees a name after [`SILENT`] without contact, and refuses it until then, whether or not
-//! the holder runs. A node that waited beside a running holder would evict that member at its next
-//! reboot. So the wait ends once the leader's status shows an answer of the holder.
+//! the holder runs. A node that waited beside a running holder could evict that member at its next
+//! reboot. So the wait ends once the leader's status shows an answer of the holder, or a holder that
+//! this node may not replace.
 
 use std::time::Duration;
 
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::join::{self, JoinOptions, NotAdded};
+use super::replacement::Successor;
 use crate::app::parts::{NodeParts, voting_mode};
 use crate::app::peer_status;
 use crate::config::HostPort;
@@ -30,7 +32,10 @@ pub(super) async fn ask(parts: &NodeParts<'_>, through: JoinOptions<'_>) -> Resu
     while let Some(member) = answer.as_ref().err().and_then(NotAdded::name_refused_by) {
         let waited = clock::since(first_refusal);
         let is_futile = match Box::pin(leader_of(parts, member)).await {
-            Some(leader) => keeps_name(&leader, &config.name, voting_mode(config), waited),
+            Some(leader) => {
+                Successor::of(config).obstacle(&leader).is_some()
+                    || keeps_name(&leader, &config.name, voting_mode(config), waited)
+            }
             None => waited > MAX_WAIT_WITHOUT_STATUS,
         };
         let left = until.saturating_duration_since(clock::now());

@@ -44,7 +44,8 @@ pub(in crate::cli) struct Reset {
     #[arg(long, value_name = "NAME")]
     pub(in crate::cli) id: Option<String>,
 
-    /// The directory is a copy, and its original is stopped and disabled for good. The copy may keep the name.
+    /// The directory is a copy, and its original is stopped and disabled for good. The copy may keep the name,
+    /// and replaces the original from any address.
     #[arg(long)]
     pub(super) original_gone: bool,
 

@@ -104,18 +104,30 @@ fn clear_mark(path: &Path, former: FormerMember) -> Result<String, ToolError> {
 }
 
 /// Returns the record of the reset. A copy must not get the name of a member that may be healthy,
-/// because a node that joins replaces a silent member of its name.
+/// because a node that joins can replace a silent member of its name.
 fn new_record(options: &Reset, former: &FormerMember) -> Result<ResetRecord, ToolError> {
     let name = options.id.clone().or_else(|| former.name.clone());
     if !former.is_copy || options.original_gone {
-        return Ok(ResetRecord::named(name));
+        // A second reset keeps the confirmation, which covers no other name.
+        let earlier = ResetRecord::read(&options.data_dir).ok().flatten();
+        let is_confirmed = options.original_gone || earlier.is_some_and(|it| it.original_gone);
+        let is_renamed = former.name.is_some() && name != former.name;
+        return Ok(ResetRecord {
+            original_gone: is_confirmed && !is_renamed,
+            ..ResetRecord::named(name)
+        });
     }
     let taken_names = former.taken_names.clone();
     let problem = match &name {
         Some(name) if taken_names.contains(name) => {
             format!("it could replace the member `{name}`. Add --id with a new name, or")
         }
-        Some(_) if former.name.is_some() => return Ok(ResetRecord { name, taken_names }),
+        Some(_) if former.name.is_some() => {
+            return Ok(ResetRecord {
+                taken_names,
+                ..ResetRecord::named(name)
+            });
+        }
         _ => "its name is lost, so no name is known to be new. Use a new directory, or add".into(),
     };
     let text = format!(
@@ -199,7 +211,7 @@ fn name_caution(options: &Reset, former: &FormerMember) -> Option<String> {
         return None;
     }
     Some(format!(
-        "  the node replaces any member named `{name}`. If that member runs on another machine, as \
+        "  the node can replace the member named `{name}`. If that member runs on another machine, as \
          after a clone or a move, first run:   {} --id NEW-NAME",
         reset_command(&options.data_dir)
     ))

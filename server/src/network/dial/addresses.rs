@@ -62,6 +62,11 @@ impl Addresses {
         self.processes.lock().take_restarts()
     }
 
+    /// Returns true if a handshake has shown that the member runs with `-inmem`.
+    pub(in crate::network) fn is_in_memory(&self, id: NodeId) -> bool {
+        self.processes.lock().is_in_memory(id)
+    }
+
     /// Records a member's process, voting mode and `-round-trip`. Warns if the last differs from this
     /// node's, unless one of the two is a non-voter.
     pub(in crate::network) fn note_settings<T>(
@@ -72,6 +77,9 @@ impl Addresses {
     ) {
         if let Some(process) = first.process {
             self.processes.lock().note(id, process);
+        }
+        if first.is_in_memory {
+            self.processes.lock().note_in_memory(id);
         }
         self.voting_modes.note(id, first.voting);
         let reported = first.introduction.as_ref().map(Introduction::round_trip);

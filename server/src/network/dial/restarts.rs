@@ -2,6 +2,7 @@
 //! even if it ends before anybody asks for its status.
 
 use std::collections::VecDeque;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
@@ -17,15 +18,17 @@ const LIMIT: usize = 256;
 pub struct OwnProcess {
     number: u64,
     started: Instant,
+    pub(in crate::network) is_in_memory: bool,
 }
 
 impl OwnProcess {
     /// Returns a process that starts now, with a random number.
     #[must_use]
-    pub fn starting() -> Self {
+    pub fn starting(data_dir: Option<&Path>) -> Self {
         Self {
             number: rand::random(),
             started: clock::now(),
+            is_in_memory: data_dir.is_none(),
         }
     }
 
@@ -50,6 +53,8 @@ pub(super) struct MemberProcesses {
     /// Earlier processes stay, because a late handshake of one of them is no restart.
     known: VecDeque<(NodeId, u64)>,
     restarts: VecDeque<(NodeId, Instant)>,
+    /// The members that run with `-inmem`. Such a member has only one process.
+    in_memory: VecDeque<NodeId>,
 }
 
 impl MemberProcesses {
@@ -63,6 +68,16 @@ impl MemberProcesses {
             push_bounded(&mut self.restarts, (id, started));
         }
         push_bounded(&mut self.known, (id, process.number));
+    }
+
+    pub(super) fn note_in_memory(&mut self, id: NodeId) {
+        if !self.is_in_memory(id) {
+            push_bounded(&mut self.in_memory, id);
+        }
+    }
+
+    pub(super) fn is_in_memory(&self, id: NodeId) -> bool {
+        self.in_memory.contains(&id)
     }
 
     pub(super) fn take_restarts(&mut self) -> Vec<(NodeId, Instant)> {
@@ -84,7 +99,7 @@ mod tests {
     #[test]
     fn each_further_process_of_a_member_is_one_restart() {
         let mut processes = MemberProcesses::default();
-        let [first, second, third, other] = [(); 4].map(|()| OwnProcess::starting());
+        let [first, second, third, other] = [(); 4].map(|()| OwnProcess::starting(None));
         processes.note(2, other.report());
         for process in [first, first, second, first, third, second, third] {
             processes.note(1, process.report());

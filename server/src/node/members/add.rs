@@ -17,11 +17,14 @@ use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
 use crate::runtime;
 use crate::state::{Op, Outcome};
+use crate::util::shell::quoted;
 
 /// The endings of a `NameInUse` whose holder runs. A follower learns that from the text, because
 /// earlier versions cannot decode another error.
 const HOLDER_LEADS: &str = "it is the current leader";
 const HOLDER_RUNS: &str = "it is running";
+/// The ending of a `NameInUse` whose holders are all silent.
+const HOLDER_ELSEWHERE: &str = "because the new node has another Raft address";
 /// A member with a longer silence does not count as running, however long a lease is. So a
 /// replacement sees its predecessor as running for too short a time to become a stranger.
 const MAX_HOLDER_SILENCE: Duration = Duration::from_secs(2);
@@ -201,16 +204,16 @@ impl Node {
         }
     }
 
-    /// Checks that no live member has the name. Returns the members to replace.
+    /// Checks that the node may replace the members of its name. Returns the members to replace.
     fn may_take_name(
         &self,
         facts: &Facts,
         request: &JoinRequest,
     ) -> Result<BTreeSet<NodeId>, ServiceError> {
         let (name, health) = (&request.name, self.member_health());
-        let mut taken = BTreeSet::new();
+        let (mut taken, mut elsewhere) = (BTreeSet::new(), None);
         for (id, member) in facts.members_named(name) {
-            if let Err(refusal) = rules::check_replacement(request, &health, id) {
+            if let Err(refusal) = rules::check_replacement(request, &health, (id, member)) {
                 let holder = health.of(id);
                 let is_running = holder.is_responsive && holder.silence <= MAX_HOLDER_SILENCE;
 
@@ -222,13 +225,27 @@ impl Node {
                     NameRefusal::Leader => HOLDER_LEADS,
                     NameRefusal::MayBeRunning if is_running && !may_be_caller => HOLDER_RUNS,
                     NameRefusal::MayBeRunning => {
-                        "it may still be running; its name is free after 10 s without contact"
+                        "it may still be running; a node at that address can replace it after 10 s \
+                         without contact"
+                    }
+                    // A successor overrides this refusal, so it must not hide the others.
+                    NameRefusal::Elsewhere => {
+                        elsewhere = Some(member);
+                        continue;
                     }
                 };
                 let text = format!("`{name}` is a member at {}: {why}", member.raft);
                 return Err(ServiceError::NameInUse(text));
             }
             taken.insert(id);
+        }
+        if let Some(member) = elsewhere {
+            return Err(ServiceError::NameInUse(format!(
+                "`{name}` is a member at {}: first run `conclave members remove {}`, \
+                 {HOLDER_ELSEWHERE}",
+                member.raft,
+                quoted(name.as_bytes())
+            )));
         }
         Ok(taken)
     }
@@ -352,6 +369,14 @@ impl Node {
 
 pub(in crate::node) fn unexpected() -> ServiceError {
     ServiceError::Internal("unexpected reply from the leader".to_owned())
+}
+
+impl JoinRequest {
+    /// Returns true for the text of a `NameInUse` whose only reason is the joining node's address.
+    #[must_use]
+    pub fn lacks_only_address(refusal: &str) -> bool {
+        refusal.ends_with(HOLDER_ELSEWHERE)
+    }
 }
 
 fn is_running_members_name(error: &ServiceError) -> bool {

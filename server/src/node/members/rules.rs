@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use conclave_shared::api::cluster::MemberAction;
 use conclave_shared::{limits, majority};
 
+use crate::formation::is_same_address;
 use crate::node::consensus::{Facts, Swap};
 use crate::node::health::table::HealthTable;
 use crate::node::{ChangeRequest, JoinRequest};
-use crate::raft::NodeId;
+use crate::raft::{Member, NodeId};
 
 /// Voters that must remain after a dead voter is removed. A smaller cluster tolerates no failure.
 const MIN_VOTERS: usize = 3;
@@ -228,22 +229,33 @@ pub(super) fn next_step(
 pub(super) enum NameRefusal {
     Leader,
     MayBeRunning,
+    /// The member is silent, but has another Raft address.
+    Elsewhere,
 }
 
 /// Checks that a joining node may replace `member`, which has its name.
 pub(super) fn check_replacement(
     request: &JoinRequest,
     health: &HealthTable,
-    member: NodeId,
+    (id, member): (NodeId, &Member),
 ) -> Result<(), NameRefusal> {
     // The leader is certainly running, whatever the request states.
-    if member == health.own_id {
+    if id == health.own_id {
         return Err(NameRefusal::Leader);
     }
 
+    if request.replace {
+        return Ok(());
+    }
+
     // A node that was given a used name by mistake must not evict a running member.
-    if !request.replace && !health.of(member).is_replaceable {
+    if !health.of(id).is_replaceable {
         return Err(NameRefusal::MayBeRunning);
+    }
+
+    // Nor one that is only rebooting. A member whose address the node has cannot come back there.
+    if !is_same_address(&member.raft, &request.raft) {
+        return Err(NameRefusal::Elsewhere);
     }
     Ok(())
 }
@@ -260,7 +272,7 @@ mod tests {
     use crate::node::MemberRef;
     use crate::node::consensus::Follower;
     use crate::node::health::table::{HealthObservations, MemberObservations};
-    use crate::raft::{Member, RaftOptions};
+    use crate::raft::RaftOptions;
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -423,21 +435,30 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_taken_from_a_dead_member_or_on_request_but_never_from_the_leader() {
+    fn a_name_is_taken_at_a_dead_members_address_or_on_request_but_never_from_the_leader() {
         let (_, health) = cluster("cud", "");
-        for (member, replace, expected) in [
-            (1, true, Err(NameRefusal::Leader)),
-            (2, false, Err(NameRefusal::MayBeRunning)),
-            (2, true, Ok(())),
-            (3, false, Ok(())),
+        for (id, raft, replace, expected) in [
+            (1, "127.0.0.1:1", true, Err(NameRefusal::Leader)),
+            (2, "127.0.0.1:1", false, Err(NameRefusal::MayBeRunning)),
+            (2, "other:1", false, Err(NameRefusal::MayBeRunning)),
+            (2, "other:1", true, Ok(())),
+            (3, "localhost:1", false, Ok(())),
+            (3, "127.0.0.2:1", false, Err(NameRefusal::Elsewhere)),
+            (3, "localhost:2", false, Err(NameRefusal::Elsewhere)),
+            (3, "other:1", true, Ok(())),
         ] {
             let request = JoinRequest {
-                name: format!("n{member}"),
+                name: format!("n{id}"),
                 http: String::new(),
-                raft: String::new(),
+                raft: raft.to_owned(),
                 replace,
             };
-            assert_eq!(check_replacement(&request, &health, member), expected);
+            let member = Member {
+                raft: "127.0.0.1:1".to_owned(),
+                ..named(id)
+            };
+            let checked = check_replacement(&request, &health, (id, &member));
+            assert_eq!(checked, expected, "{id} {raft}");
         }
     }
 }

@@ -142,11 +142,12 @@ impl CopylessChurn<'_> {
         }
     }
 
-    /// Shows that the checks can notice a stranger: an empty node asks for a running member's name.
+    /// Shows that the checks can notice a stranger: a reset copy asks for a running member's name.
     async fn assert_notices_stranger(&self) {
         let leader = &self.cluster[self.cluster.leader().await];
         let follower = self.cluster.followers().await[0];
-        let mut stranger = self.cluster.namesake_of(follower);
+        let mut stranger = self.cluster.clone_of(follower).await;
+        crate::members::reset_nodes::reset_without_original(&stranger).await;
         stranger.live_on(&self.free_host());
         let mut list = MEMBERS.map(|index| self.cluster[index].listed_http_address());
         list[follower] = stranger.http_address();
