@@ -60,6 +60,8 @@ pub struct WriteRequest {
     pub guard: Option<Guard>,
     pub routing: Routing,
     pub apply_wait: ApplyWait,
+    /// When this node read the request. `None` stands for the start of the write.
+    pub read_at: Option<Instant>,
 }
 
 /// Whether a follower applies a committed write before it answers.
@@ -83,6 +85,7 @@ impl WriteRequest {
             guard: None,
             routing: Routing::Forward,
             apply_wait: ApplyWait::Never,
+            read_at: None,
         }
     }
 

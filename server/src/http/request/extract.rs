@@ -322,6 +322,8 @@ pub(crate) struct WriteFrame {
     client: Option<Arc<str>>,
     guard: Option<Guard>,
     routing: Routing,
+    /// Only a request with an id needs it.
+    read_at: Option<std::time::Instant>,
 }
 
 impl WriteFrame {
@@ -345,6 +347,7 @@ impl WriteFrame {
         }
         let routing = routing(params)?;
         Ok(Self {
+            read_at: request_id.is_some().then(crate::runtime::clock::now),
             request_id,
             client: client.map(|label| (*label).into()),
             guard,
@@ -360,6 +363,7 @@ impl WriteFrame {
             guard: self.guard.clone(),
             routing: self.routing,
             apply_wait: ApplyWait::Never,
+            read_at: self.read_at,
         }
     }
 }
