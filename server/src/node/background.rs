@@ -69,6 +69,7 @@ async fn keep_beating(node: Node) {
     let consensus = &node.0.consensus;
     loop {
         runtime::sleep(node.0.options.raft.heartbeat).await;
+        node.watch_for_pauses();
         node.note_applied();
         node.notice_later_term();
         let facts = consensus.facts();

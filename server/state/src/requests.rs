@@ -62,6 +62,9 @@ pub struct Requests {
 }
 
 impl Requests {
+    /// An outcome stays for at least this many later log entries.
+    pub const ALWAYS_KEPT: u64 = KEPT as u64;
+
     /// Returns the outcome for a command that must not be applied, such as a retry.
     pub(super) fn refuse(&self, command: &Command) -> Option<Outcome> {
         match self.get(&command.request_id) {

@@ -5,7 +5,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::{encode, number};
 use conclave_tests::faults::links::DialRule;
-use conclave_tests::http::assert_problem;
+use conclave_tests::http::{ClientSocket, assert_problem};
 use conclave_tests::secured::secret_at;
 use conclave_tests::{Cluster, Request, TestNode, wait_closely_for, wait_for};
 use futures::future::join_all;
@@ -121,6 +121,52 @@ async fn wait_answer(node: &TestNode, request: &Request, expected: &str) {
     .await;
 }
 
+/// Freezes a node, with two writes in its sockets: one is then repeated through the leader, and one is
+/// withdrawn.
+async fn freeze_with_settled_writes(
+    node: &TestNode,
+    leader: &TestNode,
+    token: &str,
+) -> Vec<ClientSocket> {
+    let address = node.http_address();
+    let put = |id: &str| {
+        let put = Request::put("/api/keys/app/order", "old").token(token);
+        put.header("Idempotency-Key", id)
+    };
+    let mut sockets = Vec::new();
+    for _ in 0..2 {
+        let mut socket = ClientSocket::open(&address).await.expect("a connection");
+        let probe = socket.exchange(&Request::get("/livez"), &address).await;
+        probe.expect("an answer");
+        sockets.push(socket);
+    }
+    node.pause();
+    for (socket, id) in sockets.iter_mut().zip(["repeated", "withdrawn"]) {
+        let sent = socket.send_raw(&put(id).render(&address)).await;
+        sent.expect("an open connection");
+    }
+    leader.send(&put("repeated")).await.expect_status(201);
+    let withdrawal = leader.delete("/api/requests/withdrawn").await;
+    withdrawal.expect_status(200);
+    sockets
+}
+
+/// A node that has been frozen cannot tell new ids from those that have waited, for a few seconds.
+async fn assert_refused_until_all_are_read(node: &TestNode, waiting: Vec<ClientSocket>) {
+    for mut socket in waiting {
+        // A connection that was idle for too long is closed instead.
+        if let Ok(answer) = socket.read_response("PUT").await {
+            answer.expect_status(503);
+        }
+    }
+    let new = Request::put("/api/keys/new", "1").header("Idempotency-Key", "new");
+    wait_for("a new id is taken", RECOVERED_WITHIN, async || {
+        let answer = node.send(&new).await;
+        (answer.status == 201).then_some(()).ok_or(answer.text())
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn missed_writes_cause_no_refusal_and_hide_no_revocation() {
     // The short log makes the leaders try to send a snapshot too.
@@ -146,7 +192,7 @@ async fn missed_writes_cause_no_refusal_and_hide_no_revocation() {
         cluster[leader].http_address()
     ));
     let node = &cluster[stuck];
-    node.pause();
+    let waiting = freeze_with_settled_writes(node, &cluster[leader], &owner).await;
     evict_request_ids(&cluster[leader]).await;
 
     // The first write can arrive before a heartbeat has brought the new commit index.
@@ -154,6 +200,7 @@ async fn missed_writes_cause_no_refusal_and_hide_no_revocation() {
     wait_answer(node, &Request::put("/api/keys/thawed", "1"), "201").await;
     let renewal = Request::post(&format!("{lease}/renew"), "").token(&owner);
     node.send(&renewal).await.expect_status(200);
+    assert_refused_until_all_are_read(node, waiting).await;
     let put = |token: &str| Request::put("/api/keys/app/a", "1").token(token);
     let once = put(&owner).header("Idempotency-Key", "once");
     let first = node.send(&once).await.expect_status(201);

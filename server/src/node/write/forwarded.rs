@@ -67,9 +67,9 @@ impl Node {
                 request_id,
                 reason: "unexpected reply to a write".to_owned(),
             }),
-            // After a restart, a freeze or a partition, this node's commit index is old. The refused
+            // After a restart or a partition, this node's commit index is old. The refused
             // write is repeated, and gets its `taken_at` from a later heartbeat.
-            Ok(Err(ServiceError::NotCaughtUp { .. })) if delay.is_allowed() => {
+            Ok(Err(ServiceError::NotCaughtUp { .. })) if self.may_delay_receipt(delay) => {
                 Err(self.no_leader(&format!("`{}` has not reported its commits", leader.name)))
             }
             Ok(Err(error)) => Err(error),
