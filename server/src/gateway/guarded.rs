@@ -140,6 +140,7 @@ impl Gateway {
         self.authorize(need)?;
         let node = node?;
         suspension::check(&node, need)?;
+        check_not_diverged(&node, need)?;
         Ok(node)
     }
 
@@ -201,6 +202,7 @@ impl Gateway {
     /// Returns the node for a change that goes through the leader.
     pub(super) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.writable_node(need)?;
+        check_not_diverged(&node, need)?;
         self.confirm_token(&node).await?;
         Ok(node)
     }
@@ -235,6 +237,15 @@ impl Gateway {
             Err(full) if multi.state().await?.grows_by(write) => Err(full.into()),
             Ok(()) | Err(_) => Ok(multi),
         }
+    }
+}
+
+/// Refuses a request for replicated data on a diverged node. What its diagnosis and its replacement
+/// need stays.
+fn check_not_diverged(node: &Node, need: Need<'_>) -> Result<(), ServiceError> {
+    match need {
+        Need::Status | Need::Backup | Need::Admin => Ok(()),
+        _ => node.check_not_diverged(),
     }
 }
 

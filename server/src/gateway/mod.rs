@@ -39,6 +39,7 @@ pub(crate) use readiness::HealthCheck;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const DATA_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const DIVERGED: &str = "the node's data differs from the majority's; run `conclave status`";
 const REPLACING_VOTER: &str = "the node has not replaced the earlier voter of its name yet";
 
 /// A request to move this node into another cluster.
@@ -89,6 +90,12 @@ struct GatewayInner {
     tokens_in_use: tokens_in_use::TokensInUse,
     /// Held by the one call that polls for the end of the start.
     start_poller: Mutex<()>,
+}
+
+impl GatewayInner {
+    fn end_streams(&self) {
+        self.attachment.swap(Arc::default()).cancel();
+    }
 }
 
 impl fmt::Debug for Gateway {
@@ -203,11 +210,18 @@ impl Gateway {
     }
 
     fn end_streams(&self) {
-        self.shared.attachment.swap(Arc::default()).cancel();
+        self.shared.end_streams();
     }
 
     /// Makes the node available to all APIs.
     pub fn attach(&self, node: Node) {
+        // Weak, because the gateway owns the node.
+        let shared = Arc::downgrade(&self.shared);
+        node.on_divergence(move || {
+            if let Some(shared) = shared.upgrade() {
+                shared.end_streams();
+            }
+        });
         self.shared.node.store(Some(Arc::new(node)));
         self.release_requests();
         self.shared.attached.notify_waiters();
@@ -219,12 +233,17 @@ impl Gateway {
         self.shared.draining.cancel();
     }
 
-    /// Completes when the node stops, or is detached or suspended after this call. That ends all
-    /// streams. Cancel safe.
+    /// Completes when the node stops or has diverged, or is detached or suspended after this call.
+    /// That ends all streams. Cancel safe.
     pub(crate) fn draining(&self) -> impl Future<Output = ()> + use<> {
         let shared = self.shared.clone();
         let attachment = shared.attachment.load_full();
+        // Read after the token: a later divergence cancels that.
+        let has_diverged = self.has_diverged();
         async move {
+            if has_diverged {
+                return;
+            }
             tokio::select! {
                 () = shared.draining.cancelled() => {}
                 () = attachment.cancelled() => {}
@@ -274,10 +293,22 @@ impl Gateway {
         }
     }
 
-    /// Returns whether the node answers `stale` reads.
-    pub(crate) fn serves_data(&self) -> bool {
-        self.unchecked_node()
-            .is_ok_and(|node| node.has_data() && node.suspension().is_none())
+    fn check_not_diverged(&self) -> Result<(), ServiceError> {
+        let node = self.shared.node.load();
+        node.as_ref().map_or(Ok(()), |it| it.check_not_diverged())
+    }
+
+    fn has_diverged(&self) -> bool {
+        self.check_not_diverged().is_err()
+    }
+
+    /// Returns why the node answers no `stale` reads.
+    pub(crate) fn stale_read_obstacle(&self) -> Option<&'static str> {
+        match self.unchecked_node() {
+            Ok(node) if node.has_diverged() => Some(DIVERGED),
+            Ok(node) if node.has_data() && node.suspension().is_none() => None,
+            _ => Some("the node is starting"),
+        }
     }
 
     /// Returns why a request that needs a leader must wait; `None` if there is a leader.
@@ -302,6 +333,7 @@ impl Gateway {
             Err(_starting) => Some("the node is starting"),
             Ok(_) if self.is_draining() => Some("the node is stopping"),
             Ok(node) if node.suspension().is_some() => Some("the node is suspended; see its log"),
+            Ok(node) if node.has_diverged() => Some(DIVERGED),
             Ok(node) if node.disk_stalled_for().is_some() => Some("the disk is stalled"),
             Ok(node) if !node.has_leader() => Some("there is no leader"),
             Ok(node) if !node.has_caught_up() || node.is_state_behind() => {

@@ -7,7 +7,7 @@ use super::Gateway;
 impl Gateway {
     /// Checks whether the node can serve all requests, or at `stale`, the reads of that level.
     pub(crate) fn readiness(&self, level: ReadLevel) -> Vec<HealthCheck> {
-        let mut checks = Vec::with_capacity(6);
+        let mut checks = Vec::with_capacity(7);
         checks.push(if self.is_draining() {
             HealthCheck::failed("accepting", "the node is stopping")
         } else {
@@ -26,6 +26,9 @@ impl Gateway {
                     None => HealthCheck::passed("started"),
                     Some(reason) => HealthCheck::failed("started", reason),
                 });
+                if let Err(error) = self.check_not_diverged() {
+                    checks.push(HealthCheck::failed("data", error.to_string()));
+                }
                 if level == ReadLevel::Stale {
                     checks.push(member(&status));
                 } else {

@@ -24,8 +24,9 @@ use crate::serving::Edge;
 const EVENT_STREAM: &str = "text/event-stream";
 /// While a leader is known, how long to wait for a possible error status before responding 200.
 const STATUS_WITHIN: Duration = Duration::from_secs(1);
-/// The refusals of a node that is stopping, and of a stream that requires a leader.
-const TEMPORARY: [ErrorCode; 3] = [
+/// The refusals of a node that is stopping or has diverged, and of a stream that requires a leader.
+const TEMPORARY: [ErrorCode; 4] = [
+    ErrorCode::Diverged,
     ErrorCode::Draining,
     ErrorCode::NoLeader,
     ErrorCode::Starting,

@@ -193,6 +193,7 @@ async fn duties(node: Node) {
         if node.is_leader(&facts) {
             node.report_quorum(&mut logged);
             node.report_members(&facts, &mut logged.members);
+            node.hand_over_if_diverged(&facts).await;
             node.make_way(&facts).await;
             if node.check_disk_space(&facts).is_ok() {
                 node.keep_membership().await;

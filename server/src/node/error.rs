@@ -134,6 +134,13 @@ pub enum ServiceError {
          diverged node; the level `stale` saves this node's data anyway"
     )]
     Diverged(String),
+    /// Names this node. Never sent to another node.
+    #[error(
+        "this node's data differs from the majority's, so it serves no keys or locks, and a backup \
+         only at the level `stale`. Use another node. To replace this one, begin with \
+         `conclave members remove {0}`"
+    )]
+    OwnStateDiverged(String),
 }
 
 impl ServiceError {
@@ -153,7 +160,7 @@ impl ServiceError {
             Self::NotWaiting { .. } => ErrorCode::NotWaiting,
             Self::MemberNotFound(_) => ErrorCode::MemberNotFound,
             Self::CursorExpired { .. } => ErrorCode::CursorExpired,
-            Self::Diverged(_) => ErrorCode::Diverged,
+            Self::Diverged(_) | Self::OwnStateDiverged(_) => ErrorCode::Diverged,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::Internal(_) => ErrorCode::Internal,
             Self::RevisionGone { .. }

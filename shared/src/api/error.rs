@@ -111,8 +111,8 @@ error_codes! {
     CursorExpired = "cursor_expired", 410, retry: false, [Listing];
     /// The disk has no room for changes. Reads continue.
     DiskFull = "disk_full", 507, retry: true, [Write, Members, Multi, Snapshot];
-    /// The node's data differs from another member's, so it gives a backup only at the level `stale`.
-    Diverged = "diverged", 503, retry: false, [Backup];
+    /// The node's data differs from the majority's. Use another node, and replace this one. A backup is refused at any difference, except at the level `stale`.
+    Diverged = "diverged", 503, retry: false, [Read, Write, Stream, Lock, Backup];
     /// The node is stopping.
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
     /// The access token does not allow the request. `detail` names the missing permission. On an open node: the caller has a public address.
@@ -171,7 +171,7 @@ error_codes! {
     PreconditionFailed = "precondition_failed", 412, retry: false, [Key];
     /// The node was started with `-read-only`. Other nodes take the request.
     ReadOnly = "read_only", 403, retry: false, [Write, Members, Multi];
-    /// The request id was withdrawn. Nothing under it is ever applied.
+    /// The request id was withdrawn. Nothing under it is applied while the cluster remembers the id.
     RequestWithdrawn = "request_withdrawn", 409, retry: false, [Write];
     /// The revision is not kept, or not reached yet. `oldest` is the first that is kept.
     RevisionGone = "revision_gone", 410, retry: false, [History, Stream];

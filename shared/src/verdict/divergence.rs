@@ -41,7 +41,9 @@ impl<'a> MemberViews<'a> {
             let names = listed(&diverged, "and");
             let words = ProblemKind::Diverged.words(&diverged);
             return Some(verdict(words.summary).advising(
-                &format!("Requests are served, but answers from {names} may be wrong."),
+                &format!(
+                    "Requests to {names} are refused, and earlier answers may have been wrong."
+                ),
                 &words.advice,
             ));
         }

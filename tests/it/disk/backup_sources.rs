@@ -9,7 +9,7 @@ use conclave_tests::report::skipped;
 use conclave_tests::tools::run;
 use conclave_tests::{Cluster, TestNode, Writers, wait_for};
 
-use super::health_reports::{WRITTEN, damage_log};
+use super::health_reports::{WRITTEN, damage_log, start_diverged};
 
 const FULL_DISK: [&str; 2] = ["-disk-reserve-bytes", "900000000000000"];
 /// With values of 1 MiB, these nearly fill a node with a limit of 512 MiB.
@@ -112,7 +112,7 @@ async fn a_diverged_node_gives_only_a_stale_backup() {
     cluster.assert_converged().await;
     cluster[odd].kill();
     damage_log(&cluster[odd]);
-    cluster[odd].start().await;
+    start_diverged(&mut cluster[odd]).await;
     for level in ["consistent", "default"] {
         let answer = cluster[odd]
             .get(&format!("/api/cluster/snapshot?level={level}"))

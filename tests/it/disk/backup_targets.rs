@@ -13,7 +13,7 @@ use conclave_tests::report::skipped;
 use conclave_tests::tools::{run, text};
 use conclave_tests::{Cluster, TestNode};
 
-use super::health_reports::{WRITTEN, damage_log};
+use super::health_reports::{WRITTEN, damage_log, start_diverged};
 
 /// Makes a node save a backup every second, from its next start.
 fn schedule(node: &mut TestNode, target: &Path, keep: &str) {
@@ -102,7 +102,7 @@ async fn a_node_that_is_diverged_empty_or_cut_off_saves_no_wrong_data() {
     cluster[odd].kill();
     damage_log(&cluster[odd]);
     schedule(&mut cluster[odd], &target, "100");
-    cluster[odd].start().await;
+    start_diverged(&mut cluster[odd]).await;
     let backup = wait_failing(&cluster[odd], "data differs").await;
     assert!(backup["file"].is_null(), "{backup}");
 

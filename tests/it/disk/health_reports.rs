@@ -13,11 +13,11 @@ use conclave_tests::report::skipped;
 use conclave_tests::wait::before_retry;
 use conclave_tests::{Cluster, Ports, TestNode, Writers, wait_for};
 
-use super::restart_snapshots::{fill, restart};
+use super::restart_snapshots::fill;
 
 /// Two values with the same CRC-32, so that the log's checksums accept one for the other.
 pub(super) const WRITTEN: &str = "plumless";
-const DAMAGED: &str = "buckeroo";
+pub(super) const DAMAGED: &str = "buckeroo";
 
 /// Returns the output of `conclave status` or `conclave doctor`.
 async fn output(command: &str, node: &TestNode) -> String {
@@ -59,12 +59,27 @@ async fn wait_readyz(node: &TestNode, status: u16, line: &str) {
     .await;
 }
 
+/// Starts a node, and waits until it has found out that it has diverged.
+pub(super) async fn start_diverged(node: &mut TestNode) {
+    node.spawn();
+    wait_for("a diverged node", RECOVERED_WITHIN, async || {
+        let ready = node.try_get("/readyz").await;
+        let text = ready.map_err(|failure| failure.to_string())?.text();
+        text.contains("[-]data failed").then_some(()).ok_or(text)
+    })
+    .await;
+}
+
 pub(super) fn damage_log(node: &TestNode) {
+    replace_in_log(node, WRITTEN, DAMAGED);
+}
+
+pub(super) fn replace_in_log(node: &TestNode, old: &str, new: &str) {
     for file in fs::read_dir(node.data_dir().join("raft")).expect("a log") {
         let path = file.expect("a log file").path();
         let mut bytes = fs::read(&path).expect("a readable file");
-        if let Some(at) = memchr::memmem::find(&bytes, WRITTEN.as_bytes()) {
-            bytes[at..at + DAMAGED.len()].copy_from_slice(DAMAGED.as_bytes());
+        if let Some(at) = memchr::memmem::find(&bytes, old.as_bytes()) {
+            bytes[at..at + new.len()].copy_from_slice(new.as_bytes());
             fs::write(path, bytes).expect("a written file");
         }
     }
@@ -85,7 +100,7 @@ async fn a_diverged_node_is_named_under_load_until_it_is_replaced() {
     let writers = Writers::start(&cluster.addresses_of(&[leader]), 4);
     let etcd = format!("127.0.0.1:{}", Ports::reserve().http);
     cluster[odd].add_args(["-etcd-addr", &etcd]);
-    cluster[odd].start().await;
+    start_diverged(&mut cluster[odd]).await;
 
     wait_metric(&cluster[odd], "conclave_state_diverged", 1.0).await;
     let listed = JsonClient::new(&etcd)
@@ -97,16 +112,13 @@ async fn a_diverged_node_is_named_under_load_until_it_is_replaced() {
     wait_verdict(&cluster, &format!("The data on {name} differs")).await;
     assert!(writers.stop().await.acknowledged() > 0);
     assert_doctor_fails(&cluster[leader], &format!("remove `{name}` from")).await;
-    let read = cluster[odd].get("/api/keys/a?level=stale").await;
-    assert_eq!(read.text(), DAMAGED, "the node keeps serving");
 
-    fill(&cluster[leader], 20, 1).await;
-    cluster[odd].get("/api/keys/a?level=consistent").await;
-    assert_eq!(
-        restart(&mut cluster[odd]).await,
-        0,
-        "a snapshot of a diverged state"
-    );
+    let filled = fill(&cluster[leader], 20, 1).await;
+    cluster.wait_applied(filled).await;
+    assert_eq!(cluster[odd].stop().await.code(), Some(0));
+    start_diverged(&mut cluster[odd]).await;
+    let snapshot = cluster[odd].status_number("snapshot_index").await;
+    assert_eq!(snapshot, 0, "a snapshot of a diverged state");
 
     let member = format!("/api/cluster/members/{name}");
     cluster[leader].delete(&member).await.expect_status(200);

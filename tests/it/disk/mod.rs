@@ -5,6 +5,7 @@ mod backup_targets;
 mod broken_snapshots;
 mod damage;
 mod disk_full;
+mod diverged_nodes;
 mod full_disk_locks;
 mod full_disk_watches;
 mod full_followers;

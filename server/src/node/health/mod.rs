@@ -1,6 +1,7 @@
 //! What a node knows of its own and its members' health.
 
 mod behind;
+mod divergence;
 mod etcd_addresses;
 mod lag;
 mod outages;
@@ -31,6 +32,7 @@ pub(super) struct HealthState {
     /// The leader's view of its members.
     attention: Mutex<quorum::QuorumMonitor>,
     replicas: Mutex<replicas::ReplicaComparisons>,
+    divergence: divergence::Divergence,
     recent_log: Mutex<lag::RecentLog>,
     timeline: Mutex<timeline::Timeline>,
     /// Reads the figures of the multi-master keys; set once, before requests are served.
@@ -49,6 +51,7 @@ impl HealthState {
             state_age: behind::StateAge::at_start(consensus),
             attention: Mutex::default(),
             replicas: Mutex::default(),
+            divergence: divergence::Divergence::default(),
             recent_log: Mutex::new(lag::RecentLog::new(options.heartbeat_wait)),
             timeline: Mutex::new(timeline::Timeline::new(
                 consensus.published().position().applied_term,

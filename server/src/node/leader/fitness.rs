@@ -18,7 +18,7 @@ use crate::runtime::clock;
 /// The name by which `-log` selects these messages.
 pub(super) const LOG_TARGET: &str = "conclave_server::node::health::stalled_commits";
 
-/// Leases for which a node that cannot apply leaves elections to others: enough for two elections.
+/// Leases for which an unfit node leaves elections to others: enough for two elections.
 const DEFERS_FOR_LEASES: u32 = 6;
 
 /// The samples that decide whether this node is fit to lead.
@@ -150,8 +150,8 @@ impl Node {
         self.sample_commits(&mut fitness.commits, facts, has_contact, at.now);
     }
 
-    /// Samples the applied index. A node that cannot apply campaigns only if no other voter is
-    /// elected: its log may be the only one that can win.
+    /// Samples the applied index. A node that cannot apply, or has diverged, campaigns only if no
+    /// other voter is elected: its log may be the only one that can win.
     fn sample_apply(&self, fitness: &mut Fitness, now: Instant) {
         let consensus = &self.0.consensus;
         let applied = consensus.published().position().applied_index;
@@ -165,9 +165,8 @@ impl Node {
             .apply
             .stalled_for(consensus.syncs().last_slow_end(), now);
         let others_may_win = |seen| now - seen < DEFERS_FOR_LEASES * consensus.longest_lease();
-        consensus.set_unfit_to_lead(
-            stalled.is_some() && fitness.leader_seen.is_some_and(others_may_win),
-        );
+        let is_unfit = stalled.is_some() || self.has_diverged();
+        consensus.set_unfit_to_lead(is_unfit && fitness.leader_seen.is_some_and(others_may_win));
     }
 
     /// Checks whether this leader can sync and apply, and logs the start of a stall.

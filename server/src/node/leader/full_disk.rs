@@ -11,7 +11,8 @@ const LOG_TARGET: &str = "conclave_server::node::write::disk";
 impl Node {
     /// If this leader's disk is full, transfers leadership to a voter with free space.
     pub(in crate::node) async fn make_way(&self, facts: &Facts) {
-        if self.0.consensus.has_room(self.0.consensus.id()) {
+        // A diverged leader has just tried to hand over.
+        if self.0.consensus.has_room(self.0.consensus.id()) || self.has_diverged() {
             return;
         }
         let Some(successor) = self.successor_with_room(facts) else {
@@ -45,7 +46,7 @@ impl Node {
             .followers()
             .filter_map(|(follower, health)| health.is_caught_up.then_some(follower))
             .filter(|it| facts.voters.contains(&it.id) && consensus.has_room(it.id))
-            .filter(|it| !self.has_failed_to_take_over(it.id))
+            .filter(|it| !self.has_failed_to_take_over(it.id) && !self.is_diverged_member(it.id))
             .max_by_key(rank)
             .map(|it| it.id)
     }

@@ -1,13 +1,15 @@
 //! Changes of the leader, and the leader's expiry of keys and locks.
 //!
-//! A leader gives up in three ways:
+//! A leader gives up in four ways:
 //!
 //! | file | when | how |
 //! |---|---|---|
 //! | `transfer` | on request, before its removal, at a stop | it hands over |
 //! | `full_disk` | its disk has no room | it hands over |
+//! | `divergence` | its state differs from the majority's | it hands over |
 //! | `fitness` | its disk or its commits are stalled, or its quorum is lost or late | it pauses (`pause`) |
 
+mod divergence;
 pub(super) mod expiry;
 mod failover;
 mod fitness;

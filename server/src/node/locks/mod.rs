@@ -178,13 +178,19 @@ impl Node {
                 let _wait = RequestedWait::begin();
                 // The local view may be stale. The renewal below returns the real state and
                 // restarts the TTL.
-                let (Ok(_) | Err(runtime::Elapsed)) =
-                    runtime::timeout(left, keeping.changed(ClaimState::Waiting)).await;
+                let changed = runtime::timeout(left, keeping.changed(ClaimState::Waiting));
+                tokio::select! {
+                    biased;
+                    _ = changed => {}
+                    // A wrong state may never show the grant, so the client must wait elsewhere.
+                    () = self.diverges() => {}
+                }
             }
             let asked = clock::now();
             // The guard goes on renewing, because this attempt may hang for longer than the TTL.
             let current = self.as_it_stands(&lock, session, &answer.meta).await;
-            let is_last = keeping.as_ref().is_some_and(RenewalGuard::is_superseded);
+            let is_superseded = keeping.as_ref().is_some_and(RenewalGuard::is_superseded);
+            let is_last = is_superseded || self.has_diverged();
             confirmed = keeping.and_then(|it| it.confirmed()).unwrap_or(confirmed);
             match current {
                 Ok(now) if is_last => return Ok(now),

@@ -25,16 +25,17 @@ impl Node {
             .read(|view| view.state.get(key).is_some())
     }
 
-    /// As [`Self::is_revoked_locally`], but a node that is behind asks the leader. Otherwise a new
-    /// or lagging member would forward the requests of revoked tokens.
+    /// As [`Self::is_revoked_locally`], but a node that is behind or diverged asks the leader. Otherwise
+    /// a new or lagging member would forward the requests of revoked tokens.
     ///
     /// # Errors
     ///
     /// `NoLeader`.
     pub async fn is_revoked(&self, key: &str) -> Result<bool, ServiceError> {
-        if self.is_removed()
-            || self.is_fresh_within(MAX_STALE.max(4 * self.0.options.raft.round_trip))
-        {
+        let is_fresh = self.is_fresh_within(MAX_STALE.max(4 * self.0.options.raft.round_trip));
+        // A diverged leader has nobody to ask, and must still let an operator replace it.
+        let is_doubtful = self.has_diverged() && !self.is_leader(&self.facts());
+        if self.is_removed() || (is_fresh && !is_doubtful) {
             return Ok(self.is_revoked_locally(key));
         }
         let key = Key::try_from(key).map_err(|error| ServiceError::Internal(error.to_string()))?;

@@ -42,7 +42,8 @@ impl Node {
             return Ok(());
         };
         let _wait = RequestedWait::begin();
-        self.wait_applied(requested, options.wait).await
+        self.wait_applied(requested, options.wait).await?;
+        self.check_not_diverged()
     }
 
     /// Waits until this node has applied `requested`.
@@ -66,7 +67,8 @@ impl Node {
     }
 
     /// Waits until this node has applied a committed index, within [`Timeouts::catch_up`]. A node
-    /// that applies nothing gives up early, but not while its probes call it ready.
+    /// that applies nothing gives up early, but not while its probes call it ready. Fails if the
+    /// state has diverged by then.
     pub(in crate::node) async fn catch_up_to(&self, index: u64) -> Result<(), ServiceError> {
         let applied = || self.0.consensus.published().position().applied_index;
         let began = clock::now();
@@ -78,11 +80,11 @@ impl Node {
         loop {
             let before = applied();
             if before >= index {
-                return Ok(());
+                return self.check_not_diverged();
             }
             let step = self.timeouts().apply().min(left());
             let Err(late) = self.wait_applied(index, step).await else {
-                return Ok(());
+                return self.check_not_diverged();
             };
             let is_ready = self.has_leader() && !self.is_state_behind();
             if left().is_zero() || !(applied() > before || is_ready) {

@@ -162,6 +162,7 @@ fn is_before_the_log(failure: &ApiError) -> bool {
                 ErrorCode::DiskFull
                     | ErrorCode::MemoryFull
                     | ErrorCode::NodeRemoved
+                    | ErrorCode::Diverged
                     | ErrorCode::ReadOnly
                     | ErrorCode::BodyTimeout
                     | ErrorCode::Unauthenticated

@@ -1,0 +1,73 @@
+//! Whether this node has diverged, and so must serve no keys, locks or streams. `replicas.rs` decides.
+//!
+//! A diverged node still votes and stores entries, because its log may be needed for a majority.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::sync::Notify;
+
+use crate::node::{Node, ServiceError};
+
+/// The verdict about this node, and what waits for it.
+#[derive(Default)]
+pub(super) struct Divergence {
+    has_diverged: AtomicBool,
+    began: Notify,
+    end_streams: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+impl Node {
+    /// Returns true from when a majority of the voters disagrees with this node's state, until that is
+    /// disproved.
+    #[must_use]
+    pub fn has_diverged(&self) -> bool {
+        let divergence = &self.0.health.divergence;
+        divergence.has_diverged.load(Ordering::SeqCst)
+    }
+
+    /// Refuses to show the state of a diverged node.
+    ///
+    /// # Errors
+    ///
+    /// `OwnStateDiverged`.
+    pub fn check_not_diverged(&self) -> Result<(), ServiceError> {
+        match self.has_diverged() {
+            true => Err(ServiceError::OwnStateDiverged(self.name().to_owned())),
+            false => Ok(()),
+        }
+    }
+
+    /// Sets what ends the APIs' streams when this node diverges. Later calls are ignored.
+    pub fn on_divergence(&self, end_streams: impl Fn() + Send + Sync + 'static) {
+        let divergence = &self.0.health.divergence;
+        drop(divergence.end_streams.set(Box::new(end_streams)));
+    }
+
+    /// Waits, without a timeout, until this node has diverged. Cancel safe.
+    pub(in crate::node) async fn diverges(&self) {
+        let began = self.0.health.divergence.began.notified();
+        if !self.has_diverged() {
+            began.await;
+        }
+    }
+
+    pub(super) fn begin_divergence(&self) {
+        let divergence = &self.0.health.divergence;
+        if divergence.has_diverged.swap(true, Ordering::SeqCst) {
+            return;
+        }
+        tracing::error!("{}", ServiceError::OwnStateDiverged(self.name().to_owned()));
+        divergence.began.notify_waiters();
+        if let Some(end_streams) = divergence.end_streams.get() {
+            end_streams();
+        }
+    }
+
+    pub(super) fn end_divergence(&self) {
+        let divergence = &self.0.health.divergence;
+        if divergence.has_diverged.swap(false, Ordering::SeqCst) {
+            tracing::info!("no majority disagrees with this node's data: it serves again");
+        }
+    }
+}

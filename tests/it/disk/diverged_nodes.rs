@@ -1,0 +1,140 @@
+//! A node whose data differs from the majority's serves none of it, and no other node stops.
+
+use conclave_tests::api::locks::hold;
+use conclave_tests::api::watch::open;
+use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::etcd::ServedCluster;
+use conclave_tests::etcd::json::encode;
+use conclave_tests::http::assert_problem;
+use conclave_tests::{Client, Cluster, Request, TestNode, wait_for};
+use serde_json::json;
+
+use super::health_reports::{DAMAGED, WRITTEN, damage_log, replace_in_log, start_diverged};
+
+async fn transfer(from: &TestNode, to: &TestNode, status: u16) {
+    wait_for("an answer to the transfer", RECOVERED_WITHIN, async || {
+        let target = json!({"to": to.name()}).to_string();
+        let answer = from.post("/api/cluster/transfer", &target).await;
+        (answer.status == status).then_some(()).ok_or(answer.text())
+    })
+    .await;
+}
+
+async fn wait_difference(node: &TestNode) {
+    wait_for("a difference", RECOVERED_WITHIN, async || {
+        let found = node.try_status().await?["state_comparisons"].to_string();
+        found.contains("false").then_some(()).ok_or(found)
+    })
+    .await;
+}
+
+async fn assert_http_refuses(node: &TestNode) {
+    let step = format!("conclave members remove {}", node.name());
+    for request in [
+        Request::get("/api/keys/a?level=stale"),
+        Request::get("/api/keys/a?level=default"),
+        Request::get("/api/keys/a?level=consistent"),
+        Request::get("/api/keys/a?history=true"),
+        Request::get("/api/keys?level=stale"),
+        Request::get("/api/events"),
+        Request::get("/api/locks"),
+        Request::get("/api/leases"),
+        Request::get("/api/requests/any"),
+        Request::put("/api/keys/b", "1"),
+        Request::post("/api/locks/job", "{}"),
+    ] {
+        let answer = node.send(&request).await;
+        assert_problem(&answer, 503, "diverged");
+        assert!(answer.text().contains(&step), "{answer:?}");
+    }
+    for path in ["/key/a", "/keys/a", "/a", "/readyz", "/readyz?level=stale"] {
+        node.get(path).await.expect_status(503);
+    }
+    let multi = "/api/multi/keys/m";
+    node.put(multi, "1").await.expect_status(201);
+    let backup = "/api/cluster/snapshot?level=stale";
+    for path in ["/livez", "/api/status", multi, backup] {
+        node.get(path).await.expect_status(200);
+    }
+}
+
+async fn assert_etcd_refuses(served: &ServedCluster, node: usize) {
+    let mut client = served.client(node);
+    let read = json!({"key": encode(b"a"), "serializable": true});
+    for (call, body) in [
+        ("kv/range", &read),
+        ("kv/put", &json!({"key": encode(b"b")})),
+        ("lease/leases", &json!({})),
+    ] {
+        client.refused(call, body, (14, "members remove")).await;
+    }
+    for probe in ["/readyz", "/health", "/health?serializable=true"] {
+        let mut client = Client::new(&served.addresses[node]);
+        let answer = client.send(&Request::get(probe)).await.expect("an answer");
+        assert!(answer.expect_status(503).text().contains("data differs"));
+    }
+}
+
+#[tokio::test]
+async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_repaired() {
+    let mut served = ServedCluster::start(Cluster::builder()).await;
+    let cluster = &mut served.cluster;
+    let (healthy, followers) = (cluster.leader().await, cluster.followers().await);
+    let (odd, late) = (followers[0], followers[1]);
+    let written = cluster[healthy].put("/api/keys/a", WRITTEN).await;
+    written.expect_status(201);
+    cluster.assert_converged().await;
+    cluster[late].kill();
+    cluster[odd].kill();
+    damage_log(&cluster[odd]);
+
+    // Of two nodes that differ, either may be right.
+    cluster[odd].start().await;
+    for node in [healthy, odd] {
+        wait_difference(&cluster[node]).await;
+        let read = cluster[node].get("/api/keys/a?level=stale").await;
+        read.expect_status(200);
+    }
+    transfer(&cluster[healthy], &cluster[odd], 200).await;
+    let watch = open(&cluster[odd], &Request::get("/api/events")).await;
+    let holder = hold(&cluster[odd], "job").await;
+    let create = json!({"create_request": {"key": encode(b"a")}});
+    let mut etcd_watch = served.client(odd).stream("watch", &[create]).await;
+    assert_eq!(etcd_watch.next().await["created"], true);
+
+    served.cluster[late].start().await;
+    let cluster = &served.cluster;
+    for mut stream in [watch, holder] {
+        stream.ended_within(RECOVERED_WITHIN).await.expect("an end");
+    }
+    assert_eq!(etcd_watch.next().await["error"]["code"], 14);
+    assert_http_refuses(&cluster[odd]).await;
+    assert_etcd_refuses(&served, odd).await;
+    for node in [healthy, late] {
+        wait_for("the majority's value", RECOVERED_WITHIN, async || {
+            let read = cluster[node].get("/api/keys/a?level=default").await.text();
+            assert_ne!(read, DAMAGED);
+            (read == WRITTEN).then_some(()).ok_or(read)
+        })
+        .await;
+    }
+    transfer(&cluster[healthy], &cluster[odd], 409).await;
+    assert_ne!(cluster.leader().await, odd);
+
+    let cluster = &mut served.cluster;
+    cluster[odd].kill();
+    start_diverged(&mut cluster[odd]).await;
+
+    // The other nodes still report this node, and one of them can no longer correct that.
+    cluster[odd].kill();
+    cluster[late].kill();
+    replace_in_log(&cluster[odd], DAMAGED, WRITTEN);
+    cluster[odd].start().await;
+    wait_for("an equal member", RECOVERED_WITHIN, async || {
+        let found = cluster[odd].try_status().await?["state_comparisons"].to_string();
+        found.contains("true").then_some(()).ok_or(found)
+    })
+    .await;
+    let read = cluster[odd].get("/api/keys/a?level=stale").await;
+    assert_eq!(read.text(), WRITTEN);
+}
