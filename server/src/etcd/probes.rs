@@ -34,7 +34,7 @@ pub(super) fn answer(edge: &Edge, request: &Parts) -> Option<Result<Response<Bod
         return None;
     }
     let query: Vec<_> = request.uri.query().unwrap_or_default().split('&').collect();
-    let starting = (!edge.serves_data()).then_some("the node is starting");
+    let stale_obstacle = edge.stale_read_obstacle();
     let path = request.uri.path().strip_prefix('/')?;
     Some(Ok(match path.split_once('/').unwrap_or((path, "")) {
         ("version", "") => {
@@ -42,13 +42,13 @@ pub(super) fn answer(edge: &Edge, request: &Parts) -> Option<Result<Response<Bod
                 json!({"etcdserver": cluster::VERSION, "etcdcluster": cluster::CLUSTER_VERSION});
             whole(StatusCode::OK, versions.to_string().into())
         }
-        ("health", "") if query.contains(&"serializable=true") => health(starting),
+        ("health", "") if query.contains(&"serializable=true") => health(stale_obstacle),
         ("health", "") => health(edge.etcd_obstacle()),
         // A node that waits for its cluster is alive: a restart would not help it.
         ("livez", only) => report(&[("serializable_read", None)], only, &query)?,
         ("readyz", only) => {
             let checks = [
-                ("serializable_read", starting),
+                ("serializable_read", stale_obstacle),
                 ("linearizable_read", edge.etcd_obstacle()),
             ];
             report(&checks, only, &query)?
