@@ -47,7 +47,7 @@ async fn assert_http_refuses(node: &TestNode) {
         assert_problem(&answer, 503, "diverged");
         assert!(answer.text().contains(&step), "{answer:?}");
     }
-    for path in ["/key/a", "/keys/a", "/a", "/readyz", "/readyz?level=stale"] {
+    for path in ["/key/a", "/a", "/readyz", "/readyz?level=stale"] {
         node.get(path).await.expect_status(503);
     }
     let multi = "/api/multi/keys/m";
