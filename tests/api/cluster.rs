@@ -93,7 +93,7 @@ async fn the_level_may_be_given_as_a_bare_word() {
         assert_eq!(read.expect_header("conclave-consistency"), level);
     }
     let read = cluster[0].get("/api/keys/a").await.expect_status(200);
-    assert_eq!(read.expect_header("conclave-consistency"), "default");
+    assert_eq!(read.expect_header("conclave-consistency"), "consistent");
 }
 
 #[tokio::test]
@@ -115,7 +115,7 @@ async fn a_follower_answers_a_consistent_read_itself_and_forwards_a_default_one(
             );
             assert_eq!(read.header("conclave-forwarded"), None, "{read:?}");
         }
-        let read = node.get("/api/keys/a").await;
+        let read = node.get("/api/keys/a?level=default").await;
         let served_by = read.expect_header("conclave-served-by");
         assert_eq!(served_by, cluster[leader].name(), "{read:?}");
         assert_eq!(read.expect_header("conclave-forwarded"), "true", "{read:?}");
@@ -281,7 +281,7 @@ async fn redirect_names_the_leader_and_the_location_works() {
     for request in [
         Request::put("/api/keys/a%2Fb?redirect=true", "value"),
         Request::post("/key?redirect=true", r#"{"c": "value"}"#),
-        Request::get("/api/keys/a%2Fb?redirect=true"),
+        Request::get("/api/keys/a%2Fb?level=default&redirect=true"),
         Request::get("/key/c?level=default&redirect=true"),
         Request::delete("/api/keys/a%2Fb?redirect=true"),
     ] {

@@ -418,7 +418,7 @@ async fn a_misspelt_route_is_a_key_with_a_hint() {
 async fn a_guessed_path_names_the_route_that_works() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
-    for (path, meant) in [("/health", "/readyz?"), ("/locks/job", "/api/locks?")] {
+    for (path, meant) in [("/health", "/readyz?"), ("/Locks/job", "/api/locks?")] {
         let answer = node.get(path).await;
         let hint = answer.expect_header("conclave-hint");
         assert!(hint.ends_with(meant), "{path}: {hint}");
