@@ -78,7 +78,7 @@ impl Conclave {
         Builder {
             addresses: addresses.to_owned(),
             timeout: DEFAULT_TIMEOUT,
-            level: ReadLevel::Default,
+            level: ReadLevel::Consistent,
             label: None,
             token: None,
             token_source: Box::new(|| None),
@@ -140,7 +140,7 @@ impl Builder {
         self
     }
 
-    /// Sets the read level.
+    /// Sets the read level; [`ReadLevel::Consistent`] by default.
     pub const fn level(mut self, level: ReadLevel) -> Self {
         self.level = level;
         self

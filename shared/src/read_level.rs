@@ -14,11 +14,12 @@ pub enum ReadLevel {
     /// Reads the serving node's local state, even without a leader. The response headers give its
     /// maximum age.
     Stale,
-    /// Reads the leader's state under a valid lease. The result is at most one lease old.
-    #[default]
+    /// Reads the leader's state under a valid lease. The result can be old if the leader's clock has
+    /// stood still. Despite its name, this level applies only when it is asked for.
     Default,
     /// Linearizable: waits for a quorum round that started after the request arrived, then for the
-    /// log to be applied.
+    /// log to be applied. This is the level of a read that names none.
+    #[default]
     Consistent,
 }
 

@@ -39,8 +39,8 @@ async fn counters_say_exactly_what_was_done() {
     let after = (scrape(leader).await, scrape(follower).await);
     let wanted = [
         (request("write", "consistent", "2xx"), 7.0),
-        (request("read", "default", "2xx"), 6.0),
-        (request("read", "default", "4xx"), 1.0),
+        (request("read", "consistent", "2xx"), 6.0),
+        (request("read", "consistent", "4xx"), 1.0),
         (request("read", "none", "4xx"), 1.0),
     ];
     assert_eq!(requests(&after.0, &before.0), BTreeMap::from(wanted));

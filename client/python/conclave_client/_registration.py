@@ -78,7 +78,7 @@ class Registrar:
         if not self._was_stored:
             # A service that starts replaces the key of its earlier run.
             condition = Condition()
-        elif (found := read_key(self._transport, self._key, "default", self.job)) is None:
+        elif (found := read_key(self._transport, self._key, "consistent", self.job)) is None:
             condition = Condition(revision=0)
         elif found.get("lease") == lease:
             return True

@@ -101,7 +101,7 @@ fn key_routes() -> Vec<RouteRow> {
             .errors(&[Read, Stream]),
         get("/api/history", api::changes::changes)
             .about(Events, Needs::Varying, "List earlier changes, newest first")
-            .takes(&[p::HISTORY, p::LIMIT])
+            .takes(&[p::READ, p::HISTORY, p::LIMIT])
             .returns(200, json::<conclave_shared::api::history::ChangePage>())
             .errors(&[Read]),
         get("/api/requests/{id}", api::requests::look_up)

@@ -87,7 +87,7 @@ async fn last_default_answer(node: &TestNode, cut: Instant) -> Duration {
     let mut last = Duration::ZERO;
     let mut client = node.client();
     while cut.elapsed() < WATCHED {
-        let request = Request::get("/api/keys/k");
+        let request = Request::get("/api/keys/k?level=default");
         let response = client.send(&request).await.expect("an answer");
         match response.status {
             200 => last = cut.elapsed(),

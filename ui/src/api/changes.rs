@@ -190,7 +190,7 @@ impl ChangeFeed {
 
     fn target(filter: &RowFilter, min_revision: u64, before: Option<&str>, limit: usize) -> String {
         let interest = Login::of_tab().narrow(filter.interest());
-        let mut target = format!("/api/history?limit={limit}&min_revision={min_revision}");
+        let mut target = format!("/api/history?stale&limit={limit}&min_revision={min_revision}");
         let mut add = |name: &str, value: &str| {
             if !value.is_empty() {
                 target += &format!("&{name}={}", escape(value));

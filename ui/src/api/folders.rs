@@ -115,7 +115,7 @@ async fn history(folder: &str, before: Option<&str>, limit: usize) -> Result<Cha
         .map(|it| format!("&before={}", escape(it)))
         .unwrap_or_default();
     read_current(
-        &format!("/api/history?types=put,delete,expire&limit={limit}{before}"),
+        &format!("/api/history?stale&types=put,delete,expire&limit={limit}{before}"),
         folder,
     )
     .await?

@@ -229,7 +229,10 @@ impl Registrar {
         }
 
         // A stale read could show a key that is gone, or miss this process's last write.
-        let read = self.cluster.get(&self.entry.key).level(ReadLevel::Default);
+        let read = self
+            .cluster
+            .get(&self.entry.key)
+            .level(ReadLevel::Consistent);
         let Some(record) = read.await? else {
             self.note_missing();
             put.create().send().await?;

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use axum::response::Response;
 use conclave_shared::api::history::{ChangePage, RecordedEvent};
-use conclave_shared::{ReadLevel, limits};
+use conclave_shared::limits;
 use http::{StatusCode, Uri};
 
 use super::events::{key_event, lock_event, member_event, prefixes, types};
@@ -14,21 +14,19 @@ use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, number};
-use crate::node::ReadOptions;
 use crate::node::read::history::{ChangeCursor, ChangeQuery};
 use crate::serving::Edge;
 use crate::state::{Change, ChangeSet};
 
-/// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&min_revision=`.
+/// `GET /api/history?before=&from=&to=&prefix=&types=&client=&limit=&level=`.
 pub(crate) async fn changes(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let mut params = Params::parse(uri.query())?;
     let query = query(&mut params)?;
-    let options = ReadOptions {
-        min_revision: params.take_number("min_revision")?,
-        ..ReadOptions::level(ReadLevel::Stale)
-    };
+    let options = extract::read_options(&mut params)?;
     params.finish()?;
-    let node = edge.local_reader(ReadNeed::Changes(&query.filter))?;
+    let node = edge
+        .reader(ReadNeed::Changes(&query.filter), &options)
+        .await?;
     let turn = edge.budget().page_turn().await?;
     let answer = node.changes(&options, query, recorded).await?;
     let (events, end) = answer.value;

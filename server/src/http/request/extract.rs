@@ -419,12 +419,13 @@ mod tests {
     #[test]
     fn levels_are_named_or_bare() {
         for (query, level) in [
-            ("", ReadLevel::Default),
+            ("", ReadLevel::Consistent),
+            ("level=default", ReadLevel::Default),
             ("level=stale", ReadLevel::Stale),
             ("stale", ReadLevel::Stale),
             ("consistent", ReadLevel::Consistent),
             ("level=consistent&consistent=true", ReadLevel::Consistent),
-            ("stale=false", ReadLevel::Default),
+            ("stale=false", ReadLevel::Consistent),
         ] {
             assert_eq!(options(query).unwrap().level, level, "{query}");
         }

@@ -48,7 +48,7 @@ pub(super) async fn had_value(
     matches: impl Fn(&[u8]) -> bool,
 ) -> Result<bool, ToolError> {
     let request = cluster
-        .request("GET", "/api/keys?history=true")
+        .request("GET", "/api/keys?history=true&level=consistent")
         .query_key("key", key);
     let request = request
         .query("before", revision)

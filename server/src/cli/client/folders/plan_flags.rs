@@ -37,7 +37,7 @@ impl PlanFlags {
         }
         // A key that only seems equal on a lagging node would be left out of the plan.
         if self.write.connection.level == ReadLevel::Stale {
-            self.write.connection.level = ReadLevel::Default;
+            self.write.connection.level = ReadLevel::Consistent;
         }
         self.write.open()
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use conclave_client::{Request, Response};
 use conclave_shared::api::events::KeyChange;
 use conclave_shared::plan::{Difference, PlanAction, PlanSummary};
 use conclave_shared::{KeyPage, limits};
@@ -72,7 +73,7 @@ pub(in crate::cli::client) async fn run(
     is_json: bool,
 ) -> CommandResult {
     let (cluster, folder) = (connection.open()?, folder_name(prefix));
-    // The history has no read level, so a listing gives the revision that the node must have.
+    // The listing has the read level, and gives the revision that the node's history must have.
     let listing = cluster.request("GET", "/api/keys?keys=true&limit=1");
     let listing = listing
         .query("prefix", &folder)
@@ -89,7 +90,7 @@ pub(in crate::cli::client) async fn run(
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
     let (mut request, mut open) = (first.clone(), None);
     loop {
-        let response = request.send().await?;
+        let response = read_own_history(request).await?;
         let page: KeyEventPage<KeyChange> = response.json()?;
         if is_json {
             let raw: KeyEventPage<&RawValue> = response.json()?;
@@ -110,6 +111,14 @@ pub(in crate::cli::client) async fn run(
             return Ok(0);
         };
         request = first.clone().query("before", next);
+    }
+}
+
+/// Reads a page from the node's own copy. A node of version 0.8.0 always does, and refuses a level.
+async fn read_own_history(request: Request) -> conclave_client::Result<Response> {
+    match request.clone().query("level", "stale").send().await {
+        Err(error) if error.code() == Some("invalid_argument") => request.send().await,
+        response => response,
     }
 }
 

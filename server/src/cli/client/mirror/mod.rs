@@ -52,7 +52,10 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 /// Values by their key's name below the folder.
 type MirrorFiles = BTreeMap<Vec<u8>, Bytes>;
 
+// A mirror always reads at `consistent`. Its level only decides whether a new directory may begin with
+// a stale copy, and only a level that was given may forbid that.
 #[derive(Debug, Args)]
+#[command(mut_arg("level", |level| level.default_value("default").hide_default_value(true)))]
 pub(in crate::cli) struct MirrorFlags {
     /// The folder whose keys become files.
     #[arg(value_name = "PREFIX")]

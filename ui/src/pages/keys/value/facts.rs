@@ -125,7 +125,7 @@ fn Level(work: KeyEditor) -> impl IntoView {
         let served = move || work.source.get().map(|source| source.level);
         let is_selected = move || {
             let shown = chosen.get().or_else(served);
-            shown.as_deref().unwrap_or("default") == level.as_str()
+            shown.as_deref().unwrap_or("consistent") == level.as_str()
         };
         view! { <option prop:selected=is_selected>{level.as_str()}</option> }
     };
