@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::NodeStatus;
+use conclave_shared::api::events::Progress;
 use conclave_shared::sse::{SseMessage, SseParser, TooLong};
 use conclave_shared::verdict::is_cut_off;
 use futures::stream::{self, BoxStream, Stream, StreamExt as _};
@@ -135,6 +136,8 @@ struct NodeStream {
     /// The updates of an incomplete revision.
     pending: Vec<Update>,
     heartbeats_cut_off: u32,
+    /// The node has reported that it has no leader, or is behind.
+    may_lack_changes: bool,
 }
 
 #[derive(Deserialize)]
@@ -374,6 +377,8 @@ impl Watcher {
         let mut request = self
             .cluster
             .request("GET", path)
+            // A `stale` watch must begin in an outage too. `check_health` leaves a node that is cut off.
+            .query("require_leader", false)
             .query("values", self.has_values);
         for prefix in &self.prefixes {
             request = request.query("prefix", prefix);
@@ -386,6 +391,7 @@ impl Watcher {
             parser: SseParser::default(),
             pending: Vec::new(),
             heartbeats_cut_off: 0,
+            may_lack_changes: false,
         })
     }
 
@@ -416,6 +422,9 @@ impl Watcher {
                     if node.heartbeats_cut_off == 0 {
                         self.outages.report(Availability::Back);
                     }
+                }
+                "progress" => {
+                    node.may_lack_changes = parse::<Progress>(event.data.as_bytes())?.no_leader;
                 }
                 "lagged" => return Err(ended()),
                 _ => {}
@@ -458,19 +467,19 @@ impl NodeStream {
         Ok(())
     }
 
-    /// Fails for a node that has lost its leader: its stream would stay open, without changes.
+    /// Fails for a node that has lost its leader, or is behind: its stream would stay open, without changes.
     fn check_health(&mut self, heartbeat: &SseMessage) -> Result<()> {
         let status = parse::<HeartbeatBody>(heartbeat.data.as_bytes()).map(|it| it.status);
         let is_lost =
             status.is_ok_and(|it| is_cut_off(&it) || it.role == conclave_shared::Role::Removed);
-        self.heartbeats_cut_off = if is_lost {
+        self.heartbeats_cut_off = if is_lost || self.may_lack_changes {
             self.heartbeats_cut_off + 1
         } else {
             0
         };
         match self.heartbeats_cut_off >= HEARTBEATS_CUT_OFF {
             true => Err(Error::unavailable(format!(
-                "{} has no leader",
+                "{} has no leader, or is behind",
                 self.response.from
             ))),
             false => Ok(()),

@@ -296,7 +296,8 @@ async fn a_stream_from_a_revision_that_its_node_has_not_come_to_waits_for_it() {
     let (leader, behind) = (cluster.leader().await, cluster.followers().await[0]);
     links.cut(leader, behind);
     let missed = put(&cluster[leader], "k", "0").await;
-    let mut stream = open(&cluster[behind], &Subscription::all().since(missed)).await;
+    let request = Subscription::all().even_without_leader().since(missed);
+    let mut stream = open(&cluster[behind], &request).await;
     links.heal();
     let next = put(&cluster[leader], "k", "1").await;
     let seen = stream.expect("put", RECOVERED_WITHIN).await.json();
@@ -333,7 +334,8 @@ async fn a_new_leader_is_told_and_leaves_no_gap() {
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;
     let follower = cluster.followers().await[0];
-    let mut stream = open(&cluster[follower], &Subscription::all().request()).await;
+    let request = Subscription::all().even_without_leader().request();
+    let mut stream = open(&cluster[follower], &request).await;
     let before = put(&cluster[follower], "k", "1").await;
     assert_eq!(changes(&mut stream, 1).await[0].2, before);
     cluster[leader].kill();

@@ -144,8 +144,9 @@ test('an EventSource whose node is killed resumes without loss and without repea
     // The browser waits a second before it connects again: these it must get from the past.
     await write(20);
     await stream.first('put', ({ key }) => key === written.at(-1)[0]);
-    const { open } = await stream.state();
-    assert.equal(open, round + 1, 'it connects once after each kill');
+    // A node that is still starting closes the stream before `hello`.
+    const greetings = (await stream.seen()).filter(({ type }) => type === 'hello');
+    assert.equal(greetings.length, round + 1, 'it resumes once after each kill');
   }
   const puts = (await stream.seen()).filter(({ type }) => type === 'put');
   assert.deepEqual(puts.map(({ data }) => [data.key, data.revision]), written);

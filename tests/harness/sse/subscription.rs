@@ -13,6 +13,8 @@ pub struct Subscription {
     pub names_only: bool,
     /// Requests a snapshot instead of a 410 if the resume point has been compacted.
     pub snapshot: bool,
+    /// Keeps the stream on a node that is starting, has no leader or is behind.
+    pub stays_without_leader: bool,
 }
 
 impl Subscription {
@@ -47,6 +49,13 @@ impl Subscription {
     #[must_use]
     pub const fn or_snapshot(mut self) -> Self {
         self.snapshot = true;
+        self
+    }
+
+    /// Sends `require_leader=false`.
+    #[must_use]
+    pub const fn even_without_leader(mut self) -> Self {
+        self.stays_without_leader = true;
         self
     }
 
@@ -94,6 +103,9 @@ impl Subscription {
         }
         if self.snapshot {
             query.push("on_compacted=snapshot".to_owned());
+        }
+        if self.stays_without_leader {
+            query.push("require_leader=false".to_owned());
         }
         if !more.is_empty() {
             query.push(more.to_owned());

@@ -129,7 +129,8 @@ async fn a_full_follower_that_is_behind_ends_and_refuses_watches_unless_it_is_cu
     assert!(grpc.next::<WatchResponse>().await.created);
     let mut socket = websocket(address).await;
     read_until(&mut socket, "HTTP/1.1 101").await;
-    let mut native = connect(&cluster[full], &Request::get("/api/events?prefix=a")).await;
+    let native = Request::get("/api/events?prefix=a&require_leader=false");
+    let mut native = connect(&cluster[full], &native).await;
 
     let filler = Filler::fill(&[&cluster[full]]);
     fall_behind(&cluster[leader], &cluster[full]).await;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use conclave_tests::api::watch::{open, put};
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::http::assert_problem;
 use conclave_tests::sse::{EventStream, Subscription};
 use conclave_tests::{Cluster, Request, Writers, wait_for};
 
@@ -73,11 +75,40 @@ async fn a_node_that_has_much_to_catch_up_on_shows_the_newest_at_consistent_or_n
 }
 
 #[tokio::test]
+async fn a_cut_off_node_serves_watches_and_history_only_to_clients_that_accept_old_data() {
+    let cluster = Cluster::builder().links().start().await;
+    let leader = &cluster[cluster.leader().await];
+    let away = cluster.followers().await[0];
+    let node = &cluster[away];
+    let puts = Subscription::all().types(&["put"]);
+    let mut stream = open(node, &puts.request()).await;
+    stream.expect("hello", RECOVERED_WITHIN).await;
+    cluster.links().isolate(away);
+    let missed = put(leader, "w/missed", "x").await;
+
+    stream.ended_within(RECOVERED_WITHIN).await.unwrap();
+    let mut resumed = open(leader, &puts.after(stream.last_id())).await;
+    let change = resumed.expect("put", RECOVERED_WITHIN).await.json();
+    assert_eq!(change["revision"], missed);
+
+    let refused = node.get("/api/events").await;
+    assert_problem(&refused, 503, "no_leader");
+    assert!(refused.text().contains("require_leader=false"));
+    let mut stream = open(node, &puts.even_without_leader().request()).await;
+    stream.expect("hello", RECOVERED_WITHIN).await;
+    assert_problem(&node.get("/api/history").await, 503, "no_leader");
+    node.get("/api/history?level=stale")
+        .await
+        .expect_status(200);
+}
+
+#[tokio::test]
 async fn a_watcher_of_a_cut_off_leader_is_told_of_nothing_that_is_never_committed() {
     let cluster = Cluster::builder().links().start().await;
     let old = cluster.leader().await;
     let others = cluster.followers().await;
-    let request = Subscription::all().prefix("w/").types(&["put"]).request();
+    let puts = Subscription::all().prefix("w/").types(&["put"]);
+    let request = puts.even_without_leader().request();
     let mut stream = EventStream::expect_open(&cluster[old].http_address(), &request).await;
     stream.expect("hello", SLACK).await;
     cluster.links().isolate(old);

@@ -21,8 +21,8 @@ const MATCHED_WITHIN: Duration = Duration::from_secs(10);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Sixty probes run at once, and must leave the nodes time to work.
 const PROBE_PAUSE: Duration = Duration::from_millis(300);
-const STREAM: &str = "/api/events?types=put";
-const STRICT_STREAM: &str = "/api/events?types=put&require_leader=true";
+const STREAM: &str = "/api/events?types=put&require_leader=false";
+const STRICT_STREAM: &str = "/api/events?types=put";
 
 struct MonitoredCluster {
     served: ServedCluster,
@@ -142,7 +142,7 @@ impl MonitoredCluster {
     }
 
     /// Causes a fault, and checks the signals of all nodes, and the streams of the last failing one.
-    /// Returns that node's stream without `require_leader`.
+    /// Returns that node's stream with `require_leader=false`.
     async fn check(&self, failing: &[usize], fault: impl AsyncFnOnce()) -> EventStream {
         let node = *failing.last().expect("a failing node");
         let mut plain = self.open(node, STREAM).await;

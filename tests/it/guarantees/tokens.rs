@@ -158,7 +158,10 @@ async fn a_revocation_holds_on_a_joining_node_and_after_a_restart_without_a_quor
     cluster[1].add_args(["-join", &first]);
     cluster[1].spawn();
     let mut streams = Vec::new();
-    for target in ["/api/events?since=0&prefix=later", "/api/locks/l"] {
+    for target in [
+        "/api/events?since=0&prefix=later&require_leader=false",
+        "/api/locks/l",
+    ] {
         let request = Request::get(target)
             .header("Accept", "text/event-stream")
             .token(&early);

@@ -340,13 +340,14 @@ async fn a_watcher_keeps_its_stream_while_the_node_waits_long_to_join() {
     let [first, joining] = [0, 1].map(|index| cluster[index].http_address());
     cluster[1].add_args(["-join", &first]);
     cluster[1].spawn();
-    let request = Subscription::all().since(0);
+    let all = Subscription::all().even_without_leader();
+    let request = all.since(0);
     let open = async || match EventStream::open(&joining, &request).await {
         Ok(SseResponse::Stream(stream)) => Ok(stream),
         other => Err(format!("{other:?}")),
     };
     let mut stream = wait_for("a waiting stream", SOON, open).await;
-    let mut plans = WatcherPlan::each([("all", Subscription::all(), Break::Never)], 0, seed());
+    let mut plans = WatcherPlan::each([("all", all, Break::Never)], 0, seed());
     let watcher = Watcher::start(&[joining], plans.remove(0));
     // Longer than a watcher tolerates silence on a running stream.
     let item = stream.next(Duration::from_secs(13)).await;

@@ -43,10 +43,10 @@ fn plans(start: u64, seed: u64) -> Vec<WatcherPlan> {
             Break::Away,
         ),
         ("b, slowly", all().prefix("b/"), Break::Slowly),
-        ("stays connected", all(), Break::Never),
+        ("stays connected", all().even_without_leader(), Break::Never),
         (
             "stays connected, or a snapshot",
-            all().prefix("c/").or_snapshot(),
+            all().prefix("c/").or_snapshot().even_without_leader(),
             Break::Never,
         ),
         ("often", all().or_snapshot(), Break::Often),

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use conclave_client::{Conclave, StreamExt as _, Update};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::etcd::{JsonClient, ServedCluster};
@@ -77,20 +78,20 @@ async fn a_node_that_is_behind_is_unready_and_ends_only_streams_that_need_change
     assert!(node.get("/readyz").await.text().contains("is behind"));
     wait_status(etcd, "/health", 503, RECOVERED_WITHIN).await;
     assert_eq!(watch.next().await["error"]["message"], NO_LEADER);
-    let refused = node.get("/api/events?require_leader=true").await;
+    let refused = node.get("/api/events").await;
     assert_problem(&refused, 503, "no_leader");
 
     for path in [
         "/readyz?level=stale",
         "/api/keys/a?level=stale",
-        "/api/keys/a",
+        "/api/keys/a?level=default",
     ] {
         node.get(path).await.expect_status(200);
     }
     wait_status(etcd, "/health?serializable=true", 200, RECOVERED_WITHIN).await;
     let mut renewals = strict().stream("lease/keepalive", &[lease]).await;
     assert_eq!(renewals.next().await["TTL"], "600");
-    let read = node.get("/api/keys/a?level=consistent").await;
+    let read = node.get("/api/keys/a").await;
     assert_problem(&read, 503, "not_caught_up");
     let range = json!({"key": encode(b"a")});
     strict().refused("kv/range", &range, TIMED_OUT).await;
@@ -99,6 +100,20 @@ async fn a_node_that_is_behind_is_unready_and_ends_only_streams_that_need_change
     wait_status(&node.http_address(), "/readyz", 200, BEHIND_WITHIN).await;
     node.put("/api/keys/a", "2").await.expect_status(200);
     assert!(ordinary.next().await["events"].is_array());
+}
+
+#[tokio::test]
+async fn a_watch_of_the_client_crate_leaves_a_node_that_is_behind() {
+    let cluster = Cluster::builder().links().start().await;
+    let node = &cluster[block_entries(&cluster).await];
+    let applied = node.status_number("revision").await;
+    let client = Conclave::new(&node.http_address()).expect("a valid address");
+    let mut watch = client.watch("large/").resume(applied);
+    let update = tokio::time::timeout(BEHIND_WITHIN + RECOVERED_WITHIN, watch.next()).await;
+    match update.expect("an update from another node") {
+        Some(Ok(Update::Change(change))) => assert_eq!(change.key, "large/0"),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[tokio::test]
@@ -196,7 +211,7 @@ async fn a_burst_of_forwarded_reads_leaves_no_backlog() {
     let (leader, slow) = (cluster.leader().await, cluster.followers().await[0]);
     import(&cluster[leader], 1).await;
     cluster.assert_converged().await;
-    let (node, path) = (&cluster[slow], "/api/keys/large/0");
+    let (node, path) = (&cluster[slow], "/api/keys/large/0?level=default");
     let ordinary = node.get(path).await.expect_status(200);
     assert_eq!(ordinary.header("conclave-forwarded"), Some("true"));
 
@@ -228,14 +243,10 @@ async fn a_new_member_serves_nothing_until_it_has_the_data() {
     .await;
     let node = &cluster[added];
     let last = "/api/keys/large/11?level=stale";
-    for path in [last, "/api/keys?level=stale", "/api/history"] {
+    for path in [last, "/api/keys?level=stale", "/api/history?level=stale"] {
         assert_problem(&node.get(path).await, 503, "starting");
     }
-    assert_problem(
-        &node.get("/api/events?require_leader=true").await,
-        503,
-        "starting",
-    );
+    assert_problem(&node.get("/api/events").await, 503, "starting");
     let probe = node.get("/readyz?level=stale").await.expect_status(503);
     assert!(probe.text().contains("has not received"), "{probe:?}");
     wait_status(&etcd, "/health?serializable=true", 503, RECOVERED_WITHIN).await;

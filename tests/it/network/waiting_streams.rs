@@ -20,6 +20,10 @@ fn claim(name: &str) -> Request {
     Request::get(&format!("/api/locks/{name}")).header("Accept", "text/event-stream")
 }
 
+fn patient_watch() -> Request {
+    Subscription::all().even_without_leader().request()
+}
+
 /// Opens a stream as an `EventSource` does, and checks that it opens within `OPEN_WITHIN`.
 async fn open(node: &TestNode, request: &Request) -> EventStream {
     let began = Instant::now();
@@ -48,7 +52,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
     cluster[0].wait_says(&["is unreachable"]).await;
     let node = &cluster[0];
     let tansu = Request::get("/api/keys/a?stream=true").header("Accept", "text/event-stream");
-    let mut events = open(node, &Subscription::all().request()).await;
+    let mut events = open(node, &patient_watch()).await;
     let mut key = open(node, &tansu).await;
     let mut holder = open(node, &claim("l")).await;
     // Invalid requests and non-stream requests still get an error status.
@@ -85,7 +89,7 @@ async fn streams_of_a_node_that_starts_are_open_and_go_on_when_it_is_up() {
 async fn assert_comments(node: &TestNode) {
     let address = node.http_address();
     let mut connection = ClientSocket::open(&address).await.expect("a connection");
-    let request = Subscription::all().request().render(&address);
+    let request = patient_watch().render(&address);
     connection.send_raw(&request).await.expect("sent");
     let head = connection.read_head().await.expect("a head");
     assert_eq!(head.status, 200, "{head:?}");
@@ -138,8 +142,8 @@ async fn without_a_majority_locks_are_waited_for_and_who_leaves_claims_nothing()
     // A client that does not ask for an event stream gets the error status.
     let plain = Request::get("/api/locks/left").header("Accept", "*/*");
     assert_problem(&alone.send(&plain).await, 503, "no_leader");
-    // A change stream needs no leader.
-    let mut events = open(alone, &Subscription::all().request()).await;
+    // With `require_leader=false`, a change stream opens all the same.
+    let mut events = open(alone, &patient_watch()).await;
     let hello = events.expect("hello", SOON).await.json();
     assert!(hello["leader"].is_null(), "{hello}");
 

@@ -62,7 +62,8 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Fail
             )));
         }
     };
-    let requires_leader = params.is_on("require_leader")?;
+    // On a node that is cut off, an open stream would look healthy and lack the changes.
+    let requires_leader = params.take_switch("require_leader")?.unwrap_or(true);
     params.finish()?;
     let request = WatchRequest {
         filter: Filter::prefixes(kinds, prefixes),

@@ -57,7 +57,11 @@ pub(super) const ENCODING: Parameter = header(
 );
 
 pub(crate) const READ: &[Parameter] = &[
-    query("level", Level, "How fresh the data must be."),
+    query(
+        "level",
+        Level,
+        "How fresh the data must be. `consistent` by default.",
+    ),
     query("stale", Switch, "Short for `level=stale`."),
     query("consistent", Switch, "Short for `level=consistent`."),
     query(
@@ -141,12 +145,6 @@ pub(crate) const FORMAT: &[Parameter] = &[query(
     "The raw value, or JSON with the metadata.",
 )];
 
-const REQUIRE_LEADER: Parameter = query(
-    "require_leader",
-    Switch,
-    "End the stream when the node has no working leader.",
-);
-
 pub(crate) const KEY_READ: &[Parameter] = &[
     query(
         "children",
@@ -174,7 +172,11 @@ pub(crate) const KEY_READ: &[Parameter] = &[
         Switch,
         "Stream the key's changes in Tansu's format.",
     ),
-    REQUIRE_LEADER,
+    query(
+        "require_leader",
+        Switch,
+        "With `stream`: end the stream when the node has no working leader.",
+    ),
 ];
 
 pub(crate) const KEY_PUT: &[Parameter] = &[
@@ -287,11 +289,6 @@ pub(crate) const HISTORY: &[Parameter] = &[
         Text,
         "Only changes whose client label or lock owner contains this text.",
     ),
-    query(
-        "min_revision",
-        Number,
-        "Wait until the node has applied this revision.",
-    ),
 ];
 
 pub(crate) const RESUME: &[Parameter] = &[
@@ -325,7 +322,11 @@ pub(crate) const EVENTS: &[Parameter] = &[
         OneOf(&["snapshot"]),
         "Send the current state when the resume point is no longer kept.",
     ),
-    REQUIRE_LEADER,
+    query(
+        "require_leader",
+        Switch,
+        "End the stream when the node has no working leader, or is behind. True by default.",
+    ),
 ];
 
 pub(crate) const LOCK_NAME: &[Parameter] = &[query(

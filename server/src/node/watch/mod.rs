@@ -196,8 +196,10 @@ impl Node {
         self.check_has_data()?;
         let counted = self.count_watcher()?;
         if request.requires_leader && !self.gets_new_changes().await {
-            return Err(self
-                .no_leader("the stream requires a working leader, and a node that is not behind"));
+            return Err(self.no_leader(
+                "the stream requires a working leader, and a node that is not behind; \
+                 use another node, or add `require_leader=false`",
+            ));
         }
         let events = self.0.consensus.published().events().clone();
         let facts = self.facts();

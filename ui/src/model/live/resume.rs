@@ -431,7 +431,8 @@ impl Resume {
     }
 
     fn target(&self) -> String {
-        let mut target = String::from("/api/events?values=false&heartbeat=1s");
+        // The heartbeats of a node without a leader are how the dashboard shows an outage.
+        let mut target = String::from("/api/events?values=false&require_leader=false&heartbeat=1s");
         if let Some(cursor) = self.cursor {
             target.push_str(&format!("&since={cursor}"));
         }
