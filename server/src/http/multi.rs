@@ -39,11 +39,12 @@ impl From<Error> for Failure {
 
 /// Refuses leftover query parameters, with a hint about features that only `/api/keys` supports.
 pub(crate) fn finish(params: Params<'_>) -> Result<(), Failure> {
-    let unknown = |failure: Failure| Failure::invalid(format!("{}: {ELSEWHERE}", failure.detail()));
+    let unknown =
+        |failure: Failure| Failure::invalid(format!("{} ({ELSEWHERE})", failure.detail()));
     params.finish().map_err(unknown)
 }
 
-/// Ends the parameters of a read. Unknown ones are ignored, as for other keys. The options of
+/// Ends the parameters of a read of the compatibility API, which ignores unknown ones. The options of
 /// `/api/keys` are refused, because ignoring them would promise what these keys cannot do.
 pub(crate) fn finish_read(params: Params<'_>) -> Result<(), Failure> {
     const OTHERS: [&str; 12] = [

@@ -65,7 +65,7 @@ async fn try_read(edge: &Edge, uri: &Uri) -> Result<Response, Failure> {
             return Err(Failure::invalid(detail));
         }
     };
-    multi::finish_read(params)?;
+    multi::finish(params)?;
     let state = multi::state(edge, &key).await?;
     let values = state.values(&key);
     let shown = values.first().ok_or_else(|| multi::not_found(&key))?;
@@ -139,7 +139,7 @@ async fn list(edge: &Edge, mut params: Params<'_>) -> Result<Response, Failure> 
         limit: extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
         is_of_conflicts: params.is_on("conflicts")?,
     };
-    multi::finish_read(params)?;
+    multi::finish(params)?;
     let state = multi::state(edge, &listing.prefix).await?;
     let render = move || {
         let (body, last) = listing.page(&state)?;

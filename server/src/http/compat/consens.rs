@@ -5,8 +5,8 @@
 //!
 //! Differences from consens:
 //!
-//! - A path whose first segment belongs to another route is not a key. Use `/api/keys/{key}` for
-//!   such keys.
+//! - A path whose first segment belongs to another route, or is `leases`, `locks` or `txn`, is not a
+//!   key. Use `/api/keys/{key}` for such keys.
 //! - Without a majority the status is 503, not 410.
 //!
 //! Unlike the native API, this API has no `?key=`, because the path is always the key.

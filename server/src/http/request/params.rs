@@ -1,8 +1,8 @@
 //! Parses query parameters and form fields strictly, because guessing their meaning could lose
 //! data.
 //!
-//! Reading a parameter removes it. Duplicates and invalid escapes are errors. On writes, leftover
-//! parameters are errors too.
+//! Reading a parameter removes it. Duplicates and invalid escapes are errors. So are leftover
+//! parameters, on every route that calls [`Params::finish`].
 
 use std::borrow::Cow;
 
@@ -13,6 +13,8 @@ use crate::http::error::Failure;
 
 /// Maximum number of parameters per request.
 const MOST: usize = 64;
+/// The parameter that libraries such as jQuery add to get past caches. It has no meaning.
+const CACHE_BUSTER: &str = "_";
 
 /// The parameters of one request, in their order.
 #[derive(Debug, Default)]
@@ -140,14 +142,14 @@ impl<'q> Params<'q> {
         self.0.iter().any(|param| param.name == name)
     }
 
-    /// Refuses leftover parameters, so that no option of a write is silently ignored.
+    /// Refuses leftover parameters, so that no mistyped option is silently ignored.
     pub(crate) fn finish(self) -> Result<(), Failure> {
-        match self.0.first() {
+        match self.0.iter().find(|param| param.name != CACHE_BUSTER) {
             None => Ok(()),
             Some(param) => {
                 let name = &param.name;
                 Err(Failure::invalid(format!(
-                    "query parameter `{name}` is not supported by this route"
+                    "query parameter `{name}` is not supported by this route; correct or remove it"
                 )))
             }
         }

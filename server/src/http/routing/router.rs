@@ -204,8 +204,10 @@ impl Router {
         let decoded = decode_path(path.strip_prefix('/').unwrap_or(path))?;
         let first = first_segment(&decoded);
         if self.reserved.contains(&first) {
-            let detail = format!("there is no route `{path}`; {}", typos::advice(path));
-            return Err(Failure::new(ErrorCode::RouteNotFound, detail));
+            return Err(no_route(path, typos::advice(path)));
+        }
+        if typos::BELOW_API.contains(&first) {
+            return Err(no_route(path, &typos::missing_api(first, path)));
         }
         let hint = typos::hint(first, &self.reserved);
         let response = self.call(&self.fallback, edge, request)?;
@@ -216,6 +218,11 @@ impl Router {
             None => response,
         })
     }
+}
+
+fn no_route(path: &str, advice: &str) -> Failure {
+    let detail = format!("there is no route `{path}`; {advice}");
+    Failure::new(ErrorCode::RouteNotFound, detail)
 }
 
 fn first_segment(path: &str) -> &str {

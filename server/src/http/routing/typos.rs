@@ -5,6 +5,15 @@ use http::{HeaderName, HeaderValue};
 
 pub(super) const HINT: HeaderName = HeaderName::from_static("conclave-hint");
 
+/// Routes below `/api` whose names are never a key's first segment. A client that leaves `/api` out
+/// would take the stored key for a granted lock or lease, or for an applied transaction.
+pub(super) const BELOW_API: [&str; 3] = ["leases", "locks", "txn"];
+
+/// Returns what to do about a path whose first segment is in [`BELOW_API`].
+pub(super) fn missing_api(first: &str, path: &str) -> String {
+    format!("use `/api/{first}`, or `/api/keys{path}` for the key of this name")
+}
+
 /// Returns what to do about a reserved path that has no route.
 pub(super) fn advice(path: &str) -> &'static str {
     if path.starts_with("/api/locks/") {
@@ -16,8 +25,8 @@ pub(super) fn advice(path: &str) -> &'static str {
     "`GET /` lists all routes"
 }
 
-/// Returns a hint when a first segment resembles a reserved one, lacks `/api`, or is an API version
-/// such as etcd's `v2`.
+/// Returns a hint when a first segment resembles a reserved one or one of [`BELOW_API`], or is an
+/// API version such as etcd's `v2`.
 pub(super) fn hint(first: &str, reserved: &[&str]) -> Option<HeaderValue> {
     let first = first.to_ascii_lowercase();
     let is_version = first

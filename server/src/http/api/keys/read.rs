@@ -51,6 +51,7 @@ async fn read_key(
         return list::children(edge, key, params).await;
     }
     let options = extract::read_options(&mut params)?;
+    params.finish()?;
     let answer = match moment {
         None => {
             edge.reader(ReadNeed::Keys(key.leading_text()), &options)

@@ -47,7 +47,12 @@ pub(crate) async fn list(
 ) -> Result<Response, Failure> {
     let query = Query::parse(&mut params)?;
     let options = extract::read_options(&mut params)?;
-    if let Some(point) = past::point(&mut params, &query)? {
+    let point = past::point(&mut params, &query)?;
+    if params.take("format")?.is_some_and(|it| it != "json") {
+        return Err(Failure::invalid("a listing is JSON; remove `format`"));
+    }
+    params.finish()?;
+    if let Some(point) = point {
         return Box::pin(past::list(
             edge,
             query,
@@ -85,6 +90,7 @@ pub(crate) async fn children(
 ) -> Result<Response, Failure> {
     let options = extract::read_options(&mut params)?;
     let limit = extract::limit(&mut params)?;
+    params.finish()?;
     let requested_at = clock::now();
     let answer = edge
         .reader(ReadNeed::Keys(key.leading_text()), &options)
