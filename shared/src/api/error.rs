@@ -195,6 +195,8 @@ error_codes! {
     UnknownHost = "unknown_host", 421, retry: false, [Any];
     /// `Content-Encoding` is not gzip, deflate, br or identity.
     UnsupportedEncoding = "unsupported_encoding", 415, retry: false, [Body];
+    /// The rollback would leave its prefix without keys. `"allow_empty": true` allows that.
+    WouldEmptyFolder = "would_empty_folder", 409, retry: false, [Transaction];
     /// After the change no majority would be healthy. `?force=true` makes it anyway.
     WouldLoseQuorum = "would_lose_quorum", 409, retry: false, [Members];
     /// The request was sent to the Raft port. `detail` names the HTTP address.
