@@ -200,21 +200,20 @@ test('History says "No differences" only of equal values', async () => {
   }
 });
 
-test('restoring a version that had a lease or a TTL asks first', async () => {
+test('a restored version keeps its deadline, and one whose lease has ended is refused', async () => {
   const { id } = await call(node, 'POST', '/api/leases', { ttl_ms: 600_000 });
   await put('job?ttl=1h', 'timed');
   await put(`job?lease=${id}`, 'leased');
-  await call(node, 'DELETE', '/api/keys/job');
+  await call(node, 'DELETE', `/api/leases/${id}`);
   await visit('job', '&past=open');
   await by('history-restore').first().click();
-  await shows('dialog', `had lease ${id}`);
-  await page.keyboard.press('Escape');
-  await by('history-restore').last().click();
-  await shows('dialog', 'had a TTL of 1 h');
+  await shows('value-refused', 'lease has ended');
   await assert.rejects(record('job'), /404/);
-  await by('confirm').click();
+  await by('history-restore').last().click();
   await shows('value-refreshed', 'Restored');
-  assert.equal((await record('job')).value, 'timed');
+  const restored = await record('job');
+  assert.equal(restored.value, 'timed');
+  assert.ok(restored.ttl_ms > 3_000_000 && restored.ttl_ms <= 3_600_000);
 });
 
 test('a write keeps the loaded versions and the chosen pair', async () => {

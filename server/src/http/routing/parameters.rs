@@ -183,7 +183,7 @@ pub(crate) const KEY_PUT: &[Parameter] = &[
     query(
         "restore",
         Number,
-        "Restore the value that the key had at this revision. The body is ignored.",
+        "Restore the value that the key had at this revision, with its deadline or lease. The body is ignored.",
     ),
     query(
         "lease",
