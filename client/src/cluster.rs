@@ -1,5 +1,6 @@
 //! The handle of a cluster, and its settings.
 
+use std::env;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -12,7 +13,7 @@ use parking_lot::Mutex;
 use crate::address::Address;
 use crate::connection::Connections;
 use crate::members::Members;
-use crate::nested_locks::parse_guard;
+use crate::nested_locks::{parse_guard, surrounding_guards};
 use crate::tls::Verifier;
 use crate::{Error, ErrorKind, ReadLevel, Result};
 
@@ -66,6 +67,9 @@ impl Conclave {
     /// Returns a handle with the default settings. `addresses` is a list such as
     /// `n0:11000,n1:11000`; the other members are learned. Nothing is sent yet.
     ///
+    /// Under `conclave lock`, the handle is [guarded](Self::guarded) by that lock, unless it is built
+    /// with [`Builder::unguarded`].
+    ///
     /// # Errors
     ///
     /// An address is not valid.
@@ -84,6 +88,7 @@ impl Conclave {
             token_source: Box::new(|| None),
             certificates: None,
             is_direct: false,
+            is_guarded: true,
             on_retry: Box::new(|_| ()),
         }
     }
@@ -130,6 +135,7 @@ pub struct Builder {
     token_source: TokenSource,
     certificates: Option<Vec<u8>>,
     is_direct: bool,
+    is_guarded: bool,
     on_retry: RetryHandler,
 }
 
@@ -182,6 +188,13 @@ impl Builder {
         self
     }
 
+    /// Ignores a surrounding `conclave lock`, whose loss otherwise fails every write. For a program
+    /// that outlives the lock, and for a client of another cluster.
+    pub const fn unguarded(mut self) -> Self {
+        self.is_guarded = false;
+        self
+    }
+
     /// Calls `handler` with the error of each attempt that is followed by another.
     pub fn on_retry(mut self, handler: impl Fn(&Error) + Send + Sync + 'static) -> Self {
         self.on_retry = Box::new(handler);
@@ -192,7 +205,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// A setting is not valid, or a token or an `https://` address lacks certificates.
+    /// A setting or a surrounding lock's guard is not valid, or a token or an `https://` address lacks certificates.
     pub fn build(self) -> Result<Conclave> {
         let given = Address::list(&self.addresses)?;
         let verifiers = match &self.certificates {
@@ -210,6 +223,7 @@ impl Builder {
         if let Some(label) = &self.label {
             headers.insert("conclave-client", header_value("the label", label)?);
         }
+        let guards = surrounding_guards(|name| env::var(name).ok().filter(|_| self.is_guarded))?;
         let shared = SharedState {
             members: Mutex::new(Members::new(given)),
             connections: Connections::new(verifiers),
@@ -224,7 +238,7 @@ impl Builder {
         };
         Ok(Conclave {
             shared: Arc::new(shared),
-            guards: Arc::default(),
+            guards: guards.into(),
         })
     }
 }

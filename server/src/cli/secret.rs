@@ -190,7 +190,8 @@ impl CredentialFlags {
     /// Returns the settings of a client that logs in with `-token` if given, else with `-secret`,
     /// else not at all.
     pub(super) fn builder(&self, addresses: &str) -> Result<Builder, ToolError> {
-        let mut builder = Conclave::builder(addresses);
+        // The commands that write take their guards from flags, which `--unguarded` can turn off.
+        let mut builder = Conclave::builder(addresses).unguarded();
         if let Some(path) = &self.token {
             let token = TokenText::read(path).map_err(|error| ToolError::reading(path, &error))?;
             let path = path.clone();
