@@ -38,6 +38,24 @@ pub(crate) fn parse_guard(guard: &str) -> Option<(String, u64)> {
     Some((unescape(name.trim()), token.trim().parse().ok()?))
 }
 
+/// Returns the guards of the `conclave lock` commands around this process, the outermost first.
+pub(crate) fn surrounding_guards(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<String>> {
+    let Some(innermost) = variable("CONCLAVE_LOCK_GUARD").filter(|it| !it.is_empty()) else {
+        return Ok(Vec::new());
+    };
+    let outer = variable("CONCLAVE_OUTER_LOCK_GUARDS").unwrap_or_default();
+    let guards = outer.split_whitespace().chain([innermost.trim()]);
+    let checked = guards.map(|guard| {
+        parse_guard(guard).map(|_| guard.to_owned()).ok_or_else(|| {
+            let text = format!(
+                "the guard `{guard}` of a surrounding lock is not NAME;token=NUMBER; unset CONCLAVE_LOCK_GUARD"
+            );
+            Error::new(ErrorKind::Invalid, text)
+        })
+    });
+    checked.collect()
+}
+
 fn unescape(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }

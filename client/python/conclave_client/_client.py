@@ -21,8 +21,9 @@ from ._writes import Condition, Writer, surrounding_locks
 class Conclave:
     """A client. The defaults are CONCLAVE_ADDR, CONCLAVE_TOKEN_FILE and CONCLAVE_CACERT.
 
-    `timeout` is the time for one request with all its attempts. With `guarded`, a program that runs
-    under `conclave lock` can write only while that command holds its lock.
+    `timeout` is the time for one request with all its attempts. A program that runs under
+    `conclave lock` can write only while that command holds its lock. Pass `guarded=False` if the
+    program outlives the lock, or for a client of another cluster.
     """
 
     def __init__(
@@ -33,7 +34,7 @@ class Conclave:
         token_file: str | Path | None = None,
         cacert: str | Path | None = None,
         timeout: float = 10,
-        guarded: bool = False,
+        guarded: bool = True,
     ) -> None:
         if addresses is None:
             addresses = os.getenv("CONCLAVE_ADDR") or "localhost:11000"
@@ -46,12 +47,12 @@ class Conclave:
         # A program that calls `lead` in a loop gets one report of each outage.
         self._troubled_locks: set[str] = set()
 
-    def get(self, key: str, *, level: Level = "default") -> Record | None:
+    def get(self, key: str, *, level: Level = "consistent") -> Record | None:
         """Returns the key, or None if it does not exist."""
         fields = read_key(self._transport, key, level)
         return None if fields is None else parse_record(fields)
 
-    def list(self, prefix: str, *, level: Level = "default") -> Sequence[Record]:
+    def list(self, prefix: str, *, level: Level = "consistent") -> Sequence[Record]:
         """Returns all keys that start with `prefix`, in order and as of one revision."""
         return list_prefix(self._transport, prefix, level)[1]
 

@@ -2,6 +2,7 @@
 //! the faults of whole clusters.
 
 mod credentials;
+mod guards;
 mod listings;
 mod locks;
 mod proxy;

@@ -121,7 +121,7 @@ def check_surrounding_locks() -> None:
 
 
 def write_under_locks(lock_to_break: str) -> None:
-    guarded = Conclave(guarded=True)
+    guarded, unguarded = Conclave(), Conclave(guarded=False)
     revision = guarded.put("checks/key", b"\xff", if_revision=0, ttl=600, content_type="image/png")
     record = guarded.get("checks/key")
     assert record and (record.value, record.revision, record.content_type) == (b"\xff", revision, "image/png")
@@ -145,9 +145,8 @@ def write_under_locks(lock_to_break: str) -> None:
         ]
         for write in late_writes:
             raised(LockLost, write)
-    # A client that has not asked for fencing can still write.
-    assert cluster.delete("checks/key", if_value="kept")
-    cluster.put("checks/done", "")
+    assert unguarded.delete("checks/key", if_value="kept")
+    unguarded.put("checks/done", "")
 
 
 if sys.argv[1:]:

@@ -27,8 +27,8 @@ from conclave_client import (
 # A later version may add parameters by keyword, each with a default.
 PARAMETERS = {
     "__init__": "addresses=None, *, token=None, token_file=None, cacert=None, timeout=10",
-    "get": "key, *, level='default'",
-    "list": "prefix, *, level='default'",
+    "get": "key, *, level='consistent'",
+    "list": "prefix, *, level='consistent'",
     "put": "key, value, *, ttl=None, content_type=None, if_revision=None, if_value=None, fence=None, request_id=None",
     "delete": "key, *, if_revision=None, if_value=None, fence=None, request_id=None",
     "transaction": "*, conditions=(), then, otherwise=None, fence=None, request_id=None",

@@ -136,7 +136,13 @@ pub(super) struct DemoClients {
 
 impl DemoClients {
     pub(super) async fn start(addresses: &str) -> Result<Self> {
-        let client = |label: &str| Conclave::builder(addresses).label(label).build();
+        // A surrounding lock is in another cluster.
+        let client = |label: &str| {
+            Conclave::builder(addresses)
+                .unguarded()
+                .label(label)
+                .build()
+        };
         for (label, folder, keys) in REVISIONS {
             client(label)?
                 .transaction(transaction(folder, keys))
