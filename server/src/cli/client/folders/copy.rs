@@ -13,8 +13,8 @@ use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
-All changes are one revision. Values keep their types, and keys with a TTL or a lease are skipped.
-With -r, SOURCE/a becomes TARGET/a, and the other keys of TARGET stay.
+All changes are one revision. Values keep their types. A key with a TTL or a lease is refused.
+With -r, such keys are skipped, SOURCE/a becomes TARGET/a, and the other keys of TARGET stay.
 
 Examples:
   conclave cp staging/color prod/
@@ -191,12 +191,28 @@ async fn copy(flags: &CopyFlags, cluster: &Conclave, moves: bool) -> Result<Plan
         |key| flags.target_of(key),
         moves,
     );
+    if !flags.recursive {
+        refuse_skipping(&plan)?;
+    }
     if !flags.force {
         refuse_replacing(&plan)?;
     }
     // Taking a move back restores the source before it deletes the target.
     let folders: &[&str] = if moves { &[source, target] } else { &[target] };
     writing::carry_out(&flags.plan, cluster, &plan, &[], folders).await
+}
+
+/// Success would tell a script that the one key has been copied or moved.
+fn refuse_skipping(plan: &Plan) -> Result<(), ToolError> {
+    let mut entries = plan.entries.iter();
+    let Some(skipped) = entries.find(|it| matches!(it.action, PlanAction::Skip(_))) else {
+        return Ok(());
+    };
+    let text = format!(
+        "nothing was changed: `{}` has a TTL or a lease; to copy the value, use `conclave get` and `conclave put`",
+        key_name::shown(&skipped.key)
+    );
+    Err(ToolError::new(Status::No, text))
 }
 
 /// Equal targets are allowed, so that an interrupted run can continue.
