@@ -129,8 +129,8 @@ test('a deletion names what stays and what has changed, and survives lost respon
   await page.route('**/api/rollback', lose, { times: 1 });
   await confirm('4 deleted.');
   await by('toast-undo').click();
-  await confirm('3 added. Skipped 1 key with a TTL or lease.');
-  assert.deepEqual(await stored('del/'), ['del/0=value 0', 'del/1=newer', 'del/2=value 2']);
+  await confirm('4 added.');
+  assert.deepEqual(await stored('del/'), ['del/0=value 0', 'del/1=newer', 'del/2=value 2', 'del/ttl=v']);
 });
 
 test('parts ask before leaving, can be stopped, and are undone together', async (t) => {

@@ -207,7 +207,7 @@ fn deletion_fields(run: PlanRun, typed: RwSignal<String>) -> AnyView {
             disabled=move || run.phase.get() != PlanPhase::Waiting
         >
             <Check
-                label="Also delete keys with a TTL or lease. Undo will not bring them back."
+                label="Also delete keys with a TTL or lease. Undo will not bring back those with a lease."
                 testid="plan-temporary"
                 checked=run.takes_temporary
                 on_change=choose

@@ -147,7 +147,8 @@ impl PlanJob {
         let mut outline = PlanOutline::default();
         match &self.origin {
             PlanOrigin::Rollback(scope) => {
-                outline.add_rollback(scope.clone(), dry_run(scope, true).await?)
+                let reply = dry_run(scope, true).await.map_err(explain_emptying)?;
+                outline.add_rollback(scope.clone(), reply)
             }
             PlanOrigin::Revisions(revisions) => {
                 for revision in revisions.iter().rev() {
@@ -162,7 +163,8 @@ impl PlanJob {
                 for value in keys.values_mut().filter(|it| it.is_temporary) {
                     value.is_temporary = false;
                     outline.note =
-                        "Undo will not bring back the keys with a TTL or lease.".to_owned();
+                        "Undo will not bring back keys with a lease, or whose TTL has ended."
+                            .to_owned();
                 }
                 add_permitted(&mut outline, Plan::between(keys, KeySet::new(), true))?
             }
@@ -181,6 +183,16 @@ fn dry_run(
         .text(&scope.json(is_in_parts, None, None))
         .timeout(READ_MS)
         .json()
+}
+
+/// The node's own advice names a field of the API.
+fn explain_emptying(why: ApiError) -> ApiError {
+    if why.code() != Some(ErrorCode::WouldEmptyFolder) {
+        return why;
+    }
+    ApiError::NotAllowed(
+        "The folder had no keys at that point, so the rollback would empty it. If you mean that, delete the folder.".to_owned(),
+    )
 }
 
 /// Checks the token and the limits first, so that no later part is refused after the first is written.

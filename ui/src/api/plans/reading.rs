@@ -113,7 +113,11 @@ pub(super) async fn undo_except(revision: u64, names: &[String]) -> Result<Plan,
                 escape(&prefix)
             );
             let page: DiffPage = FetchRequest::get(target).timeout(READ_MS).json().await?;
-            for diff in page.keys.into_iter().filter(|it| !names.contains(&it.key)) {
+            for mut diff in page.keys.into_iter().filter(|it| !names.contains(&it.key)) {
+                // As in the node's rollback, a TTL that the revision gave to a key is taken back too.
+                if let Some(record) = &mut diff.after {
+                    record.ttl_ms = None;
+                }
                 let id = key_id::of_fields(&diff.key, diff.key_base64.as_deref());
                 for (keys, record) in [(&mut current, diff.after), (&mut wanted, diff.before)] {
                     if let Some(value) = record.map(value_of) {

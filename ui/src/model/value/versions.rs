@@ -1,10 +1,6 @@
-//! A key's loaded versions: how pages of them join, the value before the oldest one, and what
-//! restoring one would lose.
+//! A key's loaded versions: how pages of them join, and the value before the oldest one.
 
 use conclave_shared::{Envelope, KeyHistory, KeyVersion};
-
-use super::record::KeyRecord;
-use crate::model::text::age;
 
 /// The `change` of the version that [`replaced_version`] makes.
 const REPLACED: &str = "earlier value";
@@ -57,11 +53,7 @@ pub fn replaced_revision(page: &KeyHistory, before: Option<u64>) -> Option<u64> 
 /// Makes a last version of the record at [`replaced_revision`]. The version has that revision,
 /// because the revision of the record's own write can no longer be read or restored.
 #[must_use]
-pub fn replaced_version(revision: u64, mut record: Envelope) -> KeyVersion {
-    // The node reports the time that would be left now, not the TTL that was written.
-    if record.ttl_ms.is_some() {
-        record.ttl_ms = Some(0);
-    }
+pub fn replaced_version(revision: u64, record: Envelope) -> KeyVersion {
     KeyVersion {
         revision,
         wall_time_ms: 0,
@@ -78,30 +70,6 @@ pub fn is_replaced(version: &KeyVersion) -> bool {
     version.change == REPLACED
 }
 
-/// Warns that a restore makes a key permanent, if the version or the current value expires.
-#[must_use]
-pub fn restore_warning(
-    lease: Option<&str>,
-    ttl_ms: Option<u64>,
-    current: Option<&KeyRecord>,
-) -> Option<String> {
-    let expiry = |lease: Option<&str>, ttl_ms: Option<u64>| match lease {
-        Some(id) => Some(format!("lease {id}")),
-        None if ttl_ms == Some(0) => Some("a TTL".to_owned()),
-        None => Some(format!("a TTL of {}", age(ttl_ms?))),
-    };
-    let (subject, expiry) = match expiry(lease, ttl_ms) {
-        Some(expiry) => ("This version had", expiry),
-        None => (
-            "The key has",
-            expiry(current?.lease.as_deref(), current?.ttl_ms)?,
-        ),
-    };
-    Some(format!(
-        "{subject} {expiry}. The restored key has no TTL or lease, and never expires."
-    ))
-}
-
 /// Says what a version did to its key, in the words of Events.
 #[must_use]
 pub fn verb(version: &KeyVersion) -> &'static str {
@@ -116,7 +84,7 @@ pub fn verb(version: &KeyVersion) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::record::RecordStamps, *};
+    use super::*;
 
     fn page(revisions: &[u64], more: bool) -> KeyHistory {
         let version = |revision: &u64| KeyVersion {
@@ -178,32 +146,13 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_value_claims_no_length_for_its_ttl() {
+    fn a_replaced_value_has_the_revision_that_can_be_read() {
         let record = Envelope {
             mod_revision: 2,
-            ttl_ms: Some(1_234),
             ..Envelope::default()
         };
         let version = replaced_version(4, record);
         assert!(is_replaced(&version));
         assert_eq!(version.revision, 4);
-        let warning = restore_warning(None, version.record.unwrap().ttl_ms, None).unwrap();
-        assert!(warning.starts_with("This version had a TTL."), "{warning}");
-    }
-
-    #[test]
-    fn a_restore_warns_of_an_expiry_on_either_side() {
-        let mut current = KeyRecord::new(Vec::new(), String::new(), RecordStamps::default());
-        assert_eq!(restore_warning(None, None, None), None);
-        assert_eq!(restore_warning(None, None, Some(&current)), None);
-        current.lease = Some("7".to_owned());
-        for (lease, ttl_ms, start) in [
-            (Some("5"), None, "This version had lease 5."),
-            (None, Some(0), "This version had a TTL"),
-            (None, None, "The key has lease 7."),
-        ] {
-            let warning = restore_warning(lease, ttl_ms, Some(&current)).unwrap();
-            assert!(warning.starts_with(start), "{warning}");
-        }
     }
 }

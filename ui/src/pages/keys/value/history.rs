@@ -138,7 +138,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
         work.write_off()
             .or_else(|| is_current.then(|| "This is the current version.".to_owned()))
     };
-    let restore = version.record.map(|Envelope { lease, ttl_ms, .. }| {
+    let restore = version.record.is_some().then(|| {
         view! {
             <Button
                 label="Restore"
@@ -146,7 +146,7 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
                 name=format!("Restore {}", grouped(revision))
                 writes=true
                 off
-                on_click=move || write::restore(work, revision, lease.as_deref(), ttl_ms)
+                on_click=move || write::restore(work, revision)
             />
         }
     });

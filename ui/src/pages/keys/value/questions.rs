@@ -22,18 +22,8 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(super) enum PaneQuestion {
     Delete(Arc<KeyRecord>),
-    InvalidSyntax {
-        over: u64,
-        fault: SyntaxLoss,
-    },
-    Name {
-        over: u64,
-    },
-    Restore {
-        revision: u64,
-        over: u64,
-        warning: String,
-    },
+    InvalidSyntax { over: u64, fault: SyntaxLoss },
+    Name { over: u64 },
     Ttl(Arc<KeyRecord>),
 }
 
@@ -53,20 +43,6 @@ pub(super) fn dialog(shown: ValueView, question: PaneQuestion) -> AnyView {
             "primary",
             syntax_warning(fault, untrack(|| shown.is_hidden())),
             Box::new(move || write::save_signed(work, over)),
-        ),
-        PaneQuestion::Restore {
-            revision,
-            over,
-            warning: text,
-        } => (
-            "Restore as permanent",
-            "danger-button",
-            warning(
-                "Restore as a permanent key?",
-                text,
-                "If the key is an etcd lock or election, it blocks other clients until you delete it.",
-            ),
-            Box::new(move || write::restore_unchecked(work, revision, over)),
         ),
     };
     let close = move || work.question.set(None);

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use conclave_shared::{api::multi::MultiValue, limits};
 use leptos::prelude::*;
 
-use super::{forms::FormDrafts, write::keep_expiry};
+use super::{
+    forms::FormDrafts,
+    write::{has_expired, keep_expiry},
+};
 use crate::{
     api::{multi, write::ApiWrite},
     browser::from_base64,
@@ -85,14 +88,12 @@ impl UndoableSave {
 async fn undo_key(id: &str, revision: u64, replaced: Option<&KeyRecord>) -> Result<bool, ApiError> {
     let write = match replaced {
         None => ApiWrite::delete(id),
-        // The etcd API stores values that a put refuses. The history has them, but without expiry.
-        Some(old)
-            if old.bytes.len() > limits::VALUE_BYTES
-                && old.lease.is_none()
-                && old.ttl_ms.is_none() =>
-        {
-            ApiWrite::restore(id, old.revision)
+        Some(old) if has_expired(old) => {
+            let why = "The TTL of the earlier value has ended.".to_owned();
+            return Err(ApiError::NotAllowed(why));
         }
+        // The etcd API stores values that a put refuses. The history has them.
+        Some(old) if old.bytes.len() > limits::VALUE_BYTES => ApiWrite::restore(id, old.revision),
         Some(old) => {
             let write = ApiWrite::put(id)
                 .content_type(&old.content_type)

@@ -29,7 +29,6 @@ use crate::{
             editing::{Deletion, RemoteEdit, SaveState},
             record::{KeyRecord, RecordStamps},
             syntax::SyntaxLoss,
-            versions::restore_warning,
         },
     },
     parts::toast,
@@ -198,6 +197,11 @@ pub(super) fn keep_expiry(write: ApiWrite, base: Option<&KeyRecord>) -> ApiWrite
     }
 }
 
+/// Returns true if the record's TTL has ended since it was read.
+pub(super) fn has_expired(record: &KeyRecord) -> bool {
+    record.ttl_left_ms(clock()) == Some(0)
+}
+
 /// Compares the draft with the current value.
 pub(super) async fn compare(work: KeyEditor) {
     match values::value(&work.key()).await {
@@ -242,18 +246,14 @@ pub(super) fn undo(work: KeyEditor) {
     let Some(Deletion { record, .. }) = deleted else {
         return;
     };
+    if has_expired(&record) {
+        let sentence = "Undo failed: the key's TTL has ended.".to_owned();
+        return work.update(|state| state.saving = SaveState::Refused(sentence));
+    }
     // The etcd API stores keys and values that a put refuses. Those come back from the history.
     let is_refused =
         record.bytes.len() > limits::VALUE_BYTES || key_id::why_not_editable(&work.key()).is_some();
     let write = if is_refused {
-        if record.lease.is_some() || record.ttl_ms.is_some() {
-            return restore(
-                work,
-                record.revision,
-                record.lease.as_deref(),
-                record.ttl_ms,
-            );
-        }
         ApiWrite::restore(&work.key(), record.revision)
     } else {
         let write = ApiWrite::put(&work.key())
@@ -282,20 +282,8 @@ pub(super) fn undo(work: KeyEditor) {
 }
 
 /// Restores the version at `revision`, unless the key has changed since it was opened.
-/// Asks first if that version's lease or TTL, or the key's present one, would be lost.
-pub(super) fn restore(work: KeyEditor, revision: u64, lease: Option<&str>, ttl_ms: Option<u64>) {
+pub(super) fn restore(work: KeyEditor, revision: u64) {
     let over = work.state.read_untracked().known_revision();
-    match restore_warning(lease, ttl_ms, work.opened().as_deref()) {
-        Some(warning) => work.question.set(Some(PaneQuestion::Restore {
-            revision,
-            over,
-            warning,
-        })),
-        None => restore_unchecked(work, revision, over),
-    }
-}
-
-pub(super) fn restore_unchecked(work: KeyEditor, revision: u64, over: u64) {
     let write = ApiWrite::restore(&work.key(), revision).cas(over);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
