@@ -26,7 +26,8 @@ impl Conclave {
     }
 
     /// Makes the keys that start with `prefix` what they were at a revision, a time or an age.
-    /// Keys that were created since are deleted. Keys with a TTL or a lease are skipped.
+    /// Keys that were created since are deleted. A TTL keeps its original deadline, and keys with a
+    /// lease are skipped. If no key would be left, the error is `would_empty_folder`.
     pub fn rollback(&self, prefix: &str, to: impl Into<RevisionOrTime>) -> Rollback {
         let mut rollback = Rollback::new(self);
         (rollback.body.prefix, rollback.body.to) = (Some(prefix.to_owned()), Some(to.into()));
@@ -78,7 +79,7 @@ pub struct DifferingKeys {
 pub struct DifferingKey {
     /// How `after` differs from `before`.
     pub change: Difference,
-    /// One of the records has a TTL or a lease, so a rollback leaves the key alone.
+    /// One of the records has a TTL or a lease.
     pub is_skipped: bool,
     /// `None` if the key was added.
     pub before: Option<Record>,
@@ -167,6 +168,12 @@ impl Rollback {
     /// Confirms that the empty prefix is meant.
     pub const fn all(mut self) -> Self {
         self.body.all = true;
+        self
+    }
+
+    /// Allows a point at which the prefix had no keys, so that all are deleted. Needs nodes of 0.9.0.
+    pub const fn allow_empty(mut self) -> Self {
+        self.body.allow_empty = true;
         self
     }
 

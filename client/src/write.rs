@@ -54,7 +54,8 @@ impl Conclave {
         )
     }
 
-    /// Stores the value again that the key had at `revision`.
+    /// Stores the value again that the key had at `revision`, with its deadline or its lease. If
+    /// that has ended, the error is `key_not_found` or `lease_gone`.
     pub fn restore(&self, key: &str, revision: u64) -> WriteRequest {
         self.restore_bytes(key.as_bytes(), revision)
     }

@@ -76,7 +76,7 @@ RW GET /api/diff?prefix=a&from=0
 rwRW GET /api/usage?prefix=a/
 RW GET /api/usage
 wW POST /api/rollback {"prefix":"a/","to":"0s"}
-wW POST /api/rollback?dry_run=true {"prefix":"a/","to":0}
+wW POST /api/rollback?dry_run=true {"prefix":"a/","to":0,"allow_empty":true}
 W POST /api/rollback {"all":true,"to":"0s"}
 wWo POST /api/rollback {"revision":0}
 RW GET /api/keys?contains=a

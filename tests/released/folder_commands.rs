@@ -121,6 +121,7 @@ const DOUBTFUL: &[(&str, Printed)] = &[
     ("mirror absent first --once", Numbers),
     ("mirror staging emptied --once", Numbers),
     ("rollback staging --to {empty}", Numbers),
+    ("rollback staging --to {empty} --allow-empty", Numbers),
     ("ls staging/ -r", Exact),
     ("mirror staging emptied --once", Numbers),
     ("rollback absent --to {empty}", Numbers),

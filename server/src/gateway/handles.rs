@@ -144,6 +144,14 @@ impl DataReader {
         self.0.changes_at(revision).await
     }
 
+    pub(crate) async fn first_changes(
+        &self,
+        after: u64,
+        upto: u64,
+    ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
+        self.0.first_changes(after, upto).await
+    }
+
     pub(crate) async fn not_deleted_between(
         &self,
         keys: BTreeSet<Key>,

@@ -70,7 +70,7 @@ pub struct KeyDiff {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
     pub change: Difference,
-    /// One of the records has a TTL or a lease, so a rollback leaves the key alone.
+    /// One of the records has a TTL or a lease.
     pub skipped: bool,
     /// The record at `from`; null if the key was added.
     pub before: Option<Envelope>,
@@ -89,6 +89,10 @@ pub struct RollbackRequest {
     pub to: Option<RevisionOrTime>,
     /// Confirms an empty or absent `prefix`, which means all keys.
     pub all: bool,
+    /// Allows a rollback to a point at which the prefix had no keys, which deletes all of them.
+    // A node of 0.8.0 refuses this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_empty: bool,
     /// The revision to take back as a whole.
     pub revision: Option<u64>,
     /// The `seen` of a dry run or of the first part. The rollback fails if its plan has changed since.
@@ -108,7 +112,8 @@ pub struct PlanSummary {
     pub added: u64,
     pub changed: u64,
     pub removed: u64,
-    /// Number of keys that differ but are left alone, because they have or had a TTL or a lease.
+    /// Number of keys that differ but are left alone. A rollback skips a key that has or had a
+    /// lease, or whose earlier TTL has ended. Other plans skip every key with a TTL or a lease.
     pub skipped: u64,
     /// The first 1,000 of them.
     pub skipped_keys: Vec<String>,

@@ -1,8 +1,8 @@
 //! Plans: the difference between two sets of keys, written as transactions with a condition on the
 //! revision of every key.
 //!
-//! This module has the rules, which the server applies to its own records. [`Plan`] applies them to
-//! the keys that a client has listed.
+//! This module has the rules, which [`Plan`] applies to the keys that a client has listed. Only a
+//! rollback writes keys with a TTL, because only a node has their deadlines.
 
 mod key_sets;
 mod nested_json;

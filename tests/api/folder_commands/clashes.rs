@@ -1,5 +1,6 @@
 //! Another client writes between a command's plan and its transaction.
 
+use conclave_tests::api::leases::{HOUR_MS, grant};
 use conclave_tests::cluster::run::Exit;
 use conclave_tests::tools::run;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -70,7 +71,7 @@ async fn of_two_applies_the_later_one_writes_nothing_and_names_its_id() {
     assert_eq!(shell.keys().await, "p/a=0 p/b=2");
     shell.refuses(line, 1, "a new --id").await;
     let exit = shell
-        .overtaken("rollback p --to 0 --id back", "put p/a 3", 1)
+        .overtaken("rollback p --to 0 --allow-empty --id back", "put p/a 3", 1)
         .await;
     assert!(exit.stderr.contains("in place of `back`"), "{exit:?}");
 }
@@ -94,7 +95,9 @@ async fn a_new_key_fails_a_pruning_apply_and_its_repetition() {
 async fn skipped_keys_and_equal_values_are_no_clash() {
     let shell = with_sources().await;
     let rollback = format!("rollback p --to {}", shell.revision().await);
-    for other in ["put p/b 0", "put p/live 1 --ttl 1h", "put px 1"] {
+    let lease = grant(&shell.cluster[0], HOUR_MS).await;
+    let leased = format!("put p/live 1 --lease {lease}");
+    for other in ["put p/b 0", &leased, "put px 1"] {
         shell.overtaken("apply one.env p --prune", other, 0).await;
         shell.overtaken(&rollback, other, 0).await;
     }

@@ -133,12 +133,10 @@ async fn slips_are_pointed_out_and_skipped_keys_are_no_drift() {
             .contains("a/worker")
     );
     shell.run("diff a --from 0 --to now", 1).await;
-    for line in [
-        "rollback a/key --to 0",
-        "history --prefix typo",
-        "mirror typo live --once",
-    ] {
+    for line in ["history --prefix typo", "mirror typo live --once"] {
         shell.refuses(line, 0, "has no keys").await;
     }
+    shell.refuses("rollback a/key --to 0", 65, "undo").await;
+    shell.run("rollback typo --to 0 --allow-empty", 0).await;
     shell.refuses("apply - a", 65, "pipe").await;
 }

@@ -43,7 +43,7 @@ async fn an_exact_repetition_has_no_warning() {
         "apply s p --prune",
         "cp -r p q",
         "mv -r p r",
-        "rollback p --to 1h",
+        "rollback p --to 1h --allow-empty",
     ];
     for (id, line) in lines.iter().enumerate() {
         let line = format!("{line} --id {id}");

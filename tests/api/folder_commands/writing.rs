@@ -1,5 +1,6 @@
 //! Plans that fit into one transaction.
 
+use conclave_tests::api::leases::{HOUR_MS, grant};
 use conclave_tests::cluster::run::run_in;
 use conclave_tests::secured::secret_at;
 use conclave_tests::tools::{DONE_WITHIN, run, text};
@@ -44,7 +45,8 @@ async fn apply_is_one_revision_and_its_printed_command_takes_it_back() {
 async fn a_rollback_can_be_tried_and_taken_back() {
     let shell = FolderShell::start(&[]).await;
     let good = shell.put("app/a", "1").await;
-    for key in ["app/a", "app/b", "app/live?ttl=1h", "apple"] {
+    let live = format!("app/live?lease={}", grant(&shell.cluster[0], HOUR_MS).await);
+    for key in ["app/a", "app/b", &live, "apple"] {
         shell.put(key, "2").await;
     }
     let (before, line) = (shell.keys().await, format!("rollback app --to {good}"));
@@ -67,22 +69,19 @@ async fn a_rollback_can_be_tried_and_taken_back() {
 }
 
 #[tokio::test]
-async fn a_rollback_that_deletes_every_key_warns_or_is_refused() {
+async fn a_rollback_that_would_empty_a_folder_needs_its_flag() {
     let shell = FolderShell::start(&[]).await;
-    let early = shell.put("app/live?ttl=1h", "1").await;
+    let lease = grant(&shell.cluster[0], HOUR_MS).await;
+    let early = shell.put(&format!("app/live?lease={lease}"), "1").await;
     let good = shell.put("app/a", "1").await;
     shell.put("app/b", "1").await;
-    for target in [&format!("app --to {early}"), "app --to 1h", "absent --to 0"] {
+    for to in [&early.to_string(), "1h", "1h --dry-run", "0 --parts"] {
         shell
-            .refuses(&format!("rollback {target} --non-empty"), 65, "no keys")
+            .refuses(&format!("rollback app --to {to}"), 65, "--allow-empty")
             .await;
     }
-    let partly = shell
-        .run(&format!("rollback app --to {good} --non-empty"), 0)
-        .await;
-    assert!(!partly.stderr.contains("warning"), "{partly:?}");
-    let wholly = shell.run(&format!("rollback app --to {early}"), 0).await;
-    assert!(wholly.stderr.contains("--non-empty"), "{wholly:?}");
+    shell.run(&format!("rollback app --to {good}"), 0).await;
+    shell.run("rollback app --to 1h --allow-empty", 0).await;
     assert_eq!(shell.keys().await, "app/live=1");
 }
 
@@ -99,6 +98,9 @@ async fn keys_and_folders_are_copied_and_moved() {
         "application/json"
     );
     shell.refuses("cp a/x ab/", 1, "--force").await;
+    for line in ["mv a/live b", "cp -f a/x a/live"] {
+        shell.refuses(line, 1, "`a/live` has a TTL").await;
+    }
     shell.refuses("mv -r a ab", 1, "`ab/x`").await;
     let moved = shell.run("mv -rf a ab", 0).await;
     assert!(moved.stdout.contains("skipped\ta/live"), "{moved:?}");

@@ -1,5 +1,6 @@
 //! The routes for whole folders: diff, rollback, usage, and the search in values.
 
+mod lifetimes;
 mod properties;
 mod reads;
 mod rollbacks;

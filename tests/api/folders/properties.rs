@@ -17,16 +17,50 @@ const KEYS: [&[u8]; 9] = [
     b"a", b"a/", b"a/1", b"a/2", b"a/b/1", b"a/b/2", b"a/\xff", b"a0", b"/b",
 ];
 
-/// A value, its type, and whether it has a TTL or a lease.
-type ListedValue = (Vec<u8>, String, bool);
+/// A value, its type, whether it has a TTL, and whether it has a lease.
+type ListedValue = (Vec<u8>, String, bool, bool);
 type ListedKeys = BTreeMap<Vec<u8>, ListedValue>;
+/// One key at the target of a rollback, and now.
+type KeySides = [Option<(Vec<u8>, ListedValue)>; 2];
 
 fn entry(record: Record) -> (Vec<u8>, ListedValue) {
-    let is_temporary = record.ttl.is_some() || record.lease.is_some();
+    let (has_ttl, is_leased) = (record.ttl.is_some(), record.lease.is_some());
     (
         record.key_bytes().to_vec(),
-        (record.value.into(), record.content_type, is_temporary),
+        (record.value.into(), record.content_type, has_ttl, is_leased),
     )
+}
+
+/// A diff does not tell a TTL from a lease.
+fn is_in_diff(sides: &KeySides) -> bool {
+    let [one, other] = sides.each_ref().map(|side| {
+        let (_, (value, kind, has_ttl, is_leased)) = side.as_ref()?;
+        Some((value, kind, *has_ttl || *is_leased))
+    });
+    one != other
+}
+
+/// Returns the keys after a rollback, those that differ, and the number of skipped ones.
+fn modelled(now: &ListedKeys, then: &ListedKeys, prefix: &str) -> (ListedKeys, Vec<KeySides>, u64) {
+    let (mut expected, mut differences, mut skipped) = (now.clone(), BTreeMap::new(), 0);
+    for key in KEYS
+        .into_iter()
+        .filter(|key| key.starts_with(prefix.as_bytes()) && then.get(*key) != now.get(*key))
+    {
+        let sides = [then, now].map(|keys| keys.get(key).map(|it| (key.to_vec(), it.clone())));
+        if sides
+            .iter()
+            .flatten()
+            .any(|(_, (.., is_leased))| *is_leased)
+        {
+            skipped += 1;
+        } else {
+            expected.remove(key);
+            expected.extend(sides[0].clone());
+        }
+        differences.insert(key, sides);
+    }
+    (expected, differences.into_values().collect(), skipped)
 }
 
 async fn listed(client: &Conclave) -> (u64, ListedKeys) {
@@ -80,25 +114,7 @@ async fn a_rollback_gives_the_earlier_listing_and_can_be_taken_back() {
             &past[random.below(past.len())],
             random.pick(&["a/", "a/b/", "a", ""]),
         );
-        let (mut expected, mut differences, mut skipped) = (before.clone(), BTreeMap::new(), 0);
-        for key in KEYS
-            .into_iter()
-            .filter(|key| key.starts_with(prefix.as_bytes()) && then.get(*key) != before.get(*key))
-        {
-            let sides =
-                [then, &before].map(|keys| keys.get(key).map(|it| (key.to_vec(), it.clone())));
-            if sides
-                .iter()
-                .flatten()
-                .any(|(_, (.., is_temporary))| *is_temporary)
-            {
-                skipped += 1;
-            } else {
-                expected.remove(key);
-                expected.extend(sides[0].clone());
-            }
-            differences.insert(key, sides);
-        }
+        let (expected, differences, skipped) = modelled(&before, then, prefix);
         let diff = client
             .diff(prefix, *to)
             .next_page()
@@ -109,12 +125,24 @@ async fn a_rollback_gives_the_earlier_listing_and_can_be_taken_back() {
         let diff = diff
             .into_iter()
             .map(|it| [it.before.map(entry), it.after.map(entry)]);
-        assert!(diff.eq(differences.into_values()), "round {round}");
-        let done = client.rollback(prefix, *to).all().send().await.unwrap();
-        assert_eq!(
-            (done.summary.skipped, done.written, done.revision > now),
-            (skipped, expected != before, expected != before)
+        assert!(
+            diff.eq(differences.into_iter().filter(is_in_diff)),
+            "round {round}"
         );
+        let done = client
+            .rollback(prefix, *to)
+            .all()
+            .allow_empty()
+            .send()
+            .await
+            .unwrap();
+        // A listing does not show whether two TTLs have the same deadline.
+        let may_renew = before.values().any(|(_, _, has_ttl, _)| *has_ttl);
+        assert_eq!(
+            (done.summary.skipped, done.revision > now),
+            (skipped, done.written)
+        );
+        assert!(done.written == (expected != before) || (done.written && may_renew));
         past.extend([(now, before.clone()), (done.revision, expected)]);
         assert!(past.last() == Some(&listed(&client).await), "round {round}");
         if done.written && !random.one_in(3) {

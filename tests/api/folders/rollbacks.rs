@@ -1,5 +1,6 @@
 //! `POST /api/rollback`: previews, conflicts, retries, parts, guards and permissions.
 
+use conclave_tests::api::leases::{HOUR_MS, attach, grant};
 use conclave_tests::http::{Response, assert_problem};
 use conclave_tests::secured::secret_at;
 use conclave_tests::{Cluster, Request, TestNode};
@@ -30,7 +31,7 @@ async fn a_preview_protects_every_change_of_its_plan() {
     let preview = rollback.preview().await.unwrap();
     assert_eq!(
         json!(preview.summary),
-        json!({"added": 1, "changed": 1, "removed": 1, "skipped": 1, "skipped_keys": ["a/old"]})
+        json!({"added": 2, "changed": 1, "removed": 1, "skipped": 0, "skipped_keys": []})
     );
     assert_eq!(
         (preview.written, &*stored(node).await),
@@ -45,11 +46,11 @@ async fn a_preview_protects_every_change_of_its_plan() {
         );
     }
     let seen = rollback.preview().await.unwrap().seen.unwrap();
-    write(node, "a/ttl=1~ b=1 conclave/x=1").await;
+    write(node, "b=1 conclave/x=1").await;
     assert!(rollback.seen(seen).send().await.unwrap().written);
     assert_eq!(
         stored(node).await,
-        "a/1=1 a/2=1 a/3=1 a/ttl=1~ b=1 conclave/x=1"
+        "a/1=1 a/2=1 a/3=1 a/old=1~ b=1 conclave/x=1"
     );
     for body in [
         json!({"prefix": "", "to": 0}),
@@ -64,10 +65,36 @@ async fn a_preview_protects_every_change_of_its_plan() {
     ] {
         assert_problem(&roll_back(node, body).await, 400, "invalid_argument");
     }
-    roll_back(node, json!({"all": true, "to": 0}))
+    roll_back(node, json!({"all": true, "to": 0, "allow_empty": true}))
         .await
         .expect_status(200);
-    assert_eq!(stored(node).await, "a/ttl=1~ conclave/x=1");
+    assert_eq!(stored(node).await, "conclave/x=1");
+}
+
+#[tokio::test]
+async fn a_rollback_that_would_empty_its_prefix_is_refused() {
+    let cluster = Cluster::single().await;
+    let node = &cluster[0];
+    let lease = grant(node, HOUR_MS).await;
+    attach(node, &lease, &["a/leased"]).await;
+    let early = write(node, "conclave/x=1").await;
+    let good = write(node, "a/1=1~").await;
+    write(node, "a/2=1").await;
+    for body in [
+        json!({"prefix": "a/", "to": early}),
+        json!({"prefix": "a/", "to": "1h"}),
+        json!({"prefix": "a/", "to": 0, "parts": true}),
+        json!({"all": true, "to": early}),
+    ] {
+        for path in ["/api/rollback", "/api/rollback?dry_run=true"] {
+            let refusal = node.post(path, &body.to_string()).await;
+            assert_problem(&refusal, 409, "would_empty_folder");
+        }
+    }
+    let partly = client(node).rollback("a/", good).send().await.unwrap();
+    let wholly = client(node).rollback("a/", early).allow_empty();
+    let wholly = wholly.send().await.unwrap();
+    assert_eq!([partly.summary.removed, wholly.summary.removed], [1, 1]);
 }
 
 #[tokio::test]
@@ -84,11 +111,8 @@ async fn a_revision_is_taken_back_whole_or_not_at_all() {
         .await
         .expect_status(403);
     assert!(!refused.text().contains("hidden"), "{refused:?}");
-    assert_eq!(
-        roll_back(node, moved).await.json()["skipped_keys"],
-        json!(["a/ttl"])
-    );
-    assert_eq!(stored(node).await, "a/old=1");
+    roll_back(node, moved).await.expect_status(200);
+    assert_eq!(stored(node).await, "a/old=1 a/ttl=1~");
     let revision = write(node, "a/1=1 a/2=1 a/3=1 a/old").await;
     write(node, "a/1=2 a/2 a/old=2").await;
     let last = json!({"revision": write(node, "a/old").await});
@@ -99,7 +123,7 @@ async fn a_revision_is_taken_back_whole_or_not_at_all() {
     node.send(&request(&last).token(&token))
         .await
         .expect_status(200);
-    assert_eq!(stored(node).await, "a/1=2 a/3=1 a/old=2");
+    assert_eq!(stored(node).await, "a/1=2 a/3=1 a/old=2 a/ttl=1~");
 }
 
 #[tokio::test]
@@ -246,7 +270,7 @@ async fn a_change_behind_the_cursor_fails_a_rollback_in_parts() {
     write(node, "a/2=2").await;
     let mut body = json!({"prefix": "a/", "to": to, "parts": true});
     body["cursor"] = roll_back(node, body.clone()).await.json()["next"].clone();
-    write(node, "a/0=1~").await;
+    attach(node, &grant(node, HOUR_MS).await, &["a/0"]).await;
     roll_back(node, body.clone()).await.expect_status(200);
     write(node, "a/1=2").await;
     let clash = roll_back(node, body).await;

@@ -115,7 +115,7 @@ fn row(version: &KeyVersion) -> [String; 4] {
 pub(in crate::cli) struct UndoFlags {
     #[command(flatten)]
     key: KeyArgument,
-    /// Go back to the key as it was at this revision [default: before its last change].
+    /// Go back to the key as it was at this revision, with its deadline or lease [default: before its last change].
     #[arg(long, value_name = "N")]
     to: Option<u64>,
     #[command(flatten)]

@@ -1,7 +1,7 @@
-//! Earlier versions of a key: listing, reading and restoring them.
+//! Earlier versions of a key: listing them, and selecting one.
 
 use axum::response::Response;
-use conclave_shared::{ErrorCode, KeyHistory, KeyVersion, ReadLevel, limits};
+use conclave_shared::{KeyHistory, KeyVersion, limits};
 use http::StatusCode;
 use jiff::Timestamp;
 
@@ -9,11 +9,10 @@ use crate::gateway::ReadNeed;
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract;
-use crate::http::request::params::{Params, number};
-use crate::node::ReadOptions;
+use crate::http::request::params::Params;
 use crate::node::read::history::HistoryPoint;
 use crate::serving::Edge;
-use crate::state::{Key, Lifetime, Put};
+use crate::state::Key;
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
 pub(super) async fn history(
@@ -84,30 +83,6 @@ pub(super) fn wall_time(name: &str, text: &str) -> Result<u64, Failure> {
             "`{name}` is `{text}`; expected a time such as 2026-01-31T12:00:00Z"
         ))
     })
-}
-
-/// Finds the version that `?restore=<rev>` writes back. The restored value has no TTL.
-pub(super) async fn to_restore(edge: &Edge, key: &Key, revision: &str) -> Result<Put, Failure> {
-    let revision = number("restore", revision)?;
-    let options = ReadOptions::level(ReadLevel::Consistent);
-    let point = HistoryPoint::Revision(revision);
-    let answer = edge
-        .reader(ReadNeed::Keys(key.leading_text()), &options)
-        .await?
-        .get_historical(&options, key, point)
-        .await?;
-    match answer.value {
-        Some(record) => Ok(Put {
-            key: key.clone(),
-            value: record.shared_value(),
-            content_type: record.content_type().clone(),
-            lifetime: Lifetime::Forever,
-        }),
-        None => {
-            let detail = format!("there was no key `{key}` at revision {revision}");
-            Err(Failure::new(ErrorCode::KeyNotFound, detail).with_meta(answer.meta))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 pub(super) mod backup;
 pub(super) mod changes;
 pub(super) mod cluster;
+mod deadlines;
 pub(super) mod events;
 pub(super) mod folders;
 mod history;
@@ -13,6 +14,7 @@ mod lock_connection;
 pub(super) mod locks;
 pub(super) mod multi;
 pub(super) mod requests;
+mod restore;
 mod search;
 pub(super) mod series;
 pub(super) mod txn;

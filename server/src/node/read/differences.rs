@@ -125,16 +125,30 @@ impl Node {
     ///
     /// As [`Self::read_past`].
     pub async fn changes_at(&self, revision: u64) -> Result<Option<Arc<RingEntry>>, ServiceError> {
+        self.first_changes(revision.saturating_sub(1), revision)
+            .await
+    }
+
+    /// Returns the first revision that changed a key after revision `after`, up to the applied
+    /// revision `upto`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::read_past`].
+    pub async fn first_changes(
+        &self,
+        mut after: u64,
+        upto: u64,
+    ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
         let filter = Filter::prefixes(ChangeKind::OF_KEYS, Vec::new());
-        self.with_changes_upto(revision, |_| ()).await?;
-        let mut after = revision.saturating_sub(1);
-        while after < revision {
-            let selection = self.search_step(&filter, after, revision).await?;
+        self.with_changes_upto(upto, |_| ()).await?;
+        while after < upto {
+            let selection = self.search_step(&filter, after, upto).await?;
             if let Some(entry) = selection.entries().first() {
                 return Ok(Some(entry.clone()));
             }
             after = if selection.is_all() {
-                revision
+                upto
             } else {
                 selection.resume_point()
             };

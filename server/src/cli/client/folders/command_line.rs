@@ -41,7 +41,8 @@ impl RepeatedFlags {
     pub(super) fn rollback_folder(&self, folder: &str, to: u64) -> String {
         let (name, flags) = (
             quoted(folder.as_bytes()),
-            format!("--to {to} --parts{}", self.0),
+            // The folder may have been empty, and an exact revision is no slip.
+            format!("--to {to} --parts --allow-empty{}", self.0),
         );
         match folder.chars().next() {
             None => format!("conclave rollback {name} --all {flags}"),

@@ -39,7 +39,12 @@ impl PlanReport {
             .print_keys()
             .and_then(|()| print_line(&self.last_line()));
         if self.summary.skipped > 0 {
-            say("keys with a TTL or a lease belong to running programs, and are skipped");
+            say(match self.to {
+                Some(_) => {
+                    "a rollback skips keys with a lease, and keys whose earlier TTL has ended"
+                }
+                None => "keys with a TTL or a lease belong to running programs, and are skipped",
+            });
         }
         self.say_undo();
         printed

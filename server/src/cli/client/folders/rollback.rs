@@ -1,20 +1,20 @@
 //! `conclave rollback`. The node makes the plan, because it has the history.
 
 use clap::Args;
-use conclave_client::{Conclave, RevisionOrTime, Rollback};
+use conclave_client::{Conclave, RevisionOrTime, Rollback, RollbackResult};
 use conclave_shared::plan::is_reserved;
 
 use super::plan_flags::PlanFlags;
-use super::reading::{differing_keys, key_and_value};
+use super::reading::differing_keys;
 use super::report::{PlanReport, announce_parts};
-use super::{folder_to_write, rollback_id, warn_of_empty};
+use super::{folder_to_write, rollback_id};
 use crate::cli::client::terminal::progress;
-use crate::cli::client::{CommandResult, key_name, say};
+use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
-A rollback is one new revision, so it can be taken back too. Keys with a TTL or a lease are skipped.
-conclave history --prefix FOLDER lists the revisions.
+A rollback is one new revision, so it can be taken back too. A TTL keeps its original deadline,
+and keys with a lease are skipped. conclave history --prefix FOLDER lists the revisions.
 
 Examples:
   conclave rollback config/app --to 10m --dry-run
@@ -22,7 +22,7 @@ Examples:
   conclave rollback --revision 42
 
 Exit codes: 0 done, 1 a key has changed since, the history is missing or a lock is lost,
-64 invalid command line, 65 --parts is needed or --non-empty refuses,
+64 invalid command line, 65 --parts or --allow-empty is needed,
 69 no node or no leader (nothing was changed), 74 no space,
 75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
@@ -38,14 +38,14 @@ pub(in crate::cli) struct RollbackFlags {
     #[arg(long, value_name = "WHEN", required_unless_present = "revision")]
     to: Option<String>,
     /// Take back this whole revision, unless one of its keys has changed since.
-    #[arg(long, value_name = "N", conflicts_with_all = ["folder", "to", "all", "non_empty"])]
+    #[arg(long, value_name = "N", conflicts_with_all = ["folder", "to", "all", "allow_empty"])]
     revision: Option<u64>,
     /// Allow an empty FOLDER, which means all keys.
     #[arg(long)]
     all: bool,
-    /// Refuse a --to at which the folder had no keys.
+    /// Allow a --to at which the folder had no keys, and delete all of them.
     #[arg(long)]
-    non_empty: bool,
+    allow_empty: bool,
     #[command(flatten)]
     plan: PlanFlags,
 }
@@ -97,7 +97,7 @@ pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResu
 
 async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanReport, ToolError> {
     let (plan, when) = (&flags.plan, flags.to.as_deref().unwrap_or_default());
-    let preview = flags.request(cluster, when).preview().await?;
+    let (preview, confirm) = preview(flags, flags.request(cluster, when)).await?;
     let (Some(to), Some(seen)) = (preview.to, preview.seen) else {
         let text = "nothing was changed: the node's preview lacks its revisions";
         return Err(ToolError::new(Status::Unavailable, text));
@@ -119,7 +119,8 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
     if plan.dry_run {
         return Ok(report);
     }
-    let written = Box::pin(write(flags, cluster, (to, seen), &mut report)).await;
+    let request = confirm(flags.request(cluster, to).seen(seen));
+    let written = Box::pin(write(flags, cluster, request, (to, seen), &mut report)).await;
     written.map_err(|error| plan.with_id_advice(error))?;
     if let Some(folder) = &flags.folder {
         // A node of version 0.4.0 does not check this itself.
@@ -135,41 +136,60 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
     Ok(report)
 }
 
-/// Warns of a rollback to a point without keys, or refuses it.
+/// Returns the preview, and what the request needs for the node to accept it. A node of 0.8.0 does
+/// not know `allow_empty`, so only a node that has asked for it gets it.
+async fn preview(
+    flags: &RollbackFlags,
+    request: Rollback,
+) -> Result<(RollbackResult, fn(Rollback) -> Rollback), ToolError> {
+    match request.preview().await {
+        Err(error) if error.code() == Some("would_empty_folder") => {
+            if !flags.allow_empty {
+                return Err(emptying(flags));
+            }
+            let preview = request.allow_empty().preview().await?;
+            Ok((preview, Rollback::allow_empty))
+        }
+        preview => Ok((preview?, std::convert::identity)),
+    }
+}
+
+fn emptying(flags: &RollbackFlags) -> ToolError {
+    let [folder, when] = [&flags.folder, &flags.to].map(|it| it.as_deref().unwrap_or_default());
+    let text = format!(
+        "nothing was changed: the folder `{folder}` had no keys to restore at --to {when}, so the rollback would empty it; check --to, or add --allow-empty"
+    );
+    ToolError::new(Status::Data, text)
+}
+
+/// Refuses a point without keys where the node accepts it: the plan is empty, or the node is of 0.8.0.
 async fn check_emptying(
     flags: &RollbackFlags,
     cluster: &Conclave,
     (folder, to): (&str, u64),
     report: &PlanReport,
 ) -> Result<(), ToolError> {
-    if report.summary.added + report.summary.changed > 0 {
+    let restores_keys = report.summary.added + report.summary.changed > 0;
+    if flags.allow_empty || restores_keys || had_keys(cluster, folder, to).await? {
         return Ok(());
     }
-    if (report.parts > 0 || flags.non_empty) && !had_keys(cluster, folder, to).await? {
-        let problem = format!("the folder `{folder}` had no keys to restore at revision {to}");
-        if flags.non_empty {
-            let text = format!(
-                "nothing was changed: {problem}, which --non-empty refuses; check the name and --to"
-            );
-            return Err(ToolError::new(Status::Data, text));
-        }
-        say(&format!(
-            "warning: {problem}, so this rollback deletes every key; --non-empty refuses that"
-        ));
-    } else if report.parts == 0 && cluster.count(folder).await? == 0 {
-        warn_of_empty(folder);
+    if report.parts > 0 {
+        return Err(emptying(flags));
     }
-    Ok(())
+    let text = format!(
+        "nothing was changed: the folder `{folder}` has no keys to roll back; check its name, use `conclave undo` for one key, or add --allow-empty"
+    );
+    Err(ToolError::new(Status::Data, text))
 }
 
-/// Keys that plans skip do not count.
+/// Keys that a rollback never writes do not count.
 async fn had_keys(cluster: &Conclave, folder: &str, revision: u64) -> Result<bool, ToolError> {
     let mut listing = cluster.list(folder).without_values().revision(revision);
     while revision > 0
         && let Some(page) = listing.next_page().await?
     {
-        let mut keys = page.records.into_iter().map(key_and_value);
-        if keys.any(|(key, value)| !value.is_temporary && !is_reserved(&key)) {
+        let mut records = page.records.iter();
+        if records.any(|it| it.lease.is_none() && !is_reserved(it.key_bytes())) {
             return Ok(true);
         }
     }
@@ -179,10 +199,11 @@ async fn had_keys(cluster: &Conclave, folder: &str, revision: u64) -> Result<boo
 async fn write(
     flags: &RollbackFlags,
     cluster: &Conclave,
+    mut request: Rollback,
     (to, seen): (u64, u64),
     report: &mut PlanReport,
 ) -> Result<(), ToolError> {
-    let (plan, mut request) = (&flags.plan, flags.request(cluster, to).seen(seen));
+    let plan = &flags.plan;
     if report.parts <= 1 {
         if let Some(id) = &plan.write.id {
             request = request.id(id);

@@ -1,11 +1,13 @@
 //! The routes that work on a whole prefix: its differences, its rollback and its size.
 
 mod diff;
+mod emptying;
 mod planning;
 mod points;
 mod rollback;
 mod rollback_check;
 mod rollback_input;
+mod rollback_rule;
 mod usage;
 
 use crate::http::error::Failure;

@@ -10,6 +10,7 @@ use conclave_shared::plan::{self, Difference, PartRoom, PlanAction};
 use conclave_shared::{ErrorCode, limits};
 
 use super::rollback_input::{RollbackInput, RollbackTarget};
+use super::rollback_rule::{MaybeRecord, RollbackRule, difference, expires, revision_of};
 use super::{off_connection, points};
 use crate::events::RingEntry;
 use crate::gateway::{DataReader, Need};
@@ -17,22 +18,10 @@ use crate::http::error::Failure;
 use crate::node::StateView;
 use crate::node::read::differences::{ComparedKey, RevisionComparison};
 use crate::serving::Edge;
-use crate::state::{
-    Change, Key, KeyChange, KeyCondition, Lifetime, Put, Record, TxnCommand, TxnCondition, TxnOp,
-};
+use crate::state::{Change, Key, KeyChange, KeyCondition, Put, TxnCommand, TxnCondition, TxnOp};
 
 /// Number of conflicting keys that an error's text names.
 const NAMED_KEYS: usize = 10;
-
-type MaybeRecord<'a> = Option<&'a Arc<Record>>;
-
-pub(super) fn action(key: &Key, current: MaybeRecord<'_>, wanted: MaybeRecord<'_>) -> PlanAction {
-    PlanAction::of(key, current.map(Arc::as_ref), wanted.map(Arc::as_ref))
-}
-
-fn revision_of(record: MaybeRecord<'_>) -> Option<u64> {
-    record.map(|it| it.mod_revision)
-}
 
 fn key_changes(entry: &RingEntry) -> impl Iterator<Item = KeyChange<'_>> {
     let changes = entry.set().changes.iter().filter_map(Change::of_key);
@@ -62,6 +51,7 @@ pub(super) struct RollbackPlan {
     pub(super) result: RollbackResult,
     pub(super) empty_room: PartRoom,
     room: PartRoom,
+    rule: RollbackRule,
     is_in_parts: bool,
     /// The part is full, and later keys are not counted.
     pub(super) is_closed: bool,
@@ -72,7 +62,7 @@ pub(super) struct RollbackPlan {
 }
 
 impl RollbackPlan {
-    fn empty(input: &RollbackInput, room: PartRoom) -> Self {
+    fn empty(input: &RollbackInput, room: PartRoom, log_time_ms: u64) -> Self {
         Self {
             transaction: TxnCommand {
                 conditions: input.conditions.clone(),
@@ -85,6 +75,7 @@ impl RollbackPlan {
             },
             empty_room: room,
             room,
+            rule: RollbackRule::at(log_time_ms),
             is_in_parts: input.is_in_parts,
             is_closed: false,
             skipped_in_part: 0,
@@ -101,9 +92,11 @@ impl RollbackPlan {
                 keys: usize::MAX,
                 ..PartRoom::of_format(u8::MAX)
             },
+            entry.map_or(0, |it| it.set().log_time_ms),
         );
         for change in entry.into_iter().flat_map(key_changes) {
-            plan.add(change.key, change.previous, change.record);
+            let action = PlanAction::Write(difference(change.previous, change.record));
+            plan.add_action(action, change.key, change.previous, change.record);
         }
         plan.with_cursor()
     }
@@ -118,6 +111,7 @@ impl RollbackPlan {
             PartRoom::of_format(view.state.format()),
             view.state.revision(),
         );
+        let log_time_ms = view.state.log_time_ms();
         let (mut plan, to, unchanged_since) = match &input.target {
             RollbackTarget::Prefix { prefix, to } => {
                 let to = points::resolve(edge, node, &view, *to).await?;
@@ -134,7 +128,7 @@ impl RollbackPlan {
                     max_keys: room.keys + 1,
                 };
                 (
-                    Self::empty(input, room)
+                    Self::empty(input, room, log_time_ms)
                         .with_prefix(node, view, query, input.after.is_empty())
                         .await?,
                     to,
@@ -146,7 +140,7 @@ impl RollbackPlan {
                 room.keys = room.operations;
                 let entry = permitted_changes(edge, node, revision, now).await?;
                 (
-                    Self::empty(input, room)
+                    Self::empty(input, room, log_time_ms)
                         .with_revision(node, view, entry, input.after.clone())
                         .await?,
                     revision - 1,
@@ -190,6 +184,10 @@ impl RollbackPlan {
         let checks_all = is_first_part && query.seen.is_some_and(|seen| seen < query.from);
         loop {
             let page = node.compare(view.clone(), query.clone()).await?;
+            let has_ttls = || page.keys.iter().any(|it| expires(it.to.as_ref()));
+            self.rule
+                .prepare(node, (&view.state, query.to), has_ttls)
+                .await?;
             self = off_connection(move || page.keys.iter().fold(self, Self::with_compared)).await?;
             match page.next {
                 Some(start) if !self.is_closed || checks_all => query.start = start,
@@ -209,7 +207,8 @@ impl RollbackPlan {
         }: &ComparedKey,
     ) -> Self {
         let (current, wanted, seen) = (from.as_ref(), to.as_ref(), seen.as_ref());
-        let was_or_is_planned = match (action(key, seen, wanted), action(key, current, wanted)) {
+        let action = |record| self.rule.action(key, record, wanted);
+        let was_or_is_planned = match (action(seen), action(current)) {
             // An earlier part has written the key.
             (_, PlanAction::Keep) if self.is_in_parts => false,
             (PlanAction::Write(_), _) | (_, PlanAction::Write(_)) => true,
@@ -230,6 +229,9 @@ impl RollbackPlan {
         entry: Arc<RingEntry>,
         after: Key,
     ) -> Result<Self, Failure> {
+        let has_ttls = || key_changes(&entry).any(|it| expires(it.previous));
+        let target = (&view.state, entry.revision() - 1);
+        self.rule.prepare(node, target, has_ttls).await?;
         let changes = entry.clone();
         let deleted: BTreeSet<Key> = off_connection(move || {
             key_changes(&changes)
@@ -254,10 +256,15 @@ impl RollbackPlan {
                 let current = view.state.get(key);
                 let is_unchanged = revision_of(current) == revision_of(record)
                     && (record.is_some() || deleted_once.contains(key));
-                if is_unchanged || matches!(action(key, record, previous), PlanAction::Skip(_)) {
-                    self.add(key, record, previous);
-                } else if !self.is_in_parts || action(key, current, previous) != PlanAction::Keep {
-                    self.add_conflict(key);
+                let action = |record| self.rule.action(key, record, previous);
+                // An expiry since then is no conflict if it leaves nothing to write.
+                let has_ttl = expires(record) || expires(previous);
+                match (action(record), action(current)) {
+                    (PlanAction::Skip(_), _) => self.add(key, record, previous),
+                    _ if is_unchanged => self.add(key, record, previous),
+                    (_, PlanAction::Keep) if has_ttl || self.is_in_parts => {}
+                    (_, PlanAction::Skip(_)) if has_ttl => self.add(key, current, previous),
+                    _ => self.add_conflict(key),
                 }
             }
             self
@@ -273,11 +280,21 @@ impl RollbackPlan {
     }
 
     fn add(&mut self, key: &Key, current: MaybeRecord<'_>, wanted: MaybeRecord<'_>) {
+        self.add_action(self.rule.action(key, current, wanted), key, current, wanted);
+    }
+
+    fn add_action(
+        &mut self,
+        action: PlanAction,
+        key: &Key,
+        current: MaybeRecord<'_>,
+        wanted: MaybeRecord<'_>,
+    ) {
         if self.is_closed {
             return;
         }
-        let action = action(key, current, wanted);
         if let PlanAction::Write(change) = action {
+            let wanted = wanted.filter(|_| change != Difference::Removed);
             // The name stands in the condition too.
             let bytes =
                 2 * key.len() + wanted.map_or(0, |it| it.value.len() + it.content_type().len());
@@ -321,17 +338,18 @@ impl RollbackPlan {
             key: key.clone(),
             condition,
         });
-        self.transaction.then.push(match wanted {
+        let lifetime = wanted.and_then(|record| self.rule.lifetime(record));
+        self.transaction.then.push(match wanted.zip(lifetime) {
             None => TxnOp::Delete {
                 key,
                 return_previous: false,
             },
-            Some(record) => TxnOp::Put {
+            Some((record, lifetime)) => TxnOp::Put {
                 put: Put {
                     key,
                     value: record.shared_value(),
                     content_type: record.content_type().clone(),
-                    lifetime: Lifetime::Forever,
+                    lifetime,
                 },
                 return_previous: false,
             },

@@ -7,6 +7,7 @@ use conclave_shared::{ErrorCode, ReadLevel};
 use http::StatusCode;
 use http::request::Parts;
 
+use super::emptying::refuse_emptying;
 use super::planning::{RollbackPlan, conflict, permitted_changes};
 use super::points;
 use super::rollback_check::find_clash;
@@ -137,7 +138,8 @@ impl RollbackCall {
             RollbackTarget::Prefix { .. } => (Some(edge.budget().page_turn().await?), None),
             RollbackTarget::Revision(_) => (None, Some(reserve_revision(edge.budget()).await?)),
         };
-        let plan = RollbackPlan::make(edge, node, view.value, input).await?;
+        let plan = RollbackPlan::make(edge, node, view.value.clone(), input).await?;
+        refuse_emptying(node, view.value, input, &plan.result).await?;
         if plan.result.parts > 1 && !input.is_dry_run {
             return Err(too_large(&plan));
         }

@@ -5,8 +5,9 @@ use conclave_shared::api::folders::RollbackResult;
 use conclave_shared::plan::PlanAction;
 use conclave_shared::{ErrorCode, ReadLevel, limits};
 
-use super::planning::{action, named_keys};
+use super::planning::named_keys;
 use super::rollback_input::{RollbackInput, RollbackTarget};
+use super::rollback_rule::{RollbackRule, expires, is_renewal};
 use super::{off_connection, points};
 use crate::gateway::DataReader;
 use crate::http::error::Failure;
@@ -53,11 +54,16 @@ pub(super) async fn find_clash(
     };
     let _turn = edge.budget().page_turn().await?;
     let (mut keys, mut count) = (Vec::new(), 0);
+    let mut rule = RollbackRule::at(view.state.log_time_ms());
     loop {
         let page = node.compare(view.clone(), query.clone()).await?;
-        let found =
-            off_connection(move || Vec::from_iter(page.keys.iter().filter_map(clashing_name)))
-                .await?;
+        let has_ttls = || page.keys.iter().any(|it| expires(it.to.as_ref()));
+        rule.prepare(node, (&view.state, query.to), has_ttls)
+            .await?;
+        let found = off_connection(move || {
+            Vec::from_iter(page.keys.iter().filter_map(|it| clashing_name(rule, it)))
+        })
+        .await?;
         count += found.len();
         keys.extend(found);
         keys.truncate(limits::PAGE_ENTRIES);
@@ -76,6 +82,7 @@ pub(super) async fn find_clash(
 }
 
 fn clashing_name(
+    rule: RollbackRule,
     ComparedKey {
         key,
         from,
@@ -83,10 +90,10 @@ fn clashing_name(
         seen,
     }: &ComparedKey,
 ) -> Option<String> {
-    let differs = matches!(
-        action(key, from.as_ref(), to.as_ref()),
-        PlanAction::Write(_)
-    );
-    let was_skipped = matches!(action(key, seen.as_ref(), to.as_ref()), PlanAction::Skip(_));
+    let (current, wanted, seen) = (from.as_ref(), to.as_ref(), seen.as_ref());
+    // A slow write makes a restored deadline late, which is no change of another client.
+    let differs = matches!(rule.action(key, current, wanted), PlanAction::Write(_))
+        && !is_renewal(current, wanted);
+    let was_skipped = matches!(rule.action(key, seen, wanted), PlanAction::Skip(_));
     (differs && !was_skipped).then(|| key.to_string())
 }

@@ -25,6 +25,7 @@ pub(super) struct RollbackInput {
     pub(super) seen: Option<u64>,
     pub(super) is_in_parts: bool,
     pub(super) is_dry_run: bool,
+    pub(super) allows_empty: bool,
     /// The last key that the previous part wrote; empty without one.
     pub(super) after: Key,
     /// The transaction's conditions before those on its keys.
@@ -68,6 +69,7 @@ impl RollbackInput {
             seen: body.seen,
             is_in_parts: body.parts,
             is_dry_run,
+            allows_empty: body.allow_empty,
             after,
             conditions,
         })

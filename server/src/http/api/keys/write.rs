@@ -8,11 +8,11 @@ use http::StatusCode;
 use http::request::Parts;
 
 use crate::gateway::{Need, ReadNeed};
-use crate::http::api::{KEYS, history};
+use crate::http::api::{KEYS, restore};
 use crate::http::error::Failure;
 use crate::http::render;
 use crate::http::request::extract::{self, WriteFrame};
-use crate::http::request::params::Params;
+use crate::http::request::params::{Params, number};
 use crate::http::request::{body, conditions, form};
 use crate::node::{ReadOptions, RevisionList};
 use crate::runtime;
@@ -33,12 +33,18 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         params.finish()?;
         edge.authorize(Need::Write(key.leading_text()))?;
         super::check_leading_slash(&edge, &key).await?;
-        let op = Op::Put {
-            put: history::to_restore(&edge, &key, &revision).await?,
-            condition,
-            return_previous,
+        let version = (&key, number("restore", &revision)?);
+        let write = |put| {
+            let op = Op::Put {
+                put,
+                condition: condition.clone(),
+                return_previous,
+            };
+            write_put(&edge, &frame, &key, op, revisions.clone())
         };
-        return write_put(&edge, &frame, &key, op, revisions).await;
+        let id = frame.request(Op::Tick).request_id;
+        // Boxed, so that the rare case does not enlarge the future of every put.
+        return Box::pin(restore::restore(&edge, version, id.as_ref(), write)).await;
     }
     let text = extract::text_for("a put", &key)?;
     if key.needs_binary_format() {
