@@ -83,6 +83,7 @@ impl Consensus {
             quorum_round: Timeouts::quorum_round(&setup.options),
             election: Arc::default(),
             is_unfit: Arc::default(),
+            has_diverged: Arc::default(),
             is_paused: Arc::default(),
             announced: Arc::default(),
             pauses: Arc::default(),

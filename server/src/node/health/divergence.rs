@@ -3,16 +3,14 @@
 //! A diverged node still votes and stores entries, because its log may be needed for a majority.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
 use crate::node::{Node, ServiceError};
 
-/// The verdict about this node, and what waits for it.
+/// What waits for the verdict about this node.
 #[derive(Default)]
 pub(super) struct Divergence {
-    has_diverged: AtomicBool,
     began: Notify,
     end_streams: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
@@ -22,8 +20,7 @@ impl Node {
     /// disproved.
     #[must_use]
     pub fn has_diverged(&self) -> bool {
-        let divergence = &self.0.health.divergence;
-        divergence.has_diverged.load(Ordering::SeqCst)
+        self.0.consensus.has_diverged()
     }
 
     /// Refuses to show the state of a diverged node.
@@ -54,7 +51,7 @@ impl Node {
 
     pub(super) fn begin_divergence(&self) {
         let divergence = &self.0.health.divergence;
-        if divergence.has_diverged.swap(true, Ordering::SeqCst) {
+        if self.0.consensus.set_diverged(true) {
             return;
         }
         tracing::error!("{}", ServiceError::OwnStateDiverged(self.name().to_owned()));
@@ -65,8 +62,7 @@ impl Node {
     }
 
     pub(super) fn end_divergence(&self) {
-        let divergence = &self.0.health.divergence;
-        if divergence.has_diverged.swap(false, Ordering::SeqCst) {
+        if self.0.consensus.set_diverged(false) {
             tracing::info!("no majority disagrees with this node's data: it serves again");
         }
     }

@@ -357,6 +357,11 @@ impl<L: MemberLink> RaftNetworkV2<TypeConfig> for RaftClient<L> {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        // With the receiver, the wrong state could get a majority, and stop the healthy voter.
+        if self.consensus.has_diverged() {
+            let error = io::Error::other("this node's data has diverged");
+            return Err(StreamingError::Unreachable(Unreachable::new(&error)));
+        }
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = self.link.send_snapshot(vote, snapshot, option.soft_ttl()) => {
