@@ -52,9 +52,15 @@ impl Events {
         let Some(age) = self.0.max_age.get() else {
             return 0;
         };
+        let archive = self.0.archive.get().filter(|it| it.taken().is_some());
         let ring = self.0.ring.read();
-        let cutoff_ms = ring.age_clock().cutoff_ms(*age);
         let known = self.0.expired.load(Ordering::Relaxed);
+
+        // A clock that was behind makes the ring's first changes look older than the archive's.
+        if archive.is_some_and(|it| it.floor().max(known) < ring.floor()) {
+            return known;
+        }
+        let cutoff_ms = ring.age_clock().cutoff_ms(*age);
         let sets = ring.since(known).map(|entry| entry.set());
         // Changes before the first command have no time, and go with the first one that has.
         let timed = sets.filter(|set| set.wall_time_ms > 0);

@@ -73,6 +73,24 @@ fn changes_above_the_age_limit_are_hidden_even_without_an_archive() {
     }
 }
 
+#[test]
+fn changes_with_too_early_a_time_do_not_hide_the_archive() {
+    let (events, archive) = (Events::default(), Arc::new(FakeArchive::default()));
+    events.attach(archive.clone());
+    events.limit_age(Duration::from_secs(3_600));
+    for revision in 1..=64 {
+        let hours = if matches!(revision, 1 | 64) { 9 } else { 1 };
+        let change = ChangeSet {
+            wall_time_ms: hours * 3_600_000,
+            ..set(revision, 1 << 20)
+        };
+        events.publish(vec![change], revision);
+        archive.take(&events, revision);
+    }
+    assert!(events.0.ring.read().floor() > 1);
+    assert_eq!(events.oldest(), 1);
+}
+
 /// An in-memory archive that advances only when the test advances it.
 #[derive(Default)]
 struct FakeArchive {
