@@ -50,6 +50,12 @@ impl Events {
         floor.min(self.0.ring.read().last())
     }
 
+    /// Returns whether the changes after a revision are in memory, whether or not they are hidden.
+    #[must_use]
+    pub fn is_in_ring(&self, after: u64) -> bool {
+        self.0.ring.read().floor() <= after
+    }
+
     /// Checks that a new reader may have the changes after a revision.
     ///
     /// # Errors

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::etcd::ServedCluster;
+use conclave_tests::etcd::json::encode;
 use conclave_tests::sse::EventStream;
 use conclave_tests::tools::{run, text};
 use conclave_tests::wait::keep_fault_for;
 use conclave_tests::{Cluster, Request, wait_for};
+use serde_json::json;
 
 const PASSWORD: &str = "Mistaken-Password";
 const GONE_WITHIN: Duration = Duration::from_secs(5);
@@ -119,6 +122,32 @@ async fn an_idle_node_forgets_a_deleted_value_and_still_serves_the_present() {
         assert!(!backup_has_password(&cluster, &stopped).await);
         cluster[0].start().await;
     }
+}
+
+#[tokio::test]
+async fn an_etcd_watch_starts_at_an_old_present_revision_but_gets_no_previous_value() {
+    let builder = Cluster::builder().nodes(1).args(&["-history-age", "1s"]);
+    let served = ServedCluster::start(builder).await;
+    let node = &served.cluster[0];
+    node.put("/api/keys/a", PASSWORD).await;
+    let written = node.put("/api/keys/a", "new").await;
+    let present = written.expect_number("conclave-revision");
+    wait_for("a trimmed history", RECOVERED_WITHIN, async || {
+        let oldest = node.status_number("oldest_revision").await;
+        (oldest > present).then_some(()).ok_or(oldest.to_string())
+    })
+    .await;
+
+    let first_message = async |prev_kv: bool| {
+        let watch = json!({"key": encode(b"a"), "start_revision": present, "prev_kv": prev_kv});
+        let create = [json!({"create_request": watch})];
+        let mut stream = served.client(0).stream("watch", &create).await;
+        assert_eq!(stream.next().await["created"], true);
+        stream.next().await
+    };
+    let plain = first_message(false).await;
+    assert_eq!(plain["events"][0]["kv"]["value"], encode(b"new"), "{plain}");
+    assert_eq!(first_message(true).await["canceled"], true);
 }
 
 #[tokio::test]

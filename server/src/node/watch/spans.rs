@@ -163,7 +163,15 @@ impl SpanStream {
         let (revision, compacted) =
             published.read(|view| (view.state.revision().max(1), view.state.compacted()));
         let after = start.map_or(revision, |start| start.saturating_sub(1));
-        let oldest = self.events.oldest().max(compacted);
+        // etcd's Go client resumes at the present revision, which grows old in an idle cluster. Without
+        // previous values, that revision shows nothing that was deleted.
+        let shows_present =
+            start == Some(revision) && !selects.has_previous && self.events.is_in_ring(after);
+        let oldest = if shows_present {
+            compacted
+        } else {
+            self.events.oldest().max(compacted)
+        };
         if start.is_some() && after + 1 < oldest {
             self.due.push_back(SpanEvent::Compacted { id, oldest });
             return Ok((id, revision));
