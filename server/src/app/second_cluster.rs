@@ -20,7 +20,7 @@ use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
 use super::running::RunningNode;
 use crate::config::Config;
-use crate::formation::normalised;
+use crate::formation::{is_same_address, normalised};
 use crate::network::{MAX_REDIAL_PAUSE, PeerAddress};
 use crate::node::{ForeignNode, Node};
 use crate::runtime::{self, clock};
@@ -57,10 +57,15 @@ enum ClaimRule {
 
 impl ClaimRule {
     fn matches(self, config: &Config, member: &MemberAddress) -> bool {
-        let has_address = normalised(&member.raft) == normalised(&config.raft.to_string());
+        let own = config.raft.to_string();
         match self {
-            Self::NameAndAddress => has_address && member.node == config.name,
-            Self::Address => has_address,
+            Self::NameAndAddress => {
+                member.node == config.name && normalised(&member.raft) == normalised(&own)
+            }
+            // Members may share a port on different loopback addresses.
+            Self::Address => {
+                is_same_address(&member.raft, &own) || Self::NameAndAddress.matches(config, member)
+            }
         }
     }
 }
@@ -214,7 +219,9 @@ fn addresses_of(caller: &ForeignNode) -> Vec<PeerAddress> {
 
 /// Returns whether a node of another cluster has a leader.
 fn has_leader(other: &NodeStatus) -> bool {
-    !is_cut_off(other) || (other.role != Role::Leader && other.raft_leader.is_some())
+    // A learner never campaigns, so it keeps the name of a dead leader.
+    let would_campaign = !matches!(other.role, Role::Leader | Role::Learner);
+    !is_cut_off(other) || (would_campaign && other.raft_leader.is_some())
 }
 
 /// Returns whether `other` has this node as a member, and no leader among `all` contradicts that.
@@ -442,7 +449,8 @@ fn explain_address(other: &NodeStatus, member: &str) -> String {
     format!(
         "it is a cluster of its own, but `{}` of cluster {} has the member `{member}` at this node's \
          Raft address. To be that member, start this node with -id {name} and the member's data \
-         directory. If that member is gone, run `conclave members remove {name} --addr {}`",
+         directory. If that member is gone, run `conclave members remove {name} --addr {}`, \
+         or stop that cluster's nodes",
         other.node,
         other.cluster_id,
         http_address(other)
