@@ -94,6 +94,7 @@ impl BoundWriter {
             if !members.is_empty() {
                 bound.members = members;
                 bound.read_replicas = self.node.read_replicas();
+                bound.in_memory = self.node.members_in_memory();
             }
         }
         bound

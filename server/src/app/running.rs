@@ -26,7 +26,7 @@ use crate::network::{
 };
 use crate::node::{
     BackgroundTasks, Consensus, ConsensusSetup, Contact, FullDisks, MemoryLimits, Node,
-    NodeOptions, VotingMode, VotingModes,
+    NodeOptions, VotingMode,
 };
 use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
@@ -268,7 +268,7 @@ async fn start_node(
         .measured(metrics.clone())
         .following(&storage.log)
         .on_disk(disk.clone());
-    let voting = recall_voting_modes(config, &identity, addresses.voting_modes());
+    let voting = recall_members(config, &identity, &addresses);
     let local = local(config, &identity, voting, multi, &machine.published());
     let (full_disks, syncs) = (FullDisks::default(), storage.log.monitor());
     let (returned, returning) = mpsc::channel(RETURNING);
@@ -428,10 +428,14 @@ fn start_sharing(
     runtime::spawn(share(multi.clone(), local, addresses, consensus.clone()))
 }
 
-/// Fills `modes` from the flags and the data directory, and returns this node's mode.
-fn recall_voting_modes(config: &Config, identity: &Identity, modes: &VotingModes) -> VotingMode {
-    let directory = config.data_dir.as_deref();
+/// Tells `addresses` what the flags and the data directory say of the members. Returns this node's
+/// voting mode.
+fn recall_members(config: &Config, identity: &Identity, addresses: &Addresses) -> VotingMode {
+    let (directory, modes) = (config.data_dir.as_deref(), addresses.voting_modes());
     let bound = directory.and_then(|path| LowerBound::of(path, identity));
+    for id in bound.iter().flat_map(|it| &it.in_memory) {
+        addresses.note_in_memory(*id);
+    }
     for id in bound.into_iter().flat_map(|it| it.read_replicas) {
         modes.note(id, VotingMode::NonVoter);
     }

@@ -89,6 +89,9 @@ pub struct LowerBound {
     /// The members that last ran as read replicas, for a start at which they are unreachable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub read_replicas: Vec<NodeId>,
+    /// The members that run with `-inmem`, whose successors may come from another address.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_memory: Vec<NodeId>,
     /// The directory is a copy: another process has answered with its id at this address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub original_at: Option<String>,
@@ -108,6 +111,7 @@ impl LowerBound {
             node_id: identity.id,
             members: Vec::new(),
             read_replicas: Vec::new(),
+            in_memory: Vec::new(),
             original_at: None,
             ahead: false,
         }
@@ -203,6 +207,7 @@ mod tests {
             node_id: 8,
             members: Vec::new(),
             read_replicas: Vec::new(),
+            in_memory: Vec::new(),
             original_at: None,
             ahead: false,
         };

@@ -99,6 +99,28 @@ async fn a_node_in_memory_replaces_a_namesake_without_a_disk_once_it_is_silent()
 }
 
 #[tokio::test]
+async fn a_restarted_leader_remembers_that_a_dead_member_had_no_disk() {
+    let mut cluster = Cluster::builder().nodes(2).prepare().await;
+    cluster[0].start().await;
+    let flags = ["-inmem", "-non-voter", "-join", &cluster[0].http_address()];
+    cluster[1].add_args(flags);
+    cluster[1].start().await;
+    let bound = cluster[0].data_dir().join("lower-bound");
+    wait_for("a record of the member", RECOVERED_WITHIN, async || {
+        let text = std::fs::read_to_string(&bound).unwrap_or_default();
+        text.contains("in_memory").then_some(()).ok_or(text)
+    })
+    .await;
+    cluster[1].kill();
+    cluster[0].stop().await;
+    cluster[0].start().await;
+
+    let mut successor = cluster.namesake_of(1);
+    successor.add_args(flags);
+    successor.start().await;
+}
+
+#[tokio::test]
 async fn a_container_heals_and_joins_after_a_reset_at_a_new_address() {
     if let Some(what) = far_host::missing() {
         return skipped(&format!("derived addresses need {what}"));

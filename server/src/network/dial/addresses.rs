@@ -62,7 +62,12 @@ impl Addresses {
         self.processes.lock().take_restarts()
     }
 
-    /// Returns true if a handshake has shown that the member runs with `-inmem`.
+    /// Records that a member runs with `-inmem`.
+    pub fn note_in_memory(&self, id: NodeId) {
+        self.processes.lock().note_in_memory(id);
+    }
+
+    /// Returns true if the member is known to run with `-inmem`.
     pub(in crate::network) fn is_in_memory(&self, id: NodeId) -> bool {
         self.processes.lock().is_in_memory(id)
     }
@@ -79,7 +84,7 @@ impl Addresses {
             self.processes.lock().note(id, process);
         }
         if first.is_in_memory {
-            self.processes.lock().note_in_memory(id);
+            self.note_in_memory(id);
         }
         self.voting_modes.note(id, first.voting);
         let reported = first.introduction.as_ref().map(Introduction::round_trip);

@@ -22,6 +22,14 @@ impl Node {
         all.filter(|id| consensus.is_read_replica(*id)).collect()
     }
 
+    /// Returns the ids of the other members that are known to run with `-inmem`.
+    #[must_use]
+    pub fn members_in_memory(&self) -> Vec<NodeId> {
+        let facts = self.facts();
+        let ids = facts.members.keys().copied();
+        ids.filter(|id| self.0.peers.is_in_memory(*id)).collect()
+    }
+
     /// Returns the other members, without the read replicas. A request that waits for several members
     /// asks only these, because a replica may be distant or frozen.
     pub(in crate::node) fn awaited_members(&self, facts: &Facts) -> Vec<NodeId> {
