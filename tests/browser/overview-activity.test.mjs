@@ -87,7 +87,7 @@ test('the window shrinks when the page cannot keep all changes', async () => {
 });
 
 test('a node with -securing warns that it needs no token, and passes the flag on to a new node', async () => {
-  await shows(page, 'securing', 'anyone who reaches this cluster can still read, change and delete');
+  await shows(page, 'securing', 'anyone on the private network can still read, change and delete');
   await page.getByTestId('nav-nodes').click();
   await page.getByTestId('member-add').click();
   await shows(page, 'join-command', '-secret FILE -securing node1');

@@ -18,7 +18,7 @@ pub(super) fn secret_directory(source: &Path) -> PathBuf {
 /// Returns true if the Raft files in `source` are those of a secured cluster.
 pub(super) fn is_secured(source: &Path) -> bool {
     let directory = secret_directory(source);
-    // Only the certificate can show that a node with a secret still admits everybody.
+    // Only the certificate can show that a node with a secret still admits callers without credentials.
     if directory.join(secured_mark::FILE).exists() {
         return was_secured(&directory);
     }

@@ -44,7 +44,7 @@ pub(crate) struct Flags {
     #[arg(short = 'c', long, env = "CONCLAVE_CONFIG", value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Name of this node. An empty node replaces the member of its name once that member is
+    /// Name of this node. An empty node replaces the member of its name and Raft address once that member is
     /// unreachable, so give each machine its own [default: the Raft address].
     #[arg(long, env = "CONCLAVE_ID", value_name = "NAME")]
     id: Option<String>,

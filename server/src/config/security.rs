@@ -8,6 +8,7 @@ use conclave_shared::api::access::SecurityMode;
 use super::image::is_in_image;
 use super::{Config, FormationMode};
 use crate::security::{OpenTo, SECRET_FILE, Secret, SecretFileError, was_secured};
+use crate::storage::secured_mark;
 
 /// Whether the node starts without a secret, with a new secret, or with an existing one.
 #[derive(Debug)]
@@ -117,7 +118,7 @@ impl Config {
         warnings: &mut Vec<String>,
     ) -> Result<SecretPlan, SecretError> {
         let directory = self.data_dir.as_deref();
-        let awaits_secret = directory.is_some_and(crate::storage::secured_mark::awaits_secret);
+        let awaits_secret = directory.is_some_and(secured_mark::awaits_secret);
         if awaits_secret && self.secret_file.is_none() {
             let open = self.insecure.then_some(SecretPlan::Open);
             return open.ok_or(SecretError::Restored);

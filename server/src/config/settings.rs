@@ -103,7 +103,7 @@ pub struct Config {
     pub hosts: Vec<String>,
     /// `-secure`: the node must not start without a secret.
     pub secure: bool,
-    /// `-securing`: a node with a secret still admits everybody.
+    /// `-securing`: a node with a secret still admits callers without credentials.
     pub securing: bool,
     /// `-insecure`: the node must not start with a secret.
     pub insecure: bool,

@@ -69,7 +69,7 @@ pub(super) fn Securing() -> impl IntoView {
         (!names.is_empty())
             .then(|| format!("When all clients have tokens, restart {names} without -securing."))
     });
-    let text = "Not secured yet: anyone who reaches this cluster can still read, change and delete everything.";
+    let text = "Not secured yet: anyone on the private network can still read, change and delete everything.";
     view! { <OpenDoor testid="securing" label="Security is not complete" text remedy /> }
 }
 
