@@ -379,7 +379,7 @@ fn close_and_reopen(history: History, dir: &HistoryDir) -> History {
 fn what_is_too_old_or_too_much_goes() {
     let mut world = HistoryModel::new();
     world.puts("a", 500, 100);
-    world.wall_ms += 8 * 24 * 3600 * 1000;
+    world.wall_ms += 91 * 24 * 3600 * 1000;
     world.puts("a", 500, 50);
     world.change(|world| world.remove("a", ChangeKind::Delete).into_iter().collect());
     let history = History::in_memory(Limits::default());
@@ -388,11 +388,11 @@ fn what_is_too_old_or_too_much_goes() {
     assert!((90..=100).contains(&history.floor()), "{history:?}");
     assert_answers(&world, &history, &mut Xorshift::new(1));
 
-    world.wall_ms += 8 * 24 * 3600 * 1000;
+    world.wall_ms += 91 * 24 * 3600 * 1000;
     world.puts("b", 500, 50);
     history.0.take(0, &world.entries(taken(&history)));
     assert!(history.floor() >= 150, "{history:?}");
-    // Trimming leaves no index entries behind.
+    // Of the trimmed changes, only the time of the last one stays in the index.
     let mut names = Vec::new();
     let index = &history.0.store().unwrap().index;
     let mut from = vec![b'e'];
@@ -403,7 +403,7 @@ fn what_is_too_old_or_too_much_goes() {
     let of = |kind| names.iter().filter(|(it, _)| *it == kind).count();
     assert_eq!(
         (of(b'e'), of(b't')),
-        (0, 1),
+        (0, 2),
         "deletion and time index entries"
     );
 }
