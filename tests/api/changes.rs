@@ -14,7 +14,7 @@ async fn page(node: &TestNode, target: &str) -> Value {
 async fn history(node: &TestNode, query: &str) -> Vec<String> {
     let (mut events, mut before) = (Vec::new(), String::new());
     loop {
-        let page = page(node, &format!("/api/history?{query}{before}")).await;
+        let page = page(node, &format!("/api/history?stale&{query}{before}")).await;
         for event in page["events"].as_array().expect("events") {
             assert!(event.get("record").is_none(), "{event}");
             let name = event["key"].as_str().or_else(|| event["lock"].as_str());
@@ -74,7 +74,7 @@ async fn the_history_has_each_change_once_and_needs_no_leader() {
     for never in ["to=2020-01-01T00:00:00Z", "from=2200-01-01T00:00:00Z"] {
         assert_eq!(history(node, &format!("{in_a}&{never}")).await, [""; 0]);
     }
-    let last = page(node, "/api/history?limit=1").await;
+    let last = page(node, "/api/history?stale&limit=1").await;
     assert_eq!(last["revision"], newest);
     let oldest = last["oldest_wall_time_ms"].as_u64().unwrap();
     assert!((1..=last["events"][0]["wall_time_ms"].as_u64().unwrap()).contains(&oldest));

@@ -34,6 +34,7 @@ mod permissions;
 mod platform;
 mod private_files;
 mod read_only;
+mod read_parameters;
 mod request_log;
 mod requests;
 mod reset_command;

@@ -18,7 +18,8 @@ const HELLO_BROTLI: &[u8] =
 async fn stored(node: &TestNode, write: &Request) -> Response {
     let written = node.send(write).await;
     assert!(written.status < 300, "{write:?}: {written:?}");
-    node.get(&write.target).await
+    let path = write.target.split('?').next().expect("a path");
+    node.get(path).await
 }
 
 async fn raw(node: &TestNode, request: &str) -> Response {
