@@ -179,8 +179,8 @@ pub(crate) struct Flags {
           value_parser = duration)]
     join_timeout: Duration,
 
-    /// Keep everything in memory: nothing is written, every start is a new member. It replaces
-    /// the member of its name at once, even a running one, unless that member leads.
+    /// Keep everything in memory: nothing is written, every start is a new member. It takes no
+    /// data directory.
     #[arg(long, env = "CONCLAVE_INMEM", action = ArgAction::Set, value_name = "BOOL",
           num_args = 0..=1, require_equals = true, default_value = "false",
           default_missing_value = "true", hide_possible_values = true,
