@@ -32,7 +32,8 @@ async fn the_ids_of_a_forwarded_request_appear_on_the_leader() {
     let (leader, follower) = (&served.cluster[index], &served.cluster[1 - index]);
 
     let written = follower.put("/api/keys/a?prevValue=private", "1").await;
-    follower.get("/api/keys/b").await.expect_status(404);
+    let read = follower.get("/api/keys/b?level=default").await;
+    read.expect_status(404);
     served
         .client(1 - index)
         .ok("kv/put", &json!({"key": "Yw=="}))
