@@ -263,7 +263,7 @@ fn no_environment_equals_the_default_one() {
     assert_eq!(verdict(&nodes, &[]).tone, Tone::Calm);
     nodes[0].env = "prod".to_owned();
     let headline = verdict(&nodes, &[]).headline;
-    assert!(headline.ends_with("-env is prod on node0, but not set on node1 and node2."));
+    assert!(headline.ends_with("-env is not set on node1 and node2, but prod on node0."));
 }
 
 /// Three members, whose secrets are the letters of their text.
