@@ -119,7 +119,7 @@ pub(crate) async fn check(cluster: &SimCluster, writer: SimClient) -> Option<Str
         wrong
     };
     let writing = writer.run(|| !is_over.load(Ordering::SeqCst));
-    futures::future::join(outage, writing).await.0
+    Box::pin(futures::future::join(outage, writing)).await.0
 }
 
 /// The leader cannot sync or apply. Another voter must take over, even while writes still succeed.

@@ -45,7 +45,7 @@ prints '2\n1' eval 'conclave export k | jq .version'
 exits 65 empty conclave put k --non-empty </dev/null
 exits 65 'standard input is empty' conclave put k </dev/null
 exits 0 '--file -' conclave put k -
-exits 69 'write -- before it' conclave put k -alocalhost --timeout 100ms </dev/null
+exits 65 'write -- before it' conclave put k -alocalhost </dev/null
 exits 77 "\`echo\` is watched as a prefix" conclave watch k echo changed
 conclave put k $'\e[2J\tb' >/dev/null
 exits 0 $'\\u{1b}[2J\tb' on_terminal 'conclave get k' </dev/null
