@@ -34,7 +34,9 @@ eventually lease_of_key
 old=$(lease_of_key); conclave leases revoke "$old" >/dev/null
 eventually has_new_lease "$old"; still_runs
 old=$(lease_of_key); : >hold.log
-stop n0; logs hold 'was lost'; sleep 1; still_runs
+# An outage gets one warning. It is the second one if the node stops between a renewal and the key's check.
+stop n0; eventually grep -E 'was lost|cannot store' hold.log
+sleep 3; still_runs
 node 0; conclave ready --wait 30s
 eventually has_new_lease "$old"; still_runs
 prints up conclave get services/a
