@@ -69,14 +69,14 @@ test('a deleted value can be restored', async () => {
   await eventually('the key is back', async () => (await stored('deleted')) === 'pool=20');
 });
 
-test('restoring a replaced value that had a TTL asks first', async () => {
+test('a replaced value that had a TTL is restored with it', async () => {
   await put('timed', 'pool=99');
   await visit('timed');
   await by('history-restore').last().click();
-  await shows('dialog', 'This version had a TTL.');
-  await by('confirm').click();
   await shows('value-refreshed', 'Restored');
-  assert.equal(await stored('timed'), 'pool=30');
+  const restored = await call(node, 'GET', '/api/keys/timed?format=json');
+  assert.equal(restored.value, 'pool=30');
+  assert.ok(restored.ttl_ms > 0);
 });
 
 test('a creation has replaced no value', async () => {
