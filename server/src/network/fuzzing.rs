@@ -8,9 +8,9 @@ use tokio_util::codec::Decoder as _;
 
 use super::raft::messages::{decode_append_reply, encode_append_reply};
 use super::wire::{
-    AppendRequest, CallFrame, ControlReply, ControlRequest, FormFrame, FormReply, Handshake,
-    HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame, SnapshotReply,
-    codec, decode, encode,
+    AppendRequest, CallFrame, ControlReply, ControlRequest, FirstFrame, FormFrame, FormReply,
+    Handshake, HelloAck, Invite, InviteReply, JoinFrame, JoinReply, ReplyFrame, SnapshotFrame,
+    SnapshotReply, codec, decode, encode,
 };
 use crate::raft::encoded::Encoded;
 
@@ -28,6 +28,8 @@ pub fn peer_frame(bytes: &[u8]) {
 }
 
 fn every_message(frame: &[u8]) {
+    drop(FirstFrame::<Handshake>::decode(frame));
+    drop(FirstFrame::<HelloAck>::decode(frame));
     same_again::<Handshake>(frame);
     same_again::<HelloAck>(frame);
     same_again::<ControlRequest>(frame);
@@ -240,7 +242,6 @@ pub(crate) mod tests {
             replace: false,
         };
         let question = FormRequest {
-            format: 0,
             from: DirectoryId([3; 16]),
             member: member(),
             group: Some(Group::List(vec!["localhost:11000".to_owned()])),

@@ -221,14 +221,11 @@ impl NodeSecurity {
     }
 
     /// Returns true if this node must dial again without TLS after this failure of a handshake. An
-    /// open node answers without TLS; before 0.2.0, it closed the connection.
+    /// open node answers without TLS.
     #[must_use]
     pub fn falls_back_after(&self, error: &io::Error) -> bool {
-        use io::ErrorKind::{ConnectionReset, UnexpectedEof};
         let cause = error.get_ref().and_then(|it| it.downcast_ref());
-        self.is_securing
-            && (matches!(cause, Some(SecretMismatch::Open(_)))
-                || matches!(error.kind(), ConnectionReset | UnexpectedEof))
+        self.is_securing && matches!(cause, Some(SecretMismatch::Open(_)))
     }
 
     /// Performs the TLS handshake on the Raft port.

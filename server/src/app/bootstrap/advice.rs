@@ -77,13 +77,6 @@ pub(super) fn for_other_address(directory: &Path) -> String {
 
 /// Adds the next step to a leader's refusal of this node's name.
 pub(super) fn for_used_name(name: &str, directory: Option<&Path>, refusal: &str) -> String {
-    // Leaders up to 0.7.0 add advice of their own, which a reset directory refuses.
-    let refusal = refusal
-        .replace(
-            "choose another -id, or wait until that member has been unreachable for 10 s",
-            "it may still be running",
-        )
-        .replace(" choose another -id,", "");
     let rename = match directory.filter(|it| is_bound_to_name(it)) {
         Some(directory) => format!(
             "run `{} --id NEW-NAME`, and start it with that -id",

@@ -45,7 +45,7 @@ pub(in crate::app) struct OwnLog {
 #[derive(Debug, Clone)]
 pub(super) struct LeaderAnswer {
     pub(super) status: NodeStatus,
-    /// Whether the leader has [`OwnLog::committed`]; `None` without an answer, as from version 0.6.0.
+    /// Whether the leader has [`OwnLog::committed`]; `None` without an answer.
     pub(super) entry: Option<EntryPresence>,
 }
 

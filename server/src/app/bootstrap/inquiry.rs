@@ -224,7 +224,7 @@ impl<'a> Inquiry<'a> {
         Some(listed.http.clone())
     }
 
-    /// Asks a member to probe this node's address. Returns `None` without an answer, as from 0.7.0.
+    /// Asks a member to probe this node's address. Returns `None` without an answer.
     async fn ask_to_probe<'m>(
         &self,
         member: &'m MemberAddress,

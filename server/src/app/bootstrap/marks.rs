@@ -20,7 +20,7 @@ pub(in crate::app) async fn record(
         bound.members.clone_from(&fault.members);
         bound.ahead = fault.cause == FaultCause::Ahead;
         if fault.cause == FaultCause::OlderCopy {
-            // A bound beyond the log also stops version 0.6.0. The copy may have entries of its own.
+            // The bound lies beyond the log, because the copy may have entries of its own.
             bound.position.commit_index = fault.acknowledged.max(last_index + 1);
             bound.older_copy = true;
         }

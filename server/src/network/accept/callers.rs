@@ -18,7 +18,7 @@ const ADDRESS_BYTES: usize = 300;
 
 /// Returns the Raft address in a caller's handshake, unless it is too long to be one.
 pub(super) fn advertised_raft(first: &FirstFrame<Handshake>) -> Option<String> {
-    let raft = &first.introduction.as_ref()?.raft;
+    let raft = first.sender.raft.as_ref()?;
     (raft.len() <= ADDRESS_BYTES).then(|| raft.clone())
 }
 

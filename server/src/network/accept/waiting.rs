@@ -36,16 +36,8 @@ impl std::fmt::Debug for WaitingNode {
 }
 
 impl WaitingNode {
-    /// Serves an invite connection whose handshake had the voting mode `leader`.
-    pub(super) async fn answer_invitation(
-        &self,
-        mut connection: Connection,
-        leader: VotingMode,
-    ) -> io::Result<()> {
-        if (self.voting, leader) == (VotingMode::NonVoter, VotingMode::EarlierVersion) {
-            let refusal = HelloAck::Refused(outdated_leader(&self.member.name));
-            return send(&mut connection, &refusal).await;
-        }
+    /// Serves an invite connection.
+    pub(super) async fn answer_invitation(&self, mut connection: Connection) -> io::Result<()> {
         let local = LocalNode {
             voting: self.voting,
             ..LocalNode::default()
@@ -63,12 +55,4 @@ impl WaitingNode {
         };
         send(&mut connection, &reply).await
     }
-}
-
-/// Returns why the read replica `name` refuses a leader of an earlier version.
-pub(super) fn outdated_leader(name: &str) -> String {
-    format!(
-        "`{name}` runs with -non-voter, and the leader runs a version before 0.6.0, which would \
-         promote it: upgrade all members first"
-    )
 }

@@ -8,7 +8,7 @@ use std::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
 use super::restarts::MemberProcesses;
-use crate::network::wire::{FirstFrame, Introduction, LocalNode};
+use crate::network::wire::{Introduction, LocalNode};
 use crate::node::{RoundTrips, VotingMode, VotingModes};
 use crate::raft::{Member, NodeId};
 
@@ -74,23 +74,24 @@ impl Addresses {
 
     /// Records a member's process, voting mode and `-round-trip`. Warns if the last differs from this
     /// node's, unless one of the two is a non-voter.
-    pub(in crate::network) fn note_settings<T>(
+    pub(in crate::network) fn note_settings(
         &self,
         id: NodeId,
-        first: &FirstFrame<T>,
+        sender: &Introduction,
         local: &LocalNode,
     ) {
-        if let Some(process) = first.process {
+        if let Some(process) = sender.process {
             self.processes.lock().note(id, process);
         }
-        if first.is_in_memory {
+        if sender.is_in_memory {
             self.note_in_memory(id);
         }
-        self.voting_modes.note(id, first.voting);
-        let reported = first.introduction.as_ref().map(Introduction::round_trip);
-        let is_new = self.round_trips.note(id, reported);
+        self.voting_modes.note(id, sender.voting());
+        let is_new = self.round_trips.note(id, sender.round_trip());
         let (theirs, own) = (self.round_trips.of(id), local.round_trip);
-        if is_new && theirs != own && ![first.voting, local.voting].contains(&VotingMode::NonVoter)
+        if is_new
+            && theirs != own
+            && ![sender.voting(), local.voting].contains(&VotingMode::NonVoter)
         {
             let name = self
                 .get(id)

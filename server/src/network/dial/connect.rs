@@ -252,12 +252,15 @@ impl DialContext {
             greeted => greeted?,
         };
         let name = self.addresses.get(hello.to).map(|member| member.name);
-        let too_old = answer.too_old(name.as_deref().unwrap_or(&address), &self.local);
+        let too_old = answer
+            .sender
+            .too_old(name.as_deref().unwrap_or(&address), &self.local);
         let (reason, is_refusal) = match answer.message {
             HelloAck::Welcome if too_old.is_some() => (too_old.unwrap_or_default(), true),
             HelloAck::Welcome => {
-                self.addresses.note_settings(hello.to, &answer, &self.local);
-                answer.note_memory(hello.to, &self.local);
+                self.addresses
+                    .note_settings(hello.to, &answer.sender, &self.local);
+                self.local.memory.note(hello.to, answer.sender.memory);
                 self.refusals.lock().remove(&hello.to);
                 return Ok(connection);
             }

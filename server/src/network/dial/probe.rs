@@ -65,7 +65,7 @@ impl Prober {
 
         // A node checks the cluster and the id before its welcome, and a starting node sends none.
         // A bare welcome is one zero byte, which another program could send too.
-        Ok(answer.message == HelloAck::Welcome && answer.introduction.is_some())
+        Ok(answer.message == HelloAck::Welcome && answer.sender.raft.is_some())
     }
 
     async fn look_up(&self, address: &str) -> io::Result<(Vec<SocketAddr>, OwnedSemaphorePermit)> {

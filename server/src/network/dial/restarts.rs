@@ -40,7 +40,7 @@ impl OwnProcess {
     }
 }
 
-/// Ends a member's first frame. Versions before 0.8.0 neither send nor read it.
+/// Names a member's process in its introduction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::network) struct ProcessReport {
     number: u64,

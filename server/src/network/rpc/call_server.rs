@@ -17,7 +17,7 @@ use tracing::Instrument as _;
 
 use super::call_log;
 use super::calls::{WRITE_BYTES, put_frame, split, write_and_flush};
-use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode_call};
+use crate::network::wire::{CallFrame, Connection, ReplyFrame, codec, decode};
 use crate::node::{PeerHandler, PeerReply, PeerRequest, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
@@ -54,8 +54,8 @@ pub(in crate::network) async fn serve_calls(
     let writer = AbortOnDropHandle::new(tokio::spawn(writer));
     let permits = Arc::new(Semaphore::new(CONCURRENT));
     while let Some(frame) = frames.next().await {
-        let (CallFrame { number, request }, takes_index) = decode_call(&frame?)?;
-        let takes_index = takes_index && !reads_revocation(&request);
+        let CallFrame { number, request } = decode(&frame?)?;
+        let takes_index = !reads_revocation(&request);
         let permit = permits
             .clone()
             .acquire_owned()
@@ -189,7 +189,6 @@ fn put_reply(buffer: &mut BytesMut, reply: &ReplyFrame) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::network::wire::{TAKES_INDEX, decode, encode};
 
     #[tokio::test]
     async fn the_reply_to_a_renewal_passes_the_waiting_replies() {
@@ -224,7 +223,7 @@ mod tests {
             let sent = (0..CONCURRENT).filter(|_| queued.admit(bytes, true));
             assert_eq!(sent.count(), expected);
             assert!(queued.admit(SMALL_VALUE_BYTES, true));
-            assert!(queued.admit(bytes, false), "0.6.0 needs the value");
+            assert!(queued.admit(bytes, false), "a revocation is always sent");
         }
     }
 
@@ -237,18 +236,5 @@ mod tests {
         };
         assert!(reads_revocation(&get("conclave/revoked/jobs")));
         assert!(!reads_revocation(&get("jobs")));
-    }
-
-    #[test]
-    fn calls_of_this_version_and_of_0_6_0_decode_on_both() {
-        let request = PeerRequest::Status;
-        let call = CallFrame { number: 7, request };
-        let (old, new) = (
-            encode(&call).unwrap(),
-            encode(&(&call, TAKES_INDEX)).unwrap(),
-        );
-        assert!(!decode_call(&old).unwrap().1);
-        assert!(decode_call(&new).unwrap().1);
-        assert_eq!(decode::<CallFrame>(&new[..].into()).unwrap().number, 7);
     }
 }

@@ -44,11 +44,11 @@ pub(super) async fn invite(
     let joining = InvitedNode {
         member: member.clone(),
         id: has,
-        voting: answer.voting,
+        voting: answer.sender.voting(),
     };
     let invitation = make(joining).await?;
     // Checked only now: by allocating the id, a new leader has applied every earlier entry.
-    if let Some(reason) = answer.too_old(&member.name, &local) {
+    if let Some(reason) = answer.sender.too_old(&member.name, &local) {
         return Err(ServiceError::InvalidArgument(reason));
     }
     let id = invitation.id;

@@ -124,11 +124,6 @@ pub async fn offer_callbacks(
 /// Connects to a member and serves its requests until the connection closes.
 async fn answer(peers: &Peers, member: NodeId, handler: Arc<dyn PeerHandler>) {
     let dialler = &peers.dialler;
-    // A member that has not reported its `-round-trip` runs an earlier version, which does not
-    // support callback connections.
-    if !dialler.addresses().round_trips().has(member) {
-        return;
-    }
     let connected = dialler.connect(member, None, Purpose::Callback, HANDSHAKE);
     let ended = match connected.await {
         Ok(connection) => serve_calls(connection, member, handler, &CancellationToken::new()).await,

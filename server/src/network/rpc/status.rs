@@ -41,7 +41,7 @@ pub async fn ask_status(peer: &PeerAddress, asker: LocalNode) -> io::Result<Node
 ///
 /// # Errors
 ///
-/// As [`ask_status`]. Or no quorum confirms the leader, or it runs a version up to 0.6.0.
+/// As [`ask_status`]. Or no quorum confirms the leader.
 pub async fn ask_for_entry(
     leader: &PeerAddress,
     asker: LocalNode,
@@ -63,15 +63,13 @@ pub async fn ask_advertised_address(
     asker: LocalNode,
     own_raft: &str,
 ) -> io::Result<String> {
-    // A node introduces itself only to a caller that does the same.
+    // A node of 0.8.0 introduces itself only to a caller that does the same.
     let raft = own_raft.to_owned();
     let (_, welcome) = connect(peer, LocalNode { raft, ..asker }).await?;
-    let introduction = welcome.introduction.ok_or(io::ErrorKind::InvalidData)?;
-    Ok(introduction.raft)
+    Ok(welcome.sender.raft.ok_or(io::ErrorKind::InvalidData)?)
 }
 
-/// A running member that has accepted a connection for one request. A member that cannot decode the
-/// request closes only this connection. The caller sets all time limits.
+/// A running member that has accepted a connection for one request. The caller sets all time limits.
 #[derive(Debug)]
 pub struct ReachedMember(Connection);
 
@@ -90,7 +88,7 @@ impl ReachedMember {
     ///
     /// # Errors
     ///
-    /// The connection ends, as it does with versions up to 0.7.0.
+    /// The connection ends.
     pub async fn find_process(self, id: NodeId) -> io::Result<Option<String>> {
         match self.call(PeerRequest::FindProcess(id)).await? {
             PeerReply::Process(found_at) => Ok(found_at),

@@ -1,110 +1,134 @@
-//! The first frame of a connection: a message, and then what the sender reports about itself.
+//! The first frame of a connection: a message, and then the sender's [`Introduction`].
+//!
+//! The introduction is a JSON object at the end of the frame, followed by its length and by
+//! [`END_MARK`]. It is found from the end, so other bytes may stand between the message and it.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_shared::memory_limit::MemoryLimit;
 use futures::SinkExt as _;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-use super::{Announcement, Connection, Introduction, LocalNode, USUAL_BYTES, receive_frame, split};
+use super::release::Release;
+use super::{Connection, LocalNode, USUAL_BYTES, previous_release, receive_frame, split};
 use crate::network::dial::restarts::ProcessReport;
 use crate::node::VotingMode;
-use crate::raft::NodeId;
-use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
+use crate::runtime::clock;
+use crate::state::HIGHEST_FORMAT;
 use crate::util::encoding;
 
-/// Precedes the sender's highest data format, at the end of a first frame. It is an invalid string,
-/// so version 0.2.0 cannot take it for an [`Introduction`].
-const FORMAT_MARK: [u8; 2] = [0x01, 0xff];
-/// Follows the [`ProcessReport`] of a member without a disk. Versions before 0.9.0 neither send nor
-/// read it.
-const IN_MEMORY: u8 = 1;
+/// The last bytes of a frame with an introduction.
+const END_MARK: &[u8] = b"conclave";
 
-/// A first frame and the sender's introduction, if any.
-#[derive(Debug)]
-pub(in crate::network) struct FirstFrame<T> {
-    pub(in crate::network) message: T,
-    pub(in crate::network) introduction: Option<Introduction>,
-    announcement: Option<Announcement>,
-    pub(in crate::network) highest_format: u8,
-    pub(in crate::network) voting: VotingMode,
+/// What a node reports about itself. A new fact becomes a field here: a reader ignores unknown
+/// fields, and takes the default for a missing one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::network) struct Introduction {
+    /// `None` for a node that is too old to show its release.
+    pub(super) release: Option<Release>,
+    pub(super) highest_format: u8,
+    pub(super) is_non_voter: bool,
+    /// The current Raft address; `None` for a non-member.
+    pub(in crate::network) raft: Option<String>,
+    pub(super) round_trip_ms: u64,
+    pub(in crate::network) memory: Option<MemoryLimit>,
     pub(in crate::network) process: Option<ProcessReport>,
+    /// The node runs with `-inmem`.
     pub(in crate::network) is_in_memory: bool,
 }
 
-impl<T: DeserializeOwned> FirstFrame<T> {
-    fn decode(frame: &[u8]) -> io::Result<Self> {
-        let (message, rest) = split(frame)?;
-        let (introduction, after) = split(rest).ok().unzip();
-        let (announcement, last) = after.and_then(|after| split(after).ok()).unzip();
-        let format = last.unwrap_or(rest).strip_prefix(&FORMAT_MARK);
-        let (process, end) = format.and_then(|it| split(it.get(2..)?).ok()).unzip();
-        Ok(Self {
-            message,
-            introduction,
-            announcement,
-            highest_format: format
-                .and_then(<[u8]>::first)
-                .map_or(FIRST_FORMAT, |it| *it),
-            voting: match format.and_then(|it| it.get(1)) {
-                None => VotingMode::EarlierVersion,
-                Some(0) => VotingMode::MayVote,
-                Some(_) => VotingMode::NonVoter,
-            },
-            process,
-            is_in_memory: end.and_then(<[u8]>::first) == Some(&IN_MEMORY),
-        })
+impl Introduction {
+    fn of(local: &LocalNode) -> Self {
+        Self {
+            release: Some(Release::OWN),
+            highest_format: HIGHEST_FORMAT,
+            is_non_voter: local.voting == VotingMode::NonVoter,
+            raft: Some(local.raft.clone()).filter(|raft| !raft.is_empty()),
+            round_trip_ms: clock::millis(local.round_trip),
+            memory: local.memory.own(),
+            process: local.process.map(|process| process.report()),
+            is_in_memory: local.process.is_some_and(|process| process.is_in_memory),
+        }
     }
 
-    /// Returns a refusal if the sender, named `peer`, cannot read the cluster's data format.
+    pub(in crate::network) const fn round_trip(&self) -> Duration {
+        Duration::from_millis(self.round_trip_ms)
+    }
+
+    pub(in crate::network) const fn voting(&self) -> VotingMode {
+        if self.is_non_voter {
+            VotingMode::NonVoter
+        } else {
+            VotingMode::MayVote
+        }
+    }
+
+    /// Returns a refusal if the sender, named `peer`, cannot be a member beside this node.
     pub(in crate::network) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<String> {
+        let (own, previous) = (Release::OWN, Release::PREVIOUS);
+        if self.release < Some(previous) {
+            return Some(format!(
+                "`{peer}` runs a release that is too old to be mixed with {own}: upgrade all nodes \
+                 to {previous} first, or stop all nodes and upgrade them together"
+            ));
+        }
         let format = local.state.as_ref()?.read(|view| view.state.format());
         (self.highest_format < format).then(|| {
             format!(
                 "the cluster has data format {format}, and `{peer}` runs a version that reads only \
-                 format {0}: upgrade `{peer}`, or found a new cluster with -initial-format {0}",
+                 format {}: upgrade `{peer}`",
                 self.highest_format
             )
         })
     }
+}
 
-    /// Records the memory limit of the sender, which is member `id`.
-    pub(in crate::network) fn note_memory(&self, id: NodeId, local: &LocalNode) {
-        match self.announcement {
-            Some(announcement) => local.memory.note(id, announcement.memory),
-            None => local.memory.forget(id),
-        }
+/// A connection's first message, and what its sender reports about itself.
+#[derive(Debug)]
+pub(in crate::network) struct FirstFrame<T> {
+    pub(in crate::network) message: T,
+    /// Empty if nothing follows the message, as after a refusal.
+    pub(in crate::network) sender: Introduction,
+}
+
+impl<T: DeserializeOwned> FirstFrame<T> {
+    pub(in crate::network) fn decode(frame: &[u8]) -> io::Result<Self> {
+        let (message, rest) = split(frame)?;
+        let sender = match json_at_end(rest) {
+            Some(json) => serde_json::from_slice(json)?,
+            None => previous_release::read_introduction(rest),
+        };
+        Ok(Self { message, sender })
     }
 }
 
-/// Sends a connection's first frame, with this version's highest data format, and then 1 for a
-/// non-voter or else 0. A member adds its `Introduction` and `Announcement` before that, and its
-/// `ProcessReport` after it.
+fn json_at_end(bytes: &[u8]) -> Option<&[u8]> {
+    let (before, length) = bytes.strip_suffix(END_MARK)?.split_last_chunk()?;
+    let length = usize::from(u16::from_be_bytes(*length));
+    before.get(before.len().checked_sub(length)?..)
+}
+
+fn encode<T: Serialize>(message: &T, sender: &Introduction) -> io::Result<Vec<u8>> {
+    let mut frame = Vec::with_capacity(USUAL_BYTES);
+    encoding::append(message, &mut frame)?;
+    previous_release::write_introduction(sender, &mut frame)?;
+    let json = serde_json::to_vec(sender)?;
+    let length = u16::try_from(json.len()).map_err(io::Error::other)?;
+    frame.extend([&json[..], &length.to_be_bytes(), END_MARK].concat());
+    Ok(frame)
+}
+
+/// Sends a connection's first frame.
 pub(in crate::network) async fn send_introduced<T: Serialize>(
     connection: &mut Connection,
     message: &T,
     local: &LocalNode,
 ) -> io::Result<()> {
-    let mut frame = Vec::with_capacity(USUAL_BYTES);
-    encoding::append(message, &mut frame)?;
-    if !local.raft.is_empty() {
-        let memory = local.memory.own();
-        encoding::append(
-            &(Introduction::of(local), Announcement { memory }),
-            &mut frame,
-        )?;
-    }
-    let is_non_voter = local.voting == VotingMode::NonVoter;
-    frame.extend(
-        FORMAT_MARK
-            .into_iter()
-            .chain([HIGHEST_FORMAT, is_non_voter.into()]),
-    );
-    if let Some(process) = local.process {
-        encoding::append(&process.report(), &mut frame)?;
-        frame.extend(process.is_in_memory.then_some(IN_MEMORY));
-    }
+    let frame = encode(message, &Introduction::of(local))?;
     connection.send(Bytes::from(frame)).await
 }
 
@@ -117,56 +141,61 @@ pub(in crate::network) async fn receive_introduced<T: DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::memory_limit::MemoryLimit;
-
     use super::*;
+    use crate::network::OwnProcess;
     use crate::network::wire::HelloAck;
 
+    fn read(frame: &[u8]) -> Introduction {
+        FirstFrame::<HelloAck>::decode(frame).unwrap().sender
+    }
+
+    fn welcome(json: &str) -> Vec<u8> {
+        let length = u16::try_from(json.len()).unwrap().to_be_bytes();
+        [b"\x00", json.as_bytes(), &length, END_MARK].concat()
+    }
+
     #[test]
-    fn a_first_frame_may_end_after_each_of_its_parts() {
-        let frame = b"\x00\x03h:1\x32\x01\xac\x02\x07";
-        let read = |length: usize| {
-            let first = FirstFrame::<HelloAck>::decode(&frame[..length]).unwrap();
-            (first.introduction.map(|it| it.raft), first.announcement)
+    fn an_introduction_arrives_whole() {
+        let member = LocalNode {
+            raft: "h:1".to_owned(),
+            voting: VotingMode::NonVoter,
+            process: Some(OwnProcess::starting(None)),
+            ..LocalNode::default()
         };
-        let memory = Some(MemoryLimit {
-            bytes: 300,
-            capacity: 7,
-        });
-        let raft = Some("h:1".to_owned());
-        assert_eq!(read(1), (None, None));
-        assert_eq!(read(6), (raft.clone(), None), "version 0.2.0");
-        assert_eq!(read(frame.len()), (raft, Some(Announcement { memory })));
-    }
-
-    #[test]
-    fn the_format_ends_the_first_frame_of_members_and_of_other_nodes() {
-        let read = |frame: &[u8]| {
-            let first = FirstFrame::<HelloAck>::decode(frame).unwrap();
-            (first.introduction.is_some(), first.highest_format)
-        };
-        assert_eq!(read(b"\x00"), (false, 3));
-        assert_eq!(read(b"\x00\x03h:1\x32"), (true, 3));
-        assert_eq!(read(b"\x00\x01\xff\x04"), (false, 4));
-        assert_eq!(read(b"\x00\x03h:1\x32\x00\x01\xff\x04"), (true, 4));
-    }
-
-    #[test]
-    fn the_process_follows_the_voting_mode() {
-        let read = |frame: &[u8]| FirstFrame::<HelloAck>::decode(frame).unwrap().process;
-        assert_eq!(read(b"\x00\x03h:1\x32\x00\x01\xff\x05\x00"), None);
-        assert!(read(b"\x00\x03h:1\x32\x00\x01\xff\x05\x00\x07\x09").is_some());
-    }
-
-    #[test]
-    fn the_voting_mode_follows_the_format() {
-        let read = |frame: &[u8]| FirstFrame::<HelloAck>::decode(frame).unwrap().voting;
-        for start in [&b"\x00"[..], b"\x00\x03h:1\x32\x00"] {
-            let ending = |end: &[u8]| read(&[start, end].concat());
-            assert_eq!(ending(b""), VotingMode::EarlierVersion);
-            assert_eq!(ending(b"\x01\xff\x05"), VotingMode::EarlierVersion);
-            assert_eq!(ending(b"\x01\xff\x05\x00"), VotingMode::MayVote);
-            assert_eq!(ending(b"\x01\xff\x05\x01"), VotingMode::NonVoter);
+        for local in [member, LocalNode::default()] {
+            let sent = Introduction::of(&local);
+            assert_eq!(read(&encode(&HelloAck::Welcome, &sent).unwrap()), sent);
+            assert_eq!(sent.too_old("n", &local), None);
         }
+    }
+
+    /// The next release must keep these names.
+    #[test]
+    fn a_later_release_may_add_fields_and_leave_out_the_positional_form() {
+        let sender = read(&welcome(
+            r#"{"release":[0,10,0],"highest_format":7,"is_non_voter":true,"raft":"h:1",
+                "round_trip_ms":250,"memory":{"bytes":9,"capacity":4},"is_in_memory":true,
+                "process":{"number":7,"uptime_ms":9},"unknown":[1]}"#,
+        ));
+        assert_eq!(sender.release.unwrap().to_string(), "0.10.0");
+        assert_eq!(sender.raft.as_deref(), Some("h:1"));
+        assert_eq!((sender.highest_format, sender.round_trip_ms), (7, 250));
+        assert_eq!(sender.memory.unwrap().capacity, 4);
+        assert!(sender.is_non_voter && sender.is_in_memory && sender.process.is_some());
+        assert_eq!(sender.too_old("n", &LocalNode::default()), None);
+    }
+
+    #[test]
+    fn a_release_before_the_previous_one_is_refused() {
+        for frame in [welcome(r#"{"release":[0,7,9]}"#), b"\x00".to_vec()] {
+            let refusal = read(&frame).too_old("n", &LocalNode::default()).unwrap();
+            assert!(refusal.contains("`n` runs a release that is too old"));
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_message_is_no_mark() {
+        let refusal = super::super::encode(&HelloAck::Refused("{}\0\x02conclave".into()));
+        assert_eq!(read(&refusal.unwrap()), Introduction::default());
     }
 }

@@ -16,8 +16,6 @@ pub enum VotingMode {
     MayVote,
     /// The process must not be promoted.
     NonVoter,
-    /// A version before 0.6.0, which states nothing. It may vote, and would promote any learner.
-    EarlierVersion,
 }
 
 /// The latest statement of each member, this node included; clones share them.

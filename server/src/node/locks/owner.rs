@@ -16,9 +16,6 @@ use crate::node::{Answer, Node, PeerReply, PeerRequest, ReadOptions, Routing, Se
 use crate::raft::timeouts::Timeouts;
 use crate::state::{LockName, Rejection, SessionId, StateView};
 
-/// Major and minor number of the first version that decodes [`PeerRequest::CheckOwner`].
-const FIRST_VERSION: (u32, u32) = (0, 8);
-
 /// A session, and the owner that a request names for it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct NamedOwner {
@@ -87,12 +84,6 @@ impl Node {
         named: &NamedOwner,
     ) -> Result<Option<Answer<Rejection>>, ServiceError> {
         let unreachable = |why: String| self.no_leader(&format!("`{}`: {why}", leader.name));
-
-        // An earlier version would close the connection at a request that it cannot decode.
-        let status = self.ask_peer(leader.id).await.map_err(unreachable)?;
-        if !checks_owners(&status.version) {
-            return self.check_owner_here(named).await;
-        }
         let limit = Timeouts::forwarded_read(&self.0.options.raft) + self.timeouts().allowance;
         let request = PeerRequest::CheckOwner(named.clone());
         let reply = self.forward_read(leader.id, request, limit).await;
@@ -101,26 +92,6 @@ impl Node {
             _ => Err(ServiceError::Internal(
                 "unexpected reply to the check of an owner".to_owned(),
             )),
-        }
-    }
-}
-
-fn checks_owners(version: &str) -> bool {
-    let mut numbers = version.split('.').map_while(|it| it.parse::<u32>().ok());
-    numbers.next().zip(numbers.next()) >= Some(FIRST_VERSION)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_leader_that_decodes_the_check_gets_it() {
-        for version in [env!("CARGO_PKG_VERSION"), "0.8.0", "0.10.1", "1.0.0-rc.1"] {
-            assert!(checks_owners(version), "{version}");
-        }
-        for version in ["0.7.0", "0.7.12", ""] {
-            assert!(!checks_owners(version), "{version}");
         }
     }
 }

@@ -46,8 +46,7 @@ impl Node {
 
     /// Returns true if a learner's latest handshake allows its promotion.
     pub(super) fn has_offered_to_vote(&self, id: NodeId) -> bool {
-        let mode = self.0.consensus.voting_mode(id);
-        mode.is_some_and(|mode| mode != VotingMode::NonVoter)
+        self.0.consensus.voting_mode(id) == Some(VotingMode::MayVote)
     }
 
     /// Asks a learner just before its promotion: it may have restarted with the flag since its handshake.
@@ -71,61 +70,23 @@ impl Node {
         let (facts, name) = (self.leading()?, &joining.member.name);
         // A learner whose statement is unknown may be a stopped read replica.
         let learners = facts.learners().filter(|(_, member)| member.name != *name);
-        let mut replicas = learners.filter(|(id, _)| !self.has_offered_to_vote(*id));
+        let replicas = learners.filter(|(id, _)| !self.has_offered_to_vote(*id));
+        let mut namesakes = facts.members_named(name);
+        let is_voter = namesakes.any(|(id, _)| facts.voters.contains(&id));
         match joining.voting {
             VotingMode::MayVote => Ok(()),
-            VotingMode::EarlierVersion => replicas.next().map_or(Ok(()), |(id, replica)| {
-                let is = if self.0.consensus.is_read_replica(id) {
-                    "is"
-                } else {
-                    "may be"
-                };
-                Err(ServiceError::InvalidArgument(format!(
-                    "`{name}` runs a version before 0.6.0, which would promote read replicas, and \
-                     `{0}` {is} one: upgrade `{name}`, or remove `{0}`",
-                    replica.name
-                )))
-            }),
             VotingMode::NonVoter if replicas.count() >= limits::READ_REPLICAS => {
                 Err(ServiceError::InvalidArgument(format!(
                     "the cluster already has the maximum of {} read replicas: remove one first",
                     limits::READ_REPLICAS
                 )))
             }
-            VotingMode::NonVoter => self.check_replica_fits(&facts, name),
-        }
-    }
-
-    /// A stopped member of an unknown version is no obstacle: a read replica refuses an earlier
-    /// version as its leader, and so is never up to date for that leader.
-    fn check_replica_fits(&self, facts: &Facts, name: &str) -> Result<(), ServiceError> {
-        if facts
-            .members_named(name)
-            .any(|(id, _)| facts.voters.contains(&id))
-        {
-            return Err(ServiceError::NameInUse(format!(
+            VotingMode::NonVoter if is_voter => Err(ServiceError::NameInUse(format!(
                 "`{name}` is a voter, which a read replica cannot replace: remove `{name}` first, \
                  or leave -non-voter out"
-            )));
+            ))),
+            VotingMode::NonVoter => Ok(()),
         }
-        for (id, member) in facts.members.iter().filter(|(_, it)| it.name != name) {
-            match self.0.consensus.voting_mode(*id) {
-                Some(VotingMode::EarlierVersion) => {
-                    return Err(ServiceError::InvalidArgument(format!(
-                        "`{}` runs a version before 0.6.0, which would promote a read replica: \
-                         upgrade all members first",
-                        member.name
-                    )));
-                }
-                None if self.member_health().awaits_first_answers => {
-                    return Err(
-                        self.no_leader("the new leader does not know its members' versions yet")
-                    );
-                }
-                _ => {}
-            }
-        }
-        Ok(())
     }
 }
 
