@@ -24,8 +24,6 @@ pub struct HeldLease {
 impl Conclave {
     /// Grants a lease, and renews it at a third of `ttl`, which is 500 ms to 365 days.
     ///
-    /// A lease switches a cluster of data format 3 to format 4, which cannot be undone.
-    ///
     /// # Errors
     ///
     /// When the request fails. The cluster may still have granted a lease, which then expires unused.

@@ -85,8 +85,6 @@ struct LeasePageBody<'a> {
 impl Conclave {
     /// Begins a request for a lease that the caller renews; [`hold_lease`](Self::hold_lease) renews
     /// by itself. `ttl` is 500 ms to 365 days.
-    ///
-    /// A lease switches a cluster of data format 3 to format 4, which cannot be undone.
     pub fn grant_lease(&self, ttl: Duration) -> Grant {
         Grant {
             cluster: self.clone(),

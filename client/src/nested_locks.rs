@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use conclave_shared::api::txn::TransactionResult;
-use conclave_shared::{NodeStatus, limits};
+use conclave_shared::limits;
 use http::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
@@ -16,9 +16,6 @@ use serde_json::{Value, json};
 
 use crate::binary_key::decode_key;
 use crate::{Conclave, Error, ErrorKind, Request, Response, Result};
-
-/// The first data format with more than [`limits::OPS_PER_REQUEST`] conditions.
-const LARGE_TRANSACTIONS_FORMAT: u8 = 5;
 
 /// A transaction whose parts only the node checks. The shared types have no `key_base64`.
 #[derive(Serialize, Deserialize)]
@@ -71,7 +68,7 @@ pub(crate) async fn send(request: Request, id: Option<String>) -> Result<Respons
     };
     let fenced = transaction.and_then(|transaction| with_locks(transaction, outer));
     let fenced = match fenced {
-        Some(fenced) if takes_conditions(&cluster, fenced.conditions.len()).await? => fenced,
+        Some(fenced) if fenced.conditions.len() <= limits::TXN_OPERATIONS => fenced,
         _ => {
             check(&cluster, outer).await?;
             return request.send_once(id).await;
@@ -117,15 +114,6 @@ fn with_locks(
     let mut or_else = transaction.or_else.iter().flatten();
     let is_safe = or_else.all(|it| it["op"] == "get");
     is_safe.then_some(transaction)
-}
-
-/// Returns whether the cluster's data format allows a transaction with so many conditions.
-async fn takes_conditions(cluster: &Conclave, count: usize) -> Result<bool> {
-    if count <= limits::OPS_PER_REQUEST {
-        return Ok(true);
-    }
-    let status: NodeStatus = cluster.request("GET", "/api/status").send().await?.json()?;
-    Ok(status.format >= Some(LARGE_TRANSACTIONS_FORMAT) && count <= limits::TXN_OPERATIONS)
 }
 
 /// Fails with the error of a guarded write, unless all these locks are held.

@@ -1,21 +1,20 @@
 //! Every public limit, in one place. Sizes are in bytes.
 
-/// Longest key that a native put writes, and longest key before data format 5.
+/// Longest key that a native put writes.
 pub const KEY_BYTES: usize = 1_024;
-/// Longest key in data format 5.
+/// Longest key.
 pub const LONG_KEY_BYTES: usize = 4_096;
 /// Largest value of one key.
 pub const VALUE_BYTES: usize = 1 << 20;
 /// Largest request body.
 pub const BODY_BYTES: usize = 8 << 20;
-/// Maximum number of keys in one `POST /key`, and of operations or conditions in one transaction
-/// before data format 5.
+/// Maximum number of keys in one `POST /key`.
 pub const OPS_PER_REQUEST: usize = 128;
-/// Maximum number of operations, and of conditions, in one transaction in data format 5.
+/// Maximum number of operations, and of conditions, in one transaction.
 pub const TXN_OPERATIONS: usize = 20_000;
-/// Maximum number of keys that one part of a plan writes or moves in data format 5.
+/// Maximum number of keys that one part of a plan writes or moves.
 pub const PLAN_KEYS: usize = 10_000;
-/// Maximum number of keys that one request of the etcd API deletes in data format 5.
+/// Maximum number of keys that one request of the etcd API deletes.
 pub const ETCD_DELETE_KEYS: usize = 100_000;
 /// Maximum total size of the values that one transaction returns.
 pub const TXN_RESULT_BYTES: usize = 8 << 20;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::Context as _;
 use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{MemberAddress, Role};
 use futures::future::OptionFuture;
@@ -32,7 +32,7 @@ use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
-    DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState, Raft,
+    DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState,
     StateMachine, Storage,
 };
 
@@ -236,12 +236,9 @@ pub(super) async fn start(
         started.tasks.push(runtime::spawn(leftovers));
     }
     if parts.config.etcd.is_some() {
-        let raising = started.node.clone().keep_raising_format();
         let addresses =
             super::etcd_port::keep_addresses(started.node.clone(), parts.config.data_dir.clone());
-        started
-            .tasks
-            .extend([runtime::spawn(raising), runtime::spawn(addresses)]);
+        started.tasks.push(runtime::spawn(addresses));
     }
     if let Some(backups) = &parts.backups {
         let task = backups.start(started.node.clone(), parts.multi.clone());
@@ -297,8 +294,10 @@ async fn start_node(
     node.attach_history(recorder.history.clone());
     node.attach_multi_summary(multi.summariser());
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
-    // Before serving the other founders: Raft refuses the first membership once this node has voted.
-    found(config, &identity, (&raft, &consensus), has_founding_log).await?;
+    // A sole voter elects itself at once. A second election would only cost a term and a sync.
+    if has_founding_log && founders(config, &identity).len() > 1 {
+        raft.trigger().elect(false).await?;
+    }
     let sharing = start_sharing(multi, &local, &addresses, &consensus);
     parts.peers.run(PeerServices {
         local,
@@ -341,25 +340,6 @@ fn note_start(node: &Node, identity: &Identity, last_address: Option<&str>) {
     node.hold_address_change();
 }
 
-/// Starts a founder's first election.
-async fn found(
-    config: &Config,
-    identity: &Identity,
-    (raft, consensus): (&Raft, &Consensus),
-    has_founding_log: bool,
-) -> anyhow::Result<()> {
-    if has_founding_log {
-        // A sole voter elects itself at once. A second election would only cost a term and a sync.
-        if founders(config, identity).len() > 1 {
-            raft.trigger().elect(false).await?;
-        }
-    } else if identity.formation == Formation::Formed {
-        let formed = consensus.form(founders(config, identity)).await;
-        formed.map_err(|error| anyhow!("cannot form the cluster: {error}"))?;
-    }
-    Ok(())
-}
-
 /// Writes a founder's first log entries. Returns true if the node must then start an election.
 async fn write_founding_log(
     config: &Config,
@@ -369,7 +349,7 @@ async fn write_founding_log(
     if identity.formation != Formation::Formed {
         return Ok(false);
     }
-    let written = storage.write_founding_log(founders(config, identity), identity.format);
+    let written = storage.write_founding_log(founders(config, identity));
     written.await.context("cannot form the cluster")
 }
 

@@ -14,8 +14,8 @@ use conclave_shared::memory_limit::MemoryLimit;
 use super::backups::BackupScheduleFlags;
 use super::forming::{self, CompatEnvironment, FormationFlags};
 use super::values::{
-    address, data_format, dead_after, duration, file_name, host_name, memory_limit,
-    refuse_secret_text, round_trip, size,
+    address, dead_after, duration, file_name, host_name, memory_limit, refuse_secret_text,
+    round_trip, size,
 };
 use super::{
     AddressOrigin, ClientAccessFlags, Config, ConfigError, EtcdAddresses, HistoryOptions, HostPort,
@@ -24,7 +24,6 @@ use super::{
 use crate::platform;
 use crate::raft::RaftOptions;
 use crate::security::SECRET_FILE;
-use crate::state::HIGHEST_FORMAT;
 use crate::storage::IDENTITY_FILE;
 
 /// Distributed key-value and lock store.
@@ -67,8 +66,7 @@ pub(crate) struct Flags {
     #[arg(long, env = "CONCLAVE_RLISTEN", value_name = "HOST:PORT")]
     rlisten: Option<String>,
 
-    /// Serve etcd's API on this address, such as localhost:2379. This switches an older cluster to
-    /// data format 4, which version 0.2.0 cannot read [default: off].
+    /// Serve etcd's API on this address, such as localhost:2379 [default: off].
     #[arg(long, env = "CONCLAVE_ETCD_ADDR", value_name = "HOST:PORT")]
     etcd_addr: Option<String>,
 
@@ -167,12 +165,6 @@ pub(crate) struct Flags {
           default_missing_value = "true", hide_possible_values = true,
           value_parser = BoolishValueParser::new())]
     non_voter: bool,
-
-    /// Data format of a new cluster; 3 lets nodes of version 0.2.0 join. The cluster gets the lowest
-    /// format of its founders. An existing cluster keeps its format.
-    #[arg(long, env = "CONCLAVE_INITIAL_FORMAT", value_name = "N", default_value_t = HIGHEST_FORMAT,
-          value_parser = data_format)]
-    initial_format: u8,
 
     /// Give up joining after this time.
     #[arg(long, env = "CONCLAVE_JOIN_TIMEOUT", value_name = "TIME", default_value = "30s",
@@ -375,7 +367,6 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         join_timeout: flags.join_timeout,
         forming,
         non_voter: flags.non_voter,
-        initial_format: flags.initial_format,
         data_dir,
         shown_env: flags.env.clone().unwrap_or_default(),
         env: flags.env.unwrap_or_else(|| DEFAULT_ENV.to_owned()),

@@ -120,8 +120,6 @@ pub struct Config {
     pub forming: FormationMode,
     /// `-non-voter`: the node joins as a read replica.
     pub non_voter: bool,
-    /// The newest data format of a cluster that this node founds.
-    pub initial_format: u8,
     /// `None` keeps everything in memory.
     pub data_dir: Option<PathBuf>,
     /// The data directory was set explicitly, so it does not depend on the node's name.

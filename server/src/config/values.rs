@@ -7,7 +7,6 @@ use conclave_shared::memory_limit::MemoryLimit;
 
 use super::{ConfigError, HostPort};
 use crate::raft::RaftOptions;
-use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
 use crate::util::units;
 
 pub(crate) fn duration(text: &str) -> Result<Duration, &'static str> {
@@ -26,13 +25,6 @@ pub(super) fn memory_limit(text: &str) -> Result<u64, &'static str> {
     units::size(text)
         .filter(|bytes| *bytes == 0 || *bytes >= MemoryLimit::LEAST_BYTES)
         .ok_or("expected `off`, or a size of at least 64MiB such as 512MiB or 2GiB")
-}
-
-pub(super) fn data_format(text: &str) -> Result<u8, String> {
-    text.parse()
-        .ok()
-        .filter(|format| (FIRST_FORMAT..=HIGHEST_FORMAT).contains(format))
-        .ok_or_else(|| format!("expected a data format from {FIRST_FORMAT} to {HIGHEST_FORMAT}"))
 }
 
 pub(super) fn round_trip(text: &str) -> Result<Duration, &'static str> {

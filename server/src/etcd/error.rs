@@ -192,9 +192,9 @@ impl From<ServiceError> for Status {
                 known(Code::ResourceExhausted, "mvcc: database space exceeded")
             }
             ServiceError::Lease(refusal) => lease_refused(refusal),
-            ServiceError::MembersTooOld(_)
-            | ServiceError::Diverged(_)
-            | ServiceError::OwnStateDiverged(_) => own(Code::Unavailable, error),
+            ServiceError::Diverged(_) | ServiceError::OwnStateDiverged(_) => {
+                own(Code::Unavailable, error)
+            }
             ServiceError::TooManyStreams { .. } => own(Code::ResourceExhausted, error),
             ServiceError::ReadOnly => own(Code::PermissionDenied, error),
             ServiceError::InvalidArgument(_) => own(Code::InvalidArgument, error),

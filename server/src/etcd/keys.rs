@@ -20,8 +20,7 @@ use crate::gateway::{GatewayError, ReadNeed};
 use crate::node::{NodeStamp, ReadOptions, ServiceError};
 use crate::serving::PageTurn;
 use crate::state::{
-    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record,
-    Rejection, Step, StepResult,
+    Batch, BatchLimit, BatchOutcome, Key, Op, Outcome, Record, Rejection, Step, StepResult,
 };
 
 /// Bytes of an encoded record besides its key and its value, at most.
@@ -126,11 +125,6 @@ async fn run<T: Message + Serialize>(
     respond: impl FnOnce(StepResults) -> T + Send + 'static,
 ) -> Result<EncodedReply, Status> {
     let batch = Batch::new(steps).map_err(error::invalid_batch)?;
-    if batch.is_long() && !Box::pin(call.edge.status_view()?.has_format(BINARY_FORMAT)).await? {
-        return Err(error::invalid(&format!(
-            "too many operations in txn request: a longer transaction {BINARY_FORMAT_ADVICE}"
-        )));
-    }
     let may_write = batch.may_write();
     // Taken first: after a write, no error may say that it was not applied.
     let mut stamp = call.stamp()?;

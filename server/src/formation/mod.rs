@@ -21,7 +21,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::{ClusterId, Member, NodeId};
-use crate::state::FIRST_FORMAT;
 
 pub use seeker::{PledgeStore, Seeker, SeekerStep};
 
@@ -176,10 +175,6 @@ pub struct Founding {
     pub attempt: u64,
     /// The founding members, starting with the node that led the attempt.
     pub founders: Vec<Founder>,
-    /// The newest data format that all founders accept; `None` from versions before 0.4.0. It is
-    /// sent after the message, and stored as the format of the node's identity.
-    #[serde(skip)]
-    pub format: Option<u8>,
 }
 
 impl Founding {
@@ -201,10 +196,6 @@ pub struct FormRequest {
     pub group: Option<Group>,
     /// The sender's persisted pledge: directory and attempt.
     pub pledge: Option<(DirectoryId, u64)>,
-    /// The newest data format that the sender accepts for a new cluster. It is sent after the
-    /// message.
-    #[serde(skip)]
-    pub format: u8,
 }
 
 impl FormRequest {
@@ -216,7 +207,6 @@ impl FormRequest {
             member,
             group: None,
             pledge: None,
-            format: FIRST_FORMAT,
         }
     }
 }
@@ -262,6 +252,6 @@ pub enum FormationState {
     },
     /// The node is not taking part in bootstrap, for the given reason.
     Elsewhere(String),
-    /// The node is empty, and will only join as a read replica. Versions before 0.6.0 cannot decode this.
+    /// The node is empty, and will only join as a read replica.
     NonVoter,
 }

@@ -51,7 +51,6 @@ pub enum SeekerStep {
 #[derive(Debug)]
 struct ReceivedPledge {
     member: Member,
-    format: u8,
     last_contact: Instant,
 }
 
@@ -70,8 +69,6 @@ enum SeekerActivity {
 pub struct Seeker<L> {
     me: Member,
     group: Group,
-    /// The newest data format that this node accepts for a new cluster.
-    format: u8,
     kept: SeekerState,
     ledger: L,
     held: BTreeMap<DirectoryId, ReceivedPledge>,
@@ -92,7 +89,6 @@ impl<L: PledgeStore> Seeker<L> {
     pub fn start(
         me: Member,
         group: Group,
-        format: u8,
         kept: Option<SeekerState>,
         mut ledger: L,
     ) -> io::Result<Self> {
@@ -107,7 +103,6 @@ impl<L: PledgeStore> Seeker<L> {
         Ok(Self {
             me,
             group,
-            format,
             kept,
             ledger,
             held: BTreeMap::new(),
@@ -159,7 +154,6 @@ impl<L: PledgeStore> Seeker<L> {
             from: self.kept.directory,
             member: self.me.clone(),
             group: Some(self.group.clone()),
-            format: self.format,
             pledge: self
                 .only_joins
                 .is_none()
@@ -210,7 +204,6 @@ impl<L: PledgeStore> Seeker<L> {
         if self.held.len() < PLEDGES {
             let held = ReceivedPledge {
                 member: member.clone(),
-                format: question.format,
                 last_contact: now,
             };
             self.held.insert(question.from, held);
@@ -449,12 +442,9 @@ impl<L: PledgeStore> Seeker<L> {
         let mut others: Vec<_> = self.fresh(now).collect();
         others.sort_by_key(|(id, member)| self.key(*id, member));
         others.truncate(limits::VOTERS - 1);
-        let pledges = others.iter().filter_map(|(id, _)| self.held.get(id));
-        let format = pledges.map(|held| held.format).fold(self.format, u8::min);
         let all = std::iter::once((self.kept.directory, &self.me)).chain(others);
         let founders = (FIRST_ID..).zip(all);
         Founding {
-            format: Some(format),
             cluster: ClusterId::random(),
             attempt: self.kept.pledge.attempt,
             founders: founders

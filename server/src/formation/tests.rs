@@ -127,7 +127,6 @@ impl FormationSim {
             let started = Seeker::start(
                 node.member.clone(),
                 self.group.clone(),
-                FIRST_FORMAT,
                 kept,
                 node.disk.clone(),
             );
@@ -416,14 +415,7 @@ fn a_list_forms_one_cluster_while_nodes_restart_with_and_without_the_flag() {
 fn a_pledge_counts_only_in_its_attempt_and_its_group() {
     let now = clock::now();
     let start = |name: &str, group: Group| {
-        Seeker::start(
-            member(name),
-            group,
-            FIRST_FORMAT,
-            None,
-            SharedDisk::default(),
-        )
-        .unwrap()
+        Seeker::start(member(name), group, None, SharedDisk::default()).unwrap()
     };
     let mut a = start("a", environment(2));
     let mut b = start("b", environment(2));
@@ -466,7 +458,7 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
     let now = clock::now();
     let mut seekers = ["a", "b", "c"].map(|name| {
         let disk = SharedDisk::default();
-        Seeker::start(member(name), environment(2), FIRST_FORMAT, None, disk).unwrap()
+        Seeker::start(member(name), environment(2), None, disk).unwrap()
     });
     let [a, b, c] = &mut seekers;
     let reply = b.answer(&c.question(), now);
@@ -491,25 +483,6 @@ fn whoever_was_counted_is_not_after_the_attempt_is_over() {
         matches!(step, SeekerStep::Wait(_)) && b.kept().leads(),
         "{step:?}"
     );
-}
-
-#[test]
-fn a_cluster_gets_the_lowest_format_of_its_founders() {
-    let now = clock::now();
-    for (own, other, lowest) in [(4, 4, 4), (3, 4, 3), (4, 3, 3), (4, 5, 4)] {
-        let [mut a, mut b, bystander] =
-            [("a", own), ("b", other), ("c", 3)].map(|(name, format)| {
-                let disk = SharedDisk::default();
-                Seeker::start(member(name), environment(2), format, None, disk).unwrap()
-            });
-        b.decide(&[a.answer(&b.question(), now)], now).unwrap();
-        a.answer(&b.question(), now);
-        a.answer(&bystander.question(), now);
-        let SeekerStep::Found(founding) = a.decide(&[], now).unwrap() else {
-            panic!("no cluster was formed");
-        };
-        assert_eq!(founding.format, Some(lowest));
-    }
 }
 
 #[test]

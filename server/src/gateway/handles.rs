@@ -41,10 +41,6 @@ impl StatusView {
         self.0.working_leader_id()
     }
 
-    pub(crate) async fn has_format(&self, format: u8) -> Result<bool, ServiceError> {
-        self.0.has_format(format).await
-    }
-
     pub(crate) fn is_removed(&self) -> bool {
         self.0.is_removed()
     }
@@ -220,10 +216,6 @@ impl DataReader {
         self.0.stays_blocked_by_disk().await
     }
 
-    pub(crate) async fn allow_leading_slash(&self) -> Result<(), ServiceError> {
-        self.0.allow_leading_slash().await
-    }
-
     pub(crate) fn check_revocations_kept(
         &self,
         op: &Op,
@@ -280,9 +272,5 @@ impl Admin {
 
     pub(crate) async fn transfer_leader(&self, to: Option<String>) -> Result<String, ServiceError> {
         self.0.transfer_leader(to).await
-    }
-
-    pub(crate) async fn require_format(&self, format: u8) -> Result<u8, ServiceError> {
-        self.0.require_format(format).await
     }
 }

@@ -29,7 +29,6 @@ use crate::multi::Multi;
 use crate::node::read::listing::Pins;
 use crate::node::{JoinOutcome, Node, NodeStamp, ServiceError};
 use crate::runtime::clock;
-use crate::state::LEASE_FORMAT;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
@@ -340,9 +339,6 @@ impl Gateway {
                 Some("the node is catching up")
             }
             Ok(node) if node.is_replacing_voter() => Some(REPLACING_VOTER),
-            Ok(node) if node.format() < LEASE_FORMAT => {
-                Some("the cluster does not have data format 4 yet")
-            }
             Ok(_) => None,
         }
     }

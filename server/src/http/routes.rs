@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Backup, Format, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot, Stream,
+    Backup, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot, Stream,
     Transaction, Write,
 };
 use conclave_shared::api::{
@@ -153,7 +153,7 @@ fn lease_routes() -> Vec<RouteRow> {
             .takes(&[p::WRITE])
             .body(json::<lease::GrantLease>())
             .returns(201, json::<lease::LeaseGrant>())
-            .errors(&[Write, Lease, Format]),
+            .errors(&[Write, Lease]),
         get("/api/leases/{id}", api::leases::show)
             .about(Leases, Needs::Varying, "Show a lease and its keys")
             .takes(&[p::READ])
@@ -301,15 +301,6 @@ fn cluster_routes() -> Vec<RouteRow> {
             .body(Media::optional_json::<cluster::TransferRequest>())
             .returns(200, json::<cluster::TransferResult>())
             .errors(&[Members]),
-        post("/api/cluster/format", api::cluster::raise_format)
-            .about(
-                Cluster,
-                Needs::Admin,
-                "Switch to a newer data format, for ever",
-            )
-            .body(json::<cluster::DataFormat>())
-            .returns(200, json::<cluster::DataFormat>())
-            .errors(&[Write, Format]),
         get("/api/cluster/snapshot", api::backup::download)
             .about(
                 Cluster,

@@ -31,6 +31,7 @@ pub struct BackgroundTasks {
     _comparisons: [Task; 2],
     _quiet_snapshots: Task,
     _leader_contact: Task,
+    _format: Task,
 }
 
 impl BackgroundTasks {
@@ -48,6 +49,7 @@ impl BackgroundTasks {
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
             _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
+            _format: runtime::spawn(node.clone().settle_format()),
             _comparisons: [
                 runtime::spawn(node.clone().keep_comparing()),
                 runtime::spawn(node.clone().keep_comparing_read_replicas()),

@@ -3,7 +3,7 @@
 use conclave_shared::{ErrorCode, MemberAddress};
 use serde::{Deserialize, Serialize};
 
-use crate::state::{LEASE_FORMAT, LeaseRefusal, RequestId};
+use crate::state::{LeaseRefusal, RequestId};
 
 /// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2).
 /// This type crosses the peer protocol, so new variants must be added at the end.
@@ -104,8 +104,7 @@ pub enum ServiceError {
         oldest: u64,
         current: u64,
     },
-    /// The request was not applied and never will be. Sent only to members that have announced a
-    /// memory limit: version 0.2.0 cannot decode it.
+    /// The request was not applied and never will be.
     #[error(
         "the keys take {used} bytes of memory, and the memory limit of `{node}`, {limit} bytes, has \
          room for {capacity}: delete keys, or raise the limit; reads and deletes still work"
@@ -116,18 +115,14 @@ pub enum ServiceError {
         capacity: u64,
         used: u64,
     },
-    /// The text names the members.
-    #[error(
-        "data format {LEASE_FORMAT} needs every member to be reachable and to run version 0.3.0 or \
-         later: {0}"
-    )]
-    MembersTooOld(String),
+    /// Keeps the positions of the later variants.
+    #[error("the leader sent an unknown error")]
+    Unused,
     #[error(transparent)]
     Lease(#[from] LeaseRefusal),
-    #[error(
-        "data format 5 needs every member to be reachable and to run version 0.4.0 or later: {0}"
-    )]
-    MembersTooOldForFormat5(String),
+    /// A leader of 0.8.0 refuses to switch the data format. The text names the members.
+    #[error("the leader switches to the new data format only once every member answers: {0}")]
+    SwitchRefused(String),
     /// Names the other member. Never sent to another node.
     #[error(
         "the node's data differs from that of `{0}`: run `conclave status`, and replace the \
@@ -149,7 +144,10 @@ impl ServiceError {
     pub const fn code(&self) -> ErrorCode {
         match self {
             Self::InvalidArgument(_) => ErrorCode::InvalidArgument,
-            Self::NoLeader { .. } | Self::Redirect { .. } => ErrorCode::NoLeader,
+            Self::NoLeader { .. }
+            | Self::Redirect { .. }
+            | Self::Unused
+            | Self::SwitchRefused(_) => ErrorCode::NoLeader,
             Self::OutcomeUnknown { .. } => ErrorCode::OutcomeUnknown,
             Self::NotCaughtUp { .. } => ErrorCode::NotCaughtUp,
             Self::Draining => ErrorCode::Draining,
@@ -179,7 +177,6 @@ impl ServiceError {
                 ErrorCode::TooLarge
             }
             Self::ReadOnly => ErrorCode::ReadOnly,
-            Self::MembersTooOld(_) | Self::MembersTooOldForFormat5(_) => ErrorCode::MembersTooOld,
             Self::Lease(LeaseRefusal::Gone(_)) => ErrorCode::LeaseGone,
             Self::Lease(LeaseRefusal::Exists(_)) => ErrorCode::LeaseExists,
             Self::Lease(LeaseRefusal::NotOwner(_)) => ErrorCode::Forbidden,

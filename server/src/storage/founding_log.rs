@@ -1,4 +1,4 @@
-//! The first log entries of a cluster that starts in a newer data format than the first.
+//! The first log entries of a new cluster.
 //!
 //! Each founder writes them before Raft starts, in term 0: the membership, as openraft's
 //! `initialize` would, and then one switch for each format. So whichever founder leads first commits
@@ -16,29 +16,22 @@ use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
 use super::Storage;
 use crate::raft::{Entry, LogId, Member, NodeId, Payload};
-use crate::state::{Command, FIRST_FORMAT, Op, RequestId};
+use crate::state::{CLUSTER_FORMAT, Command, FIRST_FORMAT, Op, RequestId};
 
 impl Storage {
     /// Writes the first entries durably, or those that a crash has left out. Returns false and
-    /// writes nothing if the format needs no switch, or if Raft has run on this storage.
+    /// writes nothing if Raft has run on this storage.
     ///
     /// # Errors
     ///
     /// The disk fails.
-    pub async fn write_founding_log(
-        &self,
-        founders: BTreeMap<NodeId, Member>,
-        format: u8,
-    ) -> io::Result<bool> {
+    pub async fn write_founding_log(&self, founders: BTreeMap<NodeId, Member>) -> io::Result<bool> {
         let mut log = self.log.clone();
-        if format == FIRST_FORMAT
-            || log.read_vote().await?.is_some()
-            || self.snapshots.current()?.is_some()
-        {
+        if log.read_vote().await?.is_some() || self.snapshots.current()?.is_some() {
             return Ok(false);
         }
         let last = log.get_log_state().await?.last_log_id;
-        let mut missing = entries(founders, format);
+        let mut missing = entries(founders);
         missing.retain(|entry| Some(entry.log_id) > last);
         if !missing.is_empty() {
             log.blocking_append(missing)
@@ -49,8 +42,9 @@ impl Storage {
     }
 }
 
-fn entries(founders: BTreeMap<NodeId, Member>, format: u8) -> Vec<Entry> {
-    let switches = (FIRST_FORMAT + 1..=format).map(|it| Payload::Normal(Arc::new(switch(it))));
+fn entries(founders: BTreeMap<NodeId, Member>) -> Vec<Entry> {
+    let switches =
+        (FIRST_FORMAT + 1..=CLUSTER_FORMAT).map(|it| Payload::Normal(Arc::new(switch(it))));
     let payloads = std::iter::once(Payload::Membership(founders.into())).chain(switches);
     let entry = |(index, payload)| Entry {
         log_id: LogId::new_term_index(0, index),
@@ -94,11 +88,11 @@ mod tests {
     async fn an_interrupted_founding_log_is_completed() {
         for written in 0..=3 {
             let mut storage = Storage::in_memory();
-            let before = entries(founders(), 5).into_iter().take(written);
+            let before = entries(founders()).into_iter().take(written);
             storage.log.blocking_append(before).await.unwrap();
-            assert!(storage.write_founding_log(founders(), 5).await.unwrap());
+            assert!(storage.write_founding_log(founders()).await.unwrap());
             let after = storage.log.try_get_log_entries(..).await.unwrap();
-            assert_eq!(after, entries(founders(), 5));
+            assert_eq!(after, entries(founders()));
         }
     }
 
@@ -106,7 +100,7 @@ mod tests {
     async fn a_node_that_has_voted_gets_no_founding_log() {
         let mut storage = Storage::in_memory();
         storage.log.save_vote(&Vote::new(1, 1)).await.unwrap();
-        assert!(!storage.write_founding_log(founders(), 4).await.unwrap());
+        assert!(!storage.write_founding_log(founders()).await.unwrap());
         assert_eq!(storage.log.try_get_log_entries(..).await.unwrap(), []);
     }
 }

@@ -15,7 +15,8 @@ use super::{Key, Put, RangeQuery, RangeResult, Record, Span};
 
 /// Maximum number of steps in all branches together: one condition with two full branches.
 const STEPS: usize = 1 + 2 * limits::TXN_OPERATIONS;
-const STEPS_BEFORE_FORMAT_5: usize = 1_024;
+/// Maximum number of steps in a batch that is not [long](Batch::is_long).
+const SHORT_STEPS: usize = 1_024;
 /// Maximum number of nested conditions.
 const DEPTH: usize = 8;
 /// Maximum number of keys that a batch in the log may look at.
@@ -130,12 +131,8 @@ pub enum InvalidBatch {
 pub enum BatchLimit {
     #[error("a request that writes may look at {VISITED_KEYS} keys at most")]
     Visited,
-    #[error(
-        "a request may delete {} keys at most. A delete of up to {} {}",
-        limits::RECURSIVE_DELETE_KEYS,
-        limits::ETCD_DELETE_KEYS,
-        super::BINARY_FORMAT_ADVICE
-    )]
+    /// The limit before data format 5.
+    #[error("a request may delete {} keys at most", limits::RECURSIVE_DELETE_KEYS)]
     Deleted,
     #[error(
         "a request that writes may return {} bytes at most",
@@ -174,11 +171,10 @@ impl Batch {
         }
     }
 
-    /// Returns true if the batch passes the limits of the data formats before 5.
+    /// Returns true if the batch is longer than etcd allows by default.
     #[must_use]
     pub fn is_long(&self) -> bool {
-        self.steps.len() > STEPS_BEFORE_FORMAT_5
-            || !fits(&self.steps, limits::OPS_PER_REQUEST, DEPTH)
+        self.steps.len() > SHORT_STEPS || !fits(&self.steps, limits::OPS_PER_REQUEST, DEPTH)
     }
 
     /// Returns the number of steps and comparisons.

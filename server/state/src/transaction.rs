@@ -89,18 +89,6 @@ impl TxnOp {
 }
 
 impl TxnCommand {
-    /// Returns the keys of all conditions and operations.
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
-        let conditions = self
-            .conditions
-            .iter()
-            .filter_map(|condition| match condition {
-                TxnCondition::Key { key, .. } => Some(key),
-                TxnCondition::Lock { .. } => None,
-            });
-        conditions.chain(self.operations().filter_map(TxnOp::key))
-    }
-
     /// Returns the number of conditions and operations.
     pub(super) fn entries(&self) -> usize {
         self.conditions.len() + self.operations().count()

@@ -163,15 +163,6 @@ pub struct MemoryStatus {
     pub full: bool,
 }
 
-/// Request and response of `POST /api/cluster/format`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields)]
-pub struct DataFormat {
-    /// The cluster's data format. Raising it cannot be undone.
-    pub format: u8,
-}
-
 /// `GET /api/status`: this node's local view. No other node is contacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

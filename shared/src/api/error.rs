@@ -38,8 +38,6 @@ pub enum ErrorScope {
     Lock,
     /// Leases, and writes under a lease.
     Lease,
-    /// Requests that switch the cluster to a newer data format.
-    Format,
     Members,
     /// Multi-master keys.
     Multi,
@@ -139,8 +137,6 @@ error_codes! {
     LockNotHeld = "lock_not_held", 423, retry: false, [Write];
     /// There is no such member.
     MemberNotFound = "member_not_found", 404, retry: false, [Members];
-    /// The request needs a newer data format, and the members in `detail` run an older version or are unreachable.
-    MembersTooOld = "members_too_old", 503, retry: true, [Format];
     /// Another membership change is under way, or this one is not possible now.
     MembershipConflict = "membership_conflict", 409, retry: true, [Members];
     /// The keys fill the memory limit of the smallest member. Reads and deletes continue.

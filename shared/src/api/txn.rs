@@ -10,7 +10,7 @@ use super::keys::Envelope;
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transaction {
-    /// The conditions: at most 20,000, or 128 before data format 5.
+    /// The conditions: at most 20,000.
     #[serde(rename = "if", default)]
     pub conditions: Vec<Condition>,
     /// Operations to run if all conditions hold. `then` and `else` together have the same

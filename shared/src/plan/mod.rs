@@ -121,21 +121,12 @@ pub struct PartRoom {
 }
 
 impl PartRoom {
-    /// Returns the room of an empty transaction in a cluster with this data format.
-    #[must_use]
-    pub fn of_format(format: u8) -> Self {
-        const LONG_TRANSACTION_FORMAT: u8 = 5;
-        let operations = if format >= LONG_TRANSACTION_FORMAT {
-            limits::TXN_OPERATIONS
-        } else {
-            limits::OPS_PER_REQUEST
-        };
-        Self {
-            keys: operations.min(limits::PLAN_KEYS),
-            operations,
-            bytes: limits::BODY_BYTES,
-        }
-    }
+    /// The room of an empty transaction.
+    pub const EMPTY: Self = Self {
+        keys: limits::PLAN_KEYS,
+        operations: limits::TXN_OPERATIONS,
+        bytes: limits::BODY_BYTES,
+    };
 
     /// Takes the room for one key. Returns false if it does not fit.
     pub const fn take(&mut self, operations: usize, bytes: usize) -> bool {

@@ -20,7 +20,7 @@ fn keys<'a>(pairs: impl IntoIterator<Item = (impl Into<Vec<u8>>, &'a str)>) -> K
 }
 
 fn only_transaction(plan: &Plan) -> Value {
-    let [part] = &plan.parts(PartRoom::of_format(5))[..] else {
+    let [part] = &plan.parts(PartRoom::EMPTY)[..] else {
         panic!("{plan:?}")
     };
     serde_json::from_str(&part.json()).unwrap()
@@ -88,11 +88,11 @@ fn a_move_deletes_a_source_only_if_the_target_keeps_its_value() {
 }
 
 #[test]
-fn parts_keep_to_the_limits_of_the_format() {
-    let sizes = |count: usize, value: &str, format, moves| -> Vec<usize> {
+fn parts_keep_to_the_limits_of_a_transaction() {
+    let sizes = |count: usize, value: &str, moves| -> Vec<usize> {
         let sources = keys((0..count).map(|n| (format!("k{n}"), value)));
         let plan = Plan::copy(sources, KeySet::new(), upper_case, moves);
-        let parts = plan.parts(PartRoom::of_format(format));
+        let parts = plan.parts(PartRoom::EMPTY);
         assert!(
             parts
                 .iter()
@@ -100,14 +100,9 @@ fn parts_keep_to_the_limits_of_the_format() {
         );
         parts.iter().map(|part| part.entries.len()).collect()
     };
-    assert_eq!(sizes(10_001, "v", 5, false), [10_000, 1]);
-    assert_eq!(sizes(10_001, "v", 5, true), [20_000, 2]);
-    assert_eq!(sizes(129, "v", 4, false), [128, 1]);
-    assert_eq!(sizes(65, "v", 3, true), [128, 2]);
-    assert_eq!(
-        sizes(4, &"\n".repeat(limits::VALUE_BYTES), 5, false),
-        [3, 1]
-    );
+    assert_eq!(sizes(10_001, "v", false), [10_000, 1]);
+    assert_eq!(sizes(10_001, "v", true), [20_000, 2]);
+    assert_eq!(sizes(4, &"\n".repeat(limits::VALUE_BYTES), false), [3, 1]);
 }
 
 #[test]

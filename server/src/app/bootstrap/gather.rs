@@ -16,8 +16,8 @@ use crate::config::{AddressOrigin, FormationMode, HostPort};
 use crate::discovery::Advert;
 use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
 use crate::raft::Member;
-use crate::runtime::{self, clock};
-use crate::state::{FIRST_FORMAT, HIGHEST_FORMAT};
+use crate::runtime::clock;
+use crate::state::CLUSTER_FORMAT;
 use crate::storage::{Formation, Identity, Storage};
 
 /// Pause between polling rounds.
@@ -67,17 +67,7 @@ pub(super) async fn gather(
     storage: Storage,
 ) -> anyhow::Result<Option<RunningNode>> {
     let path = parts.directory.map(|directory| directory.path().to_owned());
-    // Founders before 0.4.0 name no format. After a restart of this node their cluster may be weeks
-    // old, and must keep its format.
-    let fallback_format = if kept.is_some() {
-        FIRST_FORMAT
-    } else {
-        parts.config.initial_format
-    };
-    let sought = parts
-        .presence
-        .seek((group, role), parts.config, kept, path)
-        .await;
+    let sought = parts.presence.seek((group, role), kept, path).await;
     sought.context("cannot write to the data directory")?;
     parts.peers.wait(NOT_JOINABLE);
     let mut candidates = candidates(parts);
@@ -101,10 +91,7 @@ pub(super) async fn gather(
             SeekerStep::Again => continue,
             SeekerStep::Wait(text) => report_waiting(parts, &mut last, &text, &problems),
             SeekerStep::Found(founding) | SeekerStep::Adopt(founding) => {
-                let format = founding.format.unwrap_or(fallback_format);
-                return found(parts, storage, &kept, founding, format)
-                    .await
-                    .map(Some);
+                return found(parts, storage, &kept, founding).await.map(Some);
             }
             SeekerStep::Join(members) => {
                 let own = Some(kept.directory);
@@ -153,23 +140,17 @@ fn reason_to_listen(parts: &NodeParts<'_>, round: &PollRound, silence: Duration)
     (silence < limit).then(|| "listening for an existing cluster".to_owned())
 }
 
-/// Starts this node as a founding member of a cluster that is to have `format`.
+/// Starts this node as a founding member.
 async fn found(
     parts: &NodeParts<'_>,
     storage: Storage,
     kept: &SeekerState,
     founding: Founding,
-    format: u8,
 ) -> anyhow::Result<RunningNode> {
     let identity = identity(parts, kept, founding)?;
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
-    let mut started = start(parts, storage, identity).await?;
-    if format > FIRST_FORMAT {
-        let raising = started.node.clone().raise_format_after_founding();
-        started.tasks.push(runtime::spawn(raising));
-    }
-    Ok(started)
+    start(parts, storage, identity).await
 }
 
 /// Reports what this node is waiting for in the log and over HTTP, if it has changed.
@@ -210,10 +191,7 @@ fn identity(
         "forming cluster {} with members {}", founding.cluster, names.join(", ")
     );
     Ok(Identity {
-        format: founding
-            .format
-            .unwrap_or(FIRST_FORMAT)
-            .clamp(FIRST_FORMAT, HIGHEST_FORMAT),
+        format: CLUSTER_FORMAT,
         cluster: founding.cluster,
         id,
         name: parts.config.name.clone(),

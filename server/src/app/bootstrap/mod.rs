@@ -27,6 +27,7 @@ use crate::formation::DirectoryId;
 use crate::node::RaftStartError;
 use crate::raft::ClusterId;
 use crate::runtime;
+use crate::state::CLUSTER_FORMAT;
 use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use identity::save_identity;
 use join::JoinOptions;
@@ -95,7 +96,7 @@ async fn found(
 ) -> anyhow::Result<RunningNode> {
     parts.gateway.hold_requests();
     let identity = Identity {
-        format: parts.config.initial_format,
+        format: CLUSTER_FORMAT,
         cluster: ClusterId::random(),
         id: 1,
         name: parts.config.name.clone(),

@@ -141,14 +141,12 @@ impl Presence {
     pub(super) async fn seek(
         &self,
         (group, role): (Group, FoundingRole),
-        config: &Config,
         kept: Option<SeekerState>,
         directory: Option<PathBuf>,
     ) -> std::io::Result<()> {
         let (state, member) = (self.state.clone(), self.member.clone());
-        let format = config.initial_format;
         runtime::blocking(move || {
-            let seeker = Seeker::start(member, group, format, kept, FormationFile(directory))?;
+            let seeker = Seeker::start(member, group, kept, FormationFile(directory))?;
             let seeker = match role {
                 FoundingRole::Founder => seeker,
                 FoundingRole::NonVoter => seeker.into_non_voter()?,
@@ -209,10 +207,7 @@ fn founding_for(
 ) -> Option<Founding> {
     let founding = identity.founding.as_ref()?;
     let founder = founding.founder(asking)?;
-    (!is_nobodys(founder.id)).then(|| Founding {
-        format: Some(identity.format),
-        ..founding.clone()
-    })
+    (!is_nobodys(founder.id)).then(|| founding.clone())
 }
 
 #[cfg(test)]
@@ -233,7 +228,6 @@ mod tests {
         let founding = Founding {
             cluster,
             attempt: 5,
-            format: Some(crate::state::FIRST_FORMAT),
             founders: vec![founder(1), founder(2)],
         };
         let identity = Identity {

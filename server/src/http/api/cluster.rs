@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use axum::extract::{Request, State};
 use axum::response::Response;
 use conclave_shared::api::cluster::{
-    DataFormat, MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
+    MemberAction, NewMember, NodeInfo, SnapshotResult, TransferRequest, TransferResult,
 };
 use conclave_shared::{ErrorCode, limits};
 use http::{StatusCode, Uri};
@@ -150,19 +150,6 @@ pub(crate) async fn transfer(
     }
     let leader = admin.transfer_leader(transfer.to).await?;
     render::json(StatusCode::OK, &TransferResult { leader })
-}
-
-/// `POST /api/cluster/format {"format":4}`.
-pub(crate) async fn raise_format(
-    State(edge): State<Edge>,
-    request: Request,
-) -> Result<Response, Failure> {
-    let (parts, body) = request.into_parts();
-    Params::parse(parts.uri.query())?.finish()?;
-    let DataFormat { format } = body::read_json(&edge, &parts.headers, body).await?;
-    let node = edge.admin().await?;
-    let format = node.require_format(format).await?;
-    render::json(StatusCode::OK, &DataFormat { format })
 }
 
 /// `POST /api/cluster/snapshot`: builds a snapshot of this node's state now.

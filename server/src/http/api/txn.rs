@@ -22,8 +22,8 @@ use crate::node::{Answer, AnswerMeta};
 use crate::runtime;
 use crate::serving::Edge;
 use crate::state::{
-    BINARY_FORMAT, BINARY_FORMAT_ADVICE, Key, KeyCondition, Op, Outcome, Put, Rejection, Span,
-    TxnCommand, TxnCondition, TxnOp, TxnResult, changed_twice,
+    Key, KeyCondition, Op, Outcome, Put, Rejection, Span, TxnCommand, TxnCondition, TxnOp,
+    TxnResult, changed_twice,
 };
 
 /// Results with up to this many bytes of values are serialised on the connection thread. Larger
@@ -46,7 +46,7 @@ pub(crate) async fn transact(
     params.finish()?;
     edge.refuse_early(Need::AnyData)?;
     let (body, share) = body::read(&edge, &headers, body).await?;
-    let transaction = checked(&edge, body).await?;
+    let transaction = checked(body).await?;
     let then = targets(&transaction.then);
     let or_else = transaction.or_else.as_deref().map(targets);
     let request = frame.request(Op::Transaction(transaction));
@@ -110,36 +110,21 @@ fn returned_bytes(result: &TxnResult) -> usize {
     RESULT_BYTES + record.as_ref().map_or(0, |record| record.value.len())
 }
 
-/// Parses a transaction, a long one off the connection's thread, and checks that the cluster's data
-/// format allows its length.
-async fn checked(edge: &Edge, body: Bytes) -> Result<TxnCommand, Failure> {
+/// Parses a transaction, a long one off the connection's thread.
+async fn checked(body: Bytes) -> Result<TxnCommand, Failure> {
     let is_short = body.len() <= SHORT;
-    let parse = move || {
-        let input: TxnInput = json::parse_operations(&body, limits::TXN_OPERATIONS)?;
-        let in_older_format = input.check_counts(
-            limits::OPS_PER_REQUEST,
-            format_args!(
-                ". A transaction of up to {} {BINARY_FORMAT_ADVICE}",
-                limits::TXN_OPERATIONS
-            ),
-        );
-        Ok::<_, Failure>((in_older_format, transaction(&input)))
-    };
-    let (in_older_format, transaction) = if is_short {
-        parse()?
+    let parse = move || transaction(&json::parse_operations(&body, limits::TXN_OPERATIONS)?);
+    if is_short {
+        parse()
     } else {
         runtime::blocking(parse)
             .await
-            .map_err(|error| Failure::internal(&error))??
-    };
-    if in_older_format.is_err() && !Box::pin(edge.status_view()?.has_format(BINARY_FORMAT)).await? {
-        in_older_format?;
+            .map_err(|error| Failure::internal(&error))?
     }
-    transaction
 }
 
 fn transaction(input: &TxnInput) -> Result<TxnCommand, Failure> {
-    input.check_counts(limits::TXN_OPERATIONS, "")?;
+    input.check_counts()?;
     let conditions = input.conditions.entries.iter().map(condition);
     Ok(TxnCommand {
         conditions: conditions.collect::<Result<_, _>>()?,

@@ -29,20 +29,16 @@ pub(super) struct TxnInput {
 }
 
 impl TxnInput {
-    /// Checks the numbers of conditions and operations. `advice` ends the error's text.
-    pub(super) fn check_counts(
-        &self,
-        limit: usize,
-        advice: impl fmt::Display,
-    ) -> Result<(), Failure> {
+    /// Checks the numbers of conditions and operations.
+    pub(super) fn check_counts(&self) -> Result<(), Failure> {
+        let limit = limits::TXN_OPERATIONS;
         let operations = self.then.count + self.or_else.as_ref().map_or(0, |list| list.count);
         for (what, count) in [
             ("conditions", self.conditions.count),
             ("operations", operations),
         ] {
             if count > limit {
-                let detail =
-                    format!("{count} {what} in one transaction are above the limit{advice}");
+                let detail = format!("{count} {what} in one transaction are above the limit");
                 return Err(Failure::too_large(detail, limit).with_count(count as u64));
             }
         }

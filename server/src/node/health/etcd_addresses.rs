@@ -13,7 +13,7 @@ use crate::raft::NodeId;
 /// `None` stands for a member without `-etcd-addr`.
 pub(super) type KnownEtcdAddresses = BTreeMap<NodeId, Option<String>>;
 
-/// A status as peers get it. Earlier versions ignore the added field.
+/// A status as peers get it.
 #[derive(Serialize)]
 struct StatusForPeers {
     #[serde(flatten)]

@@ -12,9 +12,7 @@ use futures::future::{join, join_all};
 use super::{ClaimRenewer, ClaimState};
 use crate::node::{Node, ServiceError};
 use crate::runtime::{self, clock};
-use crate::state::{
-    Batch, BatchOutcome, LEASE_FORMAT, LockName, Op, Outcome, Rejection, SessionId,
-};
+use crate::state::{Batch, BatchOutcome, LockName, Op, Outcome, Rejection, SessionId};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Every third round also checks that the later waiters are still queued.
@@ -110,8 +108,7 @@ impl Node {
     /// Completes once this node's state is old, and [`Self::read_through_log`] can replace it.
     /// Cancel safe.
     pub async fn needs_logged_reads(&self) {
-        // A batch in the log would switch the data format, which a read must not do.
-        while self.is_state_current() || self.format() < LEASE_FORMAT {
+        while self.is_state_current() {
             runtime::sleep(AGE_CHECK_INTERVAL).await;
         }
     }

@@ -25,6 +25,8 @@ impl Node {
         delay: ReceiptDelay,
         memory: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
+        // A leader of 0.8.0 does not check the format of a forwarded write.
+        self.check_format_for(&proposal.op)?;
         let permit = self.admit_write(&proposal.op, memory).await?;
         if !is_large(&proposal.op) {
             return self.send_to_leader(leader, proposal, delay, permit).await;

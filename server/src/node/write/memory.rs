@@ -31,7 +31,7 @@ const REVOCATION_BYTES: usize = 4 << 10;
 #[derive(Debug, Clone, Default)]
 pub struct MemoryLimits {
     own: Option<MemoryLimit>,
-    /// Has no entry for a member of version 0.2.0, and `None` for one without a limit.
+    /// Has `None` for a member without a limit.
     announced: Arc<RwLock<BTreeMap<NodeId, Option<MemoryLimit>>>>,
     /// Estimated memory of the multi-master keys, bytes.
     multi_bytes: Arc<AtomicU64>,
@@ -63,11 +63,6 @@ impl MemoryLimits {
     /// Records a member's announcement.
     pub fn note(&self, id: NodeId, limit: Option<MemoryLimit>) {
         self.announced.write().insert(id, limit);
-    }
-
-    /// Records that a member runs a version that announces nothing.
-    pub fn forget(&self, id: NodeId) {
-        self.announced.write().remove(&id);
     }
 }
 
@@ -185,16 +180,6 @@ impl Node {
         runtime::blocking(trial)
             .await
             .map_err(|error| ServiceError::Internal(error.to_string()))
-    }
-
-    /// Adapts an error for the member that forwarded a write. Version 0.2.0 knows only one error
-    /// with the status 507.
-    pub(in crate::node) fn error_for(&self, member: NodeId, error: ServiceError) -> ServiceError {
-        let is_known = || self.0.options.memory.announced.read().contains_key(&member);
-        match error {
-            ServiceError::MemoryFull { .. } if !is_known() => ServiceError::DiskFull,
-            error => error,
-        }
     }
 
     pub(in crate::node) fn memory_status(&self, facts: &Facts) -> MemoryStatus {

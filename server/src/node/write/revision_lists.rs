@@ -87,12 +87,8 @@ impl Node {
             routing: request.routing,
             ..ReadOptions::level(ReadLevel::Consistent)
         };
-        // The leader reads the key, because this node may lag. An earlier version could not decode
-        // a binary key, so `get` decides about those.
-        let current = match key.as_text() {
-            Some(_) => self.get_from_leader(&options, options.level, key).await?,
-            None => self.get(&options, key).await?,
-        };
+        // The leader reads the key, because this node may lag.
+        let current = self.get_from_leader(&options, options.level, key).await?;
         let write = |op| {
             self.write(WriteRequest {
                 op,

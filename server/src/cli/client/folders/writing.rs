@@ -1,8 +1,8 @@
 //! Carries out the plans of `apply`, `cp` and `mv`.
 
 use conclave_client::{Conclave, Error};
+use conclave_shared::limits;
 use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart};
-use conclave_shared::{NodeStatus, limits};
 
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts, planned_key};
@@ -23,7 +23,7 @@ pub(super) async fn carry_out(
     folders: &[&str],
 ) -> Result<PlanReport, ToolError> {
     let mut report = describe(plan)?;
-    let room = room(flags, cluster).await?;
+    let room = room(flags);
     let mut parts = plan.parts(room);
     report.parts = parts.len() as u64;
     flags.check_size(&report)?;
@@ -88,15 +88,14 @@ fn describe(plan: &Plan) -> Result<PlanReport, ToolError> {
 }
 
 /// Returns the room of one transaction, less the conditions that the client adds for outer locks.
-async fn room(flags: &PlanFlags, cluster: &Conclave) -> Result<PartRoom, ToolError> {
-    let status: NodeStatus = cluster.request("GET", "/api/status").send().await?.json()?;
-    let mut room = PartRoom::of_format(status.format.unwrap_or_default());
+fn room(flags: &PlanFlags) -> PartRoom {
+    let mut room = PartRoom::EMPTY;
     let outer_locks = flags.write.guard.all().len().saturating_sub(1);
     room.operations = room.operations.saturating_sub(outer_locks);
     room.bytes = room
         .bytes
         .saturating_sub(outer_locks * LOCK_CONDITION_BYTES);
-    Ok(room)
+    room
 }
 
 /// Sends the parts as dry runs, and returns the revision of the last result.

@@ -22,7 +22,7 @@ use self::entry::ImportedKey;
 use super::connection::{ClusterFlags, GuardFlags};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
-use super::{CommandResult, data_format, key_name, say};
+use super::{CommandResult, key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform;
 
@@ -31,8 +31,7 @@ pub(super) use self::formats::{USE_APPLY, read, shorten};
 
 pub(super) const HELP: &str = "\
 The whole input is checked first. Then keys are written in transactions of up to 128, and replace
-existing keys. Keys with a lease are skipped. Prints the number of keys. Keys that start with / need
-data format 4. Binary keys, and keys above 1,024 bytes, need format 5: see conclave format.
+existing keys. Keys with a lease are skipped. Prints the number of keys.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
@@ -95,10 +94,6 @@ struct ImportPlan<'a> {
     seen: HashSet<u64>,
     /// The first key with a lease, and the number of such keys.
     leased: Option<(String, u64)>,
-    /// The first key that starts with `/`.
-    with_slash: Option<String>,
-    /// The first key that is binary or long.
-    binary_or_long: Option<String>,
 }
 
 impl ImportPlan<'_> {
@@ -119,13 +114,6 @@ impl ImportPlan<'_> {
         } else if !self.seen.insert(xxh3_64(&key)) {
             "would replace an earlier entry of this input"
         } else {
-            if key.starts_with(b"/") {
-                self.with_slash.get_or_insert_with(|| key_name::shown(&key));
-            }
-            if key_name::short_text(&key).is_none() {
-                self.binary_or_long
-                    .get_or_insert_with(|| key_name::shown(&key));
-            }
             return Ok(key);
         };
         Err(format!("the key `{}` {problem}", key_name::shown(original)))
@@ -202,38 +190,8 @@ fn no_space(error: &io::Error) -> ToolError {
     )
 }
 
-/// Fails unless the cluster can store `key`, which starts with `/`. The switch is left to the user,
-/// because it is final.
-async fn check_leading_slash(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
-    let format = data_format::current(cluster).await?;
-    if format >= data_format::WITH_LEADING_SLASHES {
-        return Ok(());
-    }
-    let text = format!(
-        "nothing was imported: the key `{key}` starts with `/`, which needs data format 4, and the \
-         cluster has format {format}; switch with `conclave format 4`, which cannot be undone, or \
-         remove the slash with --strip-prefix /"
-    );
-    Err(ToolError::new(Status::Data, text))
-}
-
-/// Fails unless the cluster can store `key`, which is binary or long.
-async fn check_binary_or_long(cluster: &Conclave, key: &str) -> Result<(), ToolError> {
-    let format = data_format::current(cluster).await?;
-    if format >= data_format::WITH_BINARY_KEYS {
-        return Ok(());
-    }
-    let text = format!(
-        "nothing was imported: the key `{}` is not UTF-8 or is longer than 1,024 bytes, which needs \
-         data format 5, and the cluster has format {format}; switch with `conclave format 5`, which \
-         cannot be undone",
-        shorten(key)
-    );
-    Err(ToolError::new(Status::Data, text))
-}
-
 /// Returns the file of transactions, and the number of keys.
-async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), ToolError> {
+fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
     let input = open_input(&flags.file)?;
     let file = tempfile::tempfile().or_else(|_no_folder| platform::memory_file());
     let mut plan = ImportPlan {
@@ -243,8 +201,6 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
         operations: (Vec::new(), 0),
         seen: HashSet::new(),
         leased: None,
-        with_slash: None,
-        binary_or_long: None,
     };
     let totals = read(input, flags.from, &mut |entry| plan.add(entry));
     let invalid =
@@ -257,11 +213,6 @@ async fn check(flags: &ImportFlags, cluster: &Conclave) -> Result<(File, u64), T
             return Err(empty("the input has no keys; check that the export worked"));
         }
         totals.check_values().map_err(|reason| empty(&reason))?;
-    }
-    if let Some(key) = &plan.binary_or_long {
-        check_binary_or_long(cluster, key).await?;
-    } else if let Some(key) = &plan.with_slash {
-        check_leading_slash(cluster, key).await?;
     }
     for warning in totals.warnings() {
         say(&format!("warning: {warning}"));
@@ -330,7 +281,7 @@ async fn write(
 
 pub(super) async fn run(flags: ImportFlags) -> CommandResult {
     let cluster = flags.guard.apply(flags.connection.open()?);
-    let (file, keys) = check(&flags, &cluster).await?;
+    let (file, keys) = check(&flags)?;
     if flags.connection.credentials.token.is_some() {
         check_permissions(&flags, &cluster, &file).await?;
     }

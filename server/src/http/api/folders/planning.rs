@@ -90,7 +90,7 @@ impl RollbackPlan {
             input,
             PartRoom {
                 keys: usize::MAX,
-                ..PartRoom::of_format(u8::MAX)
+                ..PartRoom::EMPTY
             },
             entry.map_or(0, |it| it.set().log_time_ms),
         );
@@ -107,10 +107,7 @@ impl RollbackPlan {
         view: Arc<StateView>,
         input: &RollbackInput,
     ) -> Result<Self, Failure> {
-        let (mut room, now) = (
-            PartRoom::of_format(view.state.format()),
-            view.state.revision(),
-        );
+        let (mut room, now) = (PartRoom::EMPTY, view.state.revision());
         let log_time_ms = view.state.log_time_ms();
         let (mut plan, to, unchanged_since) = match &input.target {
             RollbackTarget::Prefix { prefix, to } => {

@@ -19,9 +19,6 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
     let uri = request.uri();
     let mut params = Params::parse(uri.query())?;
     let key = extract::native_key(uri.path(), KEYS, &mut params)?;
-    if let Some(key) = &key {
-        super::check_leading_slash(&edge, key).await?;
-    }
     match key {
         Some(key) if params.is_on("stream")? => {
             tansu::stream(&edge, request.headers(), &key, params).await

@@ -32,7 +32,6 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
         params.finish()?;
         edge.authorize(Need::Write(key.leading_text()))?;
-        super::check_leading_slash(&edge, &key).await?;
         let version = (&key, number("restore", &revision)?);
         let write = |put| {
             let op = Op::Put {
@@ -47,7 +46,7 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         return Box::pin(restore::restore(&edge, version, id.as_ref(), write)).await;
     }
     let text = extract::text_for("a put", &key)?;
-    if key.needs_binary_format() {
+    if text.len() > limits::KEY_BYTES {
         TextKey::try_from(text)?;
     }
     edge.refuse_early(Need::Write(text))?;
@@ -184,7 +183,6 @@ async fn delete_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<
 }
 
 async fn count_prefix(edge: &Edge, frame: &WriteFrame, prefix: &Key) -> Result<Response, Failure> {
-    super::check_leading_slash(edge, prefix).await?;
     let options = ReadOptions::level(ReadLevel::Consistent);
     // A dry run needs the same permissions as the real delete, so it also reveals a missing one.
     let deletion = frame.request(Op::DeletePrefix {
