@@ -1,12 +1,14 @@
 //! The permissions that a request needs. Results are never filtered: a request is allowed as a
 //! whole or refused.
 
+#![warn(clippy::wildcard_enum_match_arm)]
+
 use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
 
 use super::GatewayError;
 use crate::events::{ChangeKind, Filter};
 use crate::node::WriteRequest;
-use crate::state::{Batch, Key, Op, Release, Span, Step, TxnCommand, TxnCondition, TxnOp};
+use crate::state::{Batch, Deletion, Effect, Key};
 
 /// Compaction needs the right to write this key, in which Kubernetes records its compactions.
 const COMPACTION_KEY: &str = "compact_rev_key";
@@ -121,85 +123,47 @@ impl<'a> PermissionCheck<'a> {
                 .require(Permission::Admin)
                 .or(Err(Permission::Write(ANY_PREFIX))),
             Need::Request(request) => {
-                self.operation(&request.op)?;
+                request.op.effects().try_for_each(|it| self.effect(it))?;
                 request
                     .guard
                     .iter()
                     .try_for_each(|guard| self.require(Permission::Lock(&guard.lock)))
             }
-            Need::Batch(batch) => self.batch(batch),
+            Need::Batch(batch) => batch.effects().try_for_each(|it| self.effect(it)),
             Need::Admin => self.audited("administration".to_owned(), Permission::Admin),
         }
     }
 
-    fn operation(&mut self, op: &'a Op) -> PermissionResult<'a> {
-        match op {
-            Op::Put { put, .. } => self.write_key(&put.key),
-            Op::PutMany { puts } => puts.iter().try_for_each(|put| self.write_key(&put.key)),
-            Op::Delete { key, .. } => self.write_key(key),
-            Op::DeletePrefix { prefix } => self.delete_prefix(prefix),
-            Op::Transaction(transaction) => self.transaction(transaction),
-            Op::Batch(batch) => self.batch(batch),
-            Op::Compact { .. } => self.write(COMPACTION_KEY),
-            Op::SettleRequest { .. } | Op::GrantLease { .. } | Op::RevokeLease(_) => {
-                self.need(Need::AnyWrite)
-            }
-            Op::ReleaseLock {
-                lock,
-                by: Release::Break,
-            } => self.audited(format!("break the lock {lock:?}"), Permission::Lock(lock)),
-            Op::AcquireLock { lock, .. }
-            | Op::RenewLock { lock, .. }
-            | Op::ReleaseLock {
-                lock,
-                by: Release::Claim { .. },
-            } => self.require(Permission::Lock(lock)),
-            Op::AllocateNode { .. }
-            | Op::KeepClaims { .. }
-            | Op::RenewLeases { .. }
-            | Op::RaiseFormat { .. }
-            | Op::Tick => self.need(Need::Admin),
-        }
-    }
-
-    /// Checks both `then` and `else`, because the branch is not chosen until the transaction is
-    /// applied.
-    fn transaction(&mut self, transaction: &'a TxnCommand) -> PermissionResult<'a> {
-        transaction
-            .conditions
-            .iter()
-            .try_for_each(|condition| match condition {
-                // The mark of a rollback always holds, so it reveals nothing.
-                TxnCondition::Key { condition, .. } if condition.is_empty() => Ok(()),
-                TxnCondition::Key { key, .. } => self.require(Permission::Read(key.leading_text())),
-                TxnCondition::Lock { lock, .. } => self.read_lock(lock),
-            })?;
-        transaction.operations().try_for_each(|op| match op {
-            TxnOp::Get { key } => self.require(Permission::Read(key.leading_text())),
-            TxnOp::Put { put, .. } => self.write_key(&put.key),
-            TxnOp::Delete { key, .. } => self.write_key(key),
-            TxnOp::DeletePrefix { prefix } => self.delete_prefix(prefix),
-        })
-    }
-
-    /// Checks all branches. A span must lie within one permitted prefix.
-    fn batch(&mut self, batch: &'a Batch) -> PermissionResult<'a> {
-        batch.steps().iter().try_for_each(|step| match step {
-            Step::If { comparisons, .. } => comparisons
-                .iter()
-                .try_for_each(|it| self.read_span(&it.span)),
-            Step::Range(query) => self.read_span(&query.span),
-            Step::Put(step) => self.write_key(&step.put.key),
-            Step::Delete { span, .. } if span.overlaps(ADMIN_KEYS) => {
+    /// Checks an effect of any branch, because the branch is not chosen until a command is applied.
+    /// A span must lie within one permitted prefix.
+    fn effect(&mut self, effect: Effect<'a>) -> PermissionResult<'a> {
+        match effect {
+            Effect::ReadKey(key) => self.require(Permission::Read(key.leading_text())),
+            Effect::ReadSpan(span) => self.require(Permission::Read(span.common_prefix())),
+            Effect::ReadLock(lock) => self.read_lock(lock),
+            Effect::Put { key, .. } | Effect::Delete(Deletion::Key(key)) => self.write_key(key),
+            Effect::Delete(Deletion::Prefix(prefix)) => self.delete_prefix(prefix),
+            Effect::Delete(Deletion::Span(span)) if span.overlaps(ADMIN_KEYS) => {
                 let start = String::from_utf8_lossy(span.start());
                 self.audited(format!("delete keys from {start:?} on"), Permission::Admin)
             }
-            Step::Delete { span, .. } => self.require(Permission::Write(span.common_prefix())),
-        })
-    }
-
-    fn read_span(&self, span: &'a Span) -> PermissionResult<'a> {
-        self.require(Permission::Read(span.common_prefix()))
+            Effect::Delete(Deletion::Span(span)) => {
+                self.require(Permission::Write(span.common_prefix()))
+            }
+            Effect::Compact => self.write(COMPACTION_KEY),
+            Effect::SettleRequest | Effect::GrantLease | Effect::Delete(Deletion::Lease(_)) => {
+                self.need(Need::AnyWrite)
+            }
+            Effect::Claim(lock) | Effect::RenewClaim(lock) | Effect::ReleaseClaim(lock) => {
+                self.require(Permission::Lock(lock))
+            }
+            Effect::BreakLock(lock) => {
+                self.audited(format!("break the lock {lock:?}"), Permission::Lock(lock))
+            }
+            Effect::RenewForClients | Effect::ChangeCluster | Effect::Delete(Deletion::Expired) => {
+                self.need(Need::Admin)
+            }
+        }
     }
 
     fn watch(&self, filter: &'a Filter) -> PermissionResult<'a> {

@@ -85,6 +85,7 @@ impl Gateway {
 
     /// Checks a write's permissions, adds the token name to its client label and its lease, and
     /// applies it.
+    #[warn(clippy::wildcard_enum_match_arm)]
     pub(crate) async fn write(
         &self,
         mut request: WriteRequest,
@@ -92,6 +93,7 @@ impl Gateway {
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_for_write(Need::Request(&request)).await?;
         request.client = self.client_label(request.client);
+        let mut is_split = false;
         match &mut request.op {
             Op::GrantLease { owner, .. } => {
                 *owner = self.token().map(|it| it.claims.name.as_str().into())
@@ -99,9 +101,23 @@ impl Gateway {
             &mut Op::RevokeLease(LeaseAccess { id, .. }) => {
                 request.op = Box::pin(self.lease_revocation(&node, id, &request)).await?;
             }
-            _ => {}
+            Op::Batch(batch) => is_split = self.shared.is_secured && wide_deletes::split(batch),
+            Op::Put { .. }
+            | Op::PutMany { .. }
+            | Op::Delete { .. }
+            | Op::DeletePrefix { .. }
+            | Op::AllocateNode { .. }
+            | Op::SettleRequest { .. }
+            | Op::Transaction(_)
+            | Op::AcquireLock { .. }
+            | Op::RenewLock { .. }
+            | Op::KeepClaims { .. }
+            | Op::ReleaseLock { .. }
+            | Op::Tick
+            | Op::RaiseFormat { .. }
+            | Op::RenewLeases { .. }
+            | Op::Compact { .. } => {}
         }
-        let is_split = self.shared.is_secured && wide_deletes::split(&mut request.op);
         let mut answer = node.write_if(request, revisions).await?;
         if is_split {
             wide_deletes::join(&mut answer.value);

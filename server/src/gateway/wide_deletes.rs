@@ -3,23 +3,21 @@
 
 use conclave_shared::api::access::REVOCATION_KEYS;
 
-use crate::state::{Op, Outcome, Span, StepResult};
+use crate::state::{Batch, Outcome, Span, StepResult};
 
 /// Splits the deletes of a batch if one of them is wide, and returns whether it did.
-pub(super) fn split(op: &mut Op) -> bool {
-    match op {
-        Op::Batch(batch) if batch.deletes().any(is_wide) => {
-            *batch = batch.with_split_deletes(|span| {
-                if is_wide(span) {
-                    span.around(REVOCATION_KEYS)
-                } else {
-                    [span.clone(), Span::EMPTY]
-                }
-            });
-            true
-        }
-        _ => false,
+pub(super) fn split(batch: &mut Batch) -> bool {
+    if !batch.deletes().any(is_wide) {
+        return false;
     }
+    *batch = batch.with_split_deletes(|span| {
+        if is_wide(span) {
+            span.around(REVOCATION_KEYS)
+        } else {
+            [span.clone(), Span::EMPTY]
+        }
+    });
+    true
 }
 
 /// Returns true if the span can contain both revocations and other keys.

@@ -4,6 +4,8 @@
 //! any other change requires a new format version in `storage::codec`, whose golden tests detect
 //! such changes.
 
+#![warn(clippy::wildcard_enum_match_arm)]
+
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::Deref;
@@ -14,7 +16,7 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{Batch, Key, LeaseAccess, LeaseId, Step, TxnCommand, TxnOp, texts};
+use super::{Batch, Key, LeaseAccess, LeaseId, TxnCommand, texts};
 
 /// Identifies one write across retries: 1 to 64 visible ASCII characters.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -330,46 +332,6 @@ impl Op {
             | Self::GrantLease { .. }
             | Self::RevokeLease(_)
             | Self::Compact { .. } => 0,
-        }
-    }
-
-    /// Returns true if the operation only extends leases or lock sessions.
-    #[must_use]
-    pub const fn is_renewal(&self) -> bool {
-        matches!(
-            self,
-            Self::RenewLeases { .. } | Self::KeepClaims { .. } | Self::RenewLock { .. }
-        )
-    }
-
-    /// Returns true if the operation can write a key that starts with `prefix`.
-    #[must_use]
-    pub fn may_put_below(&self, prefix: &str) -> bool {
-        let is_below = |put: &Put| put.key.starts_with(prefix);
-        match self {
-            Self::Put { put, .. } => is_below(put),
-            Self::PutMany { puts } => puts.iter().any(is_below),
-            Self::Transaction(transaction) => transaction
-                .operations()
-                .any(|op| matches!(op, TxnOp::Put { put, .. } if is_below(put))),
-            Self::Batch(batch) => batch
-                .steps()
-                .iter()
-                .any(|step| matches!(step, Step::Put(step) if is_below(&step.put))),
-            Self::Delete { .. }
-            | Self::DeletePrefix { .. }
-            | Self::AllocateNode { .. }
-            | Self::SettleRequest { .. }
-            | Self::AcquireLock { .. }
-            | Self::RenewLock { .. }
-            | Self::KeepClaims { .. }
-            | Self::ReleaseLock { .. }
-            | Self::Tick
-            | Self::RaiseFormat { .. }
-            | Self::GrantLease { .. }
-            | Self::RenewLeases { .. }
-            | Self::RevokeLease(_)
-            | Self::Compact { .. } => false,
         }
     }
 }

@@ -8,6 +8,7 @@
 mod batch;
 mod change;
 mod command;
+mod effects;
 mod format;
 mod key;
 mod keyspace;
@@ -36,6 +37,7 @@ pub use command::{
     Command, ContentType, Guard, KeyCondition, Lifetime, LockName, Op, Put, Release, RequestId,
     SessionId,
 };
+pub use effects::{Addition, Deletion, Effect};
 pub use format::{BINARY_FORMAT, CLUSTER_FORMAT, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
 pub use key::{InvalidKey, Key, TextKey, leading_text};
 pub use keyspace::{footprint, record_footprint};

@@ -35,10 +35,8 @@ impl AnsweredWrites {
 /// Returns whether a read could miss the effect of `op`. A lagging node polls for its waiters with
 /// batches that only read, and no reader should wait for those.
 pub(super) fn concerns_readers(op: &Op) -> bool {
-    match op {
-        Op::Batch(batch) => batch.may_write(),
-        op => !op.is_renewal(),
-    }
+    let is_poll = matches!(op, Op::Batch(batch) if !batch.may_write());
+    !is_poll && !op.is_renewal()
 }
 
 impl Node {

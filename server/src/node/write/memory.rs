@@ -18,7 +18,7 @@ use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
-use crate::state::{Command, Op};
+use crate::state::{Addition, Command, Effect};
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 /// Locks and leases may each take this much however large the keys are: multi-master keys from a
@@ -114,6 +114,7 @@ impl Node {
 
     /// Checks that a command may be proposed while other proposals of `pending` bytes are in flight.
     /// A refusal does not apply to a command that [adds nothing](Self::adds_data).
+    #[warn(clippy::wildcard_enum_match_arm)]
     pub(super) fn check_memory_for(
         &self,
         facts: &Facts,
@@ -121,14 +122,12 @@ impl Node {
         pending: u64,
     ) -> Result<(), ServiceError> {
         let op = &command.op;
-        let extra = match op {
-            Op::Put { .. } | Op::PutMany { .. } | Op::Transaction(_) | Op::Batch(_)
-                if op.may_put_below("") =>
-            {
-                0
-            }
-            Op::AcquireLock { .. } | Op::GrantLease { .. } => LOCK_BYTES,
-            _ => return Ok(()),
+        let Some(addition) = op.effects().filter_map(Effect::addition).min() else {
+            return Ok(());
+        };
+        let extra = match addition {
+            Addition::Key => 0,
+            Addition::Claim | Addition::Lease => LOCK_BYTES,
         };
         self.check_capacity(facts, pending, extra).or_else(|full| {
             let published = self.0.consensus.published();
@@ -139,10 +138,10 @@ impl Node {
             // Multi-master keys never count against locks and leases.
             let capacity = self.smallest_limit(facts).map_or(0, |(_, it)| it.capacity);
             let excess = (state.footprint() + pending).saturating_sub(capacity);
-            let has_own_room = match op {
-                Op::AcquireLock { .. } => excess.min(state.lock_footprint() + pending) < LOCK_BYTES,
-                Op::GrantLease { .. } => excess.min(state.lease_footprint() + pending) < LOCK_BYTES,
-                _ => false,
+            let has_own_room = match addition {
+                Addition::Key => false,
+                Addition::Claim => excess.min(state.lock_footprint() + pending) < LOCK_BYTES,
+                Addition::Lease => excess.min(state.lease_footprint() + pending) < LOCK_BYTES,
             };
             if is_revocation || is_retry || has_own_room {
                 Ok(())

@@ -7,7 +7,7 @@ use conclave_shared::ReadLevel;
 
 use crate::metrics::PendingWrite;
 use crate::node::{Answer, Node, ReadOptions, ServiceError, WriteRequest};
-use crate::state::{Op, Outcome, Rejection};
+use crate::state::{Op, Outcome, Put, Rejection};
 
 /// No key ever has this revision, so a write that requires it fails with the current record.
 const NO_REVISION: u64 = 0;
@@ -67,14 +67,15 @@ impl Node {
         request: &WriteRequest,
         revisions: &RevisionList,
     ) -> Result<Answer<Outcome>, ServiceError> {
-        let key = match &request.op {
-            Op::Put { put, .. } => &put.key,
-            Op::Delete { key, .. } => key,
-            _ => {
-                return Err(ServiceError::Internal(
-                    "a list of revisions needs a put or a delete".to_owned(),
-                ));
-            }
+        let (Op::Put {
+            put: Put { key, .. },
+            ..
+        }
+        | Op::Delete { key, .. }) = &request.op
+        else {
+            return Err(ServiceError::Internal(
+                "a list of revisions needs a put or a delete".to_owned(),
+            ));
         };
         let requiring = |revision| {
             let mut op = request.op.clone();

@@ -72,6 +72,7 @@ impl State {
 
     /// Returns true if a transaction has more than `count` entries, or a batch may delete more keys.
     #[must_use]
+    #[warn(clippy::wildcard_enum_match_arm)]
     pub fn has_more_work(&self, op: &Op, count: usize) -> bool {
         match op {
             Op::Transaction(transaction) => transaction.entries() > count,
@@ -79,7 +80,22 @@ impl State {
                 let mut deleted = batch.deletes().flat_map(|span| self.span(span));
                 batch.entries() > count || deleted.nth(count).is_some()
             }
-            _ => false,
+            Op::Put { .. }
+            | Op::PutMany { .. }
+            | Op::Delete { .. }
+            | Op::DeletePrefix { .. }
+            | Op::AllocateNode { .. }
+            | Op::SettleRequest { .. }
+            | Op::AcquireLock { .. }
+            | Op::RenewLock { .. }
+            | Op::KeepClaims { .. }
+            | Op::ReleaseLock { .. }
+            | Op::Tick
+            | Op::RaiseFormat { .. }
+            | Op::GrantLease { .. }
+            | Op::RenewLeases { .. }
+            | Op::RevokeLease(_)
+            | Op::Compact { .. } => false,
         }
     }
 
