@@ -174,6 +174,10 @@ impl KeyCondition {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.value.as_ref().map_or(0, Bytes::len)
+    }
 }
 
 /// One value to be written.
@@ -315,9 +319,9 @@ impl Op {
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            Self::Put { put, .. } => put.bytes(),
+            Self::Put { put, condition, .. } => put.bytes() + condition.bytes(),
             Self::PutMany { puts } => puts.iter().map(Put::bytes).sum(),
-            Self::Delete { key, .. } => key.len(),
+            Self::Delete { key, condition, .. } => key.len() + condition.bytes(),
             Self::DeletePrefix { prefix } => prefix.len(),
             Self::AllocateNode { name } => name.len(),
             Self::SettleRequest { id } => id.as_str().len(),
@@ -402,6 +406,31 @@ mod tests {
         );
         assert_ne!(Key::try_from("/a").unwrap(), Key::try_from("a").unwrap());
         assert!(Key::try_from("a/b/../c").is_ok(), "a key is never a path");
+    }
+
+    #[test]
+    fn the_value_of_a_condition_counts_in_the_size_of_a_write() {
+        let key = Key::try_from("key").unwrap();
+        let condition = KeyCondition {
+            value: Some(vec![0; 5_000].into()),
+            ..KeyCondition::default()
+        };
+        let put = Op::Put {
+            put: Put {
+                key: key.clone(),
+                value: Bytes::from_static(b"v"),
+                content_type: "text/plain".into(),
+                lifetime: Lifetime::Forever,
+            },
+            condition: condition.clone(),
+            return_previous: false,
+        };
+        let delete = Op::Delete {
+            key,
+            condition,
+            return_previous: false,
+        };
+        assert_eq!((put.bytes(), delete.bytes()), (5_004, 5_003));
     }
 
     #[test]

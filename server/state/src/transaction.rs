@@ -116,9 +116,7 @@ impl TxnCommand {
     /// Returns the size of the transaction's keys and values, in bytes.
     pub(super) fn bytes(&self) -> usize {
         let conditions = self.conditions.iter().map(|condition| match condition {
-            TxnCondition::Key { key, condition } => {
-                key.len() + condition.value.as_ref().map_or(0, bytes::Bytes::len)
-            }
+            TxnCondition::Key { key, condition } => key.len() + condition.bytes(),
             TxnCondition::Lock { lock, .. } => lock.len(),
         });
         let ops = self.operations().map(|op| match op {
