@@ -292,6 +292,7 @@ pub(super) fn members(membership: &Membership) -> Vec<MemberAddress> {
 }
 
 /// Estimates the cost of applying an entry, in the units of `BATCH_WORK`.
+#[warn(clippy::wildcard_enum_match_arm)]
 fn work(entry: &Entry) -> usize {
     let EntryPayload::Normal(command) = &entry.payload else {
         return 1;
@@ -305,7 +306,16 @@ fn work(entry: &Entry) -> usize {
         Op::RenewLeases { leases } => leases.len(),
         Op::RevokeLease(_) => limits::LEASE_KEYS,
         Op::Batch(batch) => batch.work(),
-        _ => 1,
+        Op::Put { .. }
+        | Op::Delete { .. }
+        | Op::AllocateNode { .. }
+        | Op::SettleRequest { .. }
+        | Op::AcquireLock { .. }
+        | Op::RenewLock { .. }
+        | Op::ReleaseLock { .. }
+        | Op::RaiseFormat { .. }
+        | Op::GrantLease { .. }
+        | Op::Compact { .. } => 1,
     };
     // Hashing takes about a microsecond per 8 KiB.
     keys + (command.op.bytes() >> 13)

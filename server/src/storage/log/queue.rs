@@ -213,8 +213,8 @@ fn raised_format(record: &LogRecord) -> Option<u8> {
     let LogRecord::Entry(_, Payload::Normal(command)) = record else {
         return None;
     };
-    match command.op {
-        Op::RaiseFormat { format } => Some(format),
-        _ => None,
-    }
+    let Op::RaiseFormat { format } = command.op else {
+        return None;
+    };
+    Some(format)
 }
