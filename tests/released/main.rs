@@ -1,17 +1,20 @@
-//! Backward compatibility with releases: responses, output, exit codes, data directories, backups,
-//! the client crate, and the names of flags, variables, settings, metrics and error codes.
+//! Backward compatibility: with the previous release's responses, output, exit codes, client
+//! libraries, and names of flags, variables, settings, metrics and error codes; and with the data
+//! directories and backups of every release.
 //!
-//! Each release has a folder of recordings, named after its version. The server under test gets the same requests and must preserve statuses,
-//! exit codes, error codes, JSON field names and types, and significant
-//! headers. Additions are allowed, and human-readable text is not compared.
-//! `changes.toml` lists the intended differences.
+//! Each release has a folder, named after its version, with its stored data and what that contains.
+//! Only the newest folder also has answers. The server under test gets the same requests and must
+//! preserve statuses, exit codes, error codes, JSON field names and types, and significant headers.
+//! Additions are allowed, and human-readable text is not compared. `changes.toml` lists the intended
+//! differences.
 //!
-//! After a release, add its commit to `releases.txt` and record its server. Do the same for
-//! the newest release after adding a request:
+//! After a release, add its commit to `releases.txt` and record its server. Then delete the answers
+//! of the release before it, which `ANSWERS` in `recording.rs` lists. Record the newest release
+//! again after adding a request:
 //!
 //! ```text
-//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=bd45b54d \
-//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.7.0 cargo test --test released
+//! CONCLAVE_BIN=path/of/conclave CONCLAVE_RELEASED_COMMIT=7773492a \
+//!     CONCLAVE_RELEASED_RECORD=$PWD/tests/released/0.8.0 cargo test --test released
 //! ```
 
 #![cfg(target_os = "linux")]

@@ -270,14 +270,12 @@ fn error_codes() -> Value {
     let text = match recording::target() {
         None => fs::read_to_string(root.join(ERRORS)).expect(ERRORS),
         Some((_, commit)) => {
-            // The wildcard also matches the file's location in 0.1.0.
-            let file = "shared/src/*error.rs";
             let git = Command::new("git")
                 .current_dir(root)
-                .args(["grep", "-h", "", &commit, "--", file])
+                .args(["grep", "-h", "", &commit, "--", ERRORS])
                 .output();
             let git = git.expect("git");
-            assert!(git.status.success(), "git grep {file}: {git:?}");
+            assert!(git.status.success(), "git grep {ERRORS}: {git:?}");
             String::from_utf8(git.stdout).expect("a text")
         }
     };

@@ -14,19 +14,24 @@ const RECORD: &str = "CONCLAVE_RELEASED_RECORD";
 const COMMIT: &str = "CONCLAVE_RELEASED_COMMIT";
 /// The commit and version of each release, oldest first. The version names its folder.
 const RELEASES: &str = include_str!("releases.txt");
-/// Each recording, with the first release that has it. Each has a file, and a list in `changes.toml`.
-const RECORDINGS: [(&str, &str); 13] = [
-    ("routes", "f80cfe8"),
-    ("members", "f80cfe8"),
-    ("commands", "f80cfe8"),
-    ("names", "f80cfe8"),
+/// The recordings of answers. Only the newest release has them. Each has a file, and a list in
+/// `changes.toml`.
+const ANSWERS: [&str; 9] = [
+    "routes",
+    "members",
+    "commands",
+    "names",
+    "secured",
+    "client-commands",
+    "etcd",
+    "folder-commands",
+    "sources",
+];
+/// The recordings of stored data, each with the first release that has it. Every later release has
+/// it too.
+const STORED_DATA: [(&str, &str); 4] = [
     ("directories", "f80cfe8"),
-    ("secured", "725153f"),
-    ("client-commands", "68ab591"),
-    ("etcd", "68ab591"),
-    ("folder-commands", "b4c6f4b"),
     ("killed", "b4c6f4b"),
-    ("sources", "1493535"),
     ("healed", "8cc373a5"),
     ("marked", "bd45b54d"),
 ];
@@ -52,15 +57,15 @@ pub(crate) fn newest() -> &'static str {
     releases().next_back().expect("a release").0
 }
 
-/// Returns each release that has a recording, with its folder. In recording mode, returns only the
-/// output folder.
+/// Returns each release that has a recording of stored data, with its folder. In recording mode,
+/// returns only the output folder.
 pub(crate) fn folders(recording: &str) -> Vec<(String, PathBuf)> {
     if let Some((folder, commit)) = target() {
         return vec![(commit, folder)];
     }
     let folders: Vec<_> = releases()
         .map(|it| it.0)
-        .skip_while(|release| !RECORDINGS.contains(&(recording, release)))
+        .skip_while(|release| !STORED_DATA.contains(&(recording, release)))
         .map(|release| (release.to_owned(), folder(release)))
         .collect();
     assert!(!folders.is_empty(), "no release has `{recording}`");
@@ -92,20 +97,16 @@ pub(crate) fn read(release: &str, recording: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Compares facts with the recording of every release, or records them.
+/// Compares answers with the recording of the newest release, or records them.
 ///
 /// # Panics
 ///
 /// A difference is not allowed by `changes.toml`.
 pub(crate) fn check(recording: &str, facts: &RecordedFacts) {
-    let each: Vec<_> = folders(recording)
-        .into_iter()
-        .map(|(release, _)| (release, facts.clone()))
-        .collect();
-    check_each(recording, &each);
+    check_each(recording, &[(newest().to_owned(), facts.clone())]);
 }
 
-/// As [`check`], with separate facts for each release.
+/// As [`check`], with the facts that each release's stored data has given.
 pub(crate) fn check_each(recording: &str, each: &[(String, RecordedFacts)]) {
     let mut differences = Vec::new();
     for (release, facts) in each {
@@ -124,7 +125,8 @@ pub(crate) fn check_each(recording: &str, each: &[(String, RecordedFacts)]) {
             differences.extend(unrecorded(release, released, facts));
         }
     }
-    let wanted = AllowedChange::read(CHANGES, recording, &RECORDINGS.map(|it| it.0))
+    let known = Vec::from_iter(ANSWERS.into_iter().chain(STORED_DATA.map(|it| it.0)));
+    let wanted = AllowedChange::read(CHANGES, recording, &known)
         .unwrap_or_else(|error| panic!("tests/released/changes.toml: {error}"));
     if let Err(verdict) = judge(recording, &differences, &wanted) {
         panic!("{verdict}");

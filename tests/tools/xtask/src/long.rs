@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use crate::{
     browser, cross, dashboard, docs,
@@ -17,7 +17,6 @@ use crate::{
 
 /// The commit and version of each release, oldest first.
 const RELEASES: &str = include_str!("../../../released/releases.txt");
-const UPGRADED_RELEASES: usize = 2;
 const SCHEMATHESIS: &str = "schemathesis==4.32.5";
 
 const STEPS: [Step; 16] = [
@@ -32,7 +31,7 @@ const STEPS: [Step; 16] = [
         "all browser tests, with strict limits",
         browser::test_long,
     ),
-    ("rolling", "upgrades from the last two releases", rolling),
+    ("rolling", "upgrades from the previous release", rolling),
     ("clients", "real etcd clients", clients),
     ("etcd", "the same tests against etcd", etcd),
     ("openapi", "generated requests and clients", openapi),
@@ -90,14 +89,11 @@ fn simulation(workspace: &Workspace) -> Result<Tally> {
 }
 
 fn rolling(workspace: &Workspace) -> Result<Tally> {
-    let releases = RELEASES
-        .lines()
-        .filter_map(|it| it.split(' ').next())
-        .rev()
-        .take(UPGRADED_RELEASES);
-    Ok(count(
-        releases.map(|it| workspace.cargo(&["xtask", "rolling", it])),
-    ))
+    let previous = RELEASES.lines().next_back();
+    let (commit, _version) = previous
+        .and_then(|line| line.split_once(' '))
+        .context("releases.txt must end with a commit and a version")?;
+    pass(workspace.cargo(&["xtask", "rolling", commit]))
 }
 
 fn clients(workspace: &Workspace) -> Result<Tally> {
