@@ -1,5 +1,6 @@
-//! A program written for version 0.3.0 of `conclave-client`. It uses every public item, and names
-//! every type, so it does not compile after an incompatible change. Add to it, but change no line.
+//! A program written for version 0.8.0 of `conclave-client`. With its modules, it uses every public
+//! item and names every type, so it does not compile after an incompatible change. Add to it, but
+//! change no line.
 
 use std::fmt::{Debug, Display};
 use std::future::{pending, ready};
@@ -27,9 +28,9 @@ macro_rules! implement {
     };
 }
 
-mod v0_4;
-mod v0_5;
-mod v0_6;
+mod v0_8_folders;
+mod v0_8_grants;
+mod v0_8_status;
 
 implement!([Clone + Eq + Sync]: Change, Lease, Page, Queued, Record, State, Update, Written);
 implement!([Copy + Eq + Sync]: ChangeKind, ErrorKind, ReadLevel);

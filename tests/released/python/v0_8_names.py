@@ -1,4 +1,4 @@
-"""The public names of version 0.7.0 of the Python client, their parameters, and the forms of their results."""
+"""The public names of version 0.8.0 of the Python client, their parameters, and the forms of their results."""
 
 import dataclasses
 import inspect

@@ -1,4 +1,4 @@
-//! The public items that version 0.6.0 added. Change no line.
+//! Version 0.8.0's public items for an answer without an error code. Change no line.
 
 use std::time::Duration;
 

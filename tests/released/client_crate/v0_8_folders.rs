@@ -1,4 +1,4 @@
-//! The public items that version 0.4.0 added. Change no line.
+//! Version 0.8.0's public items for folders, binary keys and the causes of errors. Change no line.
 
 use std::fmt::{Debug, Display};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The public items that version 0.5.0 added. Change no line.
+//! Version 0.8.0's public items for breaking one grant of a lock. Change no line.
 
 use conclave_client::{Conclave, Result, WriteRequest};
 use conclave_tests::Cluster;
