@@ -1,5 +1,5 @@
 //! Data directories and a backup of a three-node cluster, written by a released server. The server
-//! under test must read them without loss.
+//! under test must read them without loss, and raise them to the newest data format.
 //!
 //! The directories store the members' Raft addresses. So each node has a fixed, otherwise unused
 //! Raft address in 127.0.0.0/8, and only one such cluster runs at a time. HTTP addresses change on
@@ -10,14 +10,17 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use conclave_tests::api::leases::{assert_format, stored_format};
 use conclave_tests::cluster::run::run_in;
-use conclave_tests::tools::DONE_WITHIN;
+use conclave_tests::tools::{DONE_WITHIN, run, text};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use serde_json::{Map, Value, json};
 
 use crate::recording::{self, RecordedFacts};
 use crate::turn::Turn;
 
+/// The data format in which every recorded directory and backup must end.
+pub(crate) const NEWEST_FORMAT: u8 = 5;
 const NODES: usize = 3;
 /// Timeout for a quick operation on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
@@ -50,6 +53,9 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
         node.wait_ready().await;
     }
     cluster.wait_voters(NODES).await;
+    for node in cluster.nodes() {
+        assert_newest_format(node).await;
+    }
     wait_expired(&cluster[0]).await;
     cluster.assert_converged().await;
     for node in cluster.nodes() {
@@ -62,6 +68,11 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     drop(cluster);
     facts.insert("backup".to_owned(), restored(&from.join(BACKUP)).await);
     facts
+}
+
+/// Waits until the node has the newest data format, in its status and in `node.json`.
+pub(crate) async fn assert_newest_format(node: &TestNode) {
+    assert_format(node, NEWEST_FORMAT.into()).await;
 }
 
 async fn prepare() -> Cluster {
@@ -87,18 +98,17 @@ async fn tools(cluster: &Cluster) -> Value {
     for node in cluster.nodes() {
         let folder = node.working_dir();
         for tool in ["backup", "recover"] {
-            let data = path(&node.data_dir());
+            let data = text(&node.data_dir());
             let words = [tool, "--data-dir", &data, "--out", tool];
             let exit = run_in(&folder, &words, &[], DONE_WITHIN).await;
             let code = exit.status.code();
             codes.insert(format!("{tool} of {}", node.name()), code.into());
         }
+        let recovered = fs::read(folder.join("recover/node.json")).expect("a recovered directory");
+        let recovered: Value = serde_json::from_slice(&recovered).expect("JSON");
+        assert_eq!(recovered["format"], NEWEST_FORMAT, "{recovered}");
     }
     codes.into()
-}
-
-fn path(path: &Path) -> String {
-    path.to_str().expect("plain characters").to_owned()
 }
 
 /// Waits for the expiry of a key that had a few seconds of TTL left when the directories were
@@ -180,15 +190,22 @@ fn lasting(value: &Value) -> Value {
     }
 }
 
+/// Restores a backup as the node's directory, which must have the newest data format before any start.
+pub(crate) async fn restore(backup: &Path, node: &TestNode, flags: &[&str]) {
+    let (from, to) = (text(backup), text(&node.data_dir()));
+    let mut words = vec!["restore", "--in", &from, "--out", &to, "--id", node.name()];
+    words.extend_from_slice(flags);
+    run(&node.working_dir(), &words, 0).await;
+    assert_eq!(stored_format(node), u64::from(NEWEST_FORMAT), "{from}");
+}
+
 /// Restores the backup into a new cluster and returns its keys and locks.
 pub(crate) async fn restored(backup: &Path) -> Value {
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let node = &mut cluster[0];
-    let (from, to) = (path(backup), path(&node.data_dir()));
-    let restore = ["restore", "--in", &from, "--out", &to, "--id", node.name()];
-    let exit = run_in(&node.working_dir(), &restore, &[], DONE_WITHIN).await;
-    assert_eq!(exit.status.code(), Some(0), "{exit:#?}");
+    restore(backup, node, &[]).await;
     node.start().await;
+    assert_newest_format(node).await;
     wait_expired(node).await;
     let keys = node.get("/api/keys?limit=1000").await.expect_status(200);
     let locks = node.get("/api/locks").await.expect_status(200);

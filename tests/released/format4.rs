@@ -3,14 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
-use conclave_tests::api::leases::{HOUR_MS, all_keys, assert_format, lease};
+use conclave_tests::api::leases::{HOUR_MS, all_keys, lease};
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::tools::{run, text};
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::json;
 
+use crate::directories::{self, NEWEST_FORMAT, assert_newest_format};
+use crate::recording;
 use crate::turn::Turn;
-use crate::{directories, recording};
 
 /// The leases that were not revoked, and where each was recorded.
 const LEASES: [(&str, &str); 2] = [("1", "snapshot"), ("3", "log")];
@@ -25,7 +25,7 @@ fn recorded(name: &str) -> PathBuf {
 }
 
 async fn assert_whole(node: &TestNode) {
-    assert_format(node, 4).await;
+    assert_newest_format(node).await;
     wait_for("the short lease expires", RECOVERED_WITHIN, async || {
         let read = node.get("/api/keys/short-lived").await;
         (read.status == 404).then_some(()).ok_or(read.text())
@@ -34,7 +34,7 @@ async fn assert_whole(node: &TestNode) {
     // Only the etcd API shows the compaction. A backup's header ends with it and the lease count.
     let backup = node.get("/api/cluster/snapshot").await.expect_status(200);
     let length = u32::from_be_bytes(*backup.body.first_chunk().expect("a header"));
-    assert!(backup.body[..8 + length as usize].ends_with(&[4, COMPACTED, 2]));
+    assert!(backup.body[..8 + length as usize].ends_with(&[NEWEST_FORMAT, COMPACTED, 2]));
     for (id, part) in LEASES {
         let keys = [format!("/batch-{part}"), format!("leased-{part}")];
         let shown = lease(node, id).await;
@@ -61,7 +61,7 @@ pub(crate) async fn prepare() -> Cluster {
 
 #[tokio::test]
 async fn a_directory_of_format_4_is_opened_whole() {
-    // A release that is being recorded may not know this format.
+    // A release that is being recorded may keep the older format.
     if recording::target().is_none() {
         let _turn = Turn::Format4.take().await;
         let mut cluster = prepare().await;
@@ -76,9 +76,7 @@ async fn a_directory_of_format_4_is_opened_whole() {
 async fn a_backup_of_format_4_is_restored_whole() {
     if recording::target().is_none() {
         let mut cluster = prepare().await;
-        let (from, to) = (text(&recorded("backup.snap")), text(&cluster[0].data_dir()));
-        let restore = ["restore", "--in", &from, "--out", &to, "--id", "node0"];
-        run(cluster.folder(), &restore, 0).await;
+        directories::restore(&recorded("backup.snap"), &cluster[0], &[]).await;
         cluster[0].start().await;
         assert_whole(&cluster[0]).await;
     }

@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 
 use conclave_tests::TestNode;
-use conclave_tests::api::leases::{assert_format, lease};
+use conclave_tests::api::leases::lease;
 use conclave_tests::etcd::json::encode;
-use conclave_tests::tools::{run, text};
 
+use crate::directories::{self, assert_newest_format};
 use crate::format4::prepare;
+use crate::recording;
 use crate::turn::Turn;
-use crate::{directories, recording};
 
 fn recorded(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -19,7 +19,7 @@ fn recorded(name: &str) -> PathBuf {
 }
 
 async fn assert_whole(node: &TestNode) {
-    assert_format(node, 5).await;
+    assert_newest_format(node).await;
     let leased = lease(node, "1").await;
     for (at, part) in ["log", "snapshot"].into_iter().enumerate() {
         let [kept, deleted] = [0xff, 0xfe].map(|byte| encode(&[&[byte], part.as_bytes()].concat()));
@@ -55,13 +55,7 @@ async fn a_directory_of_format_5_is_opened_whole() {
 async fn a_backup_of_format_5_is_restored_whole() {
     if recording::target().is_none() {
         let mut cluster = prepare().await;
-        let (from, to) = (text(&recorded("backup.snap")), text(&cluster[0].data_dir()));
-        run(
-            cluster.folder(),
-            &["restore", "--in", &from, "--out", &to, "--id", "node0"],
-            0,
-        )
-        .await;
+        directories::restore(&recorded("backup.snap"), &cluster[0], &[]).await;
         cluster[0].start().await;
         assert_whole(&cluster[0]).await;
     }

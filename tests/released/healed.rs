@@ -8,7 +8,9 @@ use conclave_tests::tools::{run, text};
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::{Value, json};
 
-use crate::directories::{SOON, copy, multi_master_keys, named, prepare_in, restored, save};
+use crate::directories::{
+    SOON, assert_newest_format, copy, multi_master_keys, named, prepare_in, restored, save,
+};
 use crate::recording::{self, RecordedFacts};
 use crate::turn::Turn;
 
@@ -47,6 +49,7 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     cluster[0].delete("/api/keys/new").await.expect_status(200);
     cluster.assert_converged().await;
     for node in cluster.nodes() {
+        assert_newest_format(node).await;
         facts.insert(node.name().to_owned(), contents(node).await);
     }
     assert_roles(&cluster).await;

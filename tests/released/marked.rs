@@ -9,7 +9,9 @@ use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::{Value, json};
 
 use crate::commands::Shell;
-use crate::directories::{SOON, copy, multi_master_keys, named, prepare_in, restored, save};
+use crate::directories::{
+    SOON, assert_newest_format, copy, multi_master_keys, named, prepare_in, restored, save,
+};
 use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
 use crate::turn::Turn;
@@ -70,6 +72,7 @@ async fn of_copy(saved: &Path) -> Value {
     ];
     shell.run_all(&lines).await;
     node.start().await;
+    assert_newest_format(node).await;
     json!({"commands": shell.facts, "id": node.status().await["id"], "keys": keys(node).await})
 }
 
@@ -90,6 +93,7 @@ async fn of_reset(saved: &Path) -> Value {
     node.add_args(["-join", &join]);
     node.start().await;
     cluster.wait_voters(2).await;
+    assert_newest_format(&cluster[1]).await;
     wait_for("the reset node's multi-master key", SOON, async || {
         let read = cluster[0].get("/api/multi/keys/order").await;
         (read.status == 200).then_some(()).ok_or(read.text())
@@ -114,6 +118,7 @@ async fn of_ahead(saved: &Path) -> Value {
     cluster[1].spawn();
     cluster[1].wait_logs(&WAITING).await;
     cluster[0].start().await;
+    assert_newest_format(&cluster[0]).await;
     let replica = &mut cluster[1];
     let healed = wait_for("a healed replica", SOON * 2, async || {
         let status = replica.try_status().await?;
@@ -122,6 +127,7 @@ async fn of_ahead(saved: &Path) -> Value {
     })
     .await;
     replica.wait_ready().await;
+    assert_newest_format(replica).await;
     json!({
         "ahead": healed["ahead"],
         "healed": {"json": Shape::of(&healed).to_json()},

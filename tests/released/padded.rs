@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use conclave_tests::Cluster;
+use conclave_tests::api::leases::all_keys;
 use conclave_tests::tools::run;
 
-use crate::recording;
+use crate::{directories, recording};
 
 #[tokio::test]
 async fn a_padded_backup_is_read_whole() {
@@ -33,4 +35,13 @@ async fn a_padded_backup_is_read_whole() {
         verified.stdout.contains("multi-master keys 1"),
         "{verified:?}"
     );
+
+    let mut cluster = Cluster::builder().nodes(1).prepare().await;
+    let node = &mut cluster[0];
+    directories::restore(&folder.join("snapshot.db"), node, &["--keep-revisions"]).await;
+    node.start().await;
+    directories::assert_newest_format(node).await;
+    assert_eq!(all_keys(node).await, ["greeting"]);
+    assert_eq!(node.get("/api/keys/greeting").await.text(), "hello");
+    assert_eq!(node.get("/api/multi/keys/order").await.text(), "7");
 }

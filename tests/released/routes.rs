@@ -397,7 +397,7 @@ const HISTORY: &[RequestSpec] = &[
     ("GET /api/history?to=yesterday", "", ""),
 ];
 
-/// Leases and the data format. The first request comes before any switch.
+/// Leases, keys with a leading slash, and the data format.
 const LEASES: &[RequestSpec] = &[
     ("PUT /api/keys/%2Fearly", "", "1"),
     ("POST /api/leases", "", r#"{"ttl_ms":600000}"#),

@@ -5,7 +5,7 @@ use std::path::Path;
 use conclave_tests::Cluster;
 use conclave_tests::tools::{run, text};
 
-use crate::recording;
+use crate::{directories, recording};
 
 #[tokio::test]
 async fn a_secured_clusters_backup_restores_whole_and_starts_open_only_on_request() {
@@ -16,14 +16,14 @@ async fn a_secured_clusters_backup_restores_whole_and_starts_open_only_on_reques
     let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/secured_backup/backup.snap");
     let mut cluster = Cluster::builder().nodes(1).prepare().await;
     let node = &mut cluster[0];
-    let (from, to, folder) = (text(&backup), text(&node.data_dir()), node.working_dir());
-    let restore = ["restore", "--in", &from, "--out", &to, "--id", "node0"];
-    run(&folder, &[&restore[..], &["--keep-revisions"]].concat(), 0).await;
+    directories::restore(&backup, node, &["--keep-revisions"]).await;
 
-    let refused = run(&folder, &["-id", "node0", &to], 78).await;
+    let directory = text(&node.data_dir());
+    let refused = run(&node.working_dir(), &["-id", "node0", &directory], 78).await;
     refused.assert_refused(&["-secret", "-insecure"]);
     node.add_args(["-insecure"]);
     node.start().await;
+    directories::assert_newest_format(node).await;
     assert_eq!(node.get("/api/keys/greeting").await.text(), "hello");
     assert_eq!(node.get("/api/multi/keys/order").await.text(), "lamp");
 }
