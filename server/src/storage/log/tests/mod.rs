@@ -1,13 +1,11 @@
-//! The log's files against a model: crashes, damage, and the library of earlier versions.
+//! The log's files against a model: crashes, damage, and the files of old releases.
 //!
 //! `CONCLAVE_TEST_SEED=<seed>` replays a random test.
 
 mod crashes;
 mod damage;
 pub(super) mod disk;
-// raft-log compiles only on Unix.
-#[cfg(unix)]
-mod earlier_versions;
+mod old_files;
 #[cfg(not(feature = "simulation"))]
 mod salvage;
 mod sync_sites;
@@ -183,7 +181,7 @@ fn any_range_is_read_up_to_its_size_limit() {
 }
 
 #[test]
-fn records_that_earlier_versions_refuse_are_refused() {
+fn records_that_contradict_earlier_ones_are_refused() {
     let mut model = LogModel::default();
     for record in [
         LogRecord::Vote(Vote::new(2, 1)),

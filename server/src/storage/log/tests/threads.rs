@@ -167,9 +167,7 @@ async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_higher_term() {
         wal.purge(snapshot).unwrap();
         wal.append(next.clone(), IOFlushed::noop()).unwrap();
         wal.close().await;
-        let model = &mut LogModel::of(&open(folder.path()).unwrap());
+        let model = LogModel::of(&open(folder.path()).unwrap());
         assert_eq!(model.entries, next);
-        #[cfg(unix)]
-        earlier_versions::continue_with_raft_log(folder.path(), model, &mut random());
     }
 }
