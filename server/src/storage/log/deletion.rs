@@ -13,7 +13,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a closing log goes on deleting. The next start deletes the rest.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Deletes a file durably. Versions up to 0.4.0 refuse a gap between files, so it must be the oldest.
+/// Deletes a file durably. It must be the oldest, so that no crash leaves a gap between the files.
 pub(super) fn delete(folder: &LogFolder, path: &Path) -> io::Result<()> {
     files::remove(path)?;
     folder.sync()

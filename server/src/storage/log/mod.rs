@@ -240,13 +240,6 @@ impl Wal {
     /// disk no other write would start that sync.
     pub(super) fn purge(&self, upto: LogId) -> io::Result<()> {
         let bounds = self.bounds();
-        if bounds
-            .last
-            .is_some_and(|last| last > upto && last.index() <= upto.index())
-        {
-            // Versions up to 0.5.0 would keep this entry of a higher term as the last one.
-            self.truncate_after(bounds.committed)?;
-        }
         let record = (upto.index() >= bounds.first()).then_some((LogRecord::Purge(upto), 0));
         self.0.queue.submit(record, Some(Box::new(drop)))
     }

@@ -37,7 +37,7 @@ pub(super) struct SyncMark {
 #[derive(Debug, Clone)]
 pub(super) enum LogRecord<P = Payload> {
     Vote(Vote),
-    /// Stored as a repeated vote with further bytes, which versions up to 0.4.0 ignore.
+    /// Stored as a repeated vote with further bytes.
     Mark(Vote, SyncMark),
     Entry(LogId, P),
     Commit(LogId),

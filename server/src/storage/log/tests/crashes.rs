@@ -48,7 +48,7 @@ fn check(image: &FolderImage, allowed: &[LogModel]) -> Result<(), String> {
         .iter()
         .filter_map(|(name, bytes)| Some((start_of(name)?, bytes.len() as u64)));
     if !files.is_sorted_by(|(start, length), (next, _)| start + length == *next) {
-        return Err("earlier versions refuse files that do not adjoin".to_owned());
+        return Err("the files do not adjoin".to_owned());
     }
     let log = open(folder_with(image).path()).map_err(|error| error.to_string())?;
     allowed
