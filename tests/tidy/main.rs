@@ -19,6 +19,7 @@ mod links;
 mod manual;
 mod modules;
 mod names;
+mod releases;
 mod tables;
 mod test_modules;
 
@@ -113,11 +114,10 @@ fn sources() -> Vec<SourceFile> {
 }
 
 fn read_source(root: &Path, path: &Path) -> Option<SourceFile> {
-    let extension = path.extension().and_then(|extension| extension.to_str());
-    let written = matches!(
-        extension,
-        None | Some("rs" | "toml" | "md" | "sh" | "js" | "mjs" | "html" | "css" | "json" | "yml")
-    );
+    const EXTENSIONS: &str = "css example html js json md mjs py rs service sh toml yaml yml";
+    let written = path
+        .extension()
+        .is_none_or(|extension| EXTENSIONS.split(' ').any(|known| extension == known));
     // Binary files without an extension are skipped here, because they are not UTF-8.
     let text = fs::read_to_string(path).ok().filter(|_| written)?;
     let path = path.strip_prefix(root).ok()?.to_owned();

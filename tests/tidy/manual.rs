@@ -13,6 +13,8 @@ const SUMMARY: &str = "docs/SUMMARY.md";
 const GUIDES: &str = "tests/tidy/guides.txt";
 /// The parts of the navigation that hold guides.
 const GUIDE_PARTS: [&str; 4] = ["Start", "Use", "Deploy", "Operate"];
+/// The part of the navigation with the changelog, the measurements and the pages for contributors.
+const PROJECT_PART: &str = "The project";
 
 fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -49,6 +51,13 @@ fn navigation() -> BTreeMap<PathBuf, String> {
         }
     }
     listed
+}
+
+/// Returns the pages for users: the README, the guides and the reference.
+pub(super) fn user_pages() -> BTreeSet<PathBuf> {
+    let mut pages = navigation();
+    pages.retain(|_, part| part.as_str() != PROJECT_PART);
+    pages.into_keys().collect()
 }
 
 /// Counts the words outside code blocks, also those of tables and headings.
