@@ -151,25 +151,16 @@ impl<'a> Failover<'a> {
 
     /// Takes note of a failed attempt. Returns true if that ends the request.
     fn note(&mut self, address: &Address, took: Duration, failed: FailedAttempt) -> bool {
-        let FailedAttempt {
-            mut error,
-            is_unsure,
-        } = failed;
-        if self.request.is_plan() && error.code() == Some("route_not_found") {
-            error.message =
-                format!("{address} is too old for this request, which needs version 0.4.0");
-        }
+        let FailedAttempt { error, is_unsure } = failed;
         if let Some(index) = self.waiting.iter().position(|it| it == address) {
             self.waiting.remove(index);
         }
         self.is_unsure |= is_unsure;
-        // Another node may have more history, or a newer version. Each is asked once.
-        let is_plan = self.request.is_plan();
-        let cannot_plan = |error: &Error| {
-            is_plan && matches!(error.code(), Some("revision_gone" | "route_not_found"))
-        };
+        // Another node may have more history. Each is asked once.
+        let needs_history = self.request.needs_history || self.request.is_plan();
+        let lacks_history = |error: &Error| needs_history && error.code() == Some("revision_gone");
         let is_of_request = match error.kind {
-            _ if cannot_plan(&error) => false,
+            _ if lacks_history(&error) => false,
             ErrorKind::Denied => error.code() == Some("forbidden"),
             kind => kind != ErrorKind::Unavailable,
         };
@@ -191,7 +182,7 @@ impl<'a> Failover<'a> {
         }
         self.next_at = Instant::now();
         if self.round.is_empty() {
-            if self.waiting.is_empty() && self.error.as_ref().is_some_and(cannot_plan) {
+            if self.waiting.is_empty() && self.error.as_ref().is_some_and(lacks_history) {
                 return true;
             }
             self.next_at += self.pause;

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::binary_key::decode_key;
-use crate::{Conclave, Diff, Error, Record, Request, Response, Result};
+use crate::{Conclave, Record, Request, Response, Result};
 
 /// A part of a listing, in the order of the keys' bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,11 +37,10 @@ pub struct Listing {
     last: Option<(Vec<u8>, u64)>,
     /// The key at which a search continues.
     search_start: Option<Vec<u8>>,
-    /// The past revision to list, and until that is known, the request that finds it.
+    /// The past revision to list, and until that is known, the text of [`Self::at`].
     revision: Option<u64>,
-    revision_lookup: Option<Diff>,
+    point: Option<String>,
     prefix: String,
-    is_search: bool,
     is_done: bool,
 }
 
@@ -52,7 +51,6 @@ struct PageBody<'a> {
     keys: Vec<&'a RawValue>,
     folders: Vec<Folder>,
     next: Option<String>,
-    scanned: Option<u64>,
     next_start: Option<String>,
     next_start_base64: Option<String>,
 }
@@ -68,9 +66,8 @@ impl Conclave {
             last: None,
             search_start: None,
             revision: None,
-            revision_lookup: None,
+            point: None,
             prefix: prefix.to_owned(),
-            is_search: false,
             is_done: false,
         }
     }
@@ -104,20 +101,15 @@ impl Listing {
     }
 
     /// Lists the keys as they were at this revision. Any node can continue such a listing.
-    pub fn revision(self, revision: u64) -> Self {
-        self.at(&revision.to_string())
+    pub fn revision(mut self, revision: u64) -> Self {
+        (self.revision, self.point) = (Some(revision), None);
+        self
     }
 
-    /// Lists the keys as they were at this time, written as in RFC 3339, or at an age such as `10m`.
+    /// Lists the keys as they were at this time, written as in RFC 3339, at an age such as `10m`, or
+    /// at a revision. An extra request resolves the text, and refuses a point in the future at once.
     pub fn at(mut self, time: &str) -> Self {
-        // Version 0.3.0 would ignore `at=` unnoticed. The diff of an unused prefix gives the revision,
-        // and leads to a node that has it.
-        let readable = if is_reserved(self.prefix.as_bytes()) {
-            ""
-        } else {
-            &self.prefix
-        };
-        self.revision_lookup = Some(self.request.cluster.diff(&format!("{readable}\0"), time));
+        self.point = Some(time.to_owned());
         self
     }
 
@@ -125,25 +117,37 @@ impl Listing {
     /// empty, and each shows a revision of its own.
     pub fn value_contains(mut self, text: &str) -> Self {
         self.request = self.request.query("value_contains", text);
-        self.is_search = true;
         self
     }
 
-    /// As [`revision`](Self::revision), for a revision that a node has just listed.
-    pub(crate) const fn of_revision(mut self, revision: u64) -> Self {
-        self.revision = Some(revision);
-        self
+    /// Returns the revision that a time, an age or a revision stands for.
+    async fn revision_at(&self, point: &str) -> Result<Option<u64>> {
+        // A listing's `at=` takes no age, but a diff does. That of an unused prefix has no keys.
+        let readable = if is_reserved(self.prefix.as_bytes()) {
+            ""
+        } else {
+            &self.prefix
+        };
+        let unused = format!("{readable}\0");
+        let mut diff = self.request.cluster.diff(&unused, point);
+        let page = diff.next_page().await.map_err(|mut error| {
+            // The node's message names the diff's parameter, which the caller has not given.
+            if error.code() == Some("invalid_argument") && unused.len() <= limits::LONG_KEY_BYTES {
+                error.message = format!(
+                    "`at` is `{point:.64}`; expected a past time such as 2026-01-31T12:00:00Z, or an age such as 10m"
+                );
+            }
+            error
+        });
+        Ok(page?.map(|page| page.from))
     }
 
     async fn fetch(&mut self) -> Result<Response> {
-        if let Some(lookup) = &mut self.revision_lookup {
-            let page = lookup.next_page().await.map_err(|mut error| {
-                error.message = error.message.replacen("`from`", "`at`", 1);
-                error
-            });
-            self.revision = page?.map(|page| page.from);
-            self.revision_lookup = None;
+        if let Some(point) = &self.point {
+            self.revision = self.revision_at(point).await?;
+            self.point = None;
         }
+        self.request.needs_history = self.revision.is_some();
         let level = self.request.cluster.shared.level;
         loop {
             let mut request = self.request.clone();
@@ -165,10 +169,7 @@ impl Listing {
             };
             match error.code() {
                 Some("cursor_expired") if !self.is_pinned => self.is_pinned = true,
-                // A node of version 0.3.0 ignores `revision=`.
-                Some("revision_gone" | "cursor_expired") => {
-                    (self.cursor, self.is_pinned) = (None, false);
-                }
+                Some("revision_gone") => (self.cursor, self.is_pinned) = (None, false),
                 _ => return Err(error),
             }
         }
@@ -185,15 +186,6 @@ impl Listing {
         }
         let response = self.fetch().await?;
         let body: PageBody<'_> = response.json()?;
-        if self.revision.is_some_and(|it| it != body.revision)
-            || (self.is_search && body.scanned.is_none())
-        {
-            let text = format!(
-                "{} is too old for this listing, which needs version 0.4.0",
-                response.from
-            );
-            return Err(Error::unavailable(text));
-        }
         let search_start = match body.next_start_base64 {
             Some(encoded) => Some(decode_key(&encoded)?.into()),
             None => body.next_start.map(String::into_bytes),

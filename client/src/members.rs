@@ -70,7 +70,6 @@ impl Members {
 struct Membership {
     cluster_id: String,
     members: Vec<MemberAddress>,
-    #[serde(default)]
     read_replicas: Vec<u64>,
 }
 

@@ -37,6 +37,8 @@ pub struct Request {
     /// Sending the request twice has the same effect as sending it once.
     pub(crate) is_repeatable: bool,
     is_download: bool,
+    /// The request reads a past revision, which one node may lack and another may have.
+    pub(crate) needs_history: bool,
     pub(crate) patience: Duration,
     /// The part of `timeout` for which a node may keep the request waiting, as in a lock's queue.
     pub(crate) poll_time: Duration,
@@ -65,6 +67,7 @@ impl Conclave {
             body: Bytes::new(),
             is_repeatable: method == "GET",
             is_download: false,
+            needs_history: false,
             patience: PATIENCE,
             poll_time: Duration::ZERO,
             timeout: self.shared.timeout,

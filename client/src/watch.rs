@@ -352,7 +352,7 @@ impl Watcher {
                     records.extend(page.records.into_iter().map(named));
                 } else if is_first_page && revision > 0 {
                     // One transaction may change several of the prefixes.
-                    listing = self.listing(prefix).of_revision(revision);
+                    listing = self.listing(prefix).revision(revision);
                 } else {
                     return Ok(None);
                 }

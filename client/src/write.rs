@@ -94,7 +94,7 @@ impl Conclave {
         WriteRequest::of(request.query("name", name))
     }
 
-    /// Releases a lock only while the grant with this fencing token holds it. Needs nodes of 0.5.0.
+    /// Releases a lock only while the grant with this fencing token holds it.
     pub fn break_grant(&self, name: &str, token: u64) -> WriteRequest {
         let request = self.request("DELETE", "/api/locks?force=true");
         WriteRequest::of(request.query("name", name).query("token", token))

@@ -34,7 +34,7 @@ pub(super) enum BackupOrigin<'a> {
     Directory(&'a PathBuf),
 }
 
-/// Timeout for the response headers. It is long because nodes before 0.5.0 first write a snapshot.
+/// Timeout for the response headers. It is long because the node first measures its whole state.
 const BUILD: Duration = Duration::from_secs(90);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between progress messages.
@@ -126,12 +126,8 @@ impl<'a> BackupReader<'a> {
         match self {
             Self::Running(source) => {
                 let answer = source.client.request("GET", "/api/multi").send().await;
-                let has_none = match answer.and_then(|it| it.json::<MultiStatus>()) {
-                    Ok(status) => status.state == "open" && status.keys == 0,
-                    // Version 0.1.0 has neither the route nor multi-master keys.
-                    Err(error) => error.status() == Some(404),
-                };
-                if has_none {
+                let status = answer.and_then(|it| it.json::<MultiStatus>());
+                if status.is_ok_and(|it| it.state == "open" && it.keys == 0) {
                     return Ok(None);
                 }
                 let download = source.download("/api/multi/snapshot").await?;

@@ -85,6 +85,39 @@ async fn pages_that_were_returned_are_not_repeated_when_the_revision_is_gone() {
 }
 
 #[tokio::test]
+async fn a_past_listing_goes_on_to_a_node_that_has_its_revision() {
+    let (cluster, lacking, client) = start().await;
+    let revision = write_all(&client, 1).await;
+    write_all(&client, 2).await;
+    lacking.refuse(|line| line.contains("revision=").then_some(REVISION_GONE));
+    let addresses = format!("{},{}", lacking.address, cluster[0].http_address());
+    let client = Conclave::new(&addresses).expect("two addresses");
+    let mut listing = client.list("b/").revision(revision);
+    let page = listing.next_page().await.unwrap().unwrap();
+    assert_eq!(page.revision, revision);
+    assert_eq!(page.records[0].value, "1");
+    assert_eq!(lacking.requests("GET /api/keys").len(), 1);
+    assert!(lacking.requests("GET /api/diff").is_empty());
+}
+
+#[tokio::test]
+async fn a_command_lists_at_an_age_and_refuses_the_future() {
+    let cluster = Cluster::single().await;
+    for (point, status, cause) in [
+        ("--at 0s", 0, ""),
+        ("--at soon", 64, "`at` is `soon`"),
+        ("--at 2999-01-01T00:00:00Z", 64, "expected a past time"),
+        ("--revision 99999", 1, "is ahead of"),
+    ] {
+        let address = cluster[0].http_address();
+        run(cluster.folder(), &["put", "a", "1", "-a", &address], 0).await;
+        let line = format!("ls {point} -a {address}");
+        let exit = run(cluster.folder(), &Vec::from_iter(line.split(' ')), status).await;
+        assert!(exit.stderr.contains(cause), "{line}: {exit:?}");
+    }
+}
+
+#[tokio::test]
 async fn commands_start_over_and_print_one_revision() {
     for (line, old, new) in [
         ("export a/", r#""value":"0""#, r#""value":"1""#),

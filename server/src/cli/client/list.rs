@@ -68,7 +68,8 @@ impl ListingPointFlags {
     pub(super) fn list(&self, cluster: &Conclave, prefix: &str) -> Listing {
         let listing = cluster.list(prefix);
         match (self.revision, &self.at) {
-            (Some(revision), _) => listing.revision(revision),
+            // A mistyped revision may lie in the future, and `revision` would wait for it.
+            (Some(revision), _) => listing.at(&revision.to_string()),
             (None, Some(time)) => listing.at(time),
             (None, None) => listing,
         }

@@ -61,12 +61,7 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
     let others: Vec<_> = others
         .filter(|it| it.cluster_id == own.cluster_id)
         .collect();
-    let mut verdict = HealthVerdict::of(&own, &view, &others);
-    if own.members.len() == 1 && verdict.tone != Tone::Danger {
-        verdict = suspension(&flags.connection, &addresses[0])
-            .await
-            .unwrap_or(verdict);
-    }
+    let verdict = HealthVerdict::of(&own, &view, &others);
     let foreign = several_clusters(&probes).or_else(|| refusing_address(&own, &view, &probes));
     let has_failed =
         foreign.is_some() || verdict.tone == Tone::Danger || verdict.kind == "electing";
@@ -105,21 +100,6 @@ fn client_of(connection: &ClusterFlags, address: &str) -> Result<Conclave, ToolE
     Ok(builder
         .timeout(PROBE_TIMEOUT.min(connection.timeout))
         .build()?)
-}
-
-/// A suspended node of version 0.5.0 serves nothing, although its status is that of a leader.
-async fn suspension(connection: &ClusterFlags, address: &str) -> Option<HealthVerdict> {
-    let node = client_of(connection, address).ok()?;
-    let error = node
-        .request("GET", "/readyz?level=stale")
-        .send()
-        .await
-        .err()?;
-    (error.plain_status() == Some(503)).then(|| {
-        let headline = format!("The node at {address} serves no keys or locks.");
-        HealthVerdict::new("not-ready", Tone::Danger, "Not ready", headline)
-            .advising("", "Its log and its /readyz say why, and what to do.")
-    })
 }
 
 async fn probe<'a>(

@@ -12,7 +12,6 @@ use super::network::targets_flag;
 use super::probe::{MemberProbe, ProbeFailure};
 use super::{Finding, paths};
 use crate::config::{Config, FormationMode, HostPort};
-use crate::raft::RaftOptions;
 use crate::runtime::clock;
 
 /// Longest wait for a connection to a member. A request gets as much again.
@@ -78,12 +77,8 @@ pub(super) async fn status(
 
 /// Takes the settings by which distances are judged from the running node.
 pub(super) fn adopt_distance(config: &mut Config, node: &NodeStatus) {
-    config.raft_options.round_trip = round_trip_of(node);
+    config.raft_options.round_trip = Duration::from_millis(node.round_trip_ms);
     config.non_voter = node.non_voter;
-}
-
-fn round_trip_of(node: &NodeStatus) -> Duration {
-    Duration::from_millis(node.round_trip_ms).max(RaftOptions::ROUND_TRIP)
 }
 
 /// Checks every member listed in the flags, the running node's status or the last snapshot.
@@ -191,7 +186,7 @@ fn judge(what: String, asked: &MemberSample, own: Option<&str>, config: &Config)
         let own = env!("CARGO_PKG_VERSION");
         return Finding::warn(what, format!("{text}: this binary is version {own}"));
     }
-    let theirs = round_trip_of(status);
+    let theirs = Duration::from_millis(status.round_trip_ms);
     let round_trip = config.raft_options.round_trip;
     // A read replica's distance concerns only its own setting.
     let distance = distance.filter(|it| *it > round_trip && !status.is_read_replica());

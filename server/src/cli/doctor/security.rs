@@ -58,7 +58,7 @@ pub(super) fn examine(
 
 fn has_security_of(node: &NodeStatus, probe: &MemberProbe, config: &Config) -> bool {
     let has_same_secrets = match &probe.secret {
-        Some(secret) => secret.ids() == secret_ids(node),
+        Some(secret) => secret.ids() == node.secret_ids,
         None => node.secret_id.is_none() && !config.secure && config.secret_file.is_none(),
     };
     has_same_secrets && config.securing == is_securing(node)
@@ -66,14 +66,6 @@ fn has_security_of(node: &NodeStatus, probe: &MemberProbe, config: &Config) -> b
 
 pub(super) fn is_securing(node: &NodeStatus) -> bool {
     node.security == Some(SecurityMode::Securing)
-}
-
-fn secret_ids(node: &NodeStatus) -> &[String] {
-    if node.secret_ids.is_empty() {
-        node.secret_id.as_slice()
-    } else {
-        &node.secret_ids
-    }
 }
 
 /// Warns of a node that reports that it runs with `-securing`.
@@ -84,7 +76,7 @@ pub(super) fn exposure(node: &NodeStatus) -> Option<Finding> {
 
 /// Reports a member at which a change of security is not finished.
 pub(super) fn of_node(probe: &MemberProbe, status: &NodeStatus) -> Option<Finding> {
-    let ids = secret_ids(status);
+    let ids = status.secret_ids.as_slice();
     let text = match probe.secret.as_ref().map(|it| it.ids()) {
         _ if is_securing(status) => STILL_SECURING.to_owned(),
         Some(_) if ids.is_empty() => {

@@ -5,11 +5,10 @@ use conclave_client::{Conclave, RevisionOrTime, Rollback, RollbackResult};
 use conclave_shared::plan::is_reserved;
 
 use super::plan_flags::PlanFlags;
-use super::reading::differing_keys;
 use super::report::{PlanReport, announce_parts};
 use super::{folder_to_write, rollback_id};
+use crate::cli::client::CommandResult;
 use crate::cli::client::terminal::progress;
-use crate::cli::client::{CommandResult, key_name};
 use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
@@ -122,17 +121,6 @@ async fn roll_back(flags: &RollbackFlags, cluster: &Conclave) -> Result<PlanRepo
     let request = confirm(flags.request(cluster, to).seen(seen));
     let written = Box::pin(write(flags, cluster, request, (to, seen), &mut report)).await;
     written.map_err(|error| plan.with_id_advice(error))?;
-    if let Some(folder) = &flags.folder {
-        // A node of version 0.4.0 does not check this itself.
-        let search = Box::pin(async {
-            let (_, keys) = differing_keys(cluster.diff(folder, to).to(report.revision)).await?;
-            let skipped = &report.summary.skipped_keys;
-            Ok(keys
-                .into_iter()
-                .find(|key| !skipped.contains(&key_name::shown(key))))
-        });
-        plan.check_folder(&report, seen, search).await?;
-    }
     Ok(report)
 }
 
