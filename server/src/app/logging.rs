@@ -26,26 +26,14 @@ use crate::platform::is_journal;
 const QUIET: &str = "openraft=error,openraft::raft::raft_inner=off,\
                      hyper=warn,sled=off,openraft::raft::api::management=off,\
                      tungstenite=off,tokio_tungstenite=off,object_store=off";
-/// Modules that log, with their names in version 0.4.0 and now.
-const MOVED_MODULES: [(&str, &str); 4] = [
-    ("telemetry", "app::logging"),
-    (
-        "node::health::stalled_commits",
-        "node::leader::stalled_commits",
-    ),
-    ("node::write::disk", "node::leader::full_disk"),
-    ("storage::group_commit", "storage::log"),
-];
-/// The crates and targets that write to the log, or did so in a released version.
-const MODULES: [&str; 10] = [
+/// The crates and targets that write to the log.
+const MODULES: [&str; 8] = [
     "audit",
-    "chunked_wal",
     "conclave",
     "conclave_server",
     "hyper",
     "mdns_sd",
     "openraft",
-    "raft_log",
     "rustls",
     "sled",
 ];
@@ -132,26 +120,12 @@ fn normalise(filter: &str) -> (String, Vec<&str>) {
         let is_module = directive.contains([':', '[', ']', '=']) || MODULES.contains(&directive);
         has_level |= is_level && target.is_empty();
         unknown.extend((!is_level && !is_module).then_some(directive));
-        let directive = format!("{target}{level}");
-        directives.extend(for_moved_modules(&directive));
-        directives.push(directive);
+        directives.push(format!("{target}{level}"));
     }
     if !has_level && !unknown.is_empty() {
         directives.insert(0, "info".to_owned());
     }
     (directives.join(","), unknown)
-}
-
-/// Returns a directive under the present names of the moved modules that it selects.
-fn for_moved_modules(directive: &str) -> impl Iterator<Item = String> {
-    let (target, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
-    let module = target.strip_prefix("conclave_server::");
-    MOVED_MODULES
-        .iter()
-        .filter(move |(old, new)| {
-            module.is_some_and(|it| old.starts_with(it) && !new.starts_with(it))
-        })
-        .map(move |(_, new)| format!("conclave_server::{new}{rest}"))
 }
 
 /// Returns the JSON log line for the error that ends the process.
@@ -250,11 +224,6 @@ mod tests {
             (
                 "conclave_server::http=debug",
                 "conclave_server::http=debug",
-                &[],
-            ),
-            (
-                "conclave_server::telemetry=off",
-                "conclave_server::app::logging=off,conclave_server::telemetry=off",
                 &[],
             ),
             ("inof", "info,inof", &["inof"]),

@@ -21,7 +21,7 @@ pub(super) struct PlanFlags {
     #[arg(long)]
     pub(super) dry_run: bool,
     /// If one transaction is too small, write in several. Readers then see the steps in between.
-    #[arg(long, alias = "in-parts")]
+    #[arg(long)]
     pub(super) parts: bool,
     // This must stand before `write`, which removes its values from clap's matches.
     #[command(flatten)]
