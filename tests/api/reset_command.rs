@@ -268,18 +268,13 @@ async fn only_the_image_has_a_default_directory() {
 }
 
 #[tokio::test]
-async fn a_data_directory_named_reset_still_starts_its_node() {
+async fn a_data_directory_named_reset_can_be_given_to_the_command() {
     let root = TempDir::new().expect("a temporary folder");
     let data = root.path().join("reset");
     fs::create_dir(&data).expect("a folder");
     write(&data.join("node.json"), r#"{"format": 200}"#);
     write(&data.join("LOCK"), "");
-    // Only a node ends with 1. It refuses this directory, and so needs no stop.
-    let ports = conclave_tests::Ports::reserve();
-    let [http, raft] = [ports.http, ports.raft].map(|port| format!("localhost:{port}"));
-    let env = [("CONCLAVE_HADDR", &*http), ("CONCLAVE_RADDR", &*raft)];
-    let node = run_in(root.path(), &["reset"], &env, DONE_WITHIN).await;
-    assert_eq!(node.status.code(), Some(1), "{node:#?}");
-    node.assert_refused(&["another version"]);
+    let ambiguous = run(root.path(), &["reset"], 64).await;
+    ambiguous.assert_refused(&["./reset"]);
     run(root.path(), &["reset", "--data-dir", "reset"], 65).await;
 }

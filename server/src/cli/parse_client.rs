@@ -1,8 +1,4 @@
 //! Recognises the command line of a client command.
-//!
-//! Before these commands existed, `conclave status` started a node in the directory `./status`. Such
-//! a line still starts a node if that directory is a node's, or if the line has a flag that only a
-//! node takes.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -14,59 +10,20 @@ use super::client::ClientCommand;
 use super::secret::matches_of;
 use super::{print_stderr, slips};
 use crate::config::ConfigError;
-use crate::config::cli::Flags;
-use crate::config::layers::{EarlyExit, without_empty_variable};
+use crate::config::layers::EarlyExit;
 use crate::config::values::refuse_secret_text;
 use crate::security::SECRET_FILE;
-use crate::storage::IDENTITY_FILE;
 
 /// Flags with a value that may also stand before the command.
-const LEADING: [&str; 7] = ["a", "addr", "timeout", "level", "client", "token", "cacert"];
-/// Flags that both a node and a client command take.
-const COMMON: [&str; 3] = ["secret", "c", "config"];
-/// Commands whose names version 0.3.0 took for a data directory. Each needs an argument that a node
-/// refuses.
-const NEWER: [&str; 7] = ["diff", "apply", "rollback", "cp", "mv", "mirror", "env"];
+const LEADING: [&str; 10] = [
+    "a", "addr", "timeout", "level", "client", "token", "cacert", "secret", "c", "config",
+];
 
-/// What a command line is, as far as client commands are concerned.
-#[derive(Debug)]
-pub(super) enum ClientLine {
-    Command(Result<Box<ClientCommand>, EarlyExit>),
-    /// A node whose data directory is named like a command, with a note for its user.
-    Node(String),
-    Other,
-}
-
-impl ClientLine {
-    fn node(name: &str) -> Self {
-        Self::Node(node_note(name))
-    }
-}
-
-/// Returns the note for a node whose data directory is named like a command.
-pub(super) fn node_note(name: &str) -> String {
-    format!(
-        "starting a node with the data directory `{name}`, and not the command of that name; \
-         write ./{name} to make that clear"
-    )
-}
-
-/// `for_node` is the same line as a node reads it.
-pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> ClientLine {
+/// Parses a line whose first word is a client command. Returns `None` for any other line.
+pub(super) fn recognise(arguments: &[OsString]) -> Option<Result<Box<ClientCommand>, EarlyExit>> {
     let all = ClientCommand::command();
     let index = command_index(arguments);
-    let Some(command) = arguments
-        .get(index)
-        .and_then(|name| all.find_subcommand(name))
-    else {
-        return match arguments {
-            [_, flag, _, name] if is_common(flag) && all.find_subcommand(name).is_some() => {
-                ClientLine::node(&name.to_string_lossy())
-            }
-            _ => ClientLine::Other,
-        };
-    };
-    let name = command.get_name().to_owned();
+    let command = all.find_subcommand(arguments.get(index)?)?;
     let mut line = arguments.to_vec();
     line[1..=index].rotate_right(1);
     for argument in line
@@ -78,45 +35,7 @@ pub(super) fn recognise(arguments: &[OsString], for_node: &[OsString]) -> Client
             *argument = format!("-{}", argument.to_string_lossy()).into();
         }
     }
-    let parsed = parse(all, &line);
-    // `--id` names a write, and `-id` a node.
-    let is_node_flag =
-        |flag: &OsString| flag_name(flag).is_some() && !is_common(flag) && parsed.is_err();
-    let has_node_flag = arguments
-        .iter()
-        .any(|it| it == "-id" || it.as_encoded_bytes().starts_with(b"-id=") || is_node_flag(it));
-    let is_node = (has_node_flag
-        || stays_node(&name, arguments)
-        || Path::new(&name).join(IDENTITY_FILE).exists())
-        && Flags::command()
-            .mut_args(without_empty_variable)
-            .try_get_matches_from(for_node)
-            .is_ok();
-    match is_node {
-        true => ClientLine::node(&name),
-        false => ClientLine::Command(parsed),
-    }
-}
-
-/// Returns true if a line with a newer command's name keeps its meaning, provided that a node accepts it.
-fn stays_node(name: &str, arguments: &[OsString]) -> bool {
-    let mut flags = arguments.iter().skip(1).filter_map(flag_name);
-    NEWER.contains(&name) && flags.any(|flag| !COMMON.contains(&flag))
-}
-
-fn is_common(argument: &OsString) -> bool {
-    flag_name(argument).is_some_and(|name| COMMON.contains(&name))
-}
-
-/// Returns true for `conclave WORD -c FILE`, unless `./WORD` is a node's directory.
-pub(super) fn has_only_config_file(arguments: &[OsString]) -> bool {
-    let ([_, word, flag] | [_, word, flag, _]) = arguments else {
-        return false;
-    };
-    let has_value = flag.as_encoded_bytes().contains(&b'=');
-    matches!(flag_name(flag), Some("c" | "config"))
-        && has_value == (arguments.len() == 3)
-        && !Path::new(word).join(IDENTITY_FILE).exists()
+    Some(parse(all, &line))
 }
 
 fn flag_name(argument: &OsString) -> Option<&str> {
@@ -137,23 +56,18 @@ pub(super) fn move_tool_first(arguments: &mut [OsString]) {
 
 /// Returns the index of the first argument after the leading flags.
 pub(super) fn command_index(arguments: &[OsString]) -> usize {
-    let (mut index, mut is_of_client) = (1, false);
+    let mut index = 1;
     while let Some(name) = arguments.get(index).and_then(flag_name) {
-        if !COMMON.contains(&name) && !LEADING.contains(&name) {
+        if !LEADING.contains(&name) {
             return 1;
         }
-        is_of_client |= !COMMON.contains(&name);
         index += if arguments[index].as_encoded_bytes().contains(&b'=') {
             1
         } else {
             2
         };
     }
-    // `conclave -secret FILE NAME` is a node's line. A node takes no second word.
-    let has_word = arguments
-        .get(index + 1)
-        .is_some_and(|next| flag_name(next).is_none());
-    if is_of_client || has_word { index } else { 1 }
+    index
 }
 
 /// Returns true for a long flag with one dash. Other arguments, such as `-rl`, stay as they are.

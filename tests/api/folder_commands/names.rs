@@ -1,13 +1,13 @@
-//! Version 0.3.0 took the names of the folder commands for data directories.
+//! A command whose name is also that of a node's data directory.
 
 use std::fs;
 
 use conclave_tests::cluster::run::run_in;
-use conclave_tests::tools::DONE_WITHIN;
+use conclave_tests::tools::{DONE_WITHIN, run};
 use tempfile::TempDir;
 
 #[tokio::test]
-async fn node_flags_and_existing_directories_mean_a_node() {
+async fn a_line_that_could_start_an_existing_node_is_refused() {
     let directory = TempDir::new().unwrap();
     fs::write(directory.path().join("node.toml"), "").unwrap();
     // Only a node reads this variable, and then ends before it opens a port.
@@ -22,22 +22,34 @@ async fn node_flags_and_existing_directories_mean_a_node() {
         assert_eq!(exit.status.code(), Some(64), "{line:?}: {exit:?}");
         exit.stderr
     };
-    for name in ["diff", "apply", "rollback", "cp", "mv", "mirror", "env"] {
-        let with_file = [name, "-c", "node.toml"];
-        for line in [&[name][..], &[name, "-secret", "s"], &with_file] {
-            let usage = format!("Usage: conclave {name}");
+    for name in ["diff", "get", "reset", "token"] {
+        let (usage, path) = (format!("Usage: conclave {name}"), format!("./{name}"));
+        for line in [&[name][..], &[name, "-secret", "s"], &[name, "-read-only"]] {
             assert!(message(line).await.contains(&usage), "{line:?}");
-        }
-        for line in [
-            &[name, "-id", "n"][..],
-            &[name, "-read-only"],
-            &["-c", "node.toml", name],
-        ] {
-            assert!(message(line).await.contains("nonsense"), "{line:?}");
         }
         fs::create_dir(directory.path().join(name)).unwrap();
         fs::write(directory.path().join(name).join("node.json"), "").unwrap();
-        assert!(message(&with_file).await.contains("nonsense"), "{name}");
-        assert!(message(&[name]).await.contains("nonsense"), "{name}");
+        for line in [
+            &[name][..],
+            &[name, "-id", "n"],
+            &[name, "-c", "node.toml"],
+            &["-c", "node.toml", name],
+        ] {
+            let advice = format!("To start that node, write {path};");
+            assert!(message(line).await.contains(&advice), "{line:?}");
+        }
+        assert!(message(&[&path]).await.contains("nonsense"), "{name}");
+        // No node accepts these lines.
+        run(directory.path(), &[name, "--help"], 0).await;
+        assert!(message(&[name, "--no-such-flag"]).await.contains(&usage));
     }
+}
+
+#[tokio::test]
+async fn config_runs_beside_a_data_directory_of_its_name() {
+    let directory = TempDir::new().unwrap();
+    fs::create_dir(directory.path().join("config")).unwrap();
+    fs::write(directory.path().join("config/node.json"), "").unwrap();
+    let exit = run(directory.path(), &["config", "-id", "n"], 0).await;
+    assert!(exit.stdout.contains("id = \"n\""), "{exit:?}");
 }

@@ -92,10 +92,8 @@ eventually has_no_majority
 exits 69 leader conclave put a 1 -a :11001 --timeout 4s
 stop n1
 
-# A data directory may be named like a command.
-conclave locks -id old >locks.log 2>&1 & pids[locks]=$!
-conclave ready --wait 30s; conclave put kept 1 >/dev/null; stop locks
-conclave locks >locks.log 2>&1 & pids[locks]=$!
-prints 1 conclave get kept
-logs locks 'not the command'
+# A data directory that is named like a command is written as a path.
+conclave ./locks -id old >locks.log 2>&1 & pids[locks]=$!
+conclave ready --wait 30s
+exits 64 'write ./locks' conclave locks
 exits 0 '' conclave locks --json

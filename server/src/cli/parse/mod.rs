@@ -10,9 +10,9 @@ use super::backup::BackupFlags;
 use super::client::ClientCommand;
 use super::doctor::{DoctorFlags, NodeSelection};
 use super::from_etcd::choose_variables;
-use super::parse_client::{self, ClientLine};
+use super::parse_client;
 use super::recover::Recover;
-use super::reset::{self, Reset};
+use super::reset::Reset;
 use super::restore::Restore;
 use super::secret::{SecretCommand, matches_of};
 use super::slips;
@@ -25,12 +25,10 @@ use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
 use crate::raft::RaftOptions;
 
-/// First arguments that select a subcommand instead of a data directory.
-pub(super) const COMMANDS: [&str; 5] = ["config", "doctor", "backup", "restore", "recover"];
-
-/// Commands that need a subcommand, as in `secret create`. Without one, the word is taken as a data
-/// directory, for compatibility with version 0.1.0.
-const GROUPS: [&str; 2] = ["secret", "token"];
+/// The commands that are not client commands.
+pub(super) const COMMANDS: [&str; 8] = [
+    "config", "doctor", "backup", "restore", "recover", "reset", "secret", "token",
+];
 
 /// The flags besides `-haddr` that tell `doctor` which node is meant.
 const NODE_SELECTORS: [&str; 9] = [
@@ -93,10 +91,12 @@ pub(super) fn parse(
     {
         two_dashes(argument);
     }
-    let parsed = match parse_client::recognise(&original, &arguments) {
-        ClientLine::Command(command) => command.map(Invocation::Client),
-        ClientLine::Node(note) => node(&arguments, compat_env, Some(note)),
-        ClientLine::Other => node_or_tool(arguments, compat_env),
+    if let Some(refusal) = slips::command_or_directory(&arguments) {
+        return Err(ConfigError::Usage(refusal));
+    }
+    let parsed = match parse_client::recognise(&original) {
+        Some(command) => command.map(Invocation::Client),
+        None => node_or_tool(arguments, compat_env),
     };
     match parsed {
         Err(EarlyExit::Show(text)) => Ok(Invocation::Show(text)),
@@ -117,22 +117,7 @@ fn node_or_tool(
             "Conclave is a distributed key-value and lock store.\n\n{OVERVIEW}"
         )));
     }
-    if first == Some("reset") && reset::is_node_line(&arguments) {
-        return node(
-            &arguments,
-            compat_env,
-            Some(parse_client::node_note("reset")),
-        );
-    }
-    let second = arguments.get(2).and_then(|second| second.to_str());
-    let has_verb = second
-        .is_some_and(|word| !word.starts_with('-') || matches!(word, "-h" | "--help"))
-        || parse_client::has_only_config_file(&arguments);
-    let command = COMMANDS
-        .into_iter()
-        .chain(["reset"])
-        .chain(GROUPS.into_iter().filter(|_| has_verb))
-        .find(|name| first == Some(*name));
+    let command = COMMANDS.into_iter().find(|name| first == Some(*name));
     if command.is_some() {
         arguments.remove(1);
     }
@@ -142,7 +127,7 @@ fn node_or_tool(
             let mistyped = words.and_then(slips::mistyped_command_with_arguments);
             match slips::lone_word(&arguments).or(mistyped) {
                 Some(hint) => Err(ConfigError::Usage(hint).into()),
-                None => node(&arguments, compat_env, None),
+                None => node(&arguments, compat_env),
             }
         }
         Some("config") => show(&arguments, compat_env),
@@ -151,12 +136,7 @@ fn node_or_tool(
     }
 }
 
-fn node(
-    arguments: &[OsString],
-    compat_env: &CompatEnvironment,
-    note: Option<String>,
-) -> Result<Invocation, EarlyExit> {
-    refuse_secret_text(arguments)?;
+fn node(arguments: &[OsString], compat_env: &CompatEnvironment) -> Result<Invocation, EarlyExit> {
     let layers = Layers::new(node_command(), arguments, compat_env)?;
     let flags = Flags::from_arg_matches(layers.matches())?;
     // A command name after flags would be taken for a data directory, which is almost certainly a
@@ -171,7 +151,7 @@ fn node(
         ))));
     }
     let config = configure(flags, &layers, compat_env)?;
-    let note = image::port_warning(&config, compat_env).or(note);
+    let note = image::port_warning(&config, compat_env);
     Ok(Invocation::Run(Box::new(config), note))
 }
 

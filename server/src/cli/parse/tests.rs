@@ -192,16 +192,38 @@ fn commands_come_first_and_directories_of_their_names_are_paths() {
 }
 
 #[test]
-fn a_lone_word_is_no_new_data_directory() {
-    for word in [
-        "whoami",
-        "node0",
-        "stauts",
-        "token",
-        "Cargo.toml",
-        "größe",
-        "-",
+fn a_first_word_that_is_a_command_never_starts_a_node() {
+    let (_folder, path) = file("");
+    for command in super::super::command_lines().1 {
+        let name = command.get_name().trim_start_matches("conclave ");
+        for line in [
+            &["conclave", name][..],
+            &["conclave", name, "-id", "n"],
+            &["conclave", name, "-inmem=false"],
+            &["conclave", name, "-secret", "file"],
+            &["conclave", "-c", &path, name],
+        ] {
+            let parsed = parse(line.iter().map(OsString::from), &compat_env(None));
+            assert!(!matches!(parsed, Ok(Invocation::Run(..))), "{line:?}");
+        }
+    }
+}
+
+#[test]
+fn a_directory_may_follow_the_flags_of_a_node() {
+    let (_folder, path) = file("");
+    for line in [
+        &["-c", &path, "data"][..],
+        &["-c", &path, "./status"],
+        &["-id", "n", "-haddr", "h:1", "-raddr", "h:2", "demo"],
     ] {
+        assert_eq!(run(line).unwrap().data_dir, line.last().map(PathBuf::from));
+    }
+}
+
+#[test]
+fn a_lone_word_is_no_new_data_directory() {
+    for word in ["whoami", "node0", "stauts", "Cargo.toml", "größe", "-"] {
         let error = run(&[word]).unwrap_err().to_string();
         assert!(error.contains("is not a command"), "{error}");
         assert!(error.contains(&format!("./{word}")), "{error}");

@@ -1,16 +1,10 @@
-//! The command line of `conclave reset`, and how it differs from that of a node in `./reset`.
+//! The command line of `conclave reset`.
 
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use clap::error::ErrorKind;
-use clap::parser::ValueSource;
 use clap::{Command, CommandFactory as _, Parser};
 
-use crate::config::cli::Flags;
 use crate::config::image::is_in_image;
-use crate::config::layers::without_empty_variable;
-use crate::storage::{IDENTITY_FILE, has_node_files};
 
 /// Resets a stopped node, so that it joins a cluster as a new member.
 ///
@@ -74,22 +68,4 @@ impl Reset {
         }
         Self::command()
     }
-}
-
-/// Returns true if a line that begins with `reset` starts a node in `./reset`, as before the command
-/// existed: a node accepts the line, and the directory is a node's or a flag is only a node's.
-pub(in crate::cli) fn is_node_line(arguments: &[OsString]) -> bool {
-    let node = Flags::command().mut_args(without_empty_variable);
-    let Ok(matches) = node.try_get_matches_from(arguments) else {
-        return false;
-    };
-    // A node refuses a second data directory.
-    if matches.value_source("data_dir") == Some(ValueSource::CommandLine) {
-        return false;
-    }
-    let as_command = Reset::command().try_get_matches_from(&arguments[1..]);
-    let directory = Path::new("reset");
-    directory.join(IDENTITY_FILE).exists()
-        || has_node_files(directory)
-        || as_command.is_err_and(|error| error.kind() == ErrorKind::UnknownArgument)
 }

@@ -16,7 +16,7 @@ use crate::storage::{
 use crate::util::shell::{flag, quoted_path};
 use crate::util::text::escape_controls;
 
-pub(super) use line::{Reset, is_node_line};
+pub(super) use line::Reset;
 
 pub(super) async fn run(options: &Reset, say: fn(&str)) -> Result<Report, ToolError> {
     let unlocked = look_at(&options.data_dir)?;
