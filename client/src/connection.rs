@@ -104,6 +104,7 @@ async fn dial(address: &Address) -> Result<TcpStream> {
         let failure = Error::unavailable(format!("{address}: {error}"));
         match error.kind() {
             io::ErrorKind::ConnectionRefused => failure.caused_by(ErrorCause::NothingListens),
+            io::ErrorKind::HostUnreachable => failure.caused_by(ErrorCause::HostUnreachable),
             _ => failure,
         }
     })

@@ -37,6 +37,8 @@ pub enum ErrorCause {
     NotANode,
     /// The connection was refused: no program listens at the address.
     NothingListens,
+    /// The system has no route to the address's host.
+    HostUnreachable,
 }
 
 /// A failed call.

@@ -57,6 +57,15 @@ const explain = (node, reason) => `${shown(node)}: ${reason.trim()}${TOKEN_FILE 
 /** @typedef {{token: number, deadline: number}} Grant This process may lead until `deadline`, on the monotonic clock. */
 /** @typedef {(key: string, value: unknown) => Promise<'applied' | 'refused' | 'unknown'>} FencedPut Stores a value as JSON. */
 
+/** Returns the error code of a node's answer. A proxy's answer has none. @param {string} answer */
+function codeOf(answer) {
+  try {
+    return JSON.parse(answer).code;
+  } catch {
+    return undefined;
+  }
+}
+
 /**
  * Returns the status and the answer. After a `failure` the outcome is unknown, and the next node is used.
  * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [extraHeaders]
@@ -72,9 +81,10 @@ async function call(method, path, body, extraHeaders) {
   }).catch((error) => [0, error.cause?.message || error.message || error.code]);
   if ([200, 201, 409, 412, 422, 423].includes(status)) return { status, answer: JSON.parse(answer) };
   const failure = explain(NODES[index], `${status || 'no response:'} ${answer}`);
-  if (status < 500 && ![0, 408, 429].includes(status) && !answer.includes('"read_only"')) throw new Error(failure);
+  const code = codeOf(answer);
+  if (status < 500 && ![0, 408, 429].includes(status) && code !== 'read_only') throw new Error(failure);
   nodeIndex = (index + 1) % NODES.length;
-  return { status: 0, failure };
+  return { status: 0, failure, code };
 }
 
 /** Returns a function that notes each outcome. It reports trouble once when it begins, and once when it ends. @param {string} action */
@@ -110,10 +120,10 @@ async function campaign(lock, grant, note, signal) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
     const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session };
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
-    const { status, answer, failure } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
+    const { status, answer, failure, code } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     note('claim', failure);
     // The refusal of a full queue is stored under the request id, and would be repeated for ever.
-    if (status || failure?.includes('"overloaded"')) requestId = randomUUID();
+    if (status || code === 'overloaded') requestId = randomUUID();
     if (status) {
       // 423 has a waiter's session. After a loss, the session's number may be somebody else's.
       const isLost = heldToken && (status !== 200 || answer.token !== heldToken);

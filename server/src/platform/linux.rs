@@ -111,7 +111,7 @@ fn address(ip: IpAddr) -> [u8; 16] {
     bytes
 }
 
-pub(super) const fn connection_advice(_: &str) -> &'static str {
+pub(super) const fn connection_advice(_: io::ErrorKind) -> &'static str {
     ""
 }
 

@@ -1,5 +1,6 @@
 //! Sends a request of `conclave doctor` to one node, and classifies its failure.
 
+use std::io;
 use std::time::Duration;
 
 use conclave_client::{Conclave, Error, ErrorCause, ErrorKind, Response};
@@ -82,9 +83,12 @@ impl MemberProbe {
                 "{node} is secured, and no secret or token was given"
             )),
             (Some(ErrorCause::NotANode), ..) => ProbeFailure::BadResponse(text),
+            (Some(ErrorCause::HostUnreachable), ..) => {
+                ProbeFailure::NoResponse(text + connection_advice(io::ErrorKind::HostUnreachable))
+            }
             (_, Some(_), _) => ProbeFailure::Refused(text),
             _ if error.kind() == ErrorKind::Denied => ProbeFailure::Secret(text),
-            _ => ProbeFailure::NoResponse(format!("{text}{}", connection_advice(&text))),
+            _ => ProbeFailure::NoResponse(text),
         }
     }
 }

@@ -3,6 +3,7 @@
 use conclave_client::{Conclave, Error};
 use conclave_shared::limits;
 use conclave_shared::plan::{PartRoom, Plan, PlanAction, PlanEntry, PlanPart};
+use serde::Deserialize;
 
 use super::plan_flags::PlanFlags;
 use super::report::{PlanReport, announce_parts, planned_key};
@@ -150,18 +151,33 @@ fn refusal(flags: &PlanFlags, error: Error, part: &PlanPart<'_>) -> ToolError {
     conflict(flags, &error, part, "nothing was changed").unwrap_or_else(|| error.into())
 }
 
-/// Names the key of a failed condition. The node gives the condition's number only in its text.
+/// The part of the error `condition_failed` that [`conflict`] needs.
+#[derive(Deserialize)]
+struct FailedCondition {
+    /// The index in the transaction's `if`. A node of 0.8.0 does not send it.
+    condition: Option<usize>,
+}
+
+/// Names the key of a failed condition. A part has one condition for each entry, in their order.
 fn conflict(
     flags: &PlanFlags,
     error: &Error,
     part: &PlanPart<'_>,
     outcome: &str,
 ) -> Option<ToolError> {
-    let detail = (error.code() == Some("condition_failed")).then(|| error.to_string())?;
-    let number: usize = detail.split(' ').find_map(|word| word.parse().ok())?;
-    let key = key_name::shown(&part.entries.get(number.checked_sub(1)?)?.key);
+    if error.code() != Some("condition_failed") {
+        return None;
+    }
+    let failed: FailedCondition = serde_json::from_str(error.json()?).ok()?;
+    let change = match failed.condition {
+        Some(index) => {
+            let key = key_name::shown(&part.entries.get(index)?.key);
+            format!("`{key}`; look at that key")
+        }
+        None => "one of the keys; look at them".to_owned(),
+    };
     let text = format!(
-        "{outcome}: another client has just changed `{key}`; look at that key, and {}",
+        "{outcome}: another client has just changed {change}, and {}",
         flags.advice()
     );
     Some(ToolError::new(Status::No, text))
