@@ -5,6 +5,7 @@ mod credentials;
 mod guards;
 mod listings;
 mod locks;
+mod plans;
 mod proxy;
 mod registration;
 

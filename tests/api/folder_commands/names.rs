@@ -38,7 +38,10 @@ async fn a_line_that_could_start_an_existing_node_is_refused() {
             let advice = format!("To start that node, write {path};");
             assert!(message(line).await.contains(&advice), "{line:?}");
         }
-        assert!(message(&[&path]).await.contains("nonsense"), "{name}");
+        assert!(
+            message(&[path.as_str()]).await.contains("nonsense"),
+            "{name}"
+        );
         // No node accepts these lines.
         run(directory.path(), &[name, "--help"], 0).await;
         assert!(message(&[name, "--no-such-flag"]).await.contains(&usage));
