@@ -47,6 +47,7 @@ async fn a_transaction_is_all_or_nothing_at_one_revision() {
     let refused = node.post("/api/txn", &again.to_string()).await;
     assert_problem(&refused, 409, "condition_failed");
     assert_eq!(refused.json()["applied"], "no");
+    assert_eq!(refused.json()["condition"], 0);
     let other = json!({
         "if": [{"key": "a", "value": "2"}],
         "then": [],

@@ -42,6 +42,7 @@ struct ErrorFields {
     oldest: Option<u64>,
     oldest_wall_time_ms: Option<u64>,
     keys: Option<Vec<String>>,
+    condition: Option<u64>,
     applied: Option<Applied>,
     allow: Option<HeaderValue>,
     meta: Option<AnswerMeta>,
@@ -91,6 +92,12 @@ impl Failure {
     /// Marks a failure that was found after the request's write.
     pub(crate) fn after_write(mut self) -> Self {
         self.more().applied = Some(Applied::Yes);
+        self
+    }
+
+    /// Adds the index of the transaction's condition that does not hold.
+    pub(crate) fn with_condition(mut self, index: u64) -> Self {
+        self.more().condition = Some(index);
         self
     }
 
@@ -257,6 +264,7 @@ impl IntoResponse for Failure {
             oldest: more.oldest,
             oldest_wall_time_ms: more.oldest_wall_time_ms,
             keys: more.keys,
+            condition: more.condition,
             applied: more.applied.unwrap_or(self.code.applied()),
             ..Problem::new(
                 self.code,

@@ -271,7 +271,9 @@ pub(crate) fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) ->
         }
         Rejection::ConditionFailed { at } => {
             let detail = format!("condition {} of the transaction does not hold", at + 1);
-            Failure::new(ErrorCode::ConditionFailed, detail).with_meta(meta)
+            Failure::new(ErrorCode::ConditionFailed, detail)
+                .with_condition(at)
+                .with_meta(meta)
         }
         Rejection::TokenSuperseded { token } => {
             let detail = format!("the lock has been granted again; the current token is {token}");

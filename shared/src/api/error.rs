@@ -271,6 +271,9 @@ pub struct Problem {
     /// The first 1,000 keys whose newer changes prevent a rollback. `count` is the number of all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<Vec<String>>,
+    /// The index in a transaction's `if` of the first condition that does not hold.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub condition: Option<u64>,
 }
 
 impl Problem {
@@ -297,6 +300,7 @@ impl Problem {
             oldest: None,
             oldest_wall_time_ms: None,
             keys: None,
+            condition: None,
         }
     }
 }
