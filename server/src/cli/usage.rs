@@ -51,7 +51,7 @@ Maintenance commands:
   backup, restore           save the state in a file; create a cluster from it
   recover                   create a cluster from the data directory of a dead member
   reset                     let a stopped node join as a new member; delete its old files
-  format [NUMBER]           print the cluster's data format, or switch to a newer one
+  format                    print the cluster's data format
   secret, token             create the cluster's secret; create, show or revoke an access token
   completion SHELL          print a completion script
 

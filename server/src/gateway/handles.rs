@@ -254,7 +254,7 @@ impl LockAccess {
     }
 }
 
-/// Changes the members, the leader and the data format.
+/// Changes the members and the leader.
 pub(crate) struct Admin(pub(super) Arc<Node>);
 
 impl Admin {

@@ -194,7 +194,7 @@ impl Timeouts {
         self.retry().max(Duration::from_secs(8) + self.allowance)
     }
 
-    /// Longest wait for the leader's answer to a removal, a promotion or a new data format.
+    /// Longest wait for the leader's answer to a removal or a promotion.
     #[must_use]
     pub fn forwarded_change(self) -> Duration {
         Duration::from_secs(22) + self.allowance

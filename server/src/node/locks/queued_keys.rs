@@ -13,7 +13,7 @@ use super::polling::PollScope;
 use crate::node::{Node, ServiceError};
 use crate::state::{Batch, Comparison, Operand, Relation, Span, Step, StepResult};
 
-/// Waiters in one log entry. Each needs up to two steps, and every data format allows 128.
+/// Waiters in one log entry. Each needs up to two steps, and a batch of 128 steps is not long.
 const KEYS_PER_BATCH: usize = 64;
 
 /// A waiter's key, whose put is committed.

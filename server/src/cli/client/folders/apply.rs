@@ -15,7 +15,7 @@ use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
-skipped. One transaction holds 10,000 keys or 8 MiB; before data format 5, it holds 128 keys.
+skipped. One transaction holds 10,000 keys or 8 MiB.
 With --prune, the command fails if another client's change leaves the folder unlike the source.
 
 Examples:
