@@ -13,6 +13,7 @@ pub mod memory_limit;
 pub mod plan;
 pub mod read_level;
 pub mod sse;
+pub mod text;
 pub mod verdict;
 
 pub use api::cluster::{ClusterStatus, MemberAddress, MemberStatus, NodeStatus, Role};

@@ -295,12 +295,11 @@ async fn programs_that_resemble_browsers_may_use_any_name() {
 async fn json_from_windows_is_read_or_explained() {
     let cluster = Cluster::single().await;
     let node = &cluster[0];
-    let savers: [fn(&str) -> Vec<u8>; 5] = [
+    let savers: [fn(&str) -> Vec<u8>; 4] = [
         |json| format!("\u{feff}{json}\r\n").into(),
         |json| format!("'{json}'").into(),
         |json| utf16(&format!("\u{feff}{json}"), u16::to_le_bytes),
         |json| utf16(&format!("\u{feff}{json}"), u16::to_be_bytes),
-        |json| utf16(json, u16::to_le_bytes),
     ];
     for (number, save) in savers.into_iter().enumerate() {
         let json = format!(r#"{{"owner":"é🗝{number}"}}"#);
@@ -312,6 +311,12 @@ async fn json_from_windows_is_read_or_explained() {
         assert_eq!(node.get("/key/owner").await.text(), json);
         assert!(node.get("/keys/a").await.text().contains(&json));
     }
+    let unmarked = Request::post("/key", utf16(r#"{"a":"b"}"#, u16::to_le_bytes));
+    assert_refused(
+        &node.send(&unmarked).await,
+        400,
+        "without a byte order mark",
+    );
     for route in [
         "/key",
         "/keys/a",

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::Path;
 
 use clap::{Arg, ArgAction};
+use conclave_shared::text::decode;
 use toml::de::{DeTable, DeValue};
 
 use super::{BackupRetention, yzma};
@@ -115,8 +116,7 @@ pub(super) fn read(path: &Path, flags: &[&Arg]) -> Result<Vec<Setting>, String> 
         ));
     }
     let bytes = std::fs::read(path).map_err(cannot)?;
-    let text = crate::util::text::decode(&bytes)
-        .ok_or_else(|| format!("`{shown}` is neither UTF-8 nor UTF-16; save it as UTF-8"))?;
+    let text = decode(&bytes).map_err(|error| format!("cannot read `{shown}`: {error}"))?;
     match yzma::is_it(&text) {
         true => yzma::parse(&shown.to_string(), &text),
         false => parse(&shown.to_string(), &text, flags),

@@ -52,9 +52,7 @@ struct YzmaServer {
 
 /// Returns whether a configuration file is in `YzmaDB`'s format.
 pub(super) fn is_it(text: &str) -> bool {
-    text.trim_start_matches('\u{feff}')
-        .trim_start()
-        .starts_with('{')
+    text.trim_start().starts_with('{')
 }
 
 /// Parses a `YzmaDB` configuration file.
@@ -64,7 +62,6 @@ pub(super) fn is_it(text: &str) -> bool {
 /// The file is not valid JSON or has an unknown field. The message names the file, line and field.
 pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Setting>, String> {
     let location = |line| FileLine::new(file, line);
-    let text = text.trim_start_matches('\u{feff}');
     let read: YzmaConfig = serde_json::from_str(text)
         .map_err(|error| format!("{}: {error}", location(error.line())))?;
     let YzmaConfig {
@@ -171,10 +168,7 @@ mod tests {
             ("data-dir", "dat.db"),
         ];
         let wanted = wanted.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        for text in [
-            README.to_owned(),
-            format!("\u{feff}{}", README.replace('\n', "\r\n")),
-        ] {
+        for text in [README.to_owned(), README.replace('\n', "\r\n")] {
             assert!(is_it(&text));
             assert_eq!(values(&text), wanted);
         }

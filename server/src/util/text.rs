@@ -1,7 +1,4 @@
-//! Decodes user-supplied text, and escapes it for use in messages.
-
-#[cfg(not(feature = "simulation"))]
-pub(crate) use conclave_shared::plan::source::decode;
+//! Escapes user-supplied text for use in messages.
 
 /// Writes control characters as escapes such as `\r`. A terminal would hide or execute them.
 #[must_use]

@@ -3,8 +3,6 @@
 //! Each of them has its own limits and messages. Only the commands read comments in JSON, and the
 //! exports of etcd and Consul.
 
-use std::borrow::Cow;
-
 use super::{JsonSlice, PlanValue};
 use crate::limits;
 
@@ -153,29 +151,4 @@ pub fn dotenv_fault(code: adotenv::DiagnosticCode) -> Option<&'static str> {
         _ if code.severity() == Severity::Error => Some(code.message()),
         _ => None,
     }
-}
-
-/// Decodes UTF-8 or UTF-16, with or without a byte order mark. Returns `None` for invalid text.
-///
-/// Without a mark, UTF-16 is recognised by its first character, which is ASCII in JSON and TOML.
-#[must_use]
-pub fn decode(bytes: &[u8]) -> Option<Cow<'_, str>> {
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => str::from_utf8(rest).ok().map(Cow::Borrowed),
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        [1..=127, 0, ..] => decode_utf16(bytes, u16::from_le_bytes),
-        [0, 1..=127, ..] => decode_utf16(bytes, u16::from_be_bytes),
-        _ => str::from_utf8(bytes).ok().map(Cow::Borrowed),
-    }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Cow<'static, str>> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    // A unit gives at most three bytes, so the text is never copied to grow.
-    let mut text = String::with_capacity(3 * pairs.len());
-    for character in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        text.push(character.ok()?);
-    }
-    rest.is_empty().then_some(Cow::Owned(text))
 }

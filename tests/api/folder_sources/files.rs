@@ -1,6 +1,7 @@
 //! JSON, TOML and `.env` files give the same keys however they were saved, or an error with a line.
 
 use conclave_tests::Cluster;
+use conclave_tests::http::encodings::utf16;
 
 use super::{assert_folder, conclave, save};
 
@@ -70,20 +71,45 @@ pub(super) async fn assert_every_form(
         _ if name.starts_with(".env") => " --format env".to_owned(),
         ending => format!(" --format {}", ending.expect("an ending")),
     };
-    for text in [
-        clean.trim_end().to_owned(),
-        format!("\u{feff}{}", clean.replace('\n', "\r\n")),
+    let marked = format!("\u{feff}{}", clean.replace('\n', "\r\n"));
+    for bytes in [
+        clean.trim_end().as_bytes().to_vec(),
+        utf16(&marked, u16::to_le_bytes),
+        utf16(&marked, u16::to_be_bytes),
+        marked.into_bytes(),
     ] {
-        let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [little, big, text.into_bytes()] {
-            // The second name says nothing about the format, like that of a pipe.
-            for (name, flag) in [(name, ""), ("63", &*format_flag)] {
-                save(&cluster, name, &bytes);
-                conclave(&cluster, &format!("diff app --source {name}{flag}"), 0).await;
-            }
+        // The second name says nothing about the format, like that of a pipe.
+        for (name, flag) in [(name, ""), ("63", &*format_flag)] {
+            save(&cluster, name, &bytes);
+            conclave(&cluster, &format!("diff app --source {name}{flag}"), 0).await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_file_in_another_encoding_is_refused_with_the_cause() {
+    let cluster = Cluster::single().await;
+    let unmarked = utf16("a=ü", u16::to_le_bytes);
+    for (content, cause) in [
+        (&unmarked[..], "without a byte order mark"),
+        (b"\xff\xfe\0\0a\0\0\0", "UTF-32 is not supported"),
+        (
+            b"\xef\xbb\xbfa=\xfc",
+            "not in the encoding of its byte order mark",
+        ),
+    ] {
+        // Even this format, which falls back to ISO 8859-1, refuses these files.
+        save(&cluster, "a.properties", content);
+        for line in [
+            "apply a.properties app",
+            "import a.properties",
+            "txn a.properties",
+        ] {
+            let exit = conclave(&cluster, line, 65).await;
+            exit.assert_refused(&[cause, "save the file as UTF-8"]);
+        }
+    }
+    assert_folder(&cluster, "app/", "value", &[]).await;
 }
 
 #[tokio::test]

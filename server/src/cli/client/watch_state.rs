@@ -5,9 +5,10 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use conclave_shared::text::decode;
+
 use crate::cli::tool::{Status, ToolError};
 use crate::platform::files;
-use crate::util::text::decode;
 
 /// The point after which a watch continues.
 #[derive(Debug)]
@@ -49,11 +50,14 @@ fn read_line(path: &Path) -> Result<Option<String>, ToolError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read.map_err(|error| ToolError::reading(path, &error))?,
     };
-    let text = decode(&bytes).map_or_else(
-        || bytes.escape_ascii().to_string(),
-        |it| it.trim().to_owned(),
-    );
-    Ok(Some(text).filter(|it| !it.is_empty()))
+    let text = decode(&bytes).map_err(|error| {
+        let text = format!("`{}` is not a state file: {}", path.display(), error.fault);
+        ToolError::new(
+            Status::Data,
+            text + "; name another file, or delete this one",
+        )
+    })?;
+    Ok(Some(text.trim().to_owned()).filter(|it| !it.is_empty()))
 }
 
 fn write_line(path: &Path, text: &str) -> Result<(), ToolError> {

@@ -7,6 +7,7 @@ use base64::Engine as _;
 use base64::alphabet::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
+use conclave_shared::text::decode;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -28,12 +29,14 @@ const ENUMS: [(&str, &[&str]); 6] = [
 ];
 
 /// Reads a request. An empty text is a request without fields.
-pub(in crate::etcd) fn read<T: DeserializeOwned + Default>(text: &[u8]) -> serde_json::Result<T> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+pub(in crate::etcd) fn read<T: DeserializeOwned + Default>(bytes: &[u8]) -> serde_json::Result<T> {
+    let text = decode(bytes).map_err(|error| {
+        serde_json::Error::custom(format!("{}; send JSON in UTF-8", error.fault))
+    })?;
     if text.trim_ascii().is_empty() {
         return Ok(T::default());
     }
-    match serde_json::from_slice(text)? {
+    match serde_json::from_str(&text)? {
         object @ Value::Object(_) => T::deserialize(normalized(object, &[])),
         _ => Err(serde_json::Error::custom("expected an object")),
     }

@@ -66,7 +66,7 @@ fn refuse_saved_form(body: &[u8]) -> Result<(), Failure> {
     if !body.contains(&b'&') {
         return Ok(());
     }
-    let text = crate::util::text::decode(body);
+    let text = conclave_shared::text::decode(body);
     let line = text.as_deref().map_or(body, str::as_bytes).trim_ascii_end();
     let has = |field: &str| url_encoded(line).any(|(name, _)| name == field.as_bytes());
     if line.contains(&b'\n') || !has("value") {

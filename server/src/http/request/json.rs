@@ -1,14 +1,14 @@
-//! Parses JSON bodies. Tolerates what editors and shells produce: a byte order mark, UTF-16, and
-//! the surrounding single quotes that Windows' `cmd` does not remove.
+//! Parses JSON bodies. Tolerates what editors and shells produce: UTF-8 or UTF-16 with a byte order
+//! mark, and the surrounding single quotes that Windows' `cmd` does not remove.
 
 use std::borrow::Cow;
 use std::io::Write as _;
 
-use conclave_shared::limits;
+use conclave_shared::{limits, text};
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::http::error::Failure;
-use crate::util::text;
+use crate::util::text::escape_controls;
 
 /// Number of bytes of an invalid body quoted in the error.
 const SHOWN_BYTES: usize = 32;
@@ -118,8 +118,7 @@ pub(crate) fn validated(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
 }
 
 fn decode(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
-    let text =
-        text::decode(body).ok_or_else(|| malformed(body, "it is neither UTF-8 nor UTF-16"))?;
+    let text = text::decode(body).map_err(|error| malformed(body, &error.fault.to_string()))?;
     match text
         .trim()
         .strip_prefix('\'')
@@ -133,19 +132,22 @@ fn decode(body: &[u8]) -> Result<Cow<'_, str>, Failure> {
 fn malformed(body: &[u8], reason: &str) -> Failure {
     const QUOTING: &str = "JSON needs double quotes, which Windows' cmd and PowerShell remove: \
         write them as \\\", or send a file with --data-binary @FILE";
+    const USE_UTF8: &str = "Send JSON in UTF-8";
     let advice = match body.trim_ascii_start() {
         [] => return Failure::invalid("the body is empty; this route needs JSON"),
+        [0x1f, 0x8b, ..] => "The body looks compressed: add `Content-Encoding: gzip`",
+        // Neither a shell's arguments nor curl -d pass on a zero byte.
+        _ if body.contains(&0) => USE_UTF8,
         [b'\'', ..] => QUOTING,
         [b'{', ..] if !body.contains(&b'"') => QUOTING,
-        [0x1f, 0x8b, ..] => "The body looks compressed: add `Content-Encoding: gzip`",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             "curl -d damages UTF-16: use --data-binary, or save the file as UTF-8"
         }
-        _ => "Send JSON in UTF-8",
+        _ => USE_UTF8,
     };
     let mut start = String::new();
     for chunk in body[..body.len().min(SHOWN_BYTES)].utf8_chunks() {
-        start += &text::escape_controls(chunk.valid());
+        start += &escape_controls(chunk.valid());
         start += &chunk.invalid().escape_ascii().to_string();
     }
     Failure::invalid(format!(

@@ -2,10 +2,11 @@
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use conclave_shared::plan::source::{
-    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, decode, dotenv_fault,
+    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, dotenv_fault,
     is_content_type,
 };
 use conclave_shared::plan::{JsonSlice, KeySet, is_reserved};
+use conclave_shared::text::decode;
 
 use super::names;
 use crate::model::{key_id, plan::counted, text::count};
@@ -56,9 +57,8 @@ impl ImportFile {
         if bytes.len() > FILE_BYTES as usize {
             return Err(TOO_LARGE.to_owned());
         }
-        let text = decode(bytes).ok_or(
-            "it is not text in UTF-8 or UTF-16. Choose an export, a JSON file or a .env file",
-        )?;
+        let text = decode(bytes)
+            .map_err(|error| format!("{error}. Choose an export, a JSON file or a .env file"))?;
         if text.trim_start().starts_with(|first| first != '{') {
             return Self::of_dotenv(name, &text);
         }

@@ -36,23 +36,21 @@ fn lines(keys: &KeySet) -> Vec<String> {
 #[test]
 fn an_object_gives_the_same_keys_in_every_encoding() {
     let object = "{\r\n\"a\": {\"n\": 1.50, \"s\": \"ü😀\"}, \"no\": null,\r\n\"l\": [1e3, {\"z\": \"\\u0041\", \"a\": []}]}\r\n";
-    for text in [object.to_owned(), format!("\u{feff}{object}")] {
-        let wide = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
-        for bytes in [
-            text.as_bytes().to_vec(),
-            wide(u16::to_le_bytes),
-            wide(u16::to_be_bytes),
-        ] {
-            assert_eq!(
-                lines(&import(&bytes, "p/").unwrap()),
-                [
-                    "p/a/n=1.50 text/plain",
-                    "p/a/s=ü😀 text/plain",
-                    r#"p/l=[1e3,{"z":"A","a":[]}] application/json"#
-                ]
-            );
-        }
+    let marked = format!("\u{feff}{object}");
+    let wide = |unit: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    let (little, big) = (wide(u16::to_le_bytes), wide(u16::to_be_bytes));
+    for bytes in [object.as_bytes(), marked.as_bytes(), &little[..], &big[..]] {
+        assert_eq!(
+            lines(&import(bytes, "p/").unwrap()),
+            [
+                "p/a/n=1.50 text/plain",
+                "p/a/s=ü😀 text/plain",
+                r#"p/l=[1e3,{"z":"A","a":[]}] application/json"#
+            ]
+        );
     }
+    let error = import(&little[2..], "p/").unwrap_err();
+    assert!(error.contains("without a byte order mark"), "{error}");
 }
 
 #[test]

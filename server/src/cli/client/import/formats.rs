@@ -6,8 +6,7 @@ use std::fmt;
 use std::io::{self, BufReader, Read};
 
 use conclave_shared::plan::source::ETCD_FIELDS;
-use encoding_rs::{UTF_16BE, UTF_16LE};
-use encoding_rs_io::DecodeReaderBytesBuilder;
+use conclave_shared::text::TextReader;
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::error::Category;
@@ -18,7 +17,7 @@ use super::entry::{ExportEntry, ExportFormat, ImportedKey};
 /// The advice for an input that is not JSON at all.
 pub(in crate::cli::client) const USE_APPLY: &str =
     "; `conclave apply` reads YAML, TOML, INI and .env files";
-/// Bytes at the start of the input from which its encoding and format are recognised.
+/// Bytes at the start of the input from which its format is recognised.
 const START_BYTES: u64 = 4_096;
 /// Most input for one entry. JSON needs up to six bytes for one byte of a value.
 const ENTRY_BYTES: usize = 10 << 20;
@@ -28,26 +27,16 @@ const MESSAGE_END_CHARS: usize = 200;
 /// Takes one key, or says why it cannot be stored.
 type KeySink<'a> = &'a mut dyn FnMut(ImportedKey) -> Result<(), String>;
 
-/// Calls `sink` for each key of the input, which is UTF-8 or UTF-16. Without `format`, it is
-/// recognised. An error names the entry. A listing that lacks some of its keys is an error.
+/// Calls `sink` for each key of the input. Without `format`, the format is recognised. An error
+/// names the entry. A listing that lacks some of its keys is an error.
 pub(in crate::cli::client) fn read(
     input: impl Read,
     format: Option<ExportFormat>,
     sink: KeySink<'_>,
 ) -> Result<InputTotals, String> {
     let unreadable = |error: io::Error| error.to_string();
-    let (start, input) = peek(input).map_err(unreadable)?;
-    let encoding = match start[..] {
-        [1..=127, 0, ..] | [0xff, 0xfe, ..] => Some(UTF_16LE),
-        [0, 1..=127, ..] | [0xfe, 0xff, ..] => Some(UTF_16BE),
-        _ => None,
-    };
-    let mut decoder = DecodeReaderBytesBuilder::new();
-    let decoder = decoder
-        .encoding(encoding)
-        .utf8_passthru(true)
-        .strip_bom(true);
-    let (mut start, input) = peek(decoder.build(input)).map_err(unreadable)?;
+    let input = TextReader::new(input).map_err(unreadable)?;
+    let (mut start, input) = peek(input).map_err(unreadable)?;
     start.retain(|byte| !byte.is_ascii_whitespace());
     let is_list = matches!(&start[..], [b'[', ..] | b"null");
     let is_etcd = ETCD_FIELDS
@@ -63,7 +52,6 @@ pub(in crate::cli::client) fn read(
     let mut reader = EntryReader {
         format: format.or(is_etcd.then_some(ExportFormat::Etcd)),
         is_list,
-        is_utf16: encoding.is_some(),
         sink,
         entry_bytes,
         refusal: None,
@@ -86,7 +74,9 @@ pub(in crate::cli::client) fn read(
         }
         Category::Syntax => format!("the input is not JSON: {error}"),
         Category::Eof => format!("{error}; the export is cut off"),
-        Category::Io | Category::Data => error.to_string(),
+        // serde may have appended a position to the text.
+        Category::Io => io::Error::from(error).to_string(),
+        Category::Data => error.to_string(),
     }));
     Err(match reader.is_at_entry {
         true => format!("entry {}: {reason}", reader.totals.entries + 1),
@@ -165,7 +155,6 @@ struct EntryReader<'a> {
     /// `None` if each entry's format is recognised.
     format: Option<ExportFormat>,
     is_list: bool,
-    is_utf16: bool,
     sink: KeySink<'a>,
     entry_bytes: &'a Cell<usize>,
     totals: InputTotals,
@@ -180,15 +169,7 @@ impl EntryReader<'_> {
         let format = self
             .format
             .map_or_else(|| entry.recognise(self.is_list), Ok)?;
-        let mut key = entry.decode(format)?;
-        // The decoder replaces what is not valid UTF-16.
-        let is_replaced = |bytes: &[u8]| {
-            str::from_utf8(bytes).is_ok_and(|text| text.contains(char::REPLACEMENT_CHARACTER))
-        };
-        if self.is_utf16 && (is_replaced(&key.key) || is_replaced(&key.value)) {
-            key.warnings
-                .push("have the character U+FFFD, which may stand for damaged text");
-        }
+        let key = entry.decode(format)?;
         for warning in &key.warnings {
             *self.totals.key_warnings.entry(warning).or_default() += 1;
         }
@@ -286,17 +267,29 @@ mod tests {
                 ("app/städte", "Zürich\n".as_bytes()),
             ];
             let wanted = wanted.map(|(key, value)| (format!("{root}{key}"), value.to_vec()));
-            for text in [
-                text.to_owned(),
-                format!("\u{feff}{}", text.replace('\n', "\r\n")),
-            ] {
-                let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-                let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-                for bytes in [little, big, text.into_bytes()] {
-                    assert_eq!(keys(&bytes).unwrap(), wanted);
-                }
+            let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+            let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            for bytes in [text.as_bytes(), marked.as_bytes(), &little[..], &big[..]] {
+                assert_eq!(keys(bytes).unwrap(), wanted);
             }
         }
+    }
+
+    #[test]
+    fn an_input_that_is_no_text_is_refused_with_the_cause() {
+        let unmarked: Vec<u8> = ETCD.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let error = keys(&unmarked).unwrap_err();
+        assert!(error.contains("without a byte order mark"), "{error}");
+
+        let mut input = "{\"key\":\"a\",\"value\":\"\"}\n"
+            .repeat(1_000)
+            .into_bytes();
+        input.extend_from_slice(b"{\"key\":\"Z\xfcrich\",\"value\":\"\"}");
+        assert_eq!(
+            keys(&input).unwrap_err(),
+            "entry 1001: line 1001: this is not text in UTF-8; save the file as UTF-8 text"
+        );
     }
 
     #[test]

@@ -24,7 +24,7 @@ use clap::Args;
 use conclave_shared::limits;
 use conclave_shared::plan::source::SourceValue;
 use conclave_shared::plan::{KeySet, is_reserved};
-use encoding_rs::Encoding;
+use conclave_shared::text::{TextFault, decode};
 use encoding_rs::mem::decode_latin1;
 
 use self::collector::{KeyCollector, SOURCE_BYTES};
@@ -35,8 +35,8 @@ use super::import::{self, ExportFormat};
 use super::keys::open_input;
 use super::say;
 use crate::cli::tool::{Status, ToolError};
-use crate::util::text;
 
+const READ_BACKUP: &str = ", or read a backup with `conclave export --backup`";
 const STORE_WHOLE: &str =
     "; to store the file whole, use `conclave put KEY --file FILE`, or apply its directory";
 
@@ -140,14 +140,17 @@ fn read_file(
     let named = flags.format.map(Reading::As);
     let named = named.or_else(|| Reading::of_name(path));
     let is_properties = named == Some(Reading::As(SourceFormat::Properties));
-    let text = &match decode(&bytes) {
+    let decoded = match decode(&bytes) {
+        Ok(text) => text,
         // Java's resource bundles fall back to ISO 8859-1 too.
-        Err(_) if is_properties && !bytes.contains(&0) && Encoding::for_bom(&bytes).is_none() => {
+        Err(error) if is_properties && error.fault == TextFault::NotUtf8 => {
             keys.warn(|| "this is not UTF-8, and is read as ISO 8859-1".to_owned());
-            decode(decode_latin1(&bytes).as_bytes())?
+            decode_latin1(&bytes)
         }
-        decoded => decoded?,
+        Err(error) => return Err(SourceError::Other(format!("{error}{READ_BACKUP}"))),
     };
+    let text = &with_unix_line_ends(&decoded);
+    drop(decoded);
     drop(bytes);
     if text.trim().is_empty() {
         return Ok(());
@@ -189,17 +192,12 @@ fn read_as(
     }
 }
 
-/// Returns a file's text with LF line ends, so that values of several lines do not depend on the editor.
-fn decode(bytes: &[u8]) -> Result<String, String> {
-    const REASON: &str = "this is not text in UTF-8 or UTF-16; save the file as UTF-8, or read a backup with `conclave export --backup`";
-    let Some(text) = text::decode(bytes) else {
-        let valid = bytes.utf8_chunks().next().map_or("", |it| it.valid());
-        return Err(at_offset(valid, valid.len(), REASON));
-    };
-    match text.find('\0') {
-        Some(offset) => Err(at_offset(&text, offset, REASON)),
-        None if text.contains('\n') => Ok(text.replace("\r\n", "\n")),
-        None => Ok(text.replace('\r', "\n")),
+/// Ends each line with LF, so that values of several lines do not depend on the editor.
+fn with_unix_line_ends(text: &str) -> String {
+    if text.contains('\n') {
+        text.replace("\r\n", "\n")
+    } else {
+        text.replace('\r', "\n")
     }
 }
 
