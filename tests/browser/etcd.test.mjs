@@ -118,7 +118,7 @@ for (const [form, secret] of Object.entries({ protobuf: protobufSecret, JSON: js
     const key = `${form}/db`;
     const changed = /password"?: \(hidden, new value\).*user"?: \(hidden\)/;
     for (const password of ['hunter2', 'hunter3']) await put(key, secret(password));
-    await go(`keys?key=${key}${form === 'JSON' ? '' : '&view=hex'}`);
+    await go(`keys?key=${key}${form === 'JSON' ? '' : '&as=hex'}`);
     await shows(page, 'value-object', 'Secret shop/db (v1)');
     await showsOnly('secret-masked', /namespace"?: "shop"/);
     await showAndHide();

@@ -5,12 +5,12 @@
 
 use std::fmt;
 
+use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 pub use conclave_shared::address::is_loopback;
 use conclave_shared::api::access::{Permission, TOKEN_PREFIX, TokenClaims};
 
 use super::{events::filter::KINDS, news::Interest};
 
-const BASE64URL: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 /// Length of an HMAC-SHA-256 in Base64.
 const SIGNATURE_CHARS: usize = 43;
 
@@ -81,10 +81,11 @@ impl BrowserToken {
     fn at_start(text: &str) -> Option<Self> {
         let (payload, rest) = text.strip_prefix(TOKEN_PREFIX)?.split_once('.')?;
         let signature = rest.get(..SIGNATURE_CHARS)?;
-        decode(signature)?;
+        BASE64_URL_SAFE_NO_PAD.decode(signature).ok()?;
+        let claims = BASE64_URL_SAFE_NO_PAD.decode(payload).ok()?;
         Some(Self {
             text: format!("{TOKEN_PREFIX}{payload}.{signature}"),
-            claims: serde_json::from_slice(&decode(payload)?).ok()?,
+            claims: serde_json::from_slice(&claims).ok()?,
         })
     }
 
@@ -206,19 +207,6 @@ fn is_within(name: &str, prefixes: &[String]) -> bool {
     prefixes
         .iter()
         .any(|prefix| name.starts_with(prefix.as_str()))
-}
-
-fn decode(text: &str) -> Option<Vec<u8>> {
-    let (mut bytes, mut buffer, mut bits) = (Vec::new(), 0_usize, 0);
-    for digit in text.chars() {
-        buffer = (buffer << 6 | BASE64URL.find(digit)?) & 0xffff;
-        bits += 6;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push((buffer >> bits).to_le_bytes()[0]);
-        }
-    }
-    Some(bytes)
 }
 
 /// Returns true when the network cannot read requests to `origin`: it is HTTPS or a loopback address.

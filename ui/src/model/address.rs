@@ -4,6 +4,15 @@
 //! Key and lock names go in the query, never in the path: browsers normalise `.` and `..` path
 //! segments even when they are escaped.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// All but the unreserved characters (RFC 3986 §2.3).
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+
 /// The parameter that says how the open key's value is shown. It ends when another key is opened.
 pub const VALUE_MODE: &str = "as";
 
@@ -100,13 +109,6 @@ impl Address {
         let pairs = query.strip_prefix('?').unwrap_or(query).split('&');
         let pair = |text: &str| {
             let (name, value) = text.split_once('=').unwrap_or((text, ""));
-            // Links of version 0.5.0 have the mode in `view`, which the list of keys uses too.
-            let is_mode = matches!(value, "json" | "text" | "fields" | "strings" | "hex");
-            let name = if name == "view" && is_mode {
-                VALUE_MODE
-            } else {
-                name
-            };
             (unescape(name), unescape(value))
         };
         Self {
@@ -152,43 +154,17 @@ impl Address {
     }
 }
 
-/// Escapes a text for one part of a path or one value of a query (RFC 3986 §2.3: all but the
-/// unreserved characters).
+/// Escapes a text for one part of a path or one value of a query.
 #[must_use]
 pub fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push('%');
-            for nibble in [byte >> 4, byte & 15] {
-                out.push(char::from(b"0123456789ABCDEF"[usize::from(nibble)]));
-            }
-        }
-    }
-    out
+    utf8_percent_encode(text, ESCAPED).collect()
 }
 
-/// Reverses `escape`. Malformed escapes are kept as they are; invalid UTF-8 is replaced.
+/// Reverses `escape`, and reads `+` as a space. Malformed escapes are kept as they are; invalid
+/// UTF-8 is replaced.
 fn unescape(text: &str) -> String {
-    let bytes = text.as_bytes();
-    let mut out = Vec::with_capacity(bytes.len());
-    let mut at = 0;
-    while at < bytes.len() {
-        let hex = text.get(at + 1..at + 3);
-        let escaped = hex.and_then(|hex| u8::from_str_radix(hex, 16).ok());
-        match (bytes[at], escaped) {
-            (b'%', Some(byte)) => {
-                out.push(byte);
-                at += 2;
-            }
-            (b'+', _) => out.push(b' '),
-            (byte, _) => out.push(byte),
-        }
-        at += 1;
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    let spaced = text.replace('+', " ");
+    percent_decode_str(&spaced).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]
@@ -197,7 +173,7 @@ mod tests {
 
     #[test]
     fn the_mode_of_a_value_ends_with_its_key_and_leaves_the_list_alone() {
-        let address = Address::parse("keys", "view=flat&key=a&view=hex");
+        let address = Address::parse("keys", "view=flat&key=a&as=hex");
         assert_eq!(address.href("/"), "/keys?view=flat&key=a&as=hex");
         assert_eq!(address.clone().with("key", Some("a")), address);
         assert_eq!(
@@ -239,6 +215,12 @@ mod tests {
         let changed = address.with("a", Some("3"));
         assert_eq!(changed.href("/ui/"), "/ui/keys?a=3&b=2");
         assert_eq!(changed.with("a", None).href("/ui/"), "/ui/keys?b=2");
+    }
+
+    #[test]
+    fn only_unreserved_characters_stay_unescaped() {
+        assert_eq!(escape("a-._~/ +ü"), "a-._~%2F%20%2B%C3%BC");
+        assert_eq!(unescape("a+b%2B"), "a b+");
     }
 
     #[test]
