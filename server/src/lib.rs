@@ -49,6 +49,8 @@ pub mod multi;
 #[cfg(not(feature = "simulation"))]
 pub mod network;
 pub mod node;
+#[cfg(not(feature = "simulation"))]
+mod outbound;
 pub mod platform;
 pub mod raft;
 pub mod runtime;

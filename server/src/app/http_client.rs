@@ -1,4 +1,5 @@
-//! The HTTP client with which a node calls another: one request per connection.
+//! A node's requests to another: the cluster's TLS and token, and the meaning of a refusal.
+//! `outbound` speaks the HTTP.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,15 +8,14 @@ use bytes::Bytes;
 use conclave_shared::{ErrorCode, Problem};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{Request, StatusCode};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper_util::rt::TokioIo;
+use http_body_util::Full;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::net::TcpStream;
-use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::{Config, HostPort};
 use crate::network;
+use crate::outbound::{self, ExchangeError};
 use crate::security::{
     Credentials, MaybeTls, NEEDS_SECRET, NodeSecurity, is_other_protocol, is_secret_mismatch,
 };
@@ -156,21 +156,12 @@ async fn exchange(
     // With TLS, ALPN has already shown that the port speaks HTTP, so an error means a broken
     // connection.
     let is_tls = matches!(stream, MaybeTls::Right(_));
-    let failure = |error: hyper::Error| match is_tls {
+    let failure = |error: ExchangeError| match is_tls {
         true => HttpFailure::Connect(error.to_string()),
         false => HttpFailure::NoHttp,
     };
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(failure)?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let response = sender.send_request(request).await.map_err(failure)?;
-    let status = response.status();
-    let body = Limited::new(response.into_body(), BUFFERED_BYTES)
-        .collect()
-        .await;
-    Ok((
-        status,
-        body.map(|it| it.to_bytes().into()).unwrap_or_default(),
-    ))
+    let (head, chunks) = outbound::exchange(stream, request).await.map_err(failure)?;
+    // The status counts even if the body is cut off or too long.
+    let body = outbound::read_at_most(chunks, BUFFERED_BYTES).await;
+    Ok((head.status, body.ok().flatten().unwrap_or_default()))
 }

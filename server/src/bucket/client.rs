@@ -13,8 +13,8 @@ use tokio::task::block_in_place;
 use super::connector::BucketConnector;
 use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
 use super::settings::{BucketSettings, CredentialSource};
-use super::socket::ProgressWatch;
 use super::url::BucketUrl;
+use crate::outbound::{ProgressWatch, WebClient};
 
 /// Time without progress after which a request fails.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -89,7 +89,7 @@ impl Bucket {
         let stall_limit = watch.limit;
         let builder = builder
             .with_retry(retry)
-            .with_http_connector(BucketConnector { bundle, watch });
+            .with_http_connector(BucketConnector(WebClient { bundle, watch }));
         let store = builder.build().map_err(|_unsafe_to_show| {
             BucketError::new(BucketErrorKind::Settings, "the AWS_ variables are invalid")
         })?;

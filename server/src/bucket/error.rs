@@ -3,9 +3,7 @@
 //! A response may repeat the request's credentials, and the URL of a request may hold a token. So a
 //! message quotes nothing of either but a code and a region, and those only if they look like one.
 
-use std::error::Error;
 use std::fmt;
-use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::StatusCode;
@@ -14,6 +12,7 @@ use object_store::client::{HttpError, HttpErrorKind};
 
 use super::url::BucketUrl;
 use super::xml::element;
+use crate::outbound::{WebFault, causes};
 use crate::runtime::clock;
 
 /// Maximum length of a code or a region.
@@ -85,22 +84,21 @@ impl BucketAction {
 pub(super) enum RequestFault {
     #[error("the request failed ({0})")]
     Refused(ErrorResponse),
-    #[error("{server} is unreachable: {reason}")]
-    Unreachable { server: String, reason: String },
-    #[error("{server} has not responded for {} s", .limit.as_secs())]
-    Stalled { server: String, limit: Duration },
-    #[error("the connection to {server} was cut")]
-    Cut { server: String },
-    #[error("the certificate of {server} is from an unknown authority")]
-    UnknownAuthority { server: String },
-    #[error("TLS with {server} failed: {reason}")]
-    Handshake { server: String, reason: String },
-    #[error("cannot read `{}`: {reason}", .path.display())]
-    Bundle { path: PathBuf, reason: String },
+    #[error(transparent)]
+    Web(WebFault),
     #[error("{server} would get a token without TLS")]
     NeedsHttps { server: String },
     #[error("the server's response is not one of S3")]
     Invalid,
+}
+
+impl From<WebFault> for RequestFault {
+    fn from(fault: WebFault) -> Self {
+        match fault {
+            WebFault::InvalidUrl | WebFault::NoHttp { .. } => Self::Invalid,
+            other => Self::Web(other),
+        }
+    }
 }
 
 /// The kind decides whether `object_store` repeats the request. All of ours may be repeated.
@@ -110,7 +108,7 @@ impl From<RequestFault> for HttpError {
             RequestFault::Refused(response) => response.is_transient(),
             other => matches!(
                 other,
-                RequestFault::Unreachable { .. } | RequestFault::Cut { .. }
+                RequestFault::Web(WebFault::Unreachable { .. } | WebFault::Cut { .. })
             ),
         };
         let kind = if is_transient {
@@ -120,13 +118,6 @@ impl From<RequestFault> for HttpError {
         };
         Self::new(kind, fault)
     }
-}
-
-/// Returns an error and its sources.
-pub(super) fn causes<'a>(
-    error: &'a (dyn Error + 'static),
-) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
-    std::iter::successors(Some(error), |&cause| cause.source())
 }
 
 impl RequestFault {
@@ -149,17 +140,23 @@ impl RequestFault {
     pub(super) fn explain(&self, action: BucketAction) -> BucketError {
         let remedy = match self {
             Self::Refused(response) => return response.explain(action),
-            Self::Unreachable { .. } => {
+            Self::Web(WebFault::Unreachable { .. }) => {
                 "check AWS_ENDPOINT_URL, AWS_REGION and the network. No proxy is used"
             }
-            Self::Stalled { .. } | Self::Cut { .. } => "check the server and the network",
-            Self::UnknownAuthority { .. } => "name the authority's PEM file in AWS_CA_BUNDLE",
-            Self::Handshake { .. } => {
+            Self::Web(WebFault::Stalled { .. } | WebFault::Cut { .. }) => {
+                "check the server and the network"
+            }
+            Self::Web(WebFault::UnknownAuthority { .. }) => {
+                "name the authority's PEM file in AWS_CA_BUNDLE"
+            }
+            Self::Web(WebFault::Handshake { .. }) => {
                 "check the server's certificate, and AWS_ENDPOINT_URL: without TLS, it begins with http://"
             }
-            Self::Bundle { .. } => "check AWS_CA_BUNDLE",
+            Self::Web(WebFault::Bundle { .. }) => "check AWS_CA_BUNDLE",
             Self::NeedsHttps { .. } => "use https:// in AWS_ENDPOINT_URL_STS",
-            Self::Invalid => "check AWS_ENDPOINT_URL",
+            Self::Invalid | Self::Web(WebFault::InvalidUrl | WebFault::NoHttp { .. }) => {
+                "check AWS_ENDPOINT_URL"
+            }
         };
         BucketError::new(BucketErrorKind::Unavailable, format!("{self}; {remedy}"))
     }

@@ -1,7 +1,7 @@
 //! A client of S3-compatible storage, which knows nothing about backups.
 //!
-//! `object_store` signs and retries the requests, and `connector` sends them. The library's errors
-//! can quote tokens, so none leaves this module: `error` words each failure anew.
+//! `object_store` signs and retries the requests, and `connector` passes them to `outbound`. The
+//! library's errors can quote tokens, so none leaves this module: `error` words each failure anew.
 //!
 //! Every call blocks, and does its hashing and TLS on the caller's thread. So a transfer takes no
 //! time from the threads that serve clients or run Raft.
@@ -10,7 +10,6 @@ mod client;
 mod connector;
 mod error;
 mod settings;
-mod socket;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transfer;

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 
 use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
-use super::socket::ServerUrl;
 use super::url::is_plain;
+use crate::outbound::{ServerUrl, WebFault};
 
 const KEY_ID: &str = "AWS_ACCESS_KEY_ID";
 const SECRET_KEY: &str = "AWS_SECRET_ACCESS_KEY";
@@ -62,8 +62,7 @@ impl CredentialSource {
         }
         let cause = match fault {
             RequestFault::Refused(_) => format!("{fault}; check the role, and who may assume it"),
-            RequestFault::UnknownAuthority { .. }
-            | RequestFault::Bundle { .. }
+            RequestFault::Web(WebFault::UnknownAuthority { .. } | WebFault::Bundle { .. })
             | RequestFault::NeedsHttps { .. } => fault.explain(BucketAction::Open).to_string(),
             RequestFault::Invalid => format!("its response is invalid; check {address}"),
             _ => format!("{fault}; check {address} and the network"),

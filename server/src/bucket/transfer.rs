@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::client::Bucket;
 use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
 use super::url::BucketUrl;
+use crate::outbound::WebFault;
 
 /// S3 demands at least 5 MiB for each part but the last.
 pub(super) const PART_BYTES: usize = 8 << 20;
@@ -137,10 +138,10 @@ impl BucketDownload {
             Ok(Ok(Some(chunk))) => return Ok(chunk),
             Ok(Ok(None)) => RequestFault::Invalid,
             Ok(Err(error)) => RequestFault::of(&error),
-            Err(_elapsed) => RequestFault::Stalled {
+            Err(_elapsed) => RequestFault::Web(WebFault::Stalled {
                 server: "the server".to_owned(),
                 limit,
-            },
+            }),
         };
         let action = BucketAction::Download;
         Err(fault.explain(action).during(action, &self.url))

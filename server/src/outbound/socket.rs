@@ -32,15 +32,15 @@ const WRITE_BYTES: usize = 64 << 10;
 
 /// The scheme, host and port of a URL. It is shown as `HOST:PORT`.
 #[derive(Debug, Clone)]
-pub(super) struct ServerUrl {
-    pub(super) is_https: bool,
+pub(crate) struct ServerUrl {
+    pub(crate) is_https: bool,
     /// In lower case, and in brackets for IPv6.
     host: String,
     port: u16,
 }
 
 impl ServerUrl {
-    pub(super) fn of(url: &Uri) -> Option<Self> {
+    pub(crate) fn of(url: &Uri) -> Option<Self> {
         let (is_https, usual_port) = match url.scheme_str()? {
             "https" => (true, 443),
             "http" => (false, 80),
@@ -63,7 +63,7 @@ impl ServerUrl {
         self.host.trim_matches(['[', ']'])
     }
 
-    /// Returns the `Host` header in the form that `object_store` has signed.
+    /// Returns the `Host` header without a default port, which is the form that S3's clients sign.
     pub(super) fn host_header(&self) -> String {
         match (self.is_https, self.port) {
             (true, 443) | (false, 80) => self.host.clone(),
@@ -80,9 +80,9 @@ impl fmt::Display for ServerUrl {
 
 /// How long a connection may be silent, and whom its progress is reported to.
 #[derive(Clone)]
-pub(super) struct ProgressWatch {
-    pub(super) limit: Duration,
-    pub(super) report: Arc<dyn Fn() + Send + Sync>,
+pub(crate) struct ProgressWatch {
+    pub(crate) limit: Duration,
+    pub(crate) report: Arc<dyn Fn() + Send + Sync>,
 }
 
 impl fmt::Debug for ProgressWatch {

@@ -5,7 +5,6 @@
 //! revoked token names. This module does not depend on HTTP, Raft or the state.
 
 mod authority;
-mod bucket_tls;
 mod certificate;
 mod certificate_fields;
 mod client_certificate;
@@ -22,9 +21,9 @@ mod sources;
 mod tests;
 mod tls;
 mod token;
+mod web_tls;
 
 pub use authority::AuthorityFile;
-pub use bucket_tls::BucketTls;
 pub use certificate::{certificate_names, missing_from_certificate, was_secured};
 pub use credentials::{Credentials, read_certificates};
 pub use custom::{CustomCertificate, EXPIRY_WARNING_S};
@@ -41,3 +40,4 @@ pub use token::{
     TOKEN_NAME_BYTES, TokenCache, TokenKey, TokenText, VerifiedToken, fits_in_token,
     mentions_token, revocation_key, token_name,
 };
+pub use web_tls::WebTls;

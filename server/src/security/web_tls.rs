@@ -1,4 +1,4 @@
-//! TLS for connections to S3-compatible storage and its token service.
+//! TLS for connections to HTTPS servers outside the cluster, such as S3-compatible storage.
 
 use std::io;
 use std::path::Path;
@@ -14,11 +14,11 @@ use super::tls::tls_error;
 use super::{AuthorityFile, MaybeTls, crypto};
 use crate::platform::SYSTEM_AUTHORITIES;
 
-/// Whom a client of a bucket trusts.
+/// Whom a client of such a server trusts.
 #[derive(Debug)]
-pub struct BucketTls(Arc<ClientConfig>);
+pub struct WebTls(Arc<ClientConfig>);
 
-impl BucketTls {
+impl WebTls {
     /// Trusts the authorities in `bundle`, or else the system's. A system without a file of them, such
     /// as the container image, gets a built-in list. Blocks.
     ///

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::settings::BucketSettings;
-use super::socket::ProgressWatch;
 use super::transfer::PART_BYTES;
 use super::{Bucket, BucketDownload, BucketError, BucketUpload, BucketUrl};
+use crate::outbound::ProgressWatch;
 
 const KEYS: &str =
     "AWS_ACCESS_KEY_ID=hidden1 AWS_SECRET_ACCESS_KEY=hidden2 AWS_SESSION_TOKEN=hidden3";

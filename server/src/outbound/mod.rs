@@ -1,0 +1,15 @@
+//! The server's HTTP/1 client. It uses no proxy, and follows no redirect.
+//!
+//! Each request has its own connection, which its caller drives. So no task, socket or buffer stays
+//! between two requests.
+//!
+//! [`WebClient`] calls a server by its URL, and trusts public authorities. A node that calls another
+//! dials with the cluster's own TLS, and gives that connection to [`exchange`].
+
+mod request;
+mod socket;
+mod web;
+
+pub(crate) use self::request::{ExchangeError, ResponseChunks, causes, exchange, read_at_most};
+pub(crate) use self::socket::{ProgressWatch, ServerUrl};
+pub(crate) use self::web::{WebClient, WebFault};
