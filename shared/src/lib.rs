@@ -13,6 +13,7 @@ pub mod memory_limit;
 pub mod plan;
 pub mod read_level;
 pub mod sse;
+#[cfg(feature = "text")]
 pub mod text;
 pub mod verdict;
 

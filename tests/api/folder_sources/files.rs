@@ -92,9 +92,9 @@ async fn a_file_in_another_encoding_is_refused_with_the_cause() {
     let unmarked = utf16("a=ü", u16::to_le_bytes);
     for (content, cause) in [
         (&unmarked[..], "without a byte order mark"),
-        (b"\xff\xfe\0\0a\0\0\0", "UTF-32 is not supported"),
+        (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
         (
-            b"\xef\xbb\xbfa=\xfc",
+            b"\xff\xfea\0=\0\0\xd8",
             "not in the encoding of its byte order mark",
         ),
     ] {

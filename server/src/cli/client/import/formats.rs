@@ -6,7 +6,8 @@ use std::fmt;
 use std::io::{self, BufReader, Read};
 
 use conclave_shared::plan::source::ETCD_FIELDS;
-use conclave_shared::text::TextReader;
+use conclave_shared::text::decode;
+use encoding_rs::{Encoding, UTF_8};
 use serde::Deserializer;
 use serde::de::{DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::error::Category;
@@ -19,6 +20,8 @@ pub(in crate::cli::client) const USE_APPLY: &str =
     "; `conclave apply` reads YAML, TOML, INI and .env files";
 /// Bytes at the start of the input from which its format is recognised.
 const START_BYTES: u64 = 4_096;
+/// Longest input in UTF-16, which is decoded whole.
+const UTF16_BYTES: u64 = 1 << 30;
 /// Most input for one entry. JSON needs up to six bytes for one byte of a value.
 const ENTRY_BYTES: usize = 10 << 20;
 /// Characters that are kept at each end of an error message, which may quote the input.
@@ -34,9 +37,7 @@ pub(in crate::cli::client) fn read(
     format: Option<ExportFormat>,
     sink: KeySink<'_>,
 ) -> Result<InputTotals, String> {
-    let unreadable = |error: io::Error| error.to_string();
-    let input = TextReader::new(input).map_err(unreadable)?;
-    let (mut start, input) = peek(input).map_err(unreadable)?;
+    let (mut start, input) = as_utf8(input).map_err(|error| error.to_string())?;
     start.retain(|byte| !byte.is_ascii_whitespace());
     let is_list = matches!(&start[..], [b'[', ..] | b"null");
     let is_etcd = ETCD_FIELDS
@@ -95,6 +96,34 @@ pub(in crate::cli::client) fn shorten(text: &str) -> String {
     }
 }
 
+/// Returns the start of the input's text, and all of that text in UTF-8, without a byte order mark.
+fn as_utf8<'a>(mut input: impl Read + 'a) -> io::Result<(Vec<u8>, impl Read + 'a)> {
+    let mut start = Vec::new();
+    input.by_ref().take(START_BYTES).read_to_end(&mut start)?;
+    // After its end, a terminal would wait for more input.
+    let has_ended = (start.len() as u64) < START_BYTES;
+    let mut rest = input.take(if has_ended { 0 } else { u64::MAX });
+
+    // JSON in UTF-8 has no zero byte, and its parser checks the encoding.
+    let (encoding, mark) = Encoding::for_bom(&start).unwrap_or((UTF_8, 0));
+    let text = if encoding == UTF_8 && !start.contains(&0) {
+        start.split_off(mark)
+    } else {
+        if encoding != UTF_8 {
+            rest.by_ref().take(UTF16_BYTES).read_to_end(&mut start)?;
+            rest.set_limit(0);
+        }
+        if start.len() as u64 >= UTF16_BYTES {
+            let reason = "an input in UTF-16 may have 1 GiB; save the file as UTF-8";
+            return Err(io::Error::other(reason));
+        }
+        let text = decode(&start).map_err(io::Error::other)?;
+        text.into_owned().into_bytes()
+    };
+    let start = text[..text.len().min(START_BYTES as usize)].to_vec();
+    Ok((start, io::Cursor::new(text).chain(rest)))
+}
+
 /// Fails when one entry has taken more than [`ENTRY_BYTES`].
 struct LimitedInput<'a, R> {
     input: R,
@@ -142,13 +171,6 @@ impl InputTotals {
         let warnings = self.key_warnings.iter();
         warnings.map(|(text, count)| format!("{count} of the keys {text}"))
     }
-}
-
-/// Returns the first bytes, and a reader of the whole input.
-fn peek(mut input: impl Read) -> io::Result<(Vec<u8>, impl Read)> {
-    let mut start = Vec::new();
-    input.by_ref().take(START_BYTES).read_to_end(&mut start)?;
-    Ok((start.clone(), io::Cursor::new(start).chain(input)))
 }
 
 struct EntryReader<'a> {
@@ -286,10 +308,9 @@ mod tests {
             .repeat(1_000)
             .into_bytes();
         input.extend_from_slice(b"{\"key\":\"Z\xfcrich\",\"value\":\"\"}");
-        assert_eq!(
-            keys(&input).unwrap_err(),
-            "entry 1001: line 1001: this is not text in UTF-8; save the file as UTF-8 text"
-        );
+        let error = keys(&input).unwrap_err();
+        assert!(error.starts_with("entry 1001: "), "{error}");
+        assert!(error.contains("invalid unicode"), "{error}");
     }
 
     #[test]
