@@ -2,7 +2,7 @@
 
 /// Longest key that a native put writes.
 pub const KEY_BYTES: usize = 1_024;
-/// Longest key.
+/// Longest key that the cluster stores.
 pub const LONG_KEY_BYTES: usize = 4_096;
 /// Largest value of one key.
 pub const VALUE_BYTES: usize = 1 << 20;

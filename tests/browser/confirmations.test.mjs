@@ -20,11 +20,9 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** With `isOld`, the node refuses the parameters that version 0.4.0 lacks. */
-async function visit(t, path, isOld = false) {
+async function visit(t, path) {
   const { page, close } = await open(browser, `${cluster.nodes[0].url}/ui/${path}`);
   t.after(close);
-  if (isOld) await page.route(/force=.*token|key_count=|\?id=|\?from=/, (route) => route.fulfill({ status: 400, body: 'is not supported by this route' }));
   await live(page);
   return page;
 }
@@ -34,47 +32,46 @@ async function askToForce(page, name) {
   await page.getByTestId('force-name').fill(name);
 }
 
-for (const [name, isOld] of [['new', false], ['old', true]]) {
-  test(`a forced release spares the next holder (${name} node)`, async (t) => {
-    const take = (owner) => cluster.api('POST', `/api/locks/${name}`, { owner, ttl_ms: 600_000 });
-    const first = await take('first');
-    const page = await visit(t, `locks?lock=${name}`, isOld);
-    await askToForce(page, name);
-    await cluster.api('DELETE', `/api/locks/${name}?token=${first.token}`);
-    const second = await take('second');
-    await shows(page, 'lock-row', 'second');
-    await page.getByTestId('confirm').click();
-    await shows(page, 'force-result', /Nothing was released.*held by second/);
-    await page.getByTestId('cancel').click();
-    await askToForce(page, name);
-    await page.getByTestId('confirm').click();
-    await shows(page, 'force-result', `Token ${second.token} is now invalid. Nobody holds`);
-  });
+test('a forced release spares the next holder', async (t) => {
+  const name = 'guarded';
+  const take = (owner) => cluster.api('POST', `/api/locks/${name}`, { owner, ttl_ms: 600_000 });
+  const first = await take('first');
+  const page = await visit(t, `locks?lock=${name}`);
+  await askToForce(page, name);
+  await cluster.api('DELETE', `/api/locks/${name}?token=${first.token}`);
+  const second = await take('second');
+  await shows(page, 'lock-row', 'second');
+  await page.getByTestId('confirm').click();
+  await shows(page, 'force-result', /Nothing was released.*held by second/);
+  await page.getByTestId('cancel').click();
+  await askToForce(page, name);
+  await page.getByTestId('confirm').click();
+  await shows(page, 'force-result', `Token ${second.token} is now invalid. Nobody holds`);
+});
 
-  test(`a lease is not revoked with more keys than were shown (${name} node)`, async (t) => {
-    const { id } = await cluster.api('POST', '/api/leases', { ttl_ms: 600_000 });
-    const page = await visit(t, `leases?lease=${id}`, isOld);
-    await page.getByTestId('lease-revoke').click();
-    await cluster.api('PUT', `/api/keys/${name}?lease=${id}`, '1');
-    await shows(page, 'lease-count', '1');
-    await page.getByTestId('confirm').click();
-    await shows(page, 'problem', 'number of keys');
-    await page.getByTestId('lease-revoke').click();
-    await page.getByTestId('confirm').click();
-    await shows(page, 'toast', 'Revoked');
-  });
+test('a lease is not revoked with more keys than were shown', async (t) => {
+  const { id } = await cluster.api('POST', '/api/leases', { ttl_ms: 600_000 });
+  const page = await visit(t, `leases?lease=${id}`);
+  await page.getByTestId('lease-revoke').click();
+  await cluster.api('PUT', `/api/keys/added?lease=${id}`, '1');
+  await shows(page, 'lease-count', '1');
+  await page.getByTestId('confirm').click();
+  await shows(page, 'problem', 'number of keys');
+  await page.getByTestId('lease-revoke').click();
+  await page.getByTestId('confirm').click();
+  await shows(page, 'toast', 'Revoked');
+});
 
-  test(`only the leader that was named steps down (${name} node)`, async (t) => {
-    const leader = await cluster.waitForLeader();
-    const page = await visit(t, `nodes?node=${leader}`, isOld);
-    await page.getByTestId('member-step-down').click();
-    const next = (await cluster.api('POST', '/api/cluster/transfer', {})).leader;
-    await live(page, next);
-    await page.getByTestId('confirm').click();
-    await shows(page, 'member-problem', 'is not the leader');
-    assert.equal(await cluster.leader(), next);
-  });
-}
+test('only the leader that was named steps down', async (t) => {
+  const leader = await cluster.waitForLeader();
+  const page = await visit(t, `nodes?node=${leader}`);
+  await page.getByTestId('member-step-down').click();
+  const next = (await cluster.api('POST', '/api/cluster/transfer', {})).leader;
+  await live(page, next);
+  await page.getByTestId('confirm').click();
+  await shows(page, 'member-problem', 'is not the leader');
+  assert.equal(await cluster.leader(), next);
+});
 
 test('the event of a broken lock names who broke it', async (t) => {
   const { token } = await cluster.api('POST', '/api/locks/stuck', { owner: 'cron', ttl_ms: 600_000 });

@@ -149,7 +149,7 @@ test('job 7: the holder of a stuck lock is found and released by force', async (
   assert.equal(await page.getByTestId('force-name').isVisible(), false, 'the question is gone');
 });
 
-longTest('the addresses of release 0.3.0 still open', async (t) => {
+longTest('the address of each view opens it', async (t) => {
   const { id } = await cluster.api('POST', '/api/leases', { ttl_ms: 600_000 });
   await cluster.api('POST', '/api/locks/released', { owner: 'job', ttl_ms: 600_000 });
   await cluster.api('PUT', at('users/1'), 'second');

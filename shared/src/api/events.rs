@@ -102,7 +102,6 @@ pub struct Hello {
     /// Oldest revision from which all changes are kept.
     pub oldest: u64,
     /// Revisions of different clusters are unrelated: list again if this changes.
-    #[serde(default)]
     pub cluster_id: String,
 }
 

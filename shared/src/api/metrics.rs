@@ -154,7 +154,6 @@ pub struct MetricsSeries {
     pub series: BTreeMap<String, Points>,
     /// Number of log entries that each follower is behind, by node name; null while this node was
     /// not the leader. Covers at most 8 followers at a time.
-    #[serde(default)]
     pub follower_lag: BTreeMap<String, Points>,
     /// Marks within the range, oldest first; at most 256 are kept.
     pub marks: Vec<Mark>,

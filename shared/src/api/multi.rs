@@ -75,8 +75,7 @@ pub struct MultiPeer {
 pub struct MultiSummary {
     /// `open`, `starting` or `closed`.
     pub state: String,
-    /// Why the files are closed. Null otherwise, and for versions before 0.7.0.
-    #[serde(default)]
+    /// Why the files are closed; null if they are not.
     pub reason: Option<String>,
     pub keys: u64,
     /// Number of keys with more than one value.
@@ -87,8 +86,6 @@ pub struct MultiSummary {
     pub missing: u64,
     /// Number of changes that only this node has.
     pub unsent: u64,
-    /// How long a change has been on this node only, at least. 0 if there is none, and for
-    /// versions before 0.7.0.
-    #[serde(default)]
+    /// How long a change has been on this node only, at least. 0 if there is none.
     pub unsent_ms: u64,
 }

@@ -33,21 +33,7 @@ pub(crate) async fn lease(id: &str) -> Result<Option<LeaseInfo>, ApiError> {
 
 /// Ends a lease, which deletes its keys, unless their number is no longer `key_count`.
 pub(crate) async fn revoke(id: &str, key_count: u64) -> Result<(), ApiError> {
-    let target = format!("/api/leases/{}", escape(id));
-    let send = |target: String| ApiWrite::of(Method::DELETE, target).send(|_| ());
-    match send(format!("{target}?key_count={key_count}")).await {
-        Err(why) if why.is_of_older_node() => {}
-        result => return result.map(drop),
-    }
-    if FetchRequest::get(target.clone())
-        .json::<LeaseInfo>()
-        .await?
-        .key_count
-        != key_count
-    {
-        return Err(ApiError::NotAllowed(
-            "Not revoked: the lease's number of keys has changed.".to_owned(),
-        ));
-    }
-    send(target).await.map(drop)
+    let target = format!("/api/leases/{}?key_count={key_count}", escape(id));
+    let sent = ApiWrite::of(Method::DELETE, target).send(|_| ());
+    sent.await.map(drop)
 }

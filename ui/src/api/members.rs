@@ -59,19 +59,8 @@ pub(crate) async fn change(
     is_forced: bool,
 ) -> Result<MemberPlan, ApiError> {
     let (node, force) = (&shown.node, if is_forced { "&force=true" } else { "" });
-    match change_request(action, node, &format!("?id={}{force}", shown.id))
-        .json()
-        .await
-    {
-        Err(why) if why.is_of_older_node() => {}
-        result => return result,
-    }
-    if is_forced || plan(action, node).await?.id != shown.id {
-        return Err(ApiError::NotAllowed(format!(
-            "Nothing was changed: this node cannot confirm that {node} is still the same member. Use the command conclave members."
-        )));
-    }
-    change_request(action, node, "").json().await
+    let query = format!("?id={}{force}", shown.id);
+    change_request(action, node, &query).json().await
 }
 
 /// Transfers leadership to `node`, or with `steps_down` away from it. Returns the new leader.
@@ -83,28 +72,16 @@ pub(crate) async fn hand_over(node: &str, steps_down: bool) -> Result<String, Ap
     let body = to_json(&TransferRequest {
         to: (!steps_down).then(|| node.to_owned()),
     });
-    let send = |query: String| {
-        FetchRequest::new(Method::POST, format!("/api/cluster/transfer{query}"))
-            .timeout(CHANGE_MS)
-            .text(&body)
-            .send()
-    };
-    let mut answer = send(if steps_down {
+    let query = if steps_down {
         format!("?from={}", escape(node))
     } else {
         String::new()
-    })
-    .await;
-    if steps_down && answer.as_ref().is_err_and(ApiError::is_of_older_node) {
-        if probe(None)
-            .await
-            .status
-            .is_none_or(|it| it.leader.as_deref() != Some(node))
-        {
-            return Err(ApiError::NotAllowed(format!("{node} is not the leader.")));
-        }
-        answer = send(String::new()).await;
-    }
+    };
+    let answer = FetchRequest::new(Method::POST, format!("/api/cluster/transfer{query}"))
+        .timeout(CHANGE_MS)
+        .text(&body)
+        .send()
+        .await;
     Ok(answer?.json::<TransferResult>()?.leader)
 }
 

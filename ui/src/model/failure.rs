@@ -108,12 +108,6 @@ impl ApiError {
         }
     }
 
-    /// Returns true for the refusal that a node gives to a parameter that its version lacks.
-    #[must_use]
-    pub fn is_of_older_node(&self) -> bool {
-        matches!(self, Self::Refused { status: 400, body, .. } if body.contains("is not supported by this route") || body.contains("omit `session` and `token`"))
-    }
-
     /// Returns the HTTP status of an error response; 0 for all other failures.
     #[must_use]
     pub const fn status(&self) -> u16 {

@@ -12,7 +12,7 @@ use leptos::prelude::*;
 
 use super::reading::{READ_MS, list, read_keys, undo_except};
 use crate::{
-    api::{Live, Login, http::FetchRequest},
+    api::{Login, http::FetchRequest},
     model::{
         address::escape,
         failure::ApiError,
@@ -212,8 +212,7 @@ fn add_permitted(outline: &mut PlanOutline, plan: Plan) -> Result<(), ApiError> 
             return Err(ApiError::NotAllowed(why));
         }
     }
-    let status = Live::from_context().status.get_untracked();
-    outline.add_plan(plan, status.and_then(|it| it.format).unwrap_or_default());
+    outline.add_plan(plan);
     Ok(())
 }
 

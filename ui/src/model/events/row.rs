@@ -203,13 +203,13 @@ pub(super) const UNNAMED: &str = "an unnamed client";
 pub const EXPIRY: &str = "its TTL or lease";
 pub const HELD_BY: &str = "Held by ";
 
-/// Names a client by its label. Writes through version 0.3.0 may have none.
+/// Names a client by its label. A stored change may have none.
 #[must_use]
 pub fn author(client: Option<&str>) -> String {
     client.unwrap_or(UNNAMED).to_owned()
 }
 
-/// Returns who made a change. Version 0.4.0 does not say who has broken a lock.
+/// Returns who made a change. A lock's event without a client names the holder.
 #[must_use]
 pub fn made_by(event: &LiveEvent) -> String {
     match event {

@@ -128,9 +128,9 @@ impl PlanOutline {
         }
     }
 
-    /// Adds a plan as transactions for a cluster with this data format.
-    pub fn add_plan(&mut self, plan: Plan, format: u8) {
-        for part in plan.parts(PartRoom::of_format(format)) {
+    /// Adds a plan as transactions.
+    pub fn add_plan(&mut self, plan: Plan) {
+        for part in plan.parts(PartRoom::of_format(u8::MAX)) {
             let (mut counts, mut conditions) = (WriteCounts::default(), Vec::new());
             for entry in &part.entries {
                 if let PlanAction::Write(change) = entry.action {

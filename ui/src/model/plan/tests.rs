@@ -7,9 +7,9 @@ use conclave_shared::{
 
 use super::{progress::WriteCounts, *};
 
-/// The deletion of 300 keys, of which `k 0` has a lease and `k 1` this revision.
-fn deletion(revision: u64, format: u8) -> PlanOutline {
-    let keys = (0..300).map(|at| {
+/// The deletion of `count` keys, of which `k 0` has a lease and `k 1` this revision.
+fn deletion(revision: u64, count: usize) -> PlanOutline {
+    let keys = (0..count).map(|at| {
         let value = PlanValue {
             revision: if at == 1 { revision } else { 1 },
             is_temporary: at == 0,
@@ -18,14 +18,14 @@ fn deletion(revision: u64, format: u8) -> PlanOutline {
         (format!("k {at}").into_bytes(), value)
     });
     let mut outline = PlanOutline::default();
-    outline.add_plan(Plan::between(keys.collect(), KeySet::new(), true), format);
+    outline.add_plan(Plan::between(keys.collect(), KeySet::new(), true));
     outline
 }
 
 #[test]
-fn the_data_format_decides_the_parts_and_temporary_keys_are_named() {
-    let outline = deletion(1, 4);
-    assert_eq!((outline.parts, deletion(1, 5).parts), (3, 1));
+fn a_large_plan_has_parts_and_temporary_keys_are_named() {
+    let outline = deletion(1, 300);
+    assert_eq!((outline.parts, deletion(1, 25_000).parts), (1, 3));
     assert_eq!(outline.sentence(), "299 keys: 299 to delete.");
     assert_eq!(outline.skipped_keys, ["k 0"]);
     assert_eq!(outline.left_out(), " Skipped 1 key with a TTL or lease.");
@@ -34,7 +34,7 @@ fn the_data_format_decides_the_parts_and_temporary_keys_are_named() {
 #[test]
 fn a_new_plan_names_the_keys_of_a_conflict() {
     assert_eq!(
-        deletion(2, 4).changed_since(&deletion(1, 4).steps[0]),
+        deletion(2, 300).changed_since(&deletion(1, 300).steps[0]),
         ["k 1"]
     );
 }
@@ -42,7 +42,7 @@ fn a_new_plan_names_the_keys_of_a_conflict() {
 #[test]
 fn an_empty_plan_has_no_request() {
     let mut outline = PlanOutline::default();
-    outline.add_plan(Plan::default(), 5);
+    outline.add_plan(Plan::default());
     assert!(outline.steps.is_empty());
 }
 

@@ -6,7 +6,7 @@ use web_sys::{Element, MouseEvent};
 
 use super::{LeasesScreen, key_link};
 use crate::{
-    api::{Live, Login},
+    api::Login,
     browser::node_url,
     model::{
         failure::UserMessage,
@@ -15,7 +15,7 @@ use crate::{
         plan::counted,
         text::{ago, count, exact_duration, grouped},
     },
-    parts::{Button, Command, Fold, Icon, Line, MessageLine, Name, Rows, Span, ViewState},
+    parts::{Button, Command, Fold, Icon, MessageLine, Name, Rows, Span, ViewState},
 };
 
 #[component]
@@ -124,7 +124,6 @@ fn LeaseLine(page: LeasesScreen, lease: Memo<LeaseInfo>) -> impl IntoView {
 /// The empty state, with the commands that grant a lease and put a key under it.
 #[component]
 fn NoLeases() -> impl IntoView {
-    let live = Live::from_context();
     let command = |arguments: &'static str, path: &'static str| {
         move || {
             format!(
@@ -133,13 +132,6 @@ fn NoLeases() -> impl IntoView {
                 node_url(path)
             )
         }
-    };
-    let warning = move || match live.status.get().and_then(|status| status.format) {
-        Some(..4) => {
-            "The first lease switches this cluster to data format 4. Version 0.2.0 cannot read it, \
-             and the switch cannot be undone."
-        }
-        _ => "",
     };
     view! {
         <div class="empty ls-empty" data-testid="leases-empty">
@@ -150,7 +142,6 @@ fn NoLeases() -> impl IntoView {
                 <p>"Grant a lease, then write a key with its id:"</p>
                 <Command testid="lease-grant" text=command(r#"-d '{"ttl_ms":60000}'"#, "/api/leases") />
                 <Command text=command("-X PUT -d up", "/api/keys/services/a?lease=ID") />
-                <Line class="hint" testid="leases-format" text=warning />
             </Fold>
         </div>
     }

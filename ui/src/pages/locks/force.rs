@@ -7,11 +7,7 @@ use leptos::prelude::*;
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    model::{
-        address::escape,
-        failure::{ApiError, UserMessage},
-        text::grouped,
-    },
+    model::{address::escape, failure::UserMessage, text::grouped},
     parts::{Button, Dialog, Field, Line, MessageLine},
 };
 
@@ -72,23 +68,8 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
 
 /// Breaks the lock if it is still held with `token`, and describes the result.
 async fn release(name: &str, token: u64) -> UserMessage {
-    let request = || {
-        ApiWrite::of(
-            Method::DELETE,
-            format!("/api/locks?name={}&force=true", escape(name)),
-        )
-    };
-    let mut result = request()
-        .query("token", &token.to_string())
-        .send(|_| ())
-        .await;
-    if result.as_ref().is_err_and(ApiError::is_of_older_node) {
-        // A guard binds the request to the token too, but its refusals have other codes.
-        result = request()
-            .header("conclave-lock", format!("{};token={token}", escape(name)))
-            .send(|_| ())
-            .await;
-    }
+    let target = format!("/api/locks?name={}&force=true&token={token}", escape(name));
+    let result = ApiWrite::of(Method::DELETE, target).send(|_| ()).await;
     let outcome = match result {
         Ok(_) => format!("Token {} is now invalid. ", grouped(token)),
         Err(why) if matches!(why.status(), 409 | 412 | 423) => {
