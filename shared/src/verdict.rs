@@ -10,14 +10,20 @@ mod problems;
 mod secrets;
 mod settings;
 mod stalled_disks;
+mod statement;
 mod strangers;
+mod suspension;
+mod tolerance;
 mod two_leaders;
 
 pub use divergence::differing_members;
+pub use no_majority::led_elsewhere;
 pub use problem_words::ProblemKind;
-pub use problems::{HEALING, MemberProblem, member_problems};
+pub use problems::{MemberProblem, member_problems};
+pub use statement::{Statement, StatementKind, append_sentence};
 
 use crate::api::cluster::{ClusterStatus, DiskState, MemberStatus, NodeStatus, Role};
+use statement::Reader;
 
 /// Time without contact after which a member counts as unreachable, in milliseconds.
 pub const UNREACHABLE_AFTER_MS: u64 = 2_000;
@@ -56,12 +62,12 @@ pub struct HealthVerdict {
     pub tone: Tone,
     /// The case in two or three words.
     pub label: String,
-    /// The case in one or two sentences.
-    pub headline: String,
+    /// The case, most serious problem first.
+    pub findings: Vec<Statement>,
     /// What still works; empty if nothing is wrong.
     pub works: String,
-    /// The next step; empty if nothing needs to be done.
-    pub advice: String,
+    /// The next steps; empty if nothing needs to be done.
+    pub steps: Vec<Statement>,
     /// One line for each problem of a member, with what the other fields leave out.
     pub details: Vec<String>,
 }
@@ -69,32 +75,65 @@ pub struct HealthVerdict {
 impl HealthVerdict {
     /// Creates a verdict without advice.
     #[must_use]
-    pub fn new(kind: &'static str, tone: Tone, label: &str, headline: String) -> Self {
+    pub fn new(kind: &'static str, tone: Tone, label: &str, finding: Statement) -> Self {
+        let mut verdict = Self::blank(kind, tone, label);
+        verdict.findings.push(finding);
+        verdict
+    }
+
+    fn blank(kind: &'static str, tone: Tone, label: &str) -> Self {
         Self {
             kind,
             tone,
             label: label.to_owned(),
-            headline,
+            findings: Vec::new(),
             works: String::new(),
-            advice: String::new(),
+            steps: Vec::new(),
             details: Vec::new(),
         }
     }
 
     /// Adds what still works, and the next step.
     #[must_use]
-    pub fn advising(mut self, works: &str, advice: &str) -> Self {
+    pub fn advising(mut self, works: &str, step: Statement) -> Self {
         works.clone_into(&mut self.works);
-        advice.clone_into(&mut self.advice);
+        self.steps.push(step);
         self
+    }
+
+    /// Returns the findings as one text.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        statement::joined(&self.findings)
+    }
+
+    /// Returns the steps as one text.
+    #[must_use]
+    pub fn advice(&self) -> String {
+        statement::joined(&self.steps)
     }
 
     /// Judges the cluster from one node's `status` and its view of the members. `direct` has the
     /// statuses that the caller got from other members without that node.
     #[must_use]
     pub fn of(status: &NodeStatus, cluster: &ClusterStatus, direct: &[&NodeStatus]) -> Self {
-        let problems = member_problems(status, cluster);
-        let members = MemberViews { status, cluster };
+        Self::of_view(MemberViews::of(status, cluster), direct)
+    }
+
+    /// As [`Self::of`], in the dashboard's words.
+    #[must_use]
+    pub fn for_dashboard(
+        status: &NodeStatus,
+        cluster: &ClusterStatus,
+        direct: &[&NodeStatus],
+    ) -> Self {
+        let mut members = MemberViews::of(status, cluster);
+        members.reader = Reader::Dashboard;
+        Self::of_view(members, direct)
+    }
+
+    fn of_view(members: MemberViews<'_>, direct: &[&NodeStatus]) -> Self {
+        let problems = member_problems(members.status, members.cluster);
         let mut verdict = Self::of_members(members, &problems, direct);
         verdict.details = problems
             .iter()
@@ -108,24 +147,18 @@ impl HealthVerdict {
         problems: &[MemberProblem],
         direct: &[&NodeStatus],
     ) -> Self {
-        let status = members.status;
-        let node = &status.node;
-        if status.role == Role::Removed {
-            let headline = format!("{node} is no longer a member of this cluster.");
-            return Self::new("removed", Tone::Danger, "Removed", headline).advising(
+        let node = &members.status.node;
+        if members.status.role == Role::Removed {
+            let problem =
+                Statement::problem(&format!("{node} is no longer a member of this cluster."));
+            let rejoin = format!("To add this one again, stop it. {HOW_TO_REJOIN}");
+            return Self::new("removed", Tone::Danger, "Removed", problem).advising(
                 "Its data is no longer updated, and it refuses writes.",
-                &format!("Use another node. To add this one again, stop it. {HOW_TO_REJOIN}"),
+                Statement::step("Use another node.").noting(&rejoin),
             );
         }
-        if let Some(verdict) = members.two_leaders(direct) {
+        if let Some(verdict) = members.two_leaders(direct).or_else(|| members.suspension()) {
             return verdict;
-        }
-        if let Some(reason) = &status.suspended {
-            let headline = format!("{node} is suspended, and serves no keys or locks.");
-            return Self::new("suspended", Tone::Danger, "Suspended", headline).advising(
-                "Status, backups and joins work.",
-                &format!("The reason: {reason}"),
-            );
         }
         let mut verdict = members.availability(problems, direct);
         members.report_distrust(&mut verdict);
@@ -134,55 +167,59 @@ impl HealthVerdict {
 
     /// Returns what this verdict does not say yet about a problem.
     fn detail(&self, problem: &MemberProblem) -> Option<String> {
-        let summary = problem.kind.words(&[&problem.node]).summary;
-        // The verdict on a cluster that takes writes has every summary and all advice.
-        let is_summarised = self.kind == "degraded" && !problem.advice.is_empty();
-        let is_said = self.headline.contains(&problem.cause)
-            || self.kind == "suspended" && problem.kind == ProblemKind::Suspended;
-        if is_said || is_summarised && problem.cause == summary {
+        if self.kind == "suspended" && problem.kind == ProblemKind::Suspended {
             return None;
         }
+        let named = self.findings.iter().find_map(|it| match it.kind {
+            StatementKind::Members(kind, id) if kind == problem.kind => Some(id),
+            _ => None,
+        });
+        let mut detail = match named {
+            // The finding has the strangers of one member only.
+            Some(id) if problem.kind.is_stranger() && id == Some(problem.id) => return None,
+            Some(_) if !problem.kind.is_stranger() => problem.particulars.clone()?,
+            _ => problem.cause.clone(),
+        };
+        let remedy = StatementKind::Remedy(problem.kind);
+        let is_advised = self.steps.iter().any(|it| it.kind == remedy);
         // Without a majority, the verdict's own advice says which nodes to start.
         let is_absence = problem.costs_a_vote && problem.kind <= ProblemKind::Rejoining;
-        if is_summarised {
-            return Some(
-                problem
-                    .cause
-                    .trim_end_matches(&summary)
-                    .trim_end()
-                    .to_owned(),
-            );
+        if !is_advised && !is_absence {
+            append_sentence(&mut detail, &problem.advice);
         }
-        if is_absence || self.advice.contains(&problem.advice) {
-            return Some(problem.cause.clone());
-        }
-        Some(format!("{} {}", problem.cause, problem.advice))
+        Some(detail)
     }
 
     fn withdraw_healthy(&mut self) {
-        if let Some(rest) = self.headline.strip_prefix("Healthy: ") {
-            self.headline = rest.to_owned();
+        for finding in &mut self.findings {
+            if finding.kind == StatementKind::Healthy {
+                (finding.kind, finding.lead_in) = (StatementKind::Aside, "");
+            }
         }
     }
 
     /// Appends a problem that needs a person, but does not stop writes.
-    fn warn(&mut self, label: &str, problem: &str, advice: &str) {
-        if self.advice.is_empty() {
+    fn warn(&mut self, label: &str, problem: Statement, step: Statement) {
+        if self.steps.is_empty() {
             (self.kind, self.tone) = ("degraded", Tone::Warn);
             label.clone_into(&mut self.label);
             "Reads and writes work.".clone_into(&mut self.works);
         }
         self.withdraw_healthy();
-        self.headline = format!("{} {problem}", self.headline).trim().to_owned();
-        self.advice = format!("{} {advice}", self.advice).trim().to_owned();
+        self.findings.push(problem);
+        self.steps.push(step);
     }
 
     /// Appends the members that have one kind of problem.
-    fn warn_of(&mut self, group: &[MemberProblem]) {
+    fn warn_of(&mut self, group: &[MemberProblem], reader: Reader) {
+        let (first, is_alone) = (&group[0], group.len() == 1);
         let names: Vec<&str> = group.iter().map(|it| it.node.as_str()).collect();
-        let words = group[0].kind.words(&names);
-        let summary = strangers::headline(&group[0]).unwrap_or(&words.summary);
-        self.warn(&words.label, summary, &words.advice);
+        let mut words = first.kind.words_for(reader, &names);
+        if is_alone {
+            words.summary.kind = StatementKind::Members(first.kind, Some(first.id));
+        }
+        let summary = strangers::finding(first).unwrap_or(words.summary);
+        self.warn(&words.label, summary, words.advice);
     }
 }
 
@@ -209,9 +246,18 @@ pub fn is_cut_off(status: &NodeStatus) -> bool {
 struct MemberViews<'a> {
     status: &'a NodeStatus,
     cluster: &'a ClusterStatus,
+    reader: Reader,
 }
 
 impl<'a> MemberViews<'a> {
+    const fn of(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Self {
+        Self {
+            status,
+            cluster,
+            reader: Reader::Terminal,
+        }
+    }
+
     fn voters(self) -> usize {
         let members = self.cluster.members.iter();
         members.filter(|member| member.address.voter).count()
@@ -298,31 +344,40 @@ impl<'a> MemberViews<'a> {
         let spare = self.voters() - self.majority();
         if low.iter().any(leads) || self.disks(&[DiskState::Full]).len() > spare {
             let names = listed(&low, "and");
-            let headline = format!("Writes are refused: no disk space on {names}.");
-            let advice = format!("Free disk space on {names}, or enlarge the volume.");
-            let verdict = HealthVerdict::new("disk-full", Tone::Danger, "Disk full", headline);
-            return Some(verdict.advising("Reads work.", &advice));
+            let problem =
+                Statement::problem(&format!("Writes are refused: no disk space on {names}."));
+            let step = Statement::step(&format!(
+                "Free disk space on {names}, or enlarge the volume."
+            ));
+            let verdict = HealthVerdict::new("disk-full", Tone::Danger, "Disk full", problem);
+            return Some(verdict.advising("Reads work.", step));
         }
         let leader = self.leader().unwrap_or(self.status);
         if let Some(ms) = leader.commit_stalled_ms {
-            let headline = format!(
+            let problem = Statement::problem(&format!(
                 "No write has committed for {} s, although a majority responds.",
                 ms / 1_000
-            );
-            let verdict = HealthVerdict::new("stalled", Tone::Danger, "Writes stalled", headline);
-            return Some(verdict.advising(
-                "Stale reads and multi-master keys work.",
-                "Run conclave doctor on the leader's machine, with the flags of that node. A disk \
-                 may hang, or the network may drop large packets.",
             ));
+            let step = "Run conclave doctor on the leader's machine, with the flags of that node.";
+            let verdict = HealthVerdict::new("stalled", Tone::Danger, "Writes stalled", problem);
+            return Some(
+                verdict.advising(
+                    "Stale reads and multi-master keys work.",
+                    Statement::step(step)
+                        .noting("A disk may hang, or the network may drop large packets."),
+                ),
+            );
         }
-        let memory = leader.memory.as_ref().filter(|memory| memory.full)?;
-        let name = memory.limited_by.as_ref().unwrap_or(&leader.node);
-        let headline =
-            format!("Writes that add data are refused: the memory limit of {name} is reached.");
-        let advice = format!("Delete keys, or raise -memory-limit on {name}.");
-        let verdict = HealthVerdict::new("memory-full", Tone::Danger, "Memory full", headline);
-        Some(verdict.advising("Reads, deletes and lock renewals work.", &advice))
+        if !leader.memory.full {
+            return None;
+        }
+        let name = leader.memory.limited_by.as_ref().unwrap_or(&leader.node);
+        let problem = Statement::problem(&format!(
+            "Writes that add data are refused: the memory limit of {name} is reached."
+        ));
+        let step = Statement::step(&format!("Delete keys, or raise -memory-limit on {name}."));
+        let verdict = HealthVerdict::new("memory-full", Tone::Danger, "Memory full", problem);
+        Some(verdict.advising("Reads, deletes and lock renewals work.", step))
     }
 
     /// The verdict on a cluster that takes writes: first the problems that cost a vote, then how
@@ -334,13 +389,13 @@ impl<'a> MemberViews<'a> {
             groups.filter(|it| !it[0].advice.is_empty() && it[0].kind != ProblemKind::Diverged)
         };
         let costs_a_vote = |group: &&[MemberProblem]| group.iter().any(|it| it.costs_a_vote);
-        let mut verdict = HealthVerdict::new("healthy", Tone::Calm, "", String::new());
+        let mut verdict = HealthVerdict::blank("healthy", Tone::Calm, "");
         for group in groups().filter(costs_a_vote) {
-            verdict.warn_of(group);
+            verdict.warn_of(group, self.reader);
         }
         self.add_failure_tolerance(problems, &mut verdict);
         for group in groups().filter(|it| !costs_a_vote(it)) {
-            verdict.warn_of(group);
+            verdict.warn_of(group, self.reader);
         }
         let has = |kind| problems.iter().any(|it| it.kind == kind);
         if has(ProblemKind::CertificateExpired) || has(ProblemKind::CertificateNotYetValid) {
@@ -349,59 +404,22 @@ impl<'a> MemberViews<'a> {
         } else if has(ProblemKind::DiskStalled) {
             "Reads and writes work on the other nodes.".clone_into(&mut verdict.works);
         }
-        let memory = self.leader().unwrap_or(self.status).memory.as_ref();
-        let used = memory.and_then(|it| (it.used_bytes * 100).checked_div(it.capacity_bytes?));
+        let memory = &self.leader().unwrap_or(self.status).memory;
+        let used = (memory.used_bytes * 100).checked_div(memory.capacity_bytes.unwrap_or(0));
         if let Some(used @ MEMORY_WARNING..) = used {
             let problem = format!("Keys take {used}% of the memory that they may use.");
             verdict.warn(
                 "Low memory",
-                &problem,
-                "Delete keys, or raise -memory-limit.",
+                Statement::problem(&problem),
+                Statement::step("Delete keys, or raise -memory-limit."),
             );
         }
         self.warn_of_settings(&mut verdict);
         if self.status.joint {
-            verdict.headline += " A membership change is in progress.";
+            let change = Statement::problem("A membership change is in progress.");
+            verdict.findings.push(change);
         }
         verdict
-    }
-
-    fn add_failure_tolerance(self, problems: &[MemberProblem], verdict: &mut HealthVerdict) {
-        let is_out = |id| problems.iter().any(|it| it.id == id && it.costs_a_vote);
-        let able = self.names(&|it| it.address.voter && !is_out(it.address.id));
-        let (all, spare) = (self.voters(), able.len().saturating_sub(self.majority()));
-        let up = format!("{} of {all} voters up", self.voters_up());
-        if able.len() < all {
-            verdict.headline += &match spare {
-                _ if able.len() < self.majority() => " Writes may be slow or fail.".to_owned(),
-                0 => " One more failure stops all writes.".to_owned(),
-                _ => format!(" {up}, {spare} more may fail."),
-            };
-            return;
-        }
-        let (tone, label, headline) = match (self.cluster.members.len(), all, spare) {
-            (1, ..) => (
-                Tone::Calm,
-                "Single node",
-                "Single node: no replicas yet.".into(),
-            ),
-            (_, 1, _) => (
-                Tone::Calm,
-                "Single voter",
-                "Single voter: writes stop if it fails.".into(),
-            ),
-            (.., 0) => (
-                Tone::Warn,
-                "No spare voter",
-                format!("{up}. One failure stops all writes."),
-            ),
-            _ => (
-                Tone::Calm,
-                "Healthy",
-                format!("Healthy: {up}, {spare} may fail."),
-            ),
-        };
-        *verdict = HealthVerdict::new("healthy", tone, label, headline);
     }
 }
 

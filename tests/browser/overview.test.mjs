@@ -287,14 +287,14 @@ function large(status, voters, learners) {
   const head = 48_211;
   const common = { ...status, term: 8, leader: 'member-02', members: all, last_log_index: head, commit_index: head, applied_index: head, snapshot_index: head - 100 };
   const ack = (at) => (at === voters - 1 ? 38_000 : 20);
-  const followers = all.map(({ node }, at) => ({ node, match_index: head, last_ack_ms: ack(at), silent_ms: ack(at) }));
+  const followers = all.map(({ node, id }, at) => ({ node, id, behind: false, match_index: head, last_ack_ms: ack(at), silent_ms: ack(at) }));
   const members = all.map((member, at) => {
     const isSilent = ack(at) > 1_000;
     const role = at === 2 ? 'leader' : member.voter ? 'follower' : 'learner';
     const own = { ...common, node: member.node, id: member.id, role, followers: role === 'leader' ? followers.filter((_, f) => f !== at) : [] };
     if (role === 'learner') own.applied_index -= 12;
     if (role !== 'leader') own.quorum_ack_age_ms = null;
-    return { ...member, role: isSilent ? null : role, reachable: !isSilent, state: isSilent ? 'dead' : 'ok', status: isSilent ? null : own, error: null, last_heard_ms: isSilent ? null : 0 };
+    return { ...member, role: isSilent ? null : role, read_replica: false, reachable: !isSilent, state: isSilent ? 'dead' : 'ok', status: isSilent ? null : own, error: null, last_heard_ms: isSilent ? null : 0 };
   });
   const cluster = { leader: 'member-02', term: 8, quorum: { voters, healthy: voters - 1, can_lose: 2 }, members };
   return { status: members[0].status, cluster };

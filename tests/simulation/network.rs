@@ -377,7 +377,7 @@ impl PeerClient for Endpoint {
             // Without a connection the request is not sent. With one, its outcome is unknown.
             if (cut || down) && random::once_in(2) {
                 runtime::sleep(Duration::from_millis(5)).await;
-                return Err(CallError::NotSent("cannot connect".to_owned()));
+                return Err(CallError::NotSent("cannot connect".into()));
             }
             let (from, delays) = (self.id, self.context.delays.clone());
             let is_old = *self.context.old_member.lock() == Some(to);
@@ -400,7 +400,7 @@ impl PeerClient for Endpoint {
                 reply
             };
             let answer = self.exchange(to, 0, timeout, serve).await;
-            answer.map_err(|NetLoss| CallError::Lost("no answer".to_owned()))
+            answer.map_err(|NetLoss| CallError::Lost("no answer".into()))
         })
     }
 

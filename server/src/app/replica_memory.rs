@@ -27,12 +27,12 @@ pub(super) async fn exceeded(parts: &NodeParts<'_>, started: &RunningNode) -> St
         pause = CHECK_INTERVAL.min(2 * pause);
         if let Some(leader) = peer_status::of_leader(parts, started).await
             && leader.read_replicas.contains(&started.identity.id)
-            && let Some(memory) = leader.memory.filter(|it| is_too_large(it, limit))
+            && is_too_large(&leader.memory, limit)
         {
             return format!(
                 "the cluster's data takes {} MiB, and this read replica's -memory-limit of {} MiB \
                  has room for {} MiB. Start it with a higher limit, or delete keys",
-                memory.used_bytes.div_ceil(1 << 20),
+                leader.memory.used_bytes.div_ceil(1 << 20),
                 limit.bytes >> 20,
                 limit.capacity >> 20,
             );

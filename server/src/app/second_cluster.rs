@@ -22,7 +22,7 @@ use super::running::RunningNode;
 use crate::config::Config;
 use crate::formation::{is_same_address, normalised};
 use crate::network::{MAX_REDIAL_PAUSE, PeerAddress};
-use crate::node::{ForeignNode, Node};
+use crate::node::{ForeignNode, Node, Suspension};
 use crate::runtime::{self, clock};
 use crate::storage::{Formation, Identity, RivalCluster};
 use crate::util::shell::quoted;
@@ -92,7 +92,10 @@ pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &Runni
         started.wait_for_membership().await;
         if node.is_sole_voter() {
             let checking = "it is checking that no other cluster claims it";
-            node.set_suspension(Some(checking.to_owned()));
+            node.set_suspension(Some(Suspension {
+                text: checking.to_owned(),
+                first_step: None,
+            }));
         }
     }
 }
@@ -356,16 +359,16 @@ impl SoleVoterGuard<'_> {
         other.role != Role::Removed && (self.is_rival(&other.cluster_id) || is_led)
     }
 
-    fn stop_serving(&mut self, reason: String) {
+    fn stop_serving(&mut self, reason: Suspension) {
         self.checks_left = CHECKS_TO_RESUME;
         if !std::mem::replace(&mut self.has_logged, true) {
-            tracing::error!("this node serves no keys or locks: {reason}");
+            tracing::error!("this node serves no keys or locks: {}", reason.text);
         }
         self.node.set_suspension(Some(reason));
         self.parts.gateway.follow_suspension();
     }
 
-    async fn suspend(&mut self, other: &NodeStatus, reason: String) {
+    async fn suspend(&mut self, other: &NodeStatus, reason: Suspension) {
         self.stop_serving(reason);
         let rival = RivalCluster {
             own_cluster_id: self.own_cluster_id.clone(),
@@ -404,20 +407,30 @@ fn http_address(other: &NodeStatus) -> &str {
     own.map_or("ADDRESS", |member| &member.http)
 }
 
-fn explain_listed(other: &NodeStatus) -> String {
-    format!(
+/// Joins sentences that have no full stops.
+fn explained(reason: &str, steps: &[&str]) -> Suspension {
+    Suspension {
+        text: format!("{reason}. {}", steps.join(". ")),
+        first_step: steps.first().map(|step| format!("{step}.")),
+    }
+}
+
+fn explain_listed(other: &NodeStatus) -> Suspension {
+    let reason = format!(
         "it was restored or recovered, and -join, -cluster or -discover names `{}` at {}, a member \
-         of another cluster, {}. Restore on one node only. If this node replaces the other cluster, \
-         stop and disable that cluster's nodes. To let one of them join, run `conclave reset` on it \
-         (it keeps the folder `multi`). To run two clusters, start this node without those flags. If \
-         the other cluster lists it as a member, remove it there",
+         of another cluster, {}",
         other.node,
         http_address(other),
         other.cluster_id
-    )
+    );
+    let choices = "If this node replaces the other cluster, stop and disable that cluster's nodes. To \
+                   let one of them join, run `conclave reset` on it (it keeps the folder `multi`). To \
+                   run two clusters, start this node without those flags. If the other cluster lists \
+                   it as a member, remove it there";
+    explained(&reason, &["Restore on one node only", choices])
 }
 
-fn explain_claim(config: &Config, other: &NodeStatus, own: &Identity) -> String {
+fn explain_claim(config: &Config, other: &NodeStatus, own: &Identity) -> Suspension {
     let find = |rule: ClaimRule| other.members.iter().find(|it| rule.matches(config, it));
     if find(ClaimRule::NameAndAddress).is_none()
         && let Some(member) = find(ClaimRule::Address)
@@ -433,34 +446,41 @@ fn explain_claim(config: &Config, other: &NodeStatus, own: &Identity) -> String 
     );
     // A recovered node usually replaces the other cluster, and may have the only copy of new writes.
     let steps = if is_restored(own) {
-        format!("{keep}. {give_up}")
+        [keep, give_up.as_str()]
     } else {
-        format!("{give_up}. {keep}")
+        [give_up.as_str(), keep]
     };
-    format!(
+    let reason = format!(
         "it is a cluster of its own, but `{}` of cluster {} has a member with this node's name and \
-         address. {steps}",
+         address",
         other.node, other.cluster_id
-    )
+    );
+    explained(&reason, &steps)
 }
 
-fn explain_address(other: &NodeStatus, member: &str) -> String {
+fn explain_address(other: &NodeStatus, member: &str) -> Suspension {
     let name = quoted(member.as_bytes());
-    format!(
+    let reason = format!(
         "it is a cluster of its own, but `{}` of cluster {} has the member `{member}` at this node's \
-         Raft address. To be that member, start this node with -id {name} and the member's data \
-         directory. If that member is gone, run `conclave members remove {name} --addr {}`, \
-         or stop that cluster's nodes",
-        other.node,
-        other.cluster_id,
+         Raft address",
+        other.node, other.cluster_id
+    );
+    let become_it = format!(
+        "To be that member, start this node with -id {name} and the member's data directory"
+    );
+    let remove_it = format!(
+        "If that member is gone, run `conclave members remove {name} --addr {}`, or stop that \
+         cluster's nodes",
         http_address(other)
-    )
+    );
+    explained(&reason, &[become_it.as_str(), remove_it.as_str()])
 }
 
-fn explain_later_voter(caller: &PeerAddress) -> String {
-    format!(
-        "its data directory is an older copy: a voter that was added later dials it. It heals once \
-         it reaches that voter at {}; check the network",
+fn explain_later_voter(caller: &PeerAddress) -> Suspension {
+    let reason = "its data directory is an older copy: a voter that was added later dials it";
+    let step = format!(
+        "It heals once it reaches that voter at {}; check the network",
         caller.raft
-    )
+    );
+    explained(reason, &[step.as_str()])
 }

@@ -73,7 +73,7 @@ pub(super) fn status(call: &EtcdCall, _request: &EmptyRequest) -> Result<Encoded
         db_size_in_use: status.bytes.max(1),
         is_learner: status.role == Role::Learner,
         storage_version: CLUSTER_VERSION.to_owned(),
-        db_size_quota: status.memory.and_then(|it| it.capacity_bytes).unwrap_or(0),
+        db_size_quota: status.memory.capacity_bytes.unwrap_or(0),
         downgrade_info: Some(DowngradeInfo { enabled: false }),
     })
 }
@@ -85,8 +85,8 @@ pub(super) fn alarms(call: &EtcdCall, request: &AlarmRequest) -> Result<EncodedR
     if !matches!(request.action, GET | DEACTIVATE) {
         return Err(error::unsupported("raising an alarm"));
     }
-    let has_no_space = status.memory.is_some_and(|memory| memory.full)
-        || status.disk.is_some_and(|disk| disk.state != DiskState::Ok);
+    let has_no_space =
+        status.memory.full || status.disk.is_some_and(|disk| disk.state != DiskState::Ok);
     let causes = [
         (NOSPACE, has_no_space),
         (CORRUPT, status.diverged.contains(&status.id)),

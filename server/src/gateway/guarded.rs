@@ -221,8 +221,7 @@ impl Gateway {
         if let Some(node) = &*self.shared.node.load() {
             suspension::check(node, need)?;
         }
-        let starting =
-            || ServiceError::Starting("the multi-master keys are not open yet".to_owned());
+        let starting = || ServiceError::Starting("the multi-master keys are not open yet".into());
         Ok(self.shared.multi.get().ok_or_else(starting)?)
     }
 

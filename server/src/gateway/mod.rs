@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::multi::Multi;
 use crate::node::read::listing::Pins;
-use crate::node::{JoinOutcome, Node, NodeStamp, ServiceError};
+use crate::node::{JoinOutcome, Node, NodeStamp, Reason, ServiceError};
 use crate::runtime::clock;
 
 pub(crate) use caller::Caller;
@@ -74,7 +74,7 @@ struct GatewayInner {
     node: ArcSwapOption<Node>,
     /// Wakes the streams that wait for the node to be attached.
     attached: Notify,
-    starting: ArcSwap<String>,
+    starting: ArcSwap<Reason>,
     /// Cancelled to end the streams when the node is detached.
     attachment: ArcSwap<CancellationToken>,
     whoami: ArcSwap<Whoami>,
@@ -115,7 +115,7 @@ impl Gateway {
             is_read_only,
             node: ArcSwapOption::empty(),
             attached: Notify::new(),
-            starting: ArcSwap::from_pointee("the node is not up yet".to_owned()),
+            starting: ArcSwap::from_pointee(Reason::from("the node is not up yet")),
             attachment: ArcSwap::default(),
             whoami: ArcSwap::default(),
             waiting: ArcSwapOption::empty(),
@@ -136,7 +136,7 @@ impl Gateway {
     }
 
     /// Sets the reason that clients see until the node is attached.
-    pub fn set_starting(&self, reason: impl Into<String>) {
+    pub fn set_starting(&self, reason: impl Into<Reason>) {
         self.shared.starting.store(Arc::new(reason.into()));
     }
 
@@ -185,7 +185,7 @@ impl Gateway {
     /// Returns what the node is waiting for while it is starting or has no leader.
     pub(crate) fn waiting(&self, status: Option<&NodeStatus>) -> Option<String> {
         match status {
-            None => Some(self.shared.starting.load().to_string()),
+            None => Some(self.shared.starting.load().text.clone()),
             Some(status) if status.leader.is_some() => None,
             Some(status) if status.suspended.is_some() => Some("the node is suspended".to_owned()),
             Some(status) if status.role == Role::Leader => {
@@ -202,7 +202,7 @@ impl Gateway {
     }
 
     /// Detaches the node: streams end, and requests fail with `starting` and `reason`.
-    pub fn detach(&self, reason: impl Into<String>) {
+    pub fn detach(&self, reason: impl Into<Reason>) {
         self.set_starting(reason);
         self.shared.node.store(None);
         self.end_streams();
@@ -265,7 +265,7 @@ impl Gateway {
         self.shared
             .node
             .load_full()
-            .ok_or_else(|| ServiceError::Starting(self.shared.starting.load().to_string()))
+            .ok_or_else(|| ServiceError::Starting(Reason::clone(&self.shared.starting.load())))
     }
 
     /// Waits until a node is attached and not suspended. Cancel safe.

@@ -59,6 +59,6 @@ impl Gateway {
 pub(super) fn check(node: &Node, need: Need<'_>) -> Result<(), ServiceError> {
     match (need, node.suspension()) {
         (Need::Status | Need::Backup | Need::Admin, _) | (_, None) => Ok(()),
-        (_, Some(reason)) => Err(ServiceError::Starting(reason)),
+        (_, Some(reason)) => Err(ServiceError::Starting(reason.into())),
     }
 }

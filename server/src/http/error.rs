@@ -7,6 +7,7 @@ use std::borrow::Cow;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
+use conclave_shared::api::cause::Cause;
 use conclave_shared::{Applied, Envelope, ErrorCode, LockProblem, MemberAddress, Problem};
 use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
@@ -31,6 +32,7 @@ pub(crate) struct Failure {
 
 #[derive(Debug, Default)]
 struct ErrorFields {
+    cause: Option<Cause>,
     request_id: Option<RequestId>,
     revision: Option<u64>,
     limit: Option<u64>,
@@ -197,6 +199,11 @@ impl From<ServiceError> for Failure {
                 failure.more().revision = Some(current);
                 failure
             }
+            ServiceError::Starting(_) | ServiceError::NameInUse(_) => {
+                let mut failure = Self::new(code, error.to_string());
+                failure.more().cause = error.known_cause();
+                failure
+            }
             ServiceError::TooFarBack { pages } => {
                 let mut failure = Self::new(code, error.to_string());
                 failure.more().limit = Some(u64::from(pages));
@@ -247,6 +254,7 @@ impl IntoResponse for Failure {
         let retry_after_ms = matches!(self.code.status(), 429 | 503)
             .then(|| more.retry_after_ms.unwrap_or(RETRY_AFTER_MS));
         let problem = Problem {
+            cause: more.cause,
             request_id: more.request_id.as_ref().map(ToString::to_string),
             leader: more
                 .meta

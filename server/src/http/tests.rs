@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
+use conclave_shared::api::cause::Cause;
 use conclave_shared::{ErrorCode, Problem, limits};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::BodyExt as _;
@@ -56,6 +57,16 @@ async fn ask(method: &str, target: &str, headers: &[(&str, &str)], body: &str) -
         request = request.header(*name, *value);
     }
     send(&edge(), request.body(Body::from(body.to_owned())).unwrap()).await
+}
+
+#[tokio::test]
+async fn a_healing_node_gives_the_cause_beside_the_text() {
+    let edge = edge();
+    edge.set_starting(crate::node::Reason::healing());
+    let request = Request::get("/api/status").body(Body::empty()).unwrap();
+    let problem: Problem = serde_json::from_slice(&send(&edge, request).await.body).unwrap();
+    assert_eq!(problem.code, ErrorCode::Starting);
+    assert_eq!(problem.cause, Some(Cause::Healing));
 }
 
 #[tokio::test]

@@ -190,7 +190,7 @@ impl Scrape {
 
     fn securing(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let inner = &*self.metrics.0;
-        let mode = self.status.as_ref().and_then(|it| it.security);
+        let mode = self.status.as_ref().map(|it| it.security);
         let securing = mode.map(|it| u64::from(it == SecurityMode::Securing));
         page.gauge(&SECURING, securing)?;
         page.counter(&OPEN_REQUESTS, inner.open_requests.load(Ordering::Relaxed))?;
@@ -329,7 +329,7 @@ impl Scrape {
     }
 
     fn memory(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
-        let memory = self.status.as_ref().and_then(|it| it.memory.as_ref());
+        let memory = self.status.as_ref().map(|it| &it.memory);
         page.gauge(&MEMORY_LIMIT, memory.and_then(|it| it.limit_bytes))?;
         page.gauge(&MEMORY_USED, memory.map(|it| it.used_bytes))?;
         page.gauge(&MEMORY_CAPACITY, memory.and_then(|it| it.capacity_bytes))

@@ -320,7 +320,8 @@ fn rates(values: &mut [f64; SERIES], before: &CounterSample, now: &CounterSample
 #[cfg(test)]
 mod tests {
     use conclave_shared::Role;
-    use conclave_shared::api::cluster::{FollowerProgress, StateHash};
+    use conclave_shared::api::access::SecurityMode;
+    use conclave_shared::api::cluster::{FollowerProgress, MemoryStatus, StateHash};
 
     use super::*;
 
@@ -361,7 +362,7 @@ mod tests {
             snapshot_index: 0,
             purged_index: 0,
             revision: 0,
-            oldest_revision: None,
+            oldest_revision: 0,
             oldest_wall_time_ms: None,
             oldest_outcome: None,
             state_hash: StateHash {
@@ -374,7 +375,7 @@ mod tests {
             disk_stalled_ms: None,
             state_comparisons: Vec::new(),
             diverged: Vec::new(),
-            memory: None,
+            memory: MemoryStatus::default(),
             multi: None,
             last_sync_us: None,
             backup: None,
@@ -391,13 +392,14 @@ mod tests {
             bytes: 0,
             uptime_ms: 0,
             version: String::new(),
-            security: None,
+            security: SecurityMode::Open,
             secret_id: None,
             secret_ids: Vec::new(),
             healed: None,
             demo: false,
             raft_leader: None,
             suspended: None,
+            suspended_advice: None,
             awaiting_data: false,
             behind: false,
             certificate_error: None,

@@ -17,6 +17,7 @@
 
 mod accept;
 mod dial;
+mod failure;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod multi;

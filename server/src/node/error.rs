@@ -1,8 +1,10 @@
 //! The service's one error type and the stable code of each variant.
 
+use conclave_shared::api::cause::Cause;
 use conclave_shared::{ErrorCode, MemberAddress};
 use serde::{Deserialize, Serialize};
 
+use crate::node::Reason;
 use crate::state::{LeaseRefusal, RequestId};
 
 /// Why a request failed. Rejections by the state machine are outcomes, not errors (invariant 2).
@@ -31,13 +33,13 @@ pub enum ServiceError {
     #[error("this node is stopping")]
     Draining,
     #[error("this node is starting: {0}")]
-    Starting(String),
+    Starting(Reason),
     #[error("too many requests are in progress")]
     Overloaded,
     #[error("the membership was not changed: {0}")]
     MembershipConflict(String),
     #[error("{0}")]
-    NameInUse(String),
+    NameInUse(Reason),
     #[error("the node at `{raft}` is not waiting to join a cluster: {reason}")]
     NotWaiting { raft: String, reason: String },
     #[error("no member is named `{0}`")]
@@ -139,6 +141,24 @@ pub enum ServiceError {
 }
 
 impl ServiceError {
+    /// Returns which case of its code this error is.
+    #[must_use]
+    pub const fn known_cause(&self) -> Option<Cause> {
+        match self {
+            Self::Starting(reason) | Self::NameInUse(reason) => reason.cause,
+            _ => None,
+        }
+    }
+
+    /// Returns the whole message, and the cause.
+    #[must_use]
+    pub fn reason(&self) -> Reason {
+        Reason {
+            text: self.to_string(),
+            cause: self.known_cause(),
+        }
+    }
+
     /// Returns the stable code; `Redirect` has none of its own because it is not a failure.
     #[must_use]
     pub const fn code(&self) -> ErrorCode {

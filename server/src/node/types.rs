@@ -203,3 +203,12 @@ pub enum IdStatus {
     /// The queried node cannot determine the state.
     Unsure,
 }
+
+/// Why a node must serve no data.
+#[derive(Debug, Clone)]
+pub struct Suspension {
+    /// The reason, and all steps that the operator can take.
+    pub text: String,
+    /// The step to try first; `None` if the operator can only wait.
+    pub first_step: Option<String>,
+}

@@ -363,7 +363,7 @@ pub(super) fn client(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsC
         .with_root_certificates(roots)
 }
 
-/// The health verdict recognises these texts, and [`NEEDS_SECRET`].
+/// Why a handshake has failed on a secret.
 #[derive(Debug, thiserror::Error)]
 enum SecretMismatch {
     #[error("{0} has another secret than {1}")]

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::cause::Cause;
 pub use super::membership::{
     JoinResult, MemberAction, MemberPlan, NewMember, SnapshotResult, TransferRequest,
     TransferResult,
@@ -58,8 +59,7 @@ pub struct MemberAddress {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct FollowerProgress {
     pub node: String,
-    /// Raft id; 0 if the reporting node runs an older version without this field.
-    #[serde(default)]
+    /// Raft id.
     pub id: u64,
     /// Last log index known to be on the follower's disk.
     pub match_index: u64,
@@ -67,12 +67,10 @@ pub struct FollowerProgress {
     pub last_ack_ms: Option<u64>,
     /// Time without a response from the follower, counted from its last response or from this
     /// leader's election.
-    #[serde(default)]
     pub silent_ms: u64,
     /// True if the follower lags by 1,000 entries or 1 MiB, and by more than was written in the
     /// last second. Also true if it lags and has received no entries for 10 s. A voter that is
     /// behind is not healthy, and a learner that is behind is not promoted.
-    #[serde(default)]
     pub behind: bool,
     /// True if the leader knows that the follower runs with `-inmem`; else absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -82,8 +80,8 @@ pub struct FollowerProgress {
 impl FollowerProgress {
     /// Returns true if this is the progress of `member`.
     #[must_use]
-    pub fn is_of(&self, member: &MemberAddress) -> bool {
-        self.id == member.id || self.id == 0 && self.node == member.node
+    pub const fn is_of(&self, member: &MemberAddress) -> bool {
+        self.id == member.id
     }
 }
 
@@ -147,7 +145,7 @@ pub struct DiskStatus {
 }
 
 /// The memory that keys and locks take, and may take. Sizes are in bytes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct MemoryStatus {
     /// This node's memory limit; null with `-memory-limit off`.
@@ -177,18 +175,16 @@ pub struct NodeStatus {
     /// Name of the working leader. Null if the leader is unknown, unreachable or has no quorum, and
     /// on a suspended or removed node.
     pub leader: Option<String>,
-    /// Name of the leader that this node is or follows, even if that leader has no quorum. Null for
-    /// versions before 0.6.0.
-    #[serde(default)]
+    /// Name of the leader that this node is or follows, even if that leader has no quorum.
     pub raft_leader: Option<String>,
-    /// Why this node serves no data. Null otherwise, and for versions before 0.6.0.
-    #[serde(default)]
+    /// Why this node serves no data; null if it does.
     pub suspended: Option<String>,
+    /// The first of the steps that `suspended` names. Absent if it names none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspended_advice: Option<String>,
     /// True until a new member has received the cluster's data. It serves none before that.
-    #[serde(default)]
     pub awaiting_data: bool,
-    /// True while this node's state is too old for `/readyz`. False for versions before 0.7.0.
-    #[serde(default)]
+    /// True while this node's state is too old for `/readyz`.
     pub behind: bool,
     pub last_log_index: u64,
     pub commit_index: u64,
@@ -198,27 +194,23 @@ pub struct NodeStatus {
     pub purged_index: u64,
     /// Revision of the applied state.
     pub revision: u64,
-    /// Oldest revision in the retained history. This version never reports null.
-    pub oldest_revision: Option<u64>,
+    /// Oldest revision in the retained history.
+    pub oldest_revision: u64,
     /// Time of the oldest change in the retained history, in milliseconds since 1970. Null if there
-    /// is none, and for versions before 0.8.0.
-    #[serde(default)]
+    /// is none.
     pub oldest_wall_time_ms: Option<u64>,
     /// Log index of the oldest write outcome retained for detecting retries; null if there is none.
     pub oldest_outcome: Option<u64>,
     pub state_hash: StateHash,
-    /// The latest comparison with each other member. Versions before 0.4.0 report none.
-    #[serde(default)]
+    /// The latest comparison with each other member.
     pub state_comparisons: Vec<StateComparison>,
     /// Raft ids of the members whose state differs from the state of a majority of the voters. May
     /// include this node.
-    #[serde(default)]
     pub diverged: Vec<u64>,
     /// On a leader: time since it sent the latest heartbeat round that a quorum acknowledged.
     pub quorum_ack_age_ms: Option<u64>,
     /// On a leader: how long commits have been stalled although a majority responds to heartbeats.
     /// Null unless stalled for at least 3 s. The network may be dropping large messages.
-    #[serde(default)]
     pub commit_stalled_ms: Option<u64>,
     /// On a follower: time since the last contact with the leader.
     pub leader_contact_age_ms: Option<u64>,
@@ -226,34 +218,24 @@ pub struct NodeStatus {
     pub followers: Vec<FollowerProgress>,
     pub members: Vec<MemberAddress>,
     /// Raft ids of the learners that are read replicas, and so are never promoted. May include
-    /// this node. Empty for versions before 0.6.0.
-    #[serde(default)]
+    /// this node.
     pub read_replicas: Vec<u64>,
     /// True if the node was started with `-non-voter`. A node that was a voter before stays one.
-    #[serde(default)]
     pub non_voter: bool,
     /// True during joint consensus: a membership change is in progress and needs majorities of both
     /// the old and the new voters (Raft, section 6).
-    #[serde(default)]
     pub joint: bool,
-    /// The cluster's data format. From 4 on it has leases and keys with a leading slash, and from
-    /// 5 on binary and long keys. Version 0.2.0 reports none, and has format 3.
-    #[serde(default)]
+    /// The cluster's data format.
     pub format: Option<u8>,
     /// The highest data format that this node's program can write.
-    #[serde(default)]
     pub highest_format: Option<u8>,
     /// Number of leases.
-    #[serde(default)]
     pub leases: u64,
     /// Address of this node's etcd API, `host:port`; null without `-etcd-addr`.
-    #[serde(default)]
     pub etcd: Option<String>,
     /// Nodes of other clusters that tried to connect to this node, newest first.
-    #[serde(default)]
     pub foreign_peers: Vec<ForeignPeer>,
-    /// The strangers that keep calling this node, at most 16. Absent if there is none, and for
-    /// versions before 0.8.0.
+    /// The strangers that keep calling this node, at most 16. Absent if there is none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub strangers: Vec<Stranger>,
     pub watchers: u64,
@@ -266,55 +248,35 @@ pub struct NodeStatus {
     /// Build id of the dashboard that this node serves; `none` if it has no dashboard.
     pub ui_build: String,
     /// True if the node was started with `-read-only` and refuses writes from its clients.
-    #[serde(default)]
     pub read_only: bool,
-    /// The node's `-round-trip` setting. 0 for older versions, which always use 50.
-    #[serde(default)]
+    /// The node's `-round-trip` setting.
     pub round_trip_ms: u64,
     /// The disk of the data directory; null if the node writes nothing to disk.
-    #[serde(default)]
     pub disk: Option<DiskStatus>,
-    /// Null for older versions, which have no memory limit.
-    #[serde(default)]
-    pub memory: Option<MemoryStatus>,
-    /// The multi-master keys on this node. Null for older versions.
-    #[serde(default)]
+    pub memory: MemoryStatus,
+    /// The multi-master keys on this node; null until the node has started them.
     pub multi: Option<super::multi::MultiSummary>,
-    /// The scheduled backups of this node. Null if it has none, and for older versions.
-    #[serde(default)]
+    /// The scheduled backups of this node. Null if it has none.
     pub backup: Option<super::backup::BackupStatus>,
-    /// Duration of the latest sync of this node's log, in microseconds. Null before the first sync,
-    /// and for older versions.
-    #[serde(default)]
+    /// Duration of the latest sync of this node's log, in microseconds. Null before the first sync.
     pub last_sync_us: Option<u64>,
     /// The longest recent or running sync of this node's log. Null unless one took at least 250 ms.
-    #[serde(default)]
     pub slow_sync_ms: Option<u64>,
     /// How long a sync of this node's log, or applying the log, has made no progress. Null unless
     /// that has lasted several seconds.
-    #[serde(default)]
     pub disk_stalled_ms: Option<u64>,
-    /// Whether the node requires TLS and tokens. Null for older versions, which support neither.
-    #[serde(default)]
-    pub security: Option<super::access::SecurityMode>,
+    /// Whether the node requires TLS and tokens.
+    pub security: super::access::SecurityMode,
     /// The public ID of the node's secret; null if the node has no secret.
-    #[serde(default)]
     pub secret_id: Option<String>,
-    /// The IDs of all secrets that the node trusts; the first one signs. Empty without a secret,
-    /// and for older versions.
-    #[serde(default)]
+    /// The IDs of all secrets that the node trusts; the first one signs. Empty without a secret.
     pub secret_ids: Vec<String>,
-    /// Why the node does not use the present files of `-tls-cert` and `-tls-key`. Null otherwise,
-    /// and for versions before 0.6.0.
-    #[serde(default)]
+    /// Why the node does not use the present files of `-tls-cert` and `-tls-key`. Null otherwise.
     pub certificate_error: Option<String>,
-    /// When the certificate of `-tls-cert` that clients see is valid. Null if they see none, and for
-    /// versions before 0.8.0.
-    #[serde(default)]
+    /// When the certificate of `-tls-cert` that clients see is valid. Null if they see none.
     pub certificate: Option<CertificateValidity>,
     /// Set after this node has healed from its peers, until its old files are removed. Null
-    /// otherwise, and for versions before 0.6.0.
-    #[serde(default)]
+    /// otherwise.
     pub healed: Option<HealingStatus>,
     /// True if the node belongs to a `conclave demo` whose terminal takes keys, such as `k`.
     #[serde(default)]
@@ -338,7 +300,7 @@ impl NodeStatus {
         self.read_replicas.contains(&self.id)
     }
 
-    /// Returns Raft's leader, working or not, from the status of any version.
+    /// Returns Raft's leader, working or not.
     #[must_use]
     pub fn known_leader(&self) -> Option<&str> {
         self.leader.as_deref().or(self.raft_leader.as_deref())
@@ -368,8 +330,7 @@ pub struct HealingStatus {
     /// The old files have committed writes which the cluster lacks. `conclave recover` reads them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ahead: bool,
-    /// What to do with the old files, with the commands for this node's machine. Absent for
-    /// versions before 0.7.0.
+    /// What to do with the old files, with the commands for this node's machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
 }
@@ -452,13 +413,15 @@ pub struct MemberStatus {
     pub role: Option<Role>,
     /// True for a learner that runs with `-non-voter`, and so is never promoted. An unreachable
     /// member has its last known value.
-    #[serde(default)]
     pub read_replica: bool,
     pub reachable: bool,
     pub state: MemberState,
     pub status: Option<NodeStatus>,
-    /// Why `status` is null.
+    /// Why `status` is null, in words.
     pub error: Option<String>,
+    /// Why `status` is null. Absent if no cause describes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
     /// Time since this node's last contact with the member; null if there was none.
     pub last_heard_ms: Option<u64>,
 }

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::cause::Cause;
+
 /// Whether the request that failed has changed the replicated state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -231,6 +233,9 @@ pub struct Problem {
     pub detail: String,
     /// The stable error code for clients to match on.
     pub code: ErrorCode,
+    /// Which case of `starting` or `name_in_use` this is. Absent if no cause describes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
     /// Whether the request has changed anything.
     pub applied: Applied,
     /// The request id. Use it to look up the outcome or to search the logs.
@@ -287,6 +292,7 @@ impl Problem {
             status: code.status(),
             detail,
             code,
+            cause: None,
             applied: code.applied(),
             request_id: None,
             leader: None,

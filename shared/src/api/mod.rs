@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod backup;
+pub mod cause;
 pub mod cluster;
 pub mod compat;
 pub mod error;

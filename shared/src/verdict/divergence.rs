@@ -1,13 +1,13 @@
 //! The verdict on members whose states differ at the same log index.
 
-use super::{HealthVerdict, MemberViews, ProblemKind, Tone, listed};
+use super::{HealthVerdict, MemberViews, ProblemKind, Statement, Tone, listed};
 use crate::api::cluster::{ClusterStatus, MemberStatus, NodeStatus};
 
 /// Returns the names of the members whose data may be wrong: those that differ from a majority, or
 /// else all that differ from another member.
 #[must_use]
 pub fn differing_members<'a>(status: &'a NodeStatus, cluster: &'a ClusterStatus) -> Vec<&'a str> {
-    let members = MemberViews { status, cluster };
+    let members = MemberViews::of(status, cluster);
     let diverged = members.diverged();
     if diverged.is_empty() {
         members.differing()
@@ -22,20 +22,20 @@ impl<'a> MemberViews<'a> {
         let Some(divergence) = self.divergence() else {
             return other;
         };
-        let (mut first, second) = match other.kind {
+        let (mut first, mut second) = match other.kind {
             "healthy" => return divergence,
             "degraded" => (divergence, other),
             _ => (other, divergence),
         };
         first.tone = Tone::Danger;
-        first.headline = format!("{} {}", first.headline, second.headline);
-        first.advice = format!("{} {}", first.advice, second.advice);
+        first.findings.append(&mut second.findings);
+        first.steps.append(&mut second.steps);
         first
     }
 
     fn divergence(self) -> Option<HealthVerdict> {
         let verdict =
-            |headline| HealthVerdict::new("diverged", Tone::Danger, "Replicas differ", headline);
+            |problem| HealthVerdict::new("diverged", Tone::Danger, "Replicas differ", problem);
         let diverged = self.diverged();
         if !diverged.is_empty() {
             let names = listed(&diverged, "and");
@@ -44,7 +44,7 @@ impl<'a> MemberViews<'a> {
                 &format!(
                     "Requests to {names} are refused, and earlier answers may have been wrong."
                 ),
-                &words.advice,
+                words.advice,
             ));
         }
         let differing = self.differing();
@@ -52,11 +52,11 @@ impl<'a> MemberViews<'a> {
             return None;
         }
         let names = listed(&differing, "and");
-        let headline = format!("The data differs between {names}. No majority is known to agree.");
-        Some(verdict(headline).advising(
-            "Requests are served, but answers may be wrong.",
-            "If this lasts with all voters up, copy every data directory before you replace a node.",
-        ))
+        let problem = Statement::problem(&format!("The data differs between {names}."))
+            .noting("No majority is known to agree.");
+        let step = "If this lasts with all voters up, copy every data directory before you replace a node.";
+        let works = "Requests are served, but answers may be wrong.";
+        Some(verdict(problem).advising(works, Statement::step(step)))
     }
 
     fn diverged(self) -> Vec<&'a str> {

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::tests::{first, leaderless, status, verdict, view};
 use super::*;
+use crate::api::cause::Cause;
 
 /// Returns three healthy members, after these fields were set in the status of `node1`.
 fn with_fields(fields: &Value) -> Vec<NodeStatus> {
@@ -16,12 +17,13 @@ fn with_fields(fields: &Value) -> Vec<NodeStatus> {
     all
 }
 
-/// The verdict of `own`, which gets these errors from the members with these ids.
-fn with_errors(reached: &[NodeStatus], errors: &[(u64, &str)]) -> HealthVerdict {
+/// The verdict of the first of `reached`, which has these causes for the members with these ids.
+fn with_causes(reached: &[NodeStatus], causes: &[(u64, Cause)]) -> HealthVerdict {
     let mut cluster = view(reached);
     for member in &mut cluster.members {
-        let error = errors.iter().find(|(id, _)| *id == member.address.id);
-        member.error = error.map(|(_, error)| format!("not sent: {error}"));
+        let cause = causes.iter().find(|(id, _)| *id == member.address.id);
+        member.cause = cause.map(|(_, cause)| *cause);
+        member.error = cause.map(|_| "why".to_owned());
     }
     HealthVerdict::of(&reached[0], &cluster, &[])
 }
@@ -79,10 +81,10 @@ fn no_verdict_is_healthy_while_a_member_needs_a_person() {
         assert_eq!((problem.id, problem.kind), (1, kind));
         let found = verdict(&all, &[]);
         assert_eq!((found.kind, found.tone), ("degraded", Tone::Warn));
-        assert!(!found.headline.contains("Healthy"), "{found:?}");
-        assert_eq!(found.headline.contains("1 may fail"), !costs_a_vote);
-        assert_eq!(found.advice, problem.advice);
-        let shown = format!("{} {}", found.headline, found.details.join(" "));
+        assert!(!found.headline().contains("Healthy"), "{found:?}");
+        assert_eq!(found.headline().contains("1 may fail"), !costs_a_vote);
+        assert_eq!(found.advice(), problem.advice);
+        let shown = format!("{} {}", found.headline(), found.details.join(" "));
         assert_eq!(shown.matches(&problem.cause).count(), 1, "{found:?}");
     }
 }
@@ -108,7 +110,7 @@ fn a_problem_that_needs_no_person_is_only_a_detail() {
 
 #[test]
 fn writes_which_the_cluster_lacks_are_not_blamed_on_the_disk() {
-    let advice = |ahead| verdict(&with_fields(&healed(ahead)), &[]).advice;
+    let advice = |ahead| verdict(&with_fields(&healed(ahead)), &[]).advice();
     assert!(advice(false).starts_with("Check the disk of node1"));
     assert!(advice(true).starts_with("Keep the old files of node1"));
 }
@@ -119,7 +121,8 @@ fn a_learner_does_not_answer_for_the_dead_voter_of_its_name() {
     let mut learner = all[2].members[2].clone();
     (learner.id, learner.voter) = (7, false);
     (all[2].id, all[2].role) = (7, Role::Learner);
-    let progress = json!({"node": "node2", "id": 7, "match_index": 0, "last_ack_ms": 5});
+    let progress = json!({"node": "node2", "id": 7, "match_index": 0, "last_ack_ms": 5,
+        "silent_ms": 5, "behind": false});
     all[0].followers = vec![serde_json::from_value(progress).unwrap()];
     for status in &mut all {
         status.members.push(learner.clone());
@@ -127,7 +130,7 @@ fn a_learner_does_not_answer_for_the_dead_voter_of_its_name() {
     for _ in 0..3 {
         all.rotate_left(1);
         assert_eq!(
-            verdict(&all, &[]).headline,
+            verdict(&all, &[]).headline(),
             "node2 has rejoined under a new id, and does not vote yet. One more failure stops \
              all writes."
         );
@@ -135,29 +138,53 @@ fn a_learner_does_not_answer_for_the_dead_voter_of_its_name() {
 }
 
 #[test]
-fn the_error_of_a_member_decides_the_advice() {
-    let other = "`node2` is a member of cluster a, but `node0` is a member of cluster b";
-    for (error, label, detail) in [
-        ("Connection refused", "node2 is down", "Connection refused."),
-        ("timed out", "node2 is down", "frozen or powered off."),
-        (HEALING, "Healing", "as a new member."),
-        (other, "Other cluster", "of cluster b."),
+fn the_cause_of_an_absence_decides_the_advice() {
+    let silent = " It may be cut off, frozen or powered off.";
+    for (cause, label, hint) in [
+        (Cause::PortClosed, "node2 is down", ""),
+        (Cause::NoResponse, "node2 is down", silent),
+        (Cause::Healing, "Healing", ""),
+        (Cause::Joining, "Healing", ""),
+        (Cause::OtherCluster, "Other cluster", ""),
+        (Cause::OtherSecret, "Secrets differ", ""),
     ] {
-        let found = with_errors(&first(2, 3), &[(2, error)]);
+        let found = with_causes(&first(2, 3), &[(2, cause)]);
         assert_eq!(found.label, label);
-        assert_eq!(found.advice.starts_with("Start"), label == "node2 is down");
-        assert!(found.details[0].starts_with("node2 is unreachable: "));
-        assert!(found.details[0].ends_with(detail), "{found:?}");
+        assert_eq!(
+            found.advice().starts_with("Start"),
+            label == "node2 is down"
+        );
+        assert_eq!(found.details, [format!("node2 is unreachable: why.{hint}")]);
+    }
+}
+
+#[test]
+fn without_a_known_cause_a_member_is_down_whatever_its_error_says() {
+    let reached = first(2, 3);
+    for cause in [None, Some("of_a_later_version")] {
+        let mut cluster = json!(view(&reached));
+        let member = &mut cluster["members"][0];
+        member["error"] = json!("it has another secret");
+        if let Some(cause) = cause {
+            member["cause"] = json!(cause);
+        }
+        let cluster: ClusterStatus = serde_json::from_value(cluster).unwrap();
+        let found = HealthVerdict::of(&reached[0], &cluster, &[]);
+        assert_eq!(found.label, "node2 is down");
+        assert_eq!(
+            found.details,
+            ["node2 is unreachable: it has another secret."]
+        );
     }
 }
 
 #[test]
 fn recovery_is_named_only_if_a_majority_has_lost_its_data() {
     let alone = [leaderless(status(0, 3))];
-    let advice = with_errors(&alone, &[(1, HEALING), (2, HEALING)]).advice;
+    let advice = with_causes(&alone, &[(1, Cause::Healing), (2, Cause::Healing)]).advice();
     let volumes = advice.find("volumes are mounted").unwrap();
     assert!(advice.find("recover --dry-run").unwrap() > volumes);
-    let advice = with_errors(&alone, &[(1, HEALING), (2, "Connection refused")]).advice;
+    let advice = with_causes(&alone, &[(1, Cause::Healing), (2, Cause::PortClosed)]).advice();
     assert!(advice.starts_with("Start node2. "), "{advice}");
 }
 
@@ -173,12 +200,12 @@ fn a_loopback_raft_address_is_named_only_beside_others() {
     assert_eq!(with(["localhost", "127.0.0.2", "[::1]"]).label, "Healthy");
     let found = with(["localhost", "10.0.0.2", "n3"]);
     assert_eq!(found.tone, Tone::Warn);
-    assert!(found.advice.contains("node0 with a -raddr"), "{found:?}");
+    assert!(found.advice().contains("node0 with a -raddr"), "{found:?}");
 }
 
 #[test]
 fn a_node_without_a_list_of_members_is_not_told_to_recover() {
-    let advice = verdict(&[leaderless(status(1, 0))], &[]).advice;
+    let advice = verdict(&[leaderless(status(1, 0))], &[]).advice();
     assert!(
         advice.starts_with("node1 has not received the list"),
         "{advice}"
@@ -193,7 +220,7 @@ fn a_certificate_is_a_problem_while_it_is_invalid_or_near_its_end() {
         let mut all = with_fields(&json!({"certificate": validity}));
         all.iter_mut().for_each(|it| it.now_ms = now);
         let problem = member_problems(&all[0], &view(&all)).pop();
-        let is_healthy = verdict(&all, &[]).headline.starts_with("Healthy");
+        let is_healthy = verdict(&all, &[]).headline().starts_with("Healthy");
         assert_eq!(is_healthy, problem.is_none());
         problem.map(|it| it.cause.replace("The certificate of node1 ", ""))
     };
@@ -229,9 +256,12 @@ fn a_stranger_that_calls_one_member_is_in_the_verdict_of_every_member() {
             all.rotate_left(1);
             let found = verdict(&all, &[]);
             assert_eq!((found.kind, found.tone), ("degraded", Tone::Warn));
-            assert!(found.headline.starts_with("3 of 3 voters up"), "{found:?}");
-            assert!(found.headline.contains(expected), "{found:?}");
-            assert!(found.advice.contains("top and disable"), "{found:?}");
+            assert!(
+                found.headline().starts_with("3 of 3 voters up"),
+                "{found:?}"
+            );
+            assert!(found.headline().contains(expected), "{found:?}");
+            assert!(found.advice().contains("top and disable"), "{found:?}");
         }
     }
 }
@@ -239,7 +269,7 @@ fn a_stranger_that_calls_one_member_is_in_the_verdict_of_every_member() {
 #[test]
 fn a_failed_voter_comes_before_a_stranger() {
     let all = with_fields(&json!({"strangers": [stranger("name_in_use", "x:1", None)]}));
-    let headline = verdict(&all[..2], &[]).headline;
+    let headline = verdict(&all[..2], &[]).headline();
     assert!(headline.starts_with("node2 is down."), "{headline}");
     assert!(headline.contains("A second node at x:1"), "{headline}");
 }
@@ -247,7 +277,7 @@ fn a_failed_voter_comes_before_a_stranger() {
 #[test]
 fn strangers_are_named_once_and_never_by_the_members_address() {
     let headline = |strangers: Vec<Value>| {
-        verdict(&with_fields(&json!({"strangers": strangers})), &[]).headline
+        verdict(&with_fields(&json!({"strangers": strangers})), &[]).headline()
     };
     let named = |address, source| stranger("name_in_use", address, source);
     // The members of these tests have an empty address.
@@ -264,19 +294,19 @@ fn the_strangers_of_further_members_are_details() {
     let mut all = with_fields(&json!({"strangers": [stranger("other_cluster", "x:1", None)]}));
     all[2].strangers = all[1].strangers.clone();
     let found = verdict(&all, &[]);
-    assert!(found.headline.contains("lists node1"), "{found:?}");
-    assert!(found.advice.contains("node1 and node2"), "{found:?}");
+    assert!(found.headline().contains("lists node1"), "{found:?}");
+    assert!(found.advice().contains("node1 and node2"), "{found:?}");
     assert_eq!(found.details.len(), 1, "{found:?}");
     assert!(found.details[0].contains("x:1 lists node2"), "{found:?}");
 }
 
 #[test]
 fn the_old_cluster_is_told_of_a_recovery_with_or_without_its_majority() {
-    let other = "`node2` is a member of cluster a, but `node0` is a member of cluster b";
-    let advice = with_errors(&first(2, 3), &[(2, other)]).advice;
+    let other = Cause::OtherCluster;
+    let advice = with_causes(&first(2, 3), &[(2, other)]).advice();
     let recovered = advice.find("If node2 was recovered").unwrap();
     assert!(advice.find("conclave reset").unwrap() > recovered);
-    let advice = with_errors(&[leaderless(status(0, 3))], &[(2, other)]).advice;
+    let advice = with_causes(&[leaderless(status(0, 3))], &[(2, other)]).advice();
     assert!(advice.contains("if node2 was recovered"), "{advice}");
 }
 

@@ -1,6 +1,6 @@
 //! The kinds of a member's problems, and the sentences for each kind.
 
-use super::{HOW_TO_REJOIN, listed};
+use super::{HOW_TO_REJOIN, Reader, Statement, StatementKind, listed};
 
 /// A kind of problem. The verdict names the kinds in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,20 +46,21 @@ pub enum ProblemKind {
 #[derive(Debug)]
 pub(super) struct ProblemWords {
     pub(super) label: String,
-    pub(super) summary: String,
-    /// Empty if no person is needed.
-    pub(super) advice: String,
+    pub(super) summary: Statement,
+    /// Its text is empty if no person is needed.
+    pub(super) advice: Statement,
 }
 
 /// The label, the summary and the advice of each kind. `@` stands for the members' names, `#` for
-/// their number, `[one|several]` for words that depend on it, and `%` for [`HOW_TO_REJOIN`].
+/// their number, `[one|several]` for words that depend on it, `~` for [`Reader::down`], and `%` for
+/// [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
 const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
-    (ProblemKind::VoterDown, "[@ is|# nodes] down",
-        "@ [is|are] down.",
+    (ProblemKind::VoterDown, "[@ is|# nodes] ~",
+        "@ [is|are] ~.",
         "Start @, or check the network."),
     (ProblemKind::OtherSecret, "Secrets differ",
         "@ [refuses|refuse] connections.",
@@ -99,10 +100,10 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
         "A second node keeps asking to join as @.",
         "Stop and disable the service of the second node. If it is to replace @, stop and disable \
          the old machine instead. A further member needs a name of its own."),
-    (ProblemKind::LearnerDown, "Learner down",
+    (ProblemKind::LearnerDown, "Learner ~",
         "[Learner|Learners] @ [is|are] unreachable.",
         "Start or remove @."),
-    (ProblemKind::ReplicaDown, "Replica down",
+    (ProblemKind::ReplicaDown, "Replica ~",
         "Read [replica|replicas] @ [is|are] unreachable.",
         "Start or remove @."),
     (ProblemKind::MultiClosed, "Multi-master closed",
@@ -156,17 +157,36 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
 impl ProblemKind {
     /// Returns the sentences for the members with these names.
     pub(super) fn words(self, names: &[&str]) -> ProblemWords {
+        self.words_for(Reader::Terminal, names)
+    }
+
+    pub(super) fn words_for(self, reader: Reader, names: &[&str]) -> ProblemWords {
         let (_, label, summary, advice) = TEMPLATES[self as usize];
+        let statement = |kind, template: &str| {
+            // The sentences after a template's first are its note.
+            let end = template.find(". ").map_or(template.len(), |stop| stop + 1);
+            let (text, note) = template.split_at(end);
+            Statement::new(kind, &filled(text, reader, names)).noting(&filled(
+                note.trim_start(),
+                reader,
+                names,
+            ))
+        };
         ProblemWords {
-            label: filled(label, names),
-            summary: filled(summary, names),
-            advice: filled(advice, names),
+            label: filled(label, reader, names),
+            summary: statement(StatementKind::Members(self, None), summary),
+            advice: statement(StatementKind::Remedy(self), advice),
         }
+    }
+
+    /// Returns true for the problems that a node outside the cluster causes.
+    pub(super) const fn is_stranger(self) -> bool {
+        matches!(self, Self::Claimed | Self::NameWanted)
     }
 }
 
 /// Fills a template in one pass, because a name may contain any of its signs.
-fn filled(template: &str, names: &[&str]) -> String {
+fn filled(template: &str, reader: Reader, names: &[&str]) -> String {
     let is_several = names.len() > 1;
     let mut text = String::new();
     let mut is_skipping = false;
@@ -178,6 +198,7 @@ fn filled(template: &str, names: &[&str]) -> String {
             _ if is_skipping => {}
             '@' => text += &listed(names, "and"),
             '#' => text += &names.len().to_string(),
+            '~' => text += reader.down(),
             '%' => text += HOW_TO_REJOIN,
             _ => text.push(sign),
         }
@@ -203,6 +224,13 @@ mod tests {
         assert_eq!(one.label, "[a|#] is down");
         let two = ProblemKind::VoterDown.words(&["a", "b"]);
         assert_eq!(two.label, "2 nodes down");
-        assert_eq!(two.summary, "a and b are down.");
+        assert_eq!(two.summary.text, "a and b are down.");
+    }
+
+    #[test]
+    fn a_full_stop_in_a_name_ends_no_sentence() {
+        let advice = ProblemKind::LostData.words(&["db.example."]).advice;
+        assert_eq!(advice.text, "Wait for db.example. to heal.");
+        assert!(advice.note.starts_with("If this lasts"));
     }
 }

@@ -1,23 +1,10 @@
 //! Lists each member's problems. The verdict, `conclave status` and the dashboard all show this list.
 
-use super::{MemberViews, ProblemKind, is_cut_off, secrets};
+use super::{MemberViews, ProblemKind, append_sentence, is_cut_off};
 use crate::address::is_loopback;
+use crate::api::cause::Cause;
 use crate::api::cluster::{ClusterStatus, DiskState, HealingStatus, MemberStatus, NodeStatus};
 
-/// The reason that a healing node gives to its peers and clients.
-pub const HEALING: &str = "it has lost data, and is rejoining as a new member";
-/// Parts of a member's `error` if its process runs without its data. Such a member reports no
-/// status, and released nodes give the cause only as text.
-const WITHOUT_DATA: [&str; 3] = [HEALING, "waiting to join a cluster", "has no cluster yet"];
-/// Parts of a member's `error` if nothing came back from its machine.
-const SILENCE: [&str; 4] = [
-    "no answer within",
-    "timed out",
-    "No route",
-    "is unreachable",
-];
-/// Part of a member's `error` if a node of another cluster has its address.
-const OTHER_CLUSTER: &str = "is a member of cluster";
 /// Time after which unsent multi-master changes are a problem, in milliseconds.
 const UNSENT_LIMIT_MS: u64 = 60_000;
 /// Largest difference of clocks that is not reported, in milliseconds. It exceeds the time of one poll.
@@ -41,25 +28,38 @@ pub struct MemberProblem {
     pub advice: String,
     /// True if the member is a voter that cannot help to commit writes.
     pub costs_a_vote: bool,
+    /// What is known beyond the summary of the kind.
+    pub(super) particulars: Option<String>,
+    /// What a stranger can do; empty for other problems.
+    pub(super) threat: String,
 }
 
 /// Returns the problems of all members, by kind and name. `status` is that of the node whose view
 /// `cluster` is.
 #[must_use]
 pub fn member_problems(status: &NodeStatus, cluster: &ClusterStatus) -> Vec<MemberProblem> {
-    let views = MemberViews { status, cluster };
+    let views = MemberViews::of(status, cluster);
     let mut problems: Vec<MemberProblem> = Vec::new();
     for member in &cluster.members {
         let node = &member.address.node;
-        for (kind, cause) in views.problems_of(member) {
-            let words = kind.words(&[node]);
+        for (kind, particulars) in views.problems_of(member) {
+            let (words, threat) = (kind.words(&[node]), views.threat(member, kind));
+            let mut cause = particulars.clone().unwrap_or_default();
+            // For these two kinds, the particulars say only that the member is unreachable.
+            if cause.is_empty() || matches!(kind, ProblemKind::LostData | ProblemKind::OtherCluster)
+            {
+                append_sentence(&mut cause, &words.summary.whole());
+            }
+            append_sentence(&mut cause, &threat);
             let problem = MemberProblem {
                 id: member.address.id,
                 node: node.clone(),
                 kind,
-                cause: cause.unwrap_or(words.summary),
-                advice: words.advice,
+                cause,
+                advice: words.advice.whole(),
                 costs_a_vote: member.address.voter && views.cannot_commit(member, kind),
+                particulars,
+                threat,
             };
             let at = problems.partition_point(|it| (it.kind, &it.node) < (kind, node));
             problems.insert(at, problem);
@@ -68,7 +68,7 @@ pub fn member_problems(status: &NodeStatus, cluster: &ClusterStatus) -> Vec<Memb
     problems
 }
 
-/// A kind of problem, and its cause if that says more than the kind's summary.
+/// A kind of problem, and its particulars if there is more to say than the kind's summary.
 type Finding = (ProblemKind, Option<String>);
 
 impl<'a> MemberViews<'a> {
@@ -105,45 +105,29 @@ impl<'a> MemberViews<'a> {
     /// Says why a member has given no status.
     fn absence(self, member: &'a MemberStatus) -> Finding {
         let node = &member.address.node;
-        let error = member.error.as_deref().map(|error| {
-            let prefixes = ["not sent: ", "no answer: ", "cannot connect: "];
-            prefixes.into_iter().fold(error, str::trim_start_matches)
-        });
-        let has = |part: &str| error.is_some_and(|error| error.contains(part));
-        let cause = error.map(|error| format!("{node} is unreachable: {error}."));
+        let error = member.error.as_ref();
+        let mut particulars = error.map(|error| format!("{node} is unreachable: {error}."));
         // The leader still reaches the member, so only one link is broken.
         if self.is_up(member) {
             let own = &self.status.node;
-            let cause = cause.unwrap_or_else(|| format!("{own} gets no status from {node}."));
-            return (ProblemKind::OneLink, Some(cause));
+            let text = particulars.unwrap_or_else(|| format!("{own} gets no status from {node}."));
+            return (ProblemKind::OneLink, Some(text));
         }
         if self.has_successor(member) {
             return (ProblemKind::Rejoining, None);
         }
-        let explained = |kind: ProblemKind| {
-            let summary = kind.words(&[node]).summary;
-            (kind, cause.as_ref().map(|it| format!("{it} {summary}")))
-        };
-        if WITHOUT_DATA.into_iter().any(has) {
-            return explained(ProblemKind::LostData);
+        if let (Some(text), Some(Cause::NoResponse)) = (&mut particulars, member.cause) {
+            append_sentence(text, "It may be cut off, frozen or powered off.");
         }
-        if error.is_some_and(secrets::is_refusal) {
-            return (ProblemKind::OtherSecret, cause);
-        }
-        if has(OTHER_CLUSTER) {
-            return explained(ProblemKind::OtherCluster);
-        }
-        let kind = match (member.address.voter, member.read_replica) {
-            (true, _) => ProblemKind::VoterDown,
-            (false, true) => ProblemKind::ReplicaDown,
-            (false, false) => ProblemKind::LearnerDown,
+        let kind = match member.cause {
+            Some(Cause::Healing | Cause::Joining) => ProblemKind::LostData,
+            Some(Cause::OtherSecret) => ProblemKind::OtherSecret,
+            Some(Cause::OtherCluster) => ProblemKind::OtherCluster,
+            _ if member.address.voter => ProblemKind::VoterDown,
+            _ if member.read_replica => ProblemKind::ReplicaDown,
+            _ => ProblemKind::LearnerDown,
         };
-        let hint = if SILENCE.into_iter().any(has) {
-            " It may be cut off, frozen or powered off."
-        } else {
-            ""
-        };
-        (kind, cause.map(|cause| cause + hint))
+        (kind, particulars)
     }
 
     /// Returns true if a later id of the member's name is up.

@@ -1,6 +1,6 @@
 //! The verdict on members that were started with different settings.
 
-use super::{HealthVerdict, MemberViews, listed};
+use super::{HealthVerdict, MemberViews, Statement, listed};
 use crate::api::cluster::{DEFAULT_ENV, NodeStatus};
 
 impl MemberViews<'_> {
@@ -14,14 +14,15 @@ impl MemberViews<'_> {
         self.compare(verdict, "-env", |it| {
             Some(if it.env.is_empty() { unset } else { &it.env }.to_owned())
         });
-        // Older versions report 0, and use 50 ms. A distant read replica has its own value.
+        // A distant read replica has its own value.
         self.compare(verdict, "-round-trip", |it| {
-            (!it.is_read_replica()).then(|| format!("{}ms", it.round_trip_ms.max(50)))
+            (!it.is_read_replica()).then(|| format!("{}ms", it.round_trip_ms))
         });
         // Serving etcd's API on only some nodes can be intended, so this is no warning.
         let without = self.reporting(&|it| it.etcd.is_none());
         if !without.is_empty() && !self.reporting(&|it| it.etcd.is_some()).is_empty() {
-            verdict.headline += &format!(" The etcd API is off on {without}.");
+            let text = format!("The etcd API is off on {without}.");
+            verdict.findings.push(Statement::problem(&text));
         }
     }
 
@@ -52,6 +53,10 @@ impl MemberViews<'_> {
         }
         let problem = format!("The setting {flag} is {}.", groups.join(", but "));
         let advice = format!("Give all nodes the same {flag}, one restart at a time.");
-        verdict.warn("Settings differ", &problem, &advice);
+        verdict.warn(
+            "Settings differ",
+            Statement::problem(&problem),
+            Statement::step(&advice),
+        );
     }
 }

@@ -36,8 +36,8 @@ impl<'a> MemberViews<'a> {
             "Writes may wait for a new leader."
         };
         let words = ProblemKind::DiskStalled.words(&self.names(&|it| self.is_stalled(it)));
-        let headline = format!("{} {effect}", words.summary);
-        let verdict = HealthVerdict::new("disk-stalled", Tone::Danger, &words.label, headline);
-        Some(verdict.advising("Stale reads work.", &words.advice))
+        let problem = words.summary.noting(effect);
+        let verdict = HealthVerdict::new("disk-stalled", Tone::Danger, &words.label, problem);
+        Some(verdict.advising("Stale reads work.", words.advice))
     }
 }

@@ -1,7 +1,7 @@
 //! The problems that strangers cause. Only the members that a stranger calls report it, so these
 //! problems come from the statuses of all members.
 
-use super::{MemberProblem, MemberViews, ProblemKind, listed};
+use super::{MemberProblem, MemberViews, ProblemKind, Statement, StatementKind, listed};
 use crate::api::cluster::{MemberStatus, Stranger, StrangerKind};
 
 /// Most strangers that one sentence names.
@@ -31,8 +31,7 @@ impl<'a> MemberViews<'a> {
             .filter(|it| it.source.is_some() || !has_source(&it.address))
             .map(|it| self.location(it));
         let cause = format!(
-            "A second node at {} keeps asking to join as {node}. The second node can replace {node} \
-             once {node} is unreachable for 10 s.",
+            "A second node at {} keeps asking to join as {node}.",
             enumerated(locations)?
         );
         Some((ProblemKind::NameWanted, cause))
@@ -43,16 +42,28 @@ impl<'a> MemberViews<'a> {
         let status = self.status_of(member)?;
         let strangers = status.strangers.iter();
         let claiming = strangers.filter(|it| it.kind == StrangerKind::OtherCluster);
-        let mut cause = format!(
+        let cause = format!(
             "Another cluster at {} lists {} as its member.",
             enumerated(claiming.map(|it| self.location(it)))?,
             member.address.node
         );
-        // A suspended node grants no lock.
-        if status.suspended.is_none() {
-            cause += " Both clusters may grant the same lock.";
-        }
         Some((ProblemKind::Claimed, cause))
+    }
+
+    /// Says what the strangers of a problem can do. Empty for the other kinds of problems.
+    pub(super) fn threat(self, member: &'a MemberStatus, kind: ProblemKind) -> String {
+        let node = &member.address.node;
+        // A suspended node grants no lock.
+        let serves = self
+            .status_of(member)
+            .is_some_and(|it| it.suspended.is_none());
+        match kind {
+            ProblemKind::NameWanted => {
+                format!("The second node can replace {node} once {node} is unreachable for 10 s.")
+            }
+            ProblemKind::Claimed if serves => "Both clusters may grant the same lock.".to_owned(),
+            _ => String::new(),
+        }
     }
 
     /// Says where to find a stranger. A clone or a replaced machine may advertise a member's address,
@@ -73,10 +84,13 @@ impl<'a> MemberViews<'a> {
     }
 }
 
-/// Returns the headline for a problem with strangers. Unlike the kind's summary, it names addresses.
-pub(super) fn headline(problem: &MemberProblem) -> Option<&str> {
-    let is_stranger = matches!(problem.kind, ProblemKind::Claimed | ProblemKind::NameWanted);
-    is_stranger.then_some(problem.cause.as_str())
+/// Returns the finding for a problem with strangers. Unlike the kind's summary, it names addresses.
+pub(super) fn finding(problem: &MemberProblem) -> Option<Statement> {
+    if !problem.kind.is_stranger() {
+        return None;
+    }
+    let kind = StatementKind::Members(problem.kind, Some(problem.id));
+    Some(Statement::new(kind, problem.particulars.as_ref()?).noting(&problem.threat))
 }
 
 /// Joins the distinct locations in sorted order. Returns `None` if there is none.

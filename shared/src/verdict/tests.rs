@@ -10,7 +10,7 @@ use crate::api::cluster::{DiskStatus, MemoryStatus, StateComparison};
 pub(super) fn status(at: u64, voters: u64) -> NodeStatus {
     let member =
         |n| json!({"node": format!("node{n}"), "id": n, "http": "", "raft": "", "voter": true});
-    let status = json!({
+    let mut status = json!({
         "node": format!("node{at}"), "id": at, "cluster_id": "", "env": "", "term": 2,
         "role": if at == 0 { "leader" } else { "follower" }, "leader": "node0",
         "last_log_index": 0, "commit_index": 0, "applied_index": 0, "snapshot_index": 0,
@@ -19,6 +19,16 @@ pub(super) fn status(at: u64, voters: u64) -> NodeStatus {
         "members": (0..voters).map(member).collect::<Vec<_>>(), "watchers": 0, "locks": 0,
         "keys": 0, "bytes": 0, "uptime_ms": 0, "version": "", "ui_build": "", "now_ms": 0,
     });
+    // One `json!` with all fields would exceed the compiler's recursion limit.
+    let more = json!({
+        "awaiting_data": false, "behind": false, "oldest_revision": 0, "state_comparisons": [],
+        "diverged": [], "read_replicas": [], "non_voter": false, "joint": false, "leases": 0,
+        "foreign_peers": [], "read_only": false, "round_trip_ms": 50, "security": "open",
+        "secret_ids": [], "memory": MemoryStatus::default(),
+    });
+    for (name, value) in more.as_object().unwrap() {
+        status[name] = value.clone();
+    }
     serde_json::from_value(status).unwrap()
 }
 
@@ -79,7 +89,7 @@ fn a_working_cluster_names_its_failure_tolerance() {
         ),
     ] {
         let found = verdict(&first(up, voters), &[]);
-        assert_eq!((&*found.headline, &*found.advice), (headline, advice));
+        assert_eq!((&*found.headline(), &*found.advice()), (headline, advice));
     }
 }
 
@@ -89,19 +99,19 @@ fn a_lost_majority_names_the_nodes_to_start_and_the_other_explanation() {
     assert_eq!((found.kind, found.tone), ("no-quorum", Tone::Danger));
     assert!(
         found
-            .advice
+            .advice()
             .starts_with("Start node1 or node2. One is enough. If the other")
     );
     let found = verdict(&[leaderless(status(0, 5))], &[]);
     assert!(
         found
-            .advice
+            .advice()
             .starts_with("Start 2 of node1, node2, node3 and node4.")
     );
     let found = verdict(&[leaderless(status(0, 3))], &[&leaderless(status(1, 3))]);
     assert!(
         found
-            .advice
+            .advice()
             .starts_with("node0 cannot reach node1, although it is running.")
     );
 }
@@ -114,8 +124,8 @@ fn a_cut_off_leader_is_not_the_leader() {
     new.term += 1;
     let found = verdict(&[old], &[&new]);
     assert_eq!(
-        found.headline,
-        "node0 is cut off. node1 is the leader, the cluster works."
+        found.headline(),
+        "node0 is cut off. node1 is the leader, and the cluster works."
     );
     assert_eq!(
         verdict(&[leaderless(status(1, 3)), status(2, 3)], &[]).kind,
@@ -139,10 +149,10 @@ fn disks_memory_and_stalled_commits_are_seen_from_a_follower() {
         });
     };
     assert_eq!(
-        with(0, &low).headline,
+        with(0, &low).headline(),
         "Writes are refused: no disk space on node0."
     );
-    assert_eq!(with(1, &low).advice, "Free disk space on node1.");
+    assert_eq!(with(1, &low).advice(), "Free disk space on node1.");
     assert_eq!(with(1, &low).tone, Tone::Warn);
     assert_eq!(
         with(0, &|it| it.commit_stalled_ms = Some(4_000)).kind,
@@ -150,19 +160,19 @@ fn disks_memory_and_stalled_commits_are_seen_from_a_follower() {
     );
     let memory = |used_bytes: u64| {
         with(0, &|status| {
-            status.memory = Some(MemoryStatus {
+            status.memory = MemoryStatus {
                 limit_bytes: None,
                 used_bytes,
                 capacity_bytes: Some(100),
                 limited_by: Some("node1".to_owned()),
                 full: used_bytes >= 100,
-            });
+            };
         })
     };
     assert_eq!(memory(89).tone, Tone::Calm);
     assert_eq!(memory(90).label, "Low memory");
     assert_eq!(
-        memory(100).advice,
+        memory(100).advice(),
         "Delete keys, or raise -memory-limit on node1."
     );
 }
@@ -174,7 +184,7 @@ fn a_stalled_disk_counts_as_a_failure() {
             reached[*at].disk_stalled_ms = Some(6_000);
         }
         let found = verdict(&reached, &[]);
-        format!("{}: {}", found.tone.as_str(), found.headline)
+        format!("{}: {}", found.tone.as_str(), found.headline())
     };
     assert_eq!(
         with(first(5, 5), &[1]),
@@ -202,6 +212,15 @@ fn a_stalled_disk_counts_as_a_failure() {
 }
 
 #[test]
+fn a_verdict_that_doubts_writes_does_not_say_that_they_work() {
+    let mut all = first(3, 3);
+    (all[1].behind, all[2].behind) = (true, true);
+    let found = verdict(&all, &[]);
+    assert!(found.headline().ends_with("Writes may be slow or fail."));
+    assert_eq!(found.works, "");
+}
+
+#[test]
 fn a_difference_is_shown_while_both_nodes_are_members() {
     let with = |up, id, diverged: &[u64]| {
         let mut reached = first(up, 3);
@@ -213,7 +232,7 @@ fn a_difference_is_shown_while_both_nodes_are_members() {
             equal: false,
         }];
         let found = verdict(&reached, &[]);
-        format!("{}: {}", found.kind, found.headline)
+        format!("{}: {}", found.kind, found.headline())
     };
     let named = "diverged: The data on node2 differs from the majority's.";
     assert_eq!(with(3, 2, &[2]), named);
@@ -231,13 +250,12 @@ fn a_difference_is_shown_while_both_nodes_are_members() {
 #[test]
 fn different_settings_are_named_and_are_no_danger() {
     let mut nodes = first(3, 3);
-    nodes[0].round_trip_ms = 50;
     nodes[0].etcd = Some("localhost:2379".to_owned());
     let found = verdict(&nodes, &[]);
     assert_eq!(found.tone, Tone::Calm);
     assert!(
         found
-            .headline
+            .headline()
             .ends_with("The etcd API is off on node1 and node2.")
     );
 
@@ -245,7 +263,7 @@ fn different_settings_are_named_and_are_no_danger() {
     let found = verdict(&nodes, &[]);
     assert_eq!((found.kind, found.tone), ("degraded", Tone::Warn));
     assert_eq!(
-        found.headline,
+        found.headline(),
         "3 of 3 voters up, 1 may fail. The setting -round-trip is 200ms on node2, but 50ms on \
          node0 and node1."
     );
@@ -253,7 +271,7 @@ fn different_settings_are_named_and_are_no_danger() {
     nodes[1].env = "prod".to_owned();
     let found = verdict(&nodes[..2], &[]);
     assert_eq!(found.label, "node2 is down");
-    assert!(found.headline.contains("-env is prod on node1"));
+    assert!(found.headline().contains("-env is prod on node1"));
 }
 
 #[test]
@@ -262,7 +280,7 @@ fn no_environment_equals_the_default_one() {
     nodes[0].env = "dev".to_owned();
     assert_eq!(verdict(&nodes, &[]).tone, Tone::Calm);
     nodes[0].env = "prod".to_owned();
-    let headline = verdict(&nodes, &[]).headline;
+    let headline = verdict(&nodes, &[]).headline();
     assert!(headline.ends_with("-env is not set on node1 and node2, but prod on node0."));
 }
 
@@ -272,7 +290,11 @@ fn with_secrets(mode: SecurityMode, secrets: [&str; 3]) -> Vec<NodeStatus> {
     for (node, ids) in nodes.iter_mut().zip(secrets) {
         node.secret_ids = ids.chars().map(String::from).collect();
         node.secret_id = node.secret_ids.first().cloned();
-        node.security = node.secret_id.as_ref().map(|_| mode);
+        node.security = if ids.is_empty() {
+            SecurityMode::Open
+        } else {
+            mode
+        };
     }
     nodes
 }
@@ -293,9 +315,6 @@ fn only_an_untrusted_signing_secret_is_a_danger() {
         let found = verdict(&with_secrets(mode, secrets), &[]);
         assert_eq!(found.tone, tone, "{secrets:?}: {found:?}");
     }
-    let mut older = with_secrets(Secured, ["a"; 3]);
-    older[1].secret_ids.clear();
-    assert_eq!(verdict(&older, &[]).kind, "healthy");
 }
 
 #[test]
@@ -306,7 +325,7 @@ fn two_leaders_are_a_failure_only_within_one_term() {
     for seen in [verdict(&all, &[]), verdict(&alone, &[&all[1]])] {
         assert_eq!(seen.tone, Tone::Danger);
         assert_eq!(
-            seen.headline,
+            seen.headline(),
             "Two leaders: node0 and node1 both lead term 2."
         );
     }
@@ -331,13 +350,13 @@ fn a_dead_read_replica_is_reported_and_is_no_danger() {
     let up = "3 of 3 voters up, 1 may fail.";
     let mut all = with_replicas(5);
     all[4].round_trip_ms = 300;
-    assert_eq!(verdict(&all, &[]).headline, format!("Healthy: {up}"));
+    assert_eq!(verdict(&all, &[]).headline(), format!("Healthy: {up}"));
     for (count, problem) in [
         (4, "Read replica node4 is unreachable."),
         (3, "Read replicas node3 and node4 are unreachable."),
     ] {
         let verdict = verdict(&all[..count], &[]);
-        assert_eq!(verdict.headline, format!("{up} {problem}"));
+        assert_eq!(verdict.headline(), format!("{up} {problem}"));
         assert_eq!(verdict.tone, Tone::Warn);
     }
 }
@@ -357,7 +376,7 @@ fn the_disk_of_a_read_replica_never_stops_writes() {
     let verdict = verdict(&all, &[]);
     assert_eq!(verdict.tone, Tone::Warn);
     assert_eq!(
-        verdict.headline,
+        verdict.headline(),
         "No disk space on node2 and node4. One more failure stops all writes. The disk of node3 \
          is stalled."
     );
@@ -368,7 +387,7 @@ fn a_voter_with_the_flag_is_told_how_to_become_a_read_replica() {
     let mut all = first(3, 3);
     all[1].non_voter = true;
     assert_eq!(
-        verdict(&all, &[]).advice,
+        verdict(&all, &[]).advice(),
         "To make node1 a read replica, remove it and stop it. Run conclave reset on its data \
          directory, which keeps the folder `multi`, and start it with -join. If another machine \
          now has its name, reset it with a new --id."

@@ -34,7 +34,7 @@ pub(super) async fn ask_node() -> NodeCondition {
             problem: Some(problem),
             ..
         }) if problem.code == ErrorCode::Starting => {
-            NodeCondition::Dataless(of_starting(&problem.detail))
+            NodeCondition::Dataless(of_starting(problem.cause, &problem.detail))
         }
         Err(_) => NodeCondition::Unknown,
     }

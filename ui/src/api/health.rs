@@ -14,7 +14,7 @@ use crate::{
         connection::StreamStatus,
         live::{
             recovery::{HealthSample, Recovery},
-            trouble::{ELECTION_MS, PageView, as_unreachable, caught_up, copy_age_ms, is_lost},
+            trouble::{ELECTION_MS, PageView, caught_up, copy_age_ms, is_lost},
         },
     },
 };
@@ -69,7 +69,7 @@ impl Health {
         let health = Self {
             verdict: Memo::new(move |_| {
                 let of_view = || with_view(live, probes, |view| view.verdict());
-                live.diagnosis.get().or_else(of_view).map(as_unreachable)
+                live.diagnosis.get().or_else(of_view)
             }),
             is_stale: Memo::new(move |_| is_in_doubt.get() && !is_electing.get()),
             is_electing,
@@ -115,7 +115,7 @@ impl Health {
     pub(crate) fn trouble(self) -> Option<HealthVerdict> {
         self.verdict
             .get()
-            .filter(|it| !it.advice.is_empty() && !self.is_electing.get())
+            .filter(|it| !it.steps.is_empty() && !self.is_electing.get())
     }
 
     fn follow_recovery(self, live: Live, mut recovery: Recovery) -> Recovery {

@@ -405,9 +405,7 @@ impl Live {
 
     fn set_status(self, status: NodeStatus) {
         let token = Login::of_tab().token;
-        if matches!(status.security, None | Some(SecurityMode::Open))
-            && token.with_untracked(Option::is_some)
-        {
+        if status.security == SecurityMode::Open && token.with_untracked(Option::is_some) {
             // The node was restarted without its secret.
             token.set(None);
         }

@@ -109,12 +109,11 @@ impl MemberView {
     /// Describes how much more memory keys may take within the member's own limit.
     #[must_use]
     pub fn memory_text(&self) -> String {
-        let status = self.current_status();
-        let Some(memory) = status.and_then(|it| it.memory.as_ref()) else {
+        let Some(status) = self.current_status() else {
             return UNKNOWN.to_owned();
         };
-        match status.and_then(own_capacity) {
-            Some(bytes) => size(bytes.saturating_sub(memory.used_bytes)),
+        match own_capacity(status) {
+            Some(bytes) => size(bytes.saturating_sub(status.memory.used_bytes)),
             None => "No limit".to_owned(),
         }
     }

@@ -1,4 +1,4 @@
-//! Splits the node's messages into sentences, and finds the commands and flags in them.
+//! Finds the commands and flags in the node's messages.
 
 /// The commands that messages name without backticks, the longest form first.
 const COMMANDS: [&str; 4] = [
@@ -7,27 +7,6 @@ const COMMANDS: [&str; 4] = [
     "conclave reset",
     "conclave doctor",
 ];
-
-/// Splits a text after each full stop. A full stop within one of the `names` ends no sentence.
-#[must_use]
-pub fn sentences<'a>(text: &'a str, names: &[&str]) -> Vec<&'a str> {
-    let is_in_name = |stop: usize| {
-        names.iter().any(|name| {
-            let mut places = text.match_indices(name);
-            places.any(|(start, _)| (start..start + name.len()).contains(&stop))
-        })
-    };
-    let (mut all, mut start) = (Vec::new(), 0);
-    for (stop, _) in text.match_indices(". ") {
-        if !is_in_name(stop) {
-            all.push(&text[start..=stop]);
-            start = stop + 2;
-        }
-    }
-    all.push(&text[start..]);
-    all.retain(|it| !it.is_empty());
-    all
-}
 
 /// How a piece of a message is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,18 +66,6 @@ mod tests {
             PieceKind::Unbroken => format!("[{piece}]"),
         };
         pieces(text).into_iter().map(mark).collect()
-    }
-
-    #[test]
-    fn a_full_stop_in_a_name_ends_no_sentence() {
-        assert_eq!(
-            sentences(
-                "db.example. is down. Start db.example.. Now",
-                &["db.example."]
-            ),
-            ["db.example. is down.", "Start db.example..", "Now"]
-        );
-        assert!(sentences("", &[]).is_empty());
     }
 
     #[test]

@@ -77,7 +77,8 @@ pub fn own_seat(status: &NodeStatus) -> NodeRole {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use conclave_shared::api::cluster::{FollowerProgress, MemberAddress, StateHash};
+    use conclave_shared::api::access::SecurityMode;
+    use conclave_shared::api::cluster::{FollowerProgress, MemberAddress, MemoryStatus, StateHash};
 
     use super::*;
 
@@ -120,7 +121,7 @@ pub(crate) mod tests {
             snapshot_index: 0,
             purged_index: 0,
             revision: 41,
-            oldest_revision: None,
+            oldest_revision: 0,
             oldest_wall_time_ms: None,
             oldest_outcome: None,
             state_hash: StateHash {
@@ -135,7 +136,7 @@ pub(crate) mod tests {
             disk_stalled_ms: None,
             state_comparisons: Vec::new(),
             diverged: Vec::new(),
-            memory: None,
+            memory: MemoryStatus::default(),
             multi: None,
             leader_contact_age_ms: None,
             followers: (1..voters).filter(|_| leads).map(follower).collect(),
@@ -150,13 +151,14 @@ pub(crate) mod tests {
             bytes: 0,
             uptime_ms: 1,
             version: "0".to_owned(),
-            security: None,
+            security: SecurityMode::Open,
             secret_id: None,
             secret_ids: Vec::new(),
             healed: None,
             demo: false,
             raft_leader: None,
             suspended: None,
+            suspended_advice: None,
             awaiting_data: false,
             behind: false,
             certificate_error: None,

@@ -224,6 +224,7 @@ pub(crate) mod tests {
                 state: MemberState::Ok,
                 status: Some(own),
                 error: None,
+                cause: None,
                 last_heard_ms: Some(0),
             }
         };

@@ -63,7 +63,7 @@ pub(super) fn Securing() -> impl IntoView {
     let remedy = Memo::new(move |_| {
         let cluster = live.cluster.get()?;
         let statuses = cluster.members.iter().filter_map(|it| it.status.as_ref());
-        let securing = statuses.filter(|it| it.security == Some(SecurityMode::Securing));
+        let securing = statuses.filter(|it| it.security == SecurityMode::Securing);
         let names: Vec<&str> = securing.map(|it| it.node.as_str()).collect();
         let names = names.join(", ");
         (!names.is_empty())

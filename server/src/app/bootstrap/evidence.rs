@@ -283,12 +283,13 @@ mod tests {
     fn leader(voters: &[u64], namesakes: &[(u64, &str, u64)]) -> NodeStatus {
         let member = |name: &str, id: u64, raft: &str, silent: u64| {
             json!({"node": name, "id": id, "http": "", "raft": raft, "match_index": 100,
-                "voter": id == 1 || voters.contains(&id), "silent_ms": silent * 1_000})
+                "voter": id == 1 || voters.contains(&id), "silent_ms": silent * 1_000,
+                "behind": false})
         };
         let others = [1, 2].map(|id| member("other", id, "other:1", 0));
         let namesakes = namesakes.iter().map(|it| member("n", it.0, it.1, it.2));
         let members: Vec<_> = others.into_iter().chain(namesakes).collect();
-        let status = json!({
+        let mut status = json!({
             "node": "other", "id": 1, "cluster_id": "", "env": "", "term": 5, "role": "leader",
             "last_log_index": 0, "commit_index": 0, "applied_index": 0, "snapshot_index": 0,
             "purged_index": 0, "revision": 0, "state_hash": {"revision": 0, "hash": ""},
@@ -296,6 +297,16 @@ mod tests {
             "bytes": 0, "uptime_ms": 0, "version": "", "ui_build": "", "now_ms": 0,
             "quorum_ack_age_ms": 0,
         });
+        // One `json!` with all fields would exceed the compiler's recursion limit.
+        let more = json!({
+            "awaiting_data": false, "behind": false, "oldest_revision": 0, "state_comparisons": [],
+            "diverged": [], "read_replicas": [], "non_voter": false, "joint": false, "leases": 0,
+            "foreign_peers": [], "read_only": false, "round_trip_ms": 50, "security": "open",
+            "secret_ids": [], "memory": {"used_bytes": 0, "full": false},
+        });
+        for (name, value) in more.as_object().unwrap() {
+            status[name] = value.clone();
+        }
         serde_json::from_value(status).unwrap()
     }
 

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
+use conclave_shared::api::cause::Cause;
 
 use super::candidates::{Candidates, PollRound};
 use super::identity::save_identity;
@@ -15,6 +16,7 @@ use crate::app::running::{RunningNode, start};
 use crate::config::{AddressOrigin, FormationMode, HostPort};
 use crate::discovery::Advert;
 use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
+use crate::node::Reason;
 use crate::raft::Member;
 use crate::runtime::clock;
 use crate::state::CLUSTER_FORMAT;
@@ -69,7 +71,7 @@ pub(super) async fn gather(
     let path = parts.directory.map(|directory| directory.path().to_owned());
     let sought = parts.presence.seek((group, role), kept, path).await;
     sought.context("cannot write to the data directory")?;
-    parts.peers.wait(NOT_JOINABLE);
+    parts.peers.wait(Reason::new(Cause::Joining, NOT_JOINABLE));
     let mut candidates = candidates(parts);
     let mut last = String::new();
     let mut listening_since = clock::now();
@@ -108,7 +110,7 @@ pub(super) async fn gather(
                     }
                 }
                 parts.presence.seek_again();
-                parts.peers.wait(NOT_JOINABLE);
+                parts.peers.wait(Reason::new(Cause::Joining, NOT_JOINABLE));
             }
         }
         tokio::time::sleep(PAUSE).await;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use conclave_shared::MemberAddress;
+use conclave_shared::api::cause::{Cause, HEALING};
 use conclave_shared::api::cluster::HealingStatus;
 
 use super::decision::{DirectoryState, FaultCause, NameHolder, StartDecision, decide};
@@ -20,7 +21,7 @@ use super::{advice, marks, survey};
 use crate::app::parts::{NodeParts, peer_flags, voting_mode};
 use crate::app::running::RunningNode;
 use crate::config::HostPort;
-use crate::node::{Invitation, Node, SILENT, VotingMode};
+use crate::node::{Invitation, Node, Reason, SILENT, VotingMode};
 use crate::raft::NodeId;
 use crate::runtime::{self, clock};
 use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
@@ -32,8 +33,6 @@ const EXTRA_JOIN_TIME: Duration = SILENT.saturating_mul(2);
 const JOIN_TIME: Duration = Duration::from_secs(10);
 /// Interval between checks whether the old files are still there.
 const LEFTOVER_POLL: Duration = Duration::from_secs(2);
-/// The reason given to peers.
-pub(in crate::app) const HEALING: &str = conclave_shared::verdict::HEALING;
 
 /// Why the old id cannot be replaced now.
 #[derive(Debug, thiserror::Error)]
@@ -114,11 +113,11 @@ pub(in crate::app) async fn heal(
         "{reason}. This node does not vote or serve until it has rejoined under a new id"
     );
     parts.presence.elsewhere(HEALING);
-    parts.gateway.set_starting(HEALING);
+    parts.gateway.set_starting(Reason::healing());
     let mut deadline = Some(clock::now() + parts.config.join_timeout);
     let mut reported = None;
     loop {
-        parts.peers.wait(HEALING);
+        parts.peers.wait(Reason::healing());
         let obstacle = match healer.permit().await {
             Err(obstacle) => obstacle,
             Ok(permit) => match healer.join(&permit).await {
@@ -161,7 +160,9 @@ pub(in crate::app) async fn heal(
         if reported.as_ref() != Some(&obstacle) {
             tracing::warn!("waiting to heal: {obstacle}");
             let waiting = format!("{HEALING}; waiting to heal: {obstacle}");
-            parts.gateway.set_starting(waiting);
+            parts
+                .gateway
+                .set_starting(Reason::new(Cause::Healing, waiting));
             reported = Some(obstacle);
         }
         tokio::time::sleep(PAUSE).await;

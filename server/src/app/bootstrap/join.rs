@@ -10,7 +10,7 @@ use super::replacement::{NameCheck, Successor};
 use crate::app::http_client::{self, HttpFailure};
 use crate::config::{Config, HostPort};
 use crate::network::{AskError, ask_to_join};
-use crate::node::{JoinRequest, Node};
+use crate::node::{JoinRequest, Node, Reason};
 use crate::runtime::clock;
 use crate::security::NodeSecurity;
 
@@ -74,13 +74,13 @@ enum JoinAnswer {
     Added,
     /// A temporary failure: retry.
     Later(String),
-    No(Option<ErrorCode>, String),
+    No(Option<ErrorCode>, Reason),
 }
 
 impl JoinAnswer {
-    fn of(code: ErrorCode, reason: String) -> Self {
+    fn of(code: ErrorCode, reason: Reason) -> Self {
         match is_retryable(code) {
-            true => Self::Later(reason),
+            true => Self::Later(reason.text),
             false => Self::No(Some(code), reason),
         }
     }
@@ -239,7 +239,7 @@ async fn ask_until<'a, A: Future<Output = JoinAnswer>>(
             let reason = match ask(target, deadline).await {
                 JoinAnswer::Added => return Ok(()),
                 JoinAnswer::Later(reason) => reason,
-                JoinAnswer::No(code, reason) => {
+                JoinAnswer::No(code, Reason { text: reason, .. }) => {
                     let is_unreached = code == Some(ErrorCode::NotWaiting);
                     let since = unreached.or(unreached_before).unwrap_or_else(clock::now);
                     if !is_unreached || clock::since(since) >= reached_within {
@@ -286,7 +286,9 @@ async fn ask_as(
 ) -> JoinAnswer {
     let security = config.security.as_ref();
     let may_replace = match Box::pin(successor.check(config, target)).await {
-        NameCheck::Refused(reason) => return JoinAnswer::No(Some(ErrorCode::NameInUse), reason),
+        NameCheck::Refused(reason) => {
+            return JoinAnswer::No(Some(ErrorCode::NameInUse), reason.into());
+        }
         NameCheck::Unconfirmed(reason) => return JoinAnswer::Later(reason),
         NameCheck::NoConflict => false,
         NameCheck::MayReplace => true,
@@ -319,13 +321,13 @@ async fn ask_one(
         Err(_elapsed) => JoinAnswer::Later("the request timed out".to_owned()),
         Ok(Ok(result)) => result,
         Ok(Err(HttpFailure::Connect(error))) => JoinAnswer::Later(error),
-        Ok(Err(HttpFailure::Secret(reason))) => JoinAnswer::No(None, reason),
+        Ok(Err(HttpFailure::Secret(reason))) => JoinAnswer::No(None, reason.into()),
         // The port is open but not HTTP: try it as a Raft address.
         Ok(Err(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
             match ask_to_join(&target.to_string(), request, left, security).await {
                 Ok(_joined) => JoinAnswer::Added,
                 Err(AskError::Unreachable(error)) => JoinAnswer::Later(error.to_string()),
-                Err(AskError::Refused(error)) => JoinAnswer::of(error.code(), error.to_string()),
+                Err(AskError::Refused(error)) => JoinAnswer::of(error.code(), error.reason()),
             }
         }
     }
@@ -347,9 +349,13 @@ async fn ask_http(
         return Ok(JoinAnswer::Added);
     }
     Ok(match serde_json::from_slice::<Problem>(&body) {
-        Ok(problem) => JoinAnswer::of(problem.code, problem.detail),
+        Ok(problem) => {
+            let (text, cause) = (problem.detail, problem.cause);
+            JoinAnswer::of(problem.code, Reason { text, cause })
+        }
         Err(_no_problem) => {
-            JoinAnswer::No(None, format!("not a Conclave node (it returned {status})"))
+            let text = format!("not a Conclave node (it returned {status})");
+            JoinAnswer::No(None, text.into())
         }
     })
 }

@@ -18,13 +18,15 @@ mod replacement;
 mod survey;
 mod wrong_cluster;
 
+use conclave_shared::api::cause::Cause;
+
 use super::loopback;
 use super::parts::{NodeParts, group, members_named, peer_flags};
 use super::running::{RunningNode, start};
 use super::second_cluster;
 use crate::config::Config;
 use crate::formation::DirectoryId;
-use crate::node::RaftStartError;
+use crate::node::{RaftStartError, Reason};
 use crate::raft::ClusterId;
 use crate::runtime;
 use crate::state::CLUSTER_FORMAT;
@@ -81,7 +83,9 @@ async fn join_named(
 ) -> anyhow::Result<RunningNode> {
     let config = parts.config;
     let waiting = format!("waiting to join through {}", join::list(&config.join));
-    parts.gateway.set_starting(waiting);
+    parts
+        .gateway
+        .set_starting(Reason::new(Cause::Joining, waiting));
     parts.presence.joining(config);
     let through = JoinOptions::new(&config.join, config.join_timeout).awaiting_predecessor();
     let joining = Box::pin(invitation::join(parts, &storage, through, own));

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use conclave_shared::NodeStatus;
 
-use crate::app::bootstrap::healing::{self, HEALING};
+use crate::app::bootstrap::healing;
 use crate::app::bootstrap::{
     self, DirectoryState, Findings, Inquiry, NameHolder, OwnLog, StartDecision, decide, marks,
 };
 use crate::app::parts::{NodeParts, peer_flags};
 use crate::app::peer_status;
 use crate::app::running::RunningNode;
+use crate::node::Reason;
 use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -94,8 +95,8 @@ pub(in crate::app) async fn give_up_id(
     findings: Findings,
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<RunningNode>>> {
     let old = started.identity.clone();
-    parts.gateway.detach(HEALING);
-    parts.peers.wait(HEALING);
+    parts.gateway.detach(Reason::healing());
+    parts.peers.wait(Reason::healing());
     let last_index = started.stop_for_good().await;
     let fault = match findings.fault {
         Some(fault) if findings.holder != NameHolder::Original => fault,

@@ -6,11 +6,13 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use conclave_shared::api::cause::Cause;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
 use super::stray_http;
 use crate::network::wire::{Connection, HelloAck, framed, send, set_socket_options};
+use crate::node::Reason;
 use crate::raft::NodeId;
 use crate::security::{
     MaybeTls, NEEDS_SECRET, NodeSecurity, OpenTo, public_refusal, securing_refusal, starts_with_tls,
@@ -63,20 +65,20 @@ impl PeerAdmission {
             }
             (Some(security), false) if !security.is_securing => (
                 other_kind("it has no secret, and this node has one"),
-                NEEDS_SECRET.to_owned(),
+                Reason::new(Cause::OtherSecret, NEEDS_SECRET),
             ),
             (None, true) => (
                 other_kind("it has a secret, and this node has none"),
-                "it has no secret".to_owned(),
+                Reason::new(Cause::OtherSecret, "it has no secret"),
             ),
             (_, false) if self.open_to.admits(from) => {
                 return Ok(Some(framed(MaybeTls::Left(stream))));
             }
             (Some(_), false) => {
                 let reason = securing_refusal(from, "start that node with the cluster's -secret");
-                (reason.clone(), reason)
+                (reason.clone(), reason.into())
             }
-            (None, false) => (public_refusal(from), public_refusal(from)),
+            (None, false) => (public_refusal(from), public_refusal(from).into()),
         };
         self.warn_once(&format!("refused a node at {from}: {warning}"));
         let mut connection = framed(MaybeTls::Left(stream));

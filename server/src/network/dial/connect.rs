@@ -5,6 +5,7 @@ use std::io;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use conclave_shared::api::cause::Cause;
 use futures::FutureExt as _;
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
@@ -14,10 +15,12 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::dns;
 use crate::network::Addresses;
+use crate::network::failure::reason_of;
 use crate::network::wire::{
     Connection, FirstFrame, Handshake, HelloAck, LocalNode, Purpose, framed, receive_introduced,
     send_introduced, set_socket_options, within,
 };
+use crate::node::Reason;
 use crate::raft::{Member, NodeId};
 use crate::security::{MaybeTls, is_secret_mismatch, name_refused_secret};
 
@@ -60,7 +63,7 @@ struct Dial {
 
 #[derive(Debug, Default)]
 struct DialOutcome {
-    result: Mutex<Option<Result<Connection, (io::ErrorKind, String)>>>,
+    result: Mutex<Option<Result<Connection, (io::ErrorKind, Reason)>>>,
     there: Notify,
 }
 
@@ -174,7 +177,7 @@ async fn run_dial(
         Err(failure) if failure.refused_at.is_some() => REFUSED_PAUSE,
         Err(_) => PAUSE,
     };
-    let result = result.map_err(|failure| (failure.error.kind(), failure.error.to_string()));
+    let result = result.map_err(|failure| (failure.error.kind(), reason_of(&failure.error)));
     *outcome.result.lock() = Some(result);
     outcome.there.notify_waiters();
     tokio::time::sleep(stays).await;
@@ -256,7 +259,9 @@ impl DialContext {
             .sender
             .too_old(name.as_deref().unwrap_or(&address), &self.local);
         let (reason, is_refusal) = match answer.message {
-            HelloAck::Welcome if too_old.is_some() => (too_old.unwrap_or_default(), true),
+            HelloAck::Welcome if too_old.is_some() => {
+                (Reason::from(too_old.unwrap_or_default()), true)
+            }
             HelloAck::Welcome => {
                 self.addresses
                     .note_settings(hello.to, &answer.sender, &self.local);
@@ -266,7 +271,8 @@ impl DialContext {
             }
             HelloAck::NotYet(reason) => (reason, false),
             HelloAck::Waiting(_) | HelloAck::Invited(..) => {
-                ("the node is waiting to join a cluster".into(), false)
+                let text = "the node is waiting to join a cluster";
+                (Reason::new(Cause::Joining, text), false)
             }
             HelloAck::Refused(reason) => (reason, true),
         };

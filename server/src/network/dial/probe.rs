@@ -132,8 +132,8 @@ mod tests {
     async fn only_a_members_welcome_is_an_answer() {
         assert!(is_proof(HelloAck::Welcome, "n:1").await);
         assert!(!is_proof(HelloAck::Welcome, "").await);
-        assert!(!is_proof(HelloAck::NotYet(String::new()), "n:1").await);
-        assert!(!is_proof(HelloAck::Refused(String::new()), "n:1").await);
+        assert!(!is_proof(HelloAck::NotYet("".into()), "n:1").await);
+        assert!(!is_proof(HelloAck::Refused("".into()), "n:1").await);
     }
 
     #[tokio::test]

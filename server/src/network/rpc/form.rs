@@ -38,7 +38,7 @@ pub async fn ask_forming(
         let (mut connection, answer) = dial(address, &hello, &local).await?;
         let refusal = match answer.message {
             HelloAck::Welcome => None,
-            HelloAck::Refused(reason) | HelloAck::NotYet(reason) => Some(reason),
+            HelloAck::Refused(reason) | HelloAck::NotYet(reason) => Some(reason.text),
             HelloAck::Waiting(other) | HelloAck::Invited(other, _) => Some(format!(
                 "`{}` at that address is waiting to join a cluster",
                 other.name

@@ -38,7 +38,9 @@ pub(super) async fn invite(
     let (member, has) = match answer.message.clone() {
         HelloAck::Waiting(member) => (member, None),
         HelloAck::Invited(member, id) => (member, Some(id)),
-        HelloAck::Refused(reason) | HelloAck::NotYet(reason) => return Err(not_waiting(reason)),
+        HelloAck::Refused(reason) | HelloAck::NotYet(reason) => {
+            return Err(not_waiting(reason.text));
+        }
         HelloAck::Welcome => return Err(not_waiting("unexpected handshake reply".to_owned())),
     };
     let joining = InvitedNode {
@@ -101,7 +103,9 @@ pub async fn ask_to_join(
         match answer.message {
             HelloAck::Welcome => {}
             // The protocol versions differ, or this node lacks the secret. A retry would not help.
-            HelloAck::Refused(reason) => return Ok(Err(ServiceError::InvalidArgument(reason))),
+            HelloAck::Refused(reason) => {
+                return Ok(Err(ServiceError::InvalidArgument(reason.text)));
+            }
             HelloAck::NotYet(reason) => {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }

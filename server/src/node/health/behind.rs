@@ -118,7 +118,7 @@ impl Node {
     pub fn check_has_data(&self) -> Result<(), ServiceError> {
         match self.has_data() {
             true => Ok(()),
-            false => Err(ServiceError::Starting(NO_DATA.to_owned())),
+            false => Err(ServiceError::Starting(NO_DATA.into())),
         }
     }
 

@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use conclave_shared::api::cause::Cause;
 use conclave_shared::{NodeStatus, majority};
 
-use crate::node::Node;
 use crate::node::consensus::Facts;
+use crate::node::{Node, Reason};
 use crate::raft::NodeId;
 use crate::runtime::clock;
 
@@ -16,8 +17,6 @@ use crate::runtime::clock;
 const FROZEN_AFTER: Duration = Duration::from_secs(2);
 /// Time that connections get to recover after this node was cut off or frozen.
 const RECOVERY: Duration = Duration::from_secs(5);
-/// Part of the error, on Unix and on Windows, if the member's machine answers but its port is closed.
-const PORT_CLOSED: [&str; 2] = ["Connection refused", "actively refused"];
 
 /// What this node knows of its contact with the members.
 #[derive(Debug, Default)]
@@ -80,14 +79,14 @@ impl Node {
         &self,
         facts: &Facts,
         id: NodeId,
-        answer: &Result<NodeStatus, String>,
+        answer: &Result<NodeStatus, Reason>,
     ) {
         let Some(member) = facts.members.get(&id) else {
             return;
         };
         match answer {
             Ok(status) => self.note_answer(facts, id, status),
-            Err(error) if self.is_outage(facts, id, error).await => {
+            Err(reason) if self.is_outage(facts, id, reason.cause).await => {
                 let mut timeline = self.0.health.timeline.lock();
                 timeline.note_unreachable(id, &member.name);
             }
@@ -106,11 +105,11 @@ impl Node {
     }
 
     /// Returns whether a failed request shows an outage of that member.
-    async fn is_outage(&self, facts: &Facts, id: NodeId, error: &str) -> bool {
+    async fn is_outage(&self, facts: &Facts, id: NodeId, cause: Option<Cause>) -> bool {
         let (timeline, own) = (&self.0.health.timeline, self.0.consensus.id());
         timeline.lock().contacts.silent.insert(id);
         // The member's own machine says that nothing runs there.
-        if PORT_CLOSED.iter().any(|part| error.contains(part)) {
+        if cause == Some(Cause::PortClosed) {
             return true;
         }
         // An outage that has begun lasts until the member answers.

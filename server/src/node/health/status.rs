@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::table::is_dead;
 use crate::node::consensus::Facts;
-use crate::node::{Node, NodeStamp, PeerReply, PeerRequest};
+use crate::node::{CallError, Node, NodeStamp, PeerReply, PeerRequest, Reason};
 use crate::raft::{Member, NodeId};
 use crate::runtime::clock;
 use crate::state::{HIGHEST_FORMAT, StateView};
@@ -74,6 +74,7 @@ impl Node {
         let (view, syncs) = (self.state_stats(), inner.consensus.syncs());
         let age = |duration: Option<Duration>| duration.map(clock::millis);
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
+        let suspension = inner.suspension.load_full();
         NodeStatus {
             node: inner.name.to_string(),
             id: inner.consensus.id(),
@@ -83,7 +84,8 @@ impl Node {
             term: facts.term,
             leader: self.working_leader(&facts).map(String::from),
             raft_leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
-            suspended: self.suspension(),
+            suspended: suspension.as_ref().map(|it| it.text.clone()),
+            suspended_advice: suspension.and_then(|it| it.first_step.clone()),
             awaiting_data: !self.has_data(),
             behind: self.is_still_behind(),
             last_log_index: progress.last_log,
@@ -92,7 +94,7 @@ impl Node {
             snapshot_index: progress.snapshot,
             purged_index: progress.purged,
             revision: view.revision,
-            oldest_revision: Some(inner.consensus.published().events().oldest()),
+            oldest_revision: inner.consensus.published().events().oldest(),
             oldest_wall_time_ms: self.oldest_wall_ms(),
             oldest_outcome: view.oldest_outcome,
             state_hash: view.hash,
@@ -117,13 +119,13 @@ impl Node {
             read_only: inner.options.read_only,
             round_trip_ms: clock::millis(inner.options.raft.round_trip),
             disk: inner.consensus.disk().status(),
-            memory: Some(self.memory_status(&facts)),
+            memory: self.memory_status(&facts),
             multi: inner.health.multi_summary.get().map(|source| source()),
             backup: inner.health.backups.get().map(|source| source()),
             last_sync_us: (syncs.latest().as_micros().try_into().ok()).filter(|us| *us > 0),
             slow_sync_ms: age(Some(syncs.slowest_or_running())).filter(|ms| *ms > 0),
             disk_stalled_ms: age(self.disk_stalled_for()),
-            security: Some(self.security_mode()),
+            security: self.security_mode(),
             secret_id: inner.options.secret_ids.first().cloned(),
             secret_ids: inner.options.secret_ids.clone(),
             certificate_error: inner.options.metrics.certificate_error(),
@@ -203,7 +205,7 @@ impl Node {
         let voters = facts.voters.len() as u64;
         let behind = behind(&members);
         for member in members.iter_mut().filter(|member| member.reachable) {
-            // A stalled disk has no state of its own: earlier clients reject an unknown one.
+            // A stalled disk has no state of its own: clients reject an unknown one.
             let stalled = member.status.as_ref().and_then(|it| it.disk_stalled_ms);
             if stalled.is_some() || behind.contains(&member.address.id) {
                 member.state = MemberState::Behind;
@@ -237,9 +239,10 @@ impl Node {
                 state: MemberState::Ok,
                 status: Some(status),
                 error: None,
+                cause: None,
                 last_heard_ms: Some(0),
             },
-            Err(error) => MemberStatus {
+            Err(reason) => MemberStatus {
                 last_heard_ms: self.last_contact_with(facts, id).map(clock::millis),
                 address,
                 role: None,
@@ -247,12 +250,13 @@ impl Node {
                 reachable: false,
                 state: MemberState::Unreachable,
                 status: None,
-                error: Some(error),
+                error: Some(reason.text),
+                cause: reason.cause,
             },
         }
     }
 
-    pub(crate) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, String> {
+    pub(crate) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, Reason> {
         self.ask_peer_for(id).await
     }
 
@@ -260,12 +264,12 @@ impl Node {
         &self,
         id: NodeId,
         limit: Duration,
-    ) -> Result<NodeStatus, String> {
+    ) -> Result<NodeStatus, Reason> {
         self.call_for_status(id, limit).await
     }
 
     /// Returns the fields of a peer's status that `T` has.
-    pub(super) async fn ask_peer_for<T: DeserializeOwned>(&self, id: NodeId) -> Result<T, String> {
+    pub(super) async fn ask_peer_for<T: DeserializeOwned>(&self, id: NodeId) -> Result<T, Reason> {
         self.call_for_status(id, MEMBER_WAIT).await
     }
 
@@ -273,14 +277,14 @@ impl Node {
         &self,
         id: NodeId,
         limit: Duration,
-    ) -> Result<T, String> {
+    ) -> Result<T, Reason> {
         match self.0.peers.call(id, PeerRequest::Status, limit).await {
             Ok(Ok(PeerReply::Status(json))) => {
-                serde_json::from_slice(&json).map_err(|error| error.to_string())
+                serde_json::from_slice(&json).map_err(|error| Reason::from(error.to_string()))
             }
-            Ok(Ok(_)) => Err("unexpected reply".to_owned()),
-            Ok(Err(error)) => Err(error.to_string()),
-            Err(error) => Err(error.to_string()),
+            Ok(Ok(_)) => Err("unexpected reply".into()),
+            Ok(Err(error)) => Err(error.reason()),
+            Err(CallError::NotSent(reason) | CallError::Lost(reason)) => Err(reason),
         }
     }
 

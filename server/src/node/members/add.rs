@@ -5,13 +5,14 @@ use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_shared::api::cause::Cause;
 use conclave_shared::{ReadLevel, limits};
 
 use super::rules::{self, NameRefusal};
 use crate::node::consensus::{Facts, Leader, ProposeError};
 use crate::node::{
     CallError, Invitation, InvitedNode, JoinOutcome, JoinRequest, MakeInvitation, Node, PeerReply,
-    PeerRequest, Routing, ServiceError,
+    PeerRequest, Reason, Routing, ServiceError,
 };
 use crate::raft::timeouts::MEMBERSHIP_TURN;
 use crate::raft::{Member, NodeId};
@@ -19,11 +20,7 @@ use crate::runtime;
 use crate::state::{Op, Outcome};
 use crate::util::shell::quoted;
 
-/// The endings of a `NameInUse` whose holder runs. A follower learns that from the text, because
-/// earlier versions cannot decode another error.
-const HOLDER_LEADS: &str = "it is the current leader";
-const HOLDER_RUNS: &str = "it is running";
-/// The ending of a `NameInUse` whose holders are all silent.
+/// The ending of the text for [`Cause::NameAtOtherAddress`].
 const HOLDER_ELSEWHERE: &str = "because the new node has another Raft address";
 /// A member with a longer silence does not count as running, however long a lease is. So a
 /// replacement sees its predecessor as running for too short a time to become a stranger.
@@ -74,7 +71,7 @@ impl Node {
     }
 
     /// Serves a join request that a follower has forwarded. The leader records a refusal too: the
-    /// follower may run an earlier version, or get only some of the caller's requests.
+    /// follower may get only some of the caller's requests.
     pub(in crate::node) async fn add_forwarded(
         &self,
         request: JoinRequest,
@@ -221,13 +218,18 @@ impl Node {
                 let may_be_caller = member.raft == request.raft
                     && !facts.voters.contains(&id)
                     && !holder.is_caught_up;
-                let why = match refusal {
-                    NameRefusal::Leader => HOLDER_LEADS,
-                    NameRefusal::MayBeRunning if is_running && !may_be_caller => HOLDER_RUNS,
-                    NameRefusal::MayBeRunning => {
-                        "it may still be running; a node at that address can replace it after 10 s \
-                         without contact"
+                let (cause, why) = match refusal {
+                    NameRefusal::Leader => {
+                        (Some(Cause::NameOfRunningMember), "it is the current leader")
                     }
+                    NameRefusal::MayBeRunning if is_running && !may_be_caller => {
+                        (Some(Cause::NameOfRunningMember), "it is running")
+                    }
+                    NameRefusal::MayBeRunning => (
+                        None,
+                        "it may still be running; a node at that address can replace it after 10 s \
+                         without contact",
+                    ),
                     // A successor overrides this refusal, so it must not hide the others.
                     NameRefusal::Elsewhere => {
                         elsewhere = Some(member);
@@ -235,17 +237,19 @@ impl Node {
                     }
                 };
                 let text = format!("`{name}` is a member at {}: {why}", member.raft);
-                return Err(ServiceError::NameInUse(text));
+                return Err(ServiceError::NameInUse(Reason { text, cause }));
             }
             taken.insert(id);
         }
         if let Some(member) = elsewhere {
-            return Err(ServiceError::NameInUse(format!(
+            let text = format!(
                 "`{name}` is a member at {}: first run `conclave members remove {}`, \
                  {HOLDER_ELSEWHERE}",
                 member.raft,
                 quoted(name.as_bytes())
-            )));
+            );
+            let reason = Reason::new(Cause::NameAtOtherAddress, text);
+            return Err(ServiceError::NameInUse(reason));
         }
         Ok(taken)
     }
@@ -372,18 +376,20 @@ pub(in crate::node) fn unexpected() -> ServiceError {
 }
 
 impl JoinRequest {
-    /// Returns true for the text of a `NameInUse` whose only reason is the joining node's address.
+    /// Returns true for a `NameInUse` whose only reason is the joining node's address.
     #[must_use]
-    pub fn lacks_only_address(refusal: &str) -> bool {
-        refusal.ends_with(HOLDER_ELSEWHERE)
+    pub fn lacks_only_address(refusal: &Reason) -> bool {
+        match refusal.cause {
+            Some(cause) => cause == Cause::NameAtOtherAddress,
+            // A follower of 0.8.0 passes on only the text of its leader's refusal. Without this, no
+            // node with a new address could heal through such a follower.
+            None => refusal.text.ends_with(HOLDER_ELSEWHERE),
+        }
     }
 }
 
 fn is_running_members_name(error: &ServiceError) -> bool {
-    let ServiceError::NameInUse(text) = error else {
-        return false;
-    };
-    text.ends_with(HOLDER_LEADS) || text.ends_with(HOLDER_RUNS)
+    error.known_cause() == Some(Cause::NameOfRunningMember)
 }
 
 fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
@@ -398,5 +404,25 @@ fn check_request(request: &JoinRequest) -> Result<(), ServiceError> {
     match request.raft.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => Ok(()),
         _ => invalid(format!("raft address `{}` is not host:port", request.raft)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_refused_address_lets_a_successor_replace_a_member() {
+        let lacks = JoinRequest::lacks_only_address;
+        assert!(lacks(&Reason::new(Cause::NameAtOtherAddress, "any text")));
+        assert!(!lacks(&Reason::new(
+            Cause::NameOfRunningMember,
+            HOLDER_ELSEWHERE
+        )));
+        assert!(!lacks(&Reason::from("it may still be running")));
+        assert!(
+            lacks(&Reason::from(HOLDER_ELSEWHERE)),
+            "through a follower of 0.8.0"
+        );
     }
 }

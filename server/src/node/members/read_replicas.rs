@@ -81,10 +81,13 @@ impl Node {
                     limits::READ_REPLICAS
                 )))
             }
-            VotingMode::NonVoter if is_voter => Err(ServiceError::NameInUse(format!(
-                "`{name}` is a voter, which a read replica cannot replace: remove `{name}` first, \
-                 or leave -non-voter out"
-            ))),
+            VotingMode::NonVoter if is_voter => {
+                let text = format!(
+                    "`{name}` is a voter, which a read replica cannot replace: remove `{name}` \
+                     first, or leave -non-voter out"
+                );
+                Err(ServiceError::NameInUse(text.into()))
+            }
             VotingMode::NonVoter => Ok(()),
         }
     }

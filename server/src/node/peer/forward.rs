@@ -31,7 +31,7 @@ impl Node {
             biased;
             reply = self.0.peers.call(leader, request, limit + extra) => reply,
             () = consensus.term_ended(consensus.facts().term) => {
-                Err(CallError::Lost("the leader has changed".to_owned()))
+                Err(CallError::Lost("the leader has changed".into()))
             }
         }
     }

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_shared::ReadLevel;
-use conclave_shared::api::access::SecurityMode;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
@@ -61,7 +60,7 @@ impl Node {
         if level != ReadLevel::Stale {
             self.check_replicas().await?;
         }
-        let security = self.status().security.unwrap_or(SecurityMode::Open);
+        let security = self.status().security;
         let stream = self.pin_state().await?.encode(security).await;
         let stream = stream.map_err(|error| match error.kind() {
             io::ErrorKind::OutOfMemory => ServiceError::Overloaded,
@@ -82,9 +81,7 @@ impl Node {
                 return Ok(pinned);
             }
             if clock::now() >= deadline {
-                return Err(ServiceError::Starting(
-                    "it has no state to save yet".to_owned(),
-                ));
+                return Err(ServiceError::Starting("it has no state to save yet".into()));
             }
             runtime::sleep(PIN_RETRY_INTERVAL).await;
         }

@@ -102,7 +102,7 @@ impl Node {
         tokio::select! {
             biased;
             reply = self.0.peers.call(leader, request, limit) => reply,
-            () = replaced => Err(CallError::Lost("another leader was elected".to_owned())),
+            () = replaced => Err(CallError::Lost("another leader was elected".into())),
         }
     }
 

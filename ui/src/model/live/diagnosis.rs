@@ -2,37 +2,28 @@
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,
-    verdict::{HEALING, HealthVerdict, Tone},
+    api::cause::{Cause, HEALING},
+    verdict::{HealthVerdict, Statement, Tone},
 };
 
-/// What the refusal of a node that is starting has before its reason.
-const STARTING: &str = "this node is starting: ";
-const WORKS: &str = "It serves no keys or locks yet.";
-const ADVICE: &str =
-    "Wait for the node. The page goes on by itself. If this lasts, read the node's log.";
-
-/// Returns the verdict on a node that refuses even its status, with this `detail`.
+/// Returns the verdict on a node that refuses even its status, with this `cause` and `detail`.
 #[must_use]
-pub fn of_starting(detail: &str) -> HealthVerdict {
-    let reason = detail.strip_prefix(STARTING).unwrap_or(detail);
-    let label = if reason.contains(HEALING) {
-        "Healing"
-    } else if reason.starts_with("waiting to join") {
-        "Joining"
-    } else {
-        "Starting"
+pub fn of_starting(cause: Option<Cause>, detail: &str) -> HealthVerdict {
+    let mut verdict = match cause {
+        Some(Cause::Healing) => waiting("Healing", &format!("This node is healing: {HEALING}.")),
+        Some(Cause::Joining) => waiting("Joining", "This node is joining."),
+        _ => waiting("Starting", "This node is starting."),
     };
-    let state = format!("This node is {}", label.to_lowercase());
-    let headline = match label {
-        "Healing" => format!("{state}: {HEALING}."),
-        _ => format!("{state}."),
-    };
-    let mut verdict = HealthVerdict::new("starting", Tone::Warn, label, headline);
-    // The reason may have addresses and errors of the system.
-    if reason != HEALING {
-        verdict.details = vec![format!("The reason: {reason}.")];
-    }
-    verdict.advising(WORKS, ADVICE)
+    // The detail may have addresses and errors of the system.
+    verdict.details = vec![format!("The response: {detail}.")];
+    verdict
+}
+
+fn waiting(label: &str, problem: &str) -> HealthVerdict {
+    let step = Statement::step("Wait for the node.")
+        .noting("The page goes on by itself. If this lasts, read the node's log.");
+    HealthVerdict::new("starting", Tone::Warn, label, Statement::problem(problem))
+        .advising("It serves no keys or locks yet.", step)
 }
 
 /// Returns true if a node with this status serves data.
@@ -44,18 +35,18 @@ pub const fn serves_data(status: &NodeStatus) -> bool {
 /// Returns the verdict on a node that gives its status, but serves no data.
 #[must_use]
 pub fn of_dataless(status: &NodeStatus, cluster: &ClusterStatus) -> HealthVerdict {
-    let verdict = HealthVerdict::of(status, cluster, &[]);
+    let verdict = HealthVerdict::for_dashboard(status, cluster, &[]);
     if status.suspended.is_some() {
         return verdict;
     }
     let node = &status.node;
     let headline = format!("{node} is joining, and has not received the cluster's data yet.");
-    let mut joining = HealthVerdict::new("starting", Tone::Warn, "Joining", headline);
+    let mut joining = waiting("Joining", &headline);
     // The verdict on a known cluster may say what keeps the data away.
-    if !cluster.members.is_empty() && !verdict.advice.is_empty() {
-        joining.details = vec![format!("{} {}", verdict.headline, verdict.advice)];
+    if !cluster.members.is_empty() && !verdict.steps.is_empty() {
+        joining.details = vec![format!("{} {}", verdict.headline(), verdict.advice())];
     }
-    joining.advising(WORKS, ADVICE)
+    joining
 }
 
 #[cfg(test)]
@@ -66,16 +57,17 @@ mod tests {
     use crate::model::{seats::tests::status, topology::tests::cluster};
 
     #[test]
-    fn a_starting_node_has_its_reason() {
-        for (reason, label) in [
-            ("the node is not up yet", "Starting"),
-            ("waiting to join through a:1", "Joining"),
-            (HEALING, "Healing"),
+    fn a_starting_node_has_its_cause_and_its_reason() {
+        for (cause, label) in [
+            (None, "Starting"),
+            (Some(Cause::Unknown), "Starting"),
+            (Some(Cause::Joining), "Joining"),
+            (Some(Cause::Healing), "Healing"),
         ] {
-            let verdict = of_starting(&format!("{STARTING}{reason}"));
+            let verdict = of_starting(cause, "why");
             assert_eq!(verdict.label, label);
-            assert!(verdict.headline.contains(&label.to_lowercase()));
-            assert!((verdict.headline + &verdict.details.concat()).contains(reason));
+            assert!(verdict.headline().contains(&label.to_lowercase()));
+            assert_eq!(verdict.details, ["The response: why."]);
         }
     }
 
@@ -88,6 +80,7 @@ mod tests {
         assert!(!serves_data(&status));
         assert_eq!(of_dataless(&status, &cluster).label, "Joining");
         status.suspended = Some("why".to_owned());
-        assert_eq!(of_dataless(&status, &cluster).advice, "The reason: why");
+        let reason = of_dataless(&status, &cluster).steps[0].whole();
+        assert_eq!(reason, "The reason: why");
     }
 }

@@ -1,18 +1,18 @@
-//! The stories come from real verdicts, so a sentence that is reworded there fails here.
+//! The stories come from real verdicts.
 
 use conclave_shared::{
     NodeStatus, Role,
+    api::cause::Cause,
     api::cluster::{CertificateValidity, DiskState, DiskStatus, Stranger},
 };
 
 use super::*;
 use crate::model::{
-    live::trouble::as_unreachable,
     seats::tests::status,
     topology::tests::{cluster, silence},
 };
 
-const REFUSED: &str = "cannot connect: Connection refused (os error 111)";
+const REFUSED: Cause = Cause::PortClosed;
 
 /// What the leader `node0` knows.
 struct Scene(NodeStatus, ClusterStatus);
@@ -32,9 +32,11 @@ impl Scene {
         members.find(|it| it.address.node == node).unwrap()
     }
 
-    fn without(mut self, node: &str, error: &str) -> Self {
+    fn without(mut self, node: &str, cause: Cause) -> Self {
         silence(&mut self.0, &mut self.1, node);
-        self.member(node).error = Some(error.to_owned());
+        let member = self.member(node);
+        member.error = Some("Connection refused (os error 111)".to_owned());
+        member.cause = Some(cause);
         self.with("node0", |_| ())
     }
 
@@ -49,7 +51,7 @@ impl Scene {
     }
 
     fn story_with(&self, direct: &[&NodeStatus]) -> TroubleStory {
-        let verdict = as_unreachable(HealthVerdict::of(&self.0, &self.1, direct));
+        let verdict = HealthVerdict::for_dashboard(&self.0, &self.1, direct);
         let story = TroubleStory::of(&verdict, Some(&self.1), "Since 13:08");
         let shown = format!("{} {}", told(&story), story.others.join(" "));
         assert!(
@@ -78,6 +80,11 @@ fn failing_backups(status: &mut NodeStatus) {
     let backup = r#"{"directory": "/backups", "every_ms": 60000, "overdue": false, "failures": 1,
         "on_data_disk": false, "error": "Permission denied (os error 13)"}"#;
     status.backup = Some(serde_json::from_str(backup).unwrap());
+}
+
+fn give_secret(status: &mut NodeStatus) {
+    status.secret_ids = vec!["0123".to_owned()];
+    status.secret_id = status.secret_ids.first().cloned();
 }
 
 fn no_majority() -> Scene {
@@ -180,7 +187,7 @@ fn nodes_that_run_need_no_start_and_no_recovery() {
 
 #[test]
 fn lost_data_is_looked_for_before_a_recovery() {
-    let empty = "has no cluster yet";
+    let empty = Cause::Joining;
     let story = no_majority()
         .without("node1", empty)
         .without("node2", empty)
@@ -265,7 +272,7 @@ fn a_stranger_is_told_with_its_address_its_threat_and_a_step() {
 
 #[test]
 fn ids_of_secrets_and_clusters_are_details() {
-    let scene = Scene::of(3).with("node1", |it| it.secret_id = Some("0123".to_owned()));
+    let scene = Scene::of(3).with("node1", give_secret);
     let story = scene.story();
     assert_eq!(
         story.headline,
@@ -273,9 +280,7 @@ fn ids_of_secrets_and_clusters_are_details() {
     );
     assert!(story.details[0].contains("0123"));
 
-    let story = no_majority()
-        .without("node1", "it has another secret")
-        .story();
+    let story = no_majority().without("node1", Cause::OtherSecret).story();
     assert_eq!(story.headline, "No majority: writes are refused");
     assert_eq!(
         story.others,
@@ -285,6 +290,7 @@ fn ids_of_secrets_and_clusters_are_details() {
 
     let suspend = |it: &mut NodeStatus| {
         it.suspended = Some("`a` is in cluster 0123. Restore on one node only. More".to_owned());
+        it.suspended_advice = Some("Restore on one node only.".to_owned());
     };
     let story = Scene::of(1).with("node0", suspend).story();
     assert_eq!(story.step, "Restore on one node only.");
@@ -295,7 +301,7 @@ fn ids_of_secrets_and_clusters_are_details() {
 fn waiting_is_the_step_only_if_the_election_can_succeed() {
     let electing = Scene::of(3).with("node0", |it| it.quorum_ack_age_ms = None);
     assert_eq!(electing.story().step, "Wait for the election.");
-    let distrusted = electing.with("node1", |it| it.secret_id = Some("0123".to_owned()));
+    let distrusted = electing.with("node1", give_secret);
     assert!(distrusted.story().step.starts_with("Give all members"));
 }
 
@@ -311,7 +317,7 @@ fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
         });
     };
     let stall: fn(&mut NodeStatus) = |it| it.disk_stalled_ms = Some(6_000);
-    let gone = |error| Scene::of(3).without("node1", error);
+    let gone = |cause| Scene::of(3).without("node1", cause);
     for (scene, headline) in [
         (
             own(|it| it.role = Role::Removed),
@@ -349,12 +355,9 @@ fn every_other_verdict_has_its_headline_a_consequence_and_a_step() {
             other(|it| it.round_trip_ms = 60),
             "The setting -round-trip is 50ms on node0 and node2, but 60ms on node1",
         ),
+        (gone(Cause::OtherCluster), "node1 runs in another cluster"),
         (
-            gone("is a member of cluster 0123"),
-            "node1 runs in another cluster",
-        ),
-        (
-            gone("has no cluster yet"),
+            gone(Cause::Joining),
             "node1 has lost data, and is rejoining",
         ),
     ] {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_shared::{
     ClusterStatus, NodeStatus, Role,
-    verdict::{HealthVerdict, Tone, is_confirmed_leader},
+    verdict::{HealthVerdict, Statement, Tone, is_confirmed_leader, led_elsewhere},
 };
 
 use super::recovery::CatchUp;
@@ -78,7 +78,7 @@ impl<'a> PageView<'a> {
     #[must_use]
     pub fn verdict(self) -> Option<HealthVerdict> {
         if !is_lost(self.connection, self.refused) {
-            return Some(HealthVerdict::of(
+            return Some(HealthVerdict::for_dashboard(
                 self.status,
                 self.cluster?,
                 &self.direct(),
@@ -90,7 +90,7 @@ impl<'a> PageView<'a> {
                 "no-network",
                 "No network",
                 "This browser has no network.".to_owned(),
-                "Connect to the network. The page then goes on by itself.".to_owned(),
+                "Connect to the network.".to_owned(),
             ),
             (true, Some(code)) => (
                 "refused",
@@ -111,30 +111,19 @@ impl<'a> PageView<'a> {
                 format!("Start {node}, or check the network."),
             ),
         };
-        let (tone, headline) = match self.alternative().filter(|it| is_confirmed_leader(it)) {
-            Some(leader) => (
-                Tone::Warn,
-                format!(
-                    "{problem} {} is the leader, the cluster works.",
-                    leader.node
-                ),
-            ),
+        let problem = Statement::problem(&problem);
+        let (tone, problem) = match self.alternative().filter(|it| is_confirmed_leader(it)) {
+            Some(leader) => (Tone::Warn, problem.noting(&led_elsewhere(&leader.node))),
             None if self.is_checking() => (Tone::Warn, problem),
             None => (Tone::Danger, problem),
         };
+        let mut step = Statement::step(&advice);
+        if !self.is_online {
+            step = step.noting("The page then goes on by itself.");
+        }
         let works = "This page shows the last known state, and cannot write.";
-        Some(HealthVerdict::new(kind, tone, label, headline).advising(works, &advice))
+        Some(HealthVerdict::new(kind, tone, label, problem).advising(works, step))
     }
-}
-
-/// `conclave status` calls a silent member down. On Read levels, a cut-off member still answers.
-#[must_use]
-pub fn as_unreachable(mut verdict: HealthVerdict) -> HealthVerdict {
-    verdict.headline = verdict.headline.replacen(" down. ", " unreachable. ", 1);
-    if let Some(start) = verdict.label.strip_suffix(" down") {
-        verdict.label = format!("{start} unreachable");
-    }
-    verdict
 }
 
 /// Describes a recovery: how many entries the node caught up, and how fast. It names no node as
@@ -218,8 +207,8 @@ mod tests {
             ..live
         };
         assert_eq!(
-            lost.verdict().unwrap().headline,
-            "node0 is unreachable. node1 is the leader, the cluster works."
+            lost.verdict().unwrap().headline(),
+            "node0 is unreachable. node1 is the leader, and the cluster works."
         );
     }
 }

@@ -53,9 +53,9 @@ pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
         command += &format!(" -round-trip {}ms", status.round_trip_ms);
     }
     command += match status.security {
-        Some(SecurityMode::Secured) => " -secret FILE",
-        Some(SecurityMode::Securing) => " -secret FILE -securing",
-        Some(SecurityMode::Open) | None => "",
+        SecurityMode::Secured => " -secret FILE",
+        SecurityMode::Securing => " -secret FILE -securing",
+        SecurityMode::Open => "",
     };
     format!("{command} {name}")
 }
@@ -104,7 +104,7 @@ mod tests {
             "conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 \
              -join localhost:11000 node2"
         );
-        status.security = Some(SecurityMode::Secured);
+        status.security = SecurityMode::Secured;
         status.members[0].node = "node2".to_owned();
         (status.members[1].http, status.members[1].raft) = ("[fd::1]:80".into(), "a:81".into());
         assert_eq!(

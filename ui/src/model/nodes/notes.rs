@@ -21,16 +21,14 @@ pub fn notes(problems: &[MemberProblem], node: &str) -> String {
 /// in a status is that of the whole cluster, which the smallest member decides.
 #[must_use]
 pub fn own_capacity(status: &NodeStatus) -> Option<u64> {
-    let limit = status.memory.as_ref()?.limit_bytes?;
+    let limit = status.memory.limit_bytes?;
     Some(MemoryLimit::new(limit, status.disk.is_some()).capacity)
 }
 
 /// Describes a member's memory: `18 MiB of 320 MiB in use; the limit is 1.0 GiB`.
 #[must_use]
 pub fn memory(status: &NodeStatus) -> String {
-    let Some(memory) = &status.memory else {
-        return String::new();
-    };
+    let memory = &status.memory;
     let used = size(memory.used_bytes);
     match (own_capacity(status), memory.limit_bytes) {
         (Some(capacity), Some(limit)) => format!(
@@ -69,13 +67,13 @@ mod tests {
         let text = |limit_bytes| {
             let mut own = status(Role::Leader, 3);
             own.disk = None;
-            own.memory = Some(MemoryStatus {
+            own.memory = MemoryStatus {
                 limit_bytes,
                 used_bytes: 2 << 20,
                 capacity_bytes: Some(2 << 20),
                 limited_by: Some("node2".to_owned()),
                 full: true,
-            });
+            };
             memory(&own)
         };
         assert_eq!(

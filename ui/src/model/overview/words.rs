@@ -5,7 +5,7 @@ use conclave_shared::{majority, verdict::HealthVerdict};
 use crate::model::{
     member::MemberView,
     seats::NodeRole,
-    text::{age, count, grouped},
+    text::{age, grouped},
     topology::Topology,
 };
 
@@ -43,20 +43,17 @@ pub fn role(member: &MemberView, now: u64) -> String {
 
 /// Returns a verdict as a title and the sentences after it.
 #[must_use]
-pub fn lead(verdict: &HealthVerdict, voters: usize) -> (String, String) {
-    let (label, headline) = (&verdict.label, verdict.headline.trim());
-    let rest = headline.strip_prefix(&format!("{label}: "));
-    let mut text = rest.unwrap_or(headline).to_owned();
-    if let (Some(_), Some((_, more))) = (rest, text.split_once(" may fail.")) {
-        let spare = voters.saturating_sub(majority::size(voters));
-        let failures = count(spare as u64, "failure", "failures");
-        text = format!("All {voters} voters are up. The cluster survives {failures}.{more}");
+pub fn lead(mut verdict: HealthVerdict) -> (String, String) {
+    if let Some(first) = verdict.findings.first_mut() {
+        // The title says the same.
+        first.lead_in = "";
     }
+    let mut text = verdict.headline();
     // Other verdicts may begin with the name of a node, whose case must stay.
     if let (Some(first), "healthy") = (text.get_mut(..1), verdict.kind) {
         first.make_ascii_uppercase();
     }
-    (label.clone(), text)
+    (verdict.label, text)
 }
 
 /// Returns what is wrong with a member's data, disk or lag, the worst first.
@@ -176,8 +173,8 @@ mod tests {
         let of = |voters, joint| {
             let mut status = status(Role::Leader, voters);
             status.joint = joint;
-            let verdict = HealthVerdict::of(&status, &cluster(&status), &[]);
-            let (title, text) = lead(&verdict, status.members.len());
+            let verdict = HealthVerdict::for_dashboard(&status, &cluster(&status), &[]);
+            let (title, text) = lead(verdict);
             format!("{title}|{text}")
         };
         assert_eq!(of(1, false), "Single node|No replicas yet.");

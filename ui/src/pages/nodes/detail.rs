@@ -174,7 +174,7 @@ fn facts(own: OwnStatus, facts: &'static [StatusFact]) -> AnyView {
 }
 
 fn history_since(status: &NodeStatus) -> String {
-    let revision = status.oldest_revision.map(grouped).unwrap_or_default();
+    let revision = grouped(status.oldest_revision);
     match status.oldest_wall_time_ms {
         Some(oldest) => format!("{} (revision {revision})", time_of(oldest)),
         None => revision,
@@ -182,10 +182,8 @@ fn history_since(status: &NodeStatus) -> String {
 }
 
 fn data_format(status: &NodeStatus) -> String {
-    // Version 0.2.0 reports no format, and has format 3.
-    let format = status.format.unwrap_or(3);
-    match status.highest_format {
-        Some(highest) if highest > format => format!("{format} (this node supports {highest})"),
-        _ => format.to_string(),
-    }
+    status
+        .format
+        .map(|it| grouped(it.into()))
+        .unwrap_or_default()
 }

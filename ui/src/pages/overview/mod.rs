@@ -102,15 +102,9 @@ fn figures(
 #[component]
 fn Lead() -> impl IntoView {
     let (live, health) = (Live::from_context(), Health::from_context());
-    let lead = move || {
-        let voters = live.cluster.get().map_or(0, |cluster| {
-            let members = cluster.members.iter();
-            members.filter(|it| it.address.voter).count()
-        });
-        match health.verdict.get() {
-            Some(verdict) => words::lead(&verdict, voters),
-            None => ("Connecting…".to_owned(), String::new()),
-        }
+    let lead = move || match health.verdict.get() {
+        Some(verdict) => words::lead(verdict),
+        None => ("Connecting…".to_owned(), String::new()),
     };
     view! {
         <div class="ov-lead" hidden=move || health.trouble().is_some()>

@@ -35,7 +35,7 @@ pub(super) fn StorageCard(shared: OverviewState) -> impl IntoView {
     });
     let memory = move || {
         let status = live.status.get()?;
-        let memory = status.memory.as_ref()?;
+        let memory = &status.memory;
         let capacity = match memory.capacity_bytes {
             Some(bytes) => format!("of {} memory in use", size(bytes)),
             None => "of memory in use, no limit".to_owned(),
@@ -44,7 +44,7 @@ pub(super) fn StorageCard(shared: OverviewState) -> impl IntoView {
     };
     let percent = move || {
         let status = live.status.get()?;
-        let memory = status.memory.as_ref()?;
+        let memory = &status.memory;
         (memory.used_bytes * 100).checked_div(memory.capacity_bytes?)
     };
     let space = || Some(link_to(Screen::Keys, "folder", &readable_prefix()?) + "&tab=space");

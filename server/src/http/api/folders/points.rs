@@ -95,11 +95,7 @@ pub(super) async fn resolve(
         .await;
     if let Err(ServiceError::RevisionGone { oldest, .. }) = &mut found {
         // Times are looked up on disk, but the changes in memory may reach further back.
-        *oldest = edge
-            .status_view()?
-            .status()
-            .oldest_revision
-            .unwrap_or(*oldest);
+        *oldest = edge.status_view()?.status().oldest_revision;
     }
     Ok(found?.1.min(view.state.revision()))
 }
