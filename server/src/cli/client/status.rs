@@ -66,7 +66,7 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
     let has_failed =
         foreign.is_some() || verdict.tone == Tone::Danger || verdict.kind == "electing";
 
-    let mut sentences = vec![verdict.headline, verdict.works, verdict.advice];
+    let mut sentences = vec![verdict.headline(), verdict.works.clone(), verdict.advice()];
     sentences.retain(|it| !it.is_empty());
     if let Some(foreign) = foreign {
         sentences.insert(
@@ -151,7 +151,7 @@ fn refusing_address(
 ) -> Option<String> {
     // During these changes, the members of one cluster accept different credentials.
     let mut statuses = view.members.iter().flat_map(|it| &it.status);
-    if statuses.any(|it| it.security == Some(SecurityMode::Securing) || it.secret_ids.len() > 1) {
+    if statuses.any(|it| it.security == SecurityMode::Securing || it.secret_ids.len() > 1) {
         return None;
     }
     probes.iter().find_map(|(address, status)| {
@@ -179,8 +179,8 @@ fn print_security(view: &ClusterStatus) -> Result<(), ToolError> {
             print_line(&escape_controls(&line))?;
         }
     }
-    if statuses().any(|it| it.security == Some(SecurityMode::Securing)) {
-        let open = statuses().filter(|it| it.security != Some(SecurityMode::Secured));
+    if statuses().any(|it| it.security == SecurityMode::Securing) {
+        let open = statuses().filter(|it| it.security != SecurityMode::Secured);
         let names: Vec<_> = open.map(|it| escape_controls(&it.node)).collect();
         let verb = if names.len() == 1 { "admits" } else { "admit" };
         let names = names.join(", ");

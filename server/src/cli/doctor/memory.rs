@@ -13,7 +13,7 @@ const NEARLY_FULL: u64 = 80;
 pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding {
     const WHAT: &str = "memory limit";
     // The node's own limit counts, because the default depends on the node's control group.
-    let limit = match running.and_then(|node| node.memory.as_ref()) {
+    let limit = match running.map(|node| &node.memory) {
         Some(memory) => memory
             .limit_bytes
             .map(|bytes| MemoryLimit::new(bytes, config.data_dir.is_some())),
@@ -44,7 +44,7 @@ pub(super) fn examine(config: &Config, running: Option<&NodeStatus>) -> Finding 
 
 /// Returns a finding if the keys of a running node fill most of the capacity.
 pub(super) fn of_node(status: &NodeStatus) -> Option<Finding> {
-    let memory = status.memory.as_ref()?;
+    let memory = &status.memory;
     let (capacity, member) = (memory.capacity_bytes?, memory.limited_by.as_ref()?);
     let what = format!("memory of `{}`", status.node);
     let text = format!(

@@ -65,7 +65,7 @@ fn has_security_of(node: &NodeStatus, probe: &MemberProbe, config: &Config) -> b
 }
 
 pub(super) fn is_securing(node: &NodeStatus) -> bool {
-    node.security == Some(SecurityMode::Securing)
+    node.security == SecurityMode::Securing
 }
 
 /// Warns of a node that reports that it runs with `-securing`.

@@ -130,7 +130,7 @@ impl PlanOutline {
 
     /// Adds a plan as transactions.
     pub fn add_plan(&mut self, plan: Plan) {
-        for part in plan.parts(PartRoom::of_format(u8::MAX)) {
+        for part in plan.parts(PartRoom::EMPTY) {
             let (mut counts, mut conditions) = (WriteCounts::default(), Vec::new());
             for entry in &part.entries {
                 if let PlanAction::Write(change) = entry.action {
