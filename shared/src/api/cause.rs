@@ -27,6 +27,8 @@ pub enum Cause {
     NameOfRunningMember,
     /// Only unreachable members have the name, but the joining node has another Raft address.
     NameAtOtherAddress,
+    /// The node runs a release that is too old to be a member beside the asking node.
+    TooOld,
     /// A cause of a later version.
     #[serde(other)]
     Unknown,

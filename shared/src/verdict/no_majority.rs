@@ -63,6 +63,12 @@ impl MemberViews<'_> {
             let why = because(&format!("{node} has not received the list of members yet."));
             return [why, Statement::step("Check its network.")];
         }
+        let too_old = problems.iter().filter(|it| it.kind == ProblemKind::TooOld);
+        let too_old: Vec<_> = too_old.map(|it| it.node.as_str()).collect();
+        if !too_old.is_empty() {
+            let words = ProblemKind::TooOld.words(&too_old);
+            return [because(&words.summary.text), words.advice];
+        }
         let (mut lost, mut running, mut stopped) = (Vec::new(), Vec::new(), Vec::new());
         for problem in problems.iter().filter(|it| it.costs_a_vote) {
             let names = match problem.kind {

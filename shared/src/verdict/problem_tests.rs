@@ -147,6 +147,7 @@ fn the_cause_of_an_absence_decides_the_advice() {
         (Cause::Joining, "Healing", ""),
         (Cause::OtherCluster, "Other cluster", ""),
         (Cause::OtherSecret, "Secrets differ", ""),
+        (Cause::TooOld, "Release too old", ""),
     ] {
         let found = with_causes(&first(2, 3), &[(2, cause)]);
         assert_eq!(found.label, label);
@@ -308,6 +309,17 @@ fn the_old_cluster_is_told_of_a_recovery_with_or_without_its_majority() {
     assert!(advice.find("conclave reset").unwrap() > recovered);
     let advice = with_causes(&[leaderless(status(0, 3))], &[(2, other)]).advice();
     assert!(advice.contains("if node2 was recovered"), "{advice}");
+}
+
+#[test]
+fn the_first_upgraded_node_names_the_members_that_are_too_old() {
+    let old = [(1, Cause::TooOld), (2, Cause::TooOld)];
+    let advice = with_causes(&[leaderless(status(0, 3))], &old).advice();
+    assert!(
+        advice.contains("node1 and node2 run a release that is too old"),
+        "{advice}"
+    );
+    assert!(advice.contains("Upgrade node1 and node2"), "{advice}");
 }
 
 #[test]

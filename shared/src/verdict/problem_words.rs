@@ -8,6 +8,7 @@ pub enum ProblemKind {
     Diverged,
     VoterDown,
     OtherSecret,
+    TooOld,
     OtherCluster,
     LostData,
     /// The member's id is dead, and a learner of its name runs.
@@ -55,7 +56,7 @@ pub(super) struct ProblemWords {
 /// their number, `[one|several]` for words that depend on it, `~` for [`Reader::down`], and `%` for
 /// [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
-const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
@@ -65,6 +66,9 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 30] = [
     (ProblemKind::OtherSecret, "Secrets differ",
         "@ [refuses|refuse] connections.",
         "Give all members the same -secret file."),
+    (ProblemKind::TooOld, "Release too old",
+        "@ [runs|run] a release that is too old to be mixed with this one.",
+        "Upgrade @. Only the previous release may be mixed into a cluster."),
     (ProblemKind::OtherCluster, "Other cluster",
         "@ [runs|run] in another cluster. A node that is alone there is suspended.",
         "Check that the right volume is mounted on @. If @ [was|were] recovered or restored to \

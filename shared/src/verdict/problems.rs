@@ -122,6 +122,7 @@ impl<'a> MemberViews<'a> {
         let kind = match member.cause {
             Some(Cause::Healing | Cause::Joining) => ProblemKind::LostData,
             Some(Cause::OtherSecret) => ProblemKind::OtherSecret,
+            Some(Cause::TooOld) => ProblemKind::TooOld,
             Some(Cause::OtherCluster) => ProblemKind::OtherCluster,
             _ if member.address.voter => ProblemKind::VoterDown,
             _ if member.read_replica => ProblemKind::ReplicaDown,

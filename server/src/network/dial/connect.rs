@@ -259,9 +259,7 @@ impl DialContext {
             .sender
             .too_old(name.as_deref().unwrap_or(&address), &self.local);
         let (reason, is_refusal) = match answer.message {
-            HelloAck::Welcome if too_old.is_some() => {
-                (Reason::from(too_old.unwrap_or_default()), true)
-            }
+            HelloAck::Welcome if let Some(reason) = too_old => (reason, true),
             HelloAck::Welcome => {
                 self.addresses
                     .note_settings(hello.to, &answer.sender, &self.local);

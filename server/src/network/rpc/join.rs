@@ -51,7 +51,7 @@ pub(super) async fn invite(
     let invitation = make(joining).await?;
     // Checked only now: by allocating the id, a new leader has applied every earlier entry.
     if let Some(reason) = answer.sender.too_old(&member.name, &local) {
-        return Err(ServiceError::InvalidArgument(reason));
+        return Err(ServiceError::InvalidArgument(reason.text));
     }
     let id = invitation.id;
     if has.is_some() {

@@ -7,6 +7,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
+use conclave_shared::api::cause::Cause;
 use conclave_shared::memory_limit::MemoryLimit;
 use futures::SinkExt as _;
 use serde::de::DeserializeOwned;
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::release::Release;
 use super::{Connection, LocalNode, USUAL_BYTES, previous_release, receive_frame, split};
 use crate::network::dial::restarts::ProcessReport;
-use crate::node::VotingMode;
+use crate::node::{Reason, VotingMode};
 use crate::runtime::clock;
 use crate::state::HIGHEST_FORMAT;
 use crate::util::encoding;
@@ -68,21 +69,23 @@ impl Introduction {
     }
 
     /// Returns a refusal if the sender, named `peer`, cannot be a member beside this node.
-    pub(in crate::network) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<String> {
+    pub(in crate::network) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<Reason> {
         let (own, previous) = (Release::OWN, Release::PREVIOUS);
         if self.release < Some(previous) {
-            return Some(format!(
+            let text = format!(
                 "`{peer}` runs a release that is too old to be mixed with {own}: upgrade all nodes \
                  to {previous} first, or stop all nodes and upgrade them together"
-            ));
+            );
+            return Some(Reason::new(Cause::TooOld, text));
         }
         let format = local.state.as_ref()?.read(|view| view.state.format());
         (self.highest_format < format).then(|| {
-            format!(
+            let text = format!(
                 "the cluster has data format {format}, and `{peer}` runs a version that reads only \
                  format {}: upgrade `{peer}`",
                 self.highest_format
-            )
+            );
+            Reason::new(Cause::TooOld, text)
         })
     }
 }
@@ -189,7 +192,8 @@ mod tests {
     fn a_release_before_the_previous_one_is_refused() {
         for frame in [welcome(r#"{"release":[0,7,9]}"#), b"\x00".to_vec()] {
             let refusal = read(&frame).too_old("n", &LocalNode::default()).unwrap();
-            assert!(refusal.contains("`n` runs a release that is too old"));
+            assert_eq!(refusal.cause, Some(Cause::TooOld));
+            assert!(refusal.text.contains("`n` runs a release that is too old"));
         }
     }
 
