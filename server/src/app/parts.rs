@@ -1,7 +1,8 @@
 //! The components that exist before a node has an identity, and what its flags say about members.
 
-use super::bootstrap::PeerFlags;
 use super::bootstrap::presence::Presence;
+use super::bootstrap::{PeerFlags, healing};
+use super::running::{self, Components, RunningNode};
 use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::discovery::Discovery;
@@ -10,9 +11,8 @@ use crate::gateway::Gateway;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
-use crate::node::VotingMode;
-use crate::raft::Member;
-use crate::storage::DataDirectory;
+use crate::runtime;
+use crate::storage::{DataDirectory, Identity, Storage};
 
 /// The components that exist before the node has an identity.
 pub(super) struct NodeParts<'a> {
@@ -23,11 +23,37 @@ pub(super) struct NodeParts<'a> {
     pub(super) metrics: &'a Metrics,
     pub(super) multi: &'a Multi,
     pub(super) backups: Option<BackupScheduler>,
+    /// Maximum number of change streams.
+    pub(super) max_streams: usize,
     pub(super) presence: &'a Presence,
     pub(super) discovery: Option<&'a Discovery>,
 }
 
 impl NodeParts<'_> {
+    /// Starts the node with this identity.
+    pub(super) async fn start(
+        &self,
+        storage: Storage,
+        identity: Identity,
+    ) -> anyhow::Result<RunningNode> {
+        let components = Components {
+            config: self.config,
+            directory: self.directory,
+            peers: self.peers,
+            metrics: self.metrics,
+            multi: self.multi,
+            backups: self.backups.as_ref(),
+            max_streams: self.max_streams,
+        };
+        let mut started = running::start(&components, storage, identity).await?;
+        if let Some(path) = &self.config.data_dir {
+            let leftovers = healing::report_leftovers(started.node.clone(), path.clone());
+            started.tasks.push(runtime::spawn(leftovers));
+        }
+        self.presence.runs(&started.node);
+        Ok(started)
+    }
+
     /// Returns the addresses that `-join` or `-cluster` lists, or that `-discover` has found. This starts
     /// the search by mDNS.
     pub(super) fn listed_or_found(&self) -> Vec<HostPort> {
@@ -35,24 +61,6 @@ impl NodeParts<'_> {
         let adverts = self.discovery.into_iter().flat_map(Discovery::found);
         all.extend(adverts.filter_map(|advert| advert.haddr.parse::<HostPort>().ok()));
         all
-    }
-}
-
-/// Returns this node's membership entry.
-pub(super) fn member(config: &Config) -> Member {
-    Member {
-        name: config.name.clone(),
-        http: config.http.to_string(),
-        raft: config.raft.to_string(),
-    }
-}
-
-/// Returns the voting mode that the flags ask for.
-pub(super) const fn voting_mode(config: &Config) -> VotingMode {
-    if config.non_voter {
-        VotingMode::NonVoter
-    } else {
-        VotingMode::MayVote
     }
 }
 

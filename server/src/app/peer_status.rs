@@ -13,8 +13,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 
 use super::http_client::{self, GetFailure, HttpFailure};
-use super::parts::{NodeParts, member};
-use super::running::RunningNode;
+use super::parts::NodeParts;
+use super::running::{RunningNode, member};
 use crate::config::{Config, HostPort};
 use crate::formation::{FormRequest, Reply};
 use crate::network::{LocalNode, PeerAddress, ask_forming, ask_status};

@@ -11,10 +11,9 @@ use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::bootstrap::healing;
 use super::bound_recorder::{BoundRecorder, FINISH_WAIT};
 use super::disk;
-use super::parts::{NodeParts, member, voting_mode};
+use crate::backup::BackupScheduler;
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
 use crate::history::{History, Limits};
@@ -32,14 +31,26 @@ use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
-    DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState,
-    StateMachine, Storage,
+    DataDirectory, DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound,
+    PublishedState, StateMachine, Storage,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
 const RETURNING: usize = 64;
 const MEMBERSHIP_WAIT: Duration = Duration::from_secs(3);
 const MEMBERSHIP_POLL: Duration = Duration::from_millis(10);
+
+/// What a node needs to run, besides its identity and its storage.
+pub(super) struct Components<'a> {
+    pub(super) config: &'a Config,
+    pub(super) directory: Option<&'a DataDirectory>,
+    pub(super) peers: &'a PeerServer,
+    pub(super) metrics: &'a Metrics,
+    pub(super) multi: &'a Multi,
+    pub(super) backups: Option<&'a BackupScheduler>,
+    /// Maximum number of change streams.
+    pub(super) max_streams: usize,
+}
 
 /// A running node, with the tasks and stores that it needs until it stops.
 #[derive(Debug)]
@@ -209,7 +220,7 @@ impl HistoryTask {
 
 /// Starts the node with this identity.
 pub(super) async fn start(
-    parts: &NodeParts<'_>,
+    parts: &Components<'_>,
     storage: Storage,
     identity: Identity,
 ) -> anyhow::Result<RunningNode> {
@@ -232,26 +243,25 @@ pub(super) async fn start(
             node.clone(),
             log,
         ));
-        let leftovers = healing::report_leftovers(node.clone(), path.clone());
-        started.tasks.push(runtime::spawn(leftovers));
     }
     if parts.config.etcd.is_some() {
-        let addresses =
-            super::etcd_port::keep_addresses(started.node.clone(), parts.config.data_dir.clone());
+        let addresses = super::etcd_addresses::keep_addresses(
+            started.node.clone(),
+            parts.config.data_dir.clone(),
+        );
         started.tasks.push(runtime::spawn(addresses));
     }
-    if let Some(backups) = &parts.backups {
+    if let Some(backups) = parts.backups {
         let task = backups.start(started.node.clone(), parts.multi.clone());
         started.tasks.push(task);
     }
-    parts.presence.runs(&started.node);
     Ok(started)
 }
 
 /// Recovers the state, starts Raft and the service, and begins serving peers. `last_address` is
 /// the one with which the data directory last ran.
 async fn start_node(
-    parts: &NodeParts<'_>,
+    parts: &Components<'_>,
     storage: Storage,
     identity: Identity,
     last_address: Option<&str>,
@@ -287,7 +297,7 @@ async fn start_node(
     let (consensus, raft) = AbortOnDropHandle::new(tokio::spawn(starting)).await??;
 
     let asking = Peers::new(local.clone(), addresses.clone());
-    let options = node_options(config, &identity, metrics, local.memory.clone());
+    let options = node_options(parts, &identity, local.memory.clone());
     let (calls, notified) = (Arc::new(asking.clone()), addresses.clone());
     let node = Node::new(options, consensus.clone(), calls, Contact::default());
     note_start(&node, &identity, last_address);
@@ -353,12 +363,8 @@ async fn write_founding_log(
     written.await.context("cannot form the cluster")
 }
 
-fn node_options(
-    config: &Config,
-    identity: &Identity,
-    metrics: &Metrics,
-    memory: MemoryLimits,
-) -> NodeOptions {
+fn node_options(parts: &Components<'_>, identity: &Identity, memory: MemoryLimits) -> NodeOptions {
+    let (config, metrics) = (parts.config, parts.metrics);
     NodeOptions {
         cluster: identity.cluster,
         env: config.shown_env.clone(),
@@ -376,7 +382,7 @@ fn node_options(
         is_demo: crate::config::demo::is_in_demo(),
         metrics: metrics.clone(),
         memory,
-        max_streams: super::listen::ClientLimits::of(config).streams,
+        max_streams: parts.max_streams,
         etcd: config.etcd.as_ref().map(|it| it.advertised.to_string()),
     }
 }
@@ -467,6 +473,24 @@ fn founders(config: &Config, identity: &Identity) -> BTreeMap<NodeId, Member> {
             .iter()
             .map(|founder| (founder.id, founder.member.clone()))
             .collect(),
+    }
+}
+
+/// Returns this node's membership entry.
+pub(super) fn member(config: &Config) -> Member {
+    Member {
+        name: config.name.clone(),
+        http: config.http.to_string(),
+        raft: config.raft.to_string(),
+    }
+}
+
+/// Returns the voting mode that the flags ask for.
+pub(super) const fn voting_mode(config: &Config) -> VotingMode {
+    if config.non_voter {
+        VotingMode::NonVoter
+    } else {
+        VotingMode::MayVote
     }
 }
 

@@ -12,7 +12,7 @@ use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
 use super::presence::FoundingRole;
 use crate::app::parts::NodeParts;
-use crate::app::running::{RunningNode, start};
+use crate::app::running::RunningNode;
 use crate::config::{AddressOrigin, FormationMode, HostPort};
 use crate::discovery::Advert;
 use crate::formation::{Founding, Group, SeekerState, SeekerStep, normalised};
@@ -152,7 +152,7 @@ async fn found(
     let identity = identity(parts, kept, founding)?;
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
-    start(parts, storage, identity).await
+    parts.start(storage, identity).await
 }
 
 /// Reports what this node is waiting for in the log and over HTTP, if it has changed.

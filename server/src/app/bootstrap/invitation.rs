@@ -9,8 +9,8 @@ use tokio::sync::{mpsc, oneshot};
 use super::identity::save_identity;
 use super::join::{self, JoinOptions};
 use super::predecessor;
-use crate::app::parts::{NodeParts, member, voting_mode};
-use crate::app::running::{RunningNode, start};
+use crate::app::parts::NodeParts;
+use crate::app::running::{RunningNode, member, voting_mode};
 use crate::formation::DirectoryId;
 use crate::network::{InviteHandler, WaitingNode};
 use crate::node::{Invitation, VotingMode};
@@ -149,5 +149,5 @@ async fn adopt(
     };
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
-    start(parts, storage, identity).await
+    parts.start(storage, identity).await
 }

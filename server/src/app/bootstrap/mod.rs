@@ -22,7 +22,7 @@ use conclave_shared::api::cause::Cause;
 
 use super::loopback;
 use super::parts::{NodeParts, group, members_named, peer_flags};
-use super::running::{RunningNode, start};
+use super::running::RunningNode;
 use super::second_cluster;
 use crate::config::Config;
 use crate::formation::DirectoryId;
@@ -112,7 +112,7 @@ async fn found(
     tracing::info!(cluster = %identity.cluster, "forming a new cluster {}", identity.cluster);
     save_identity(parts.directory, &identity)?;
     parts.presence.member(&identity);
-    let mut started = start(parts, storage, identity).await?;
+    let mut started = parts.start(storage, identity).await?;
     started.founded_alone_at = Some(runtime::clock::now());
     Box::pin(second_cluster::await_claims(parts, &started)).await;
     Ok(started)
@@ -132,7 +132,7 @@ async fn resume(
             "this node is already a member: -join and -cluster are only used to locate peers"
         );
     }
-    let started = start(parts, storage, identity.clone()).await;
+    let started = parts.start(storage, identity.clone()).await;
     let mut started = started.map_err(|error| with_advice(error, parts, &identity))?;
     if findings.is_complete {
         started.node.allow_address_change();
@@ -187,7 +187,7 @@ pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<Ru
     {
         let storage = open(directory, Some(&identity), parts.metrics).await?;
         parts.presence.member(&identity);
-        let started = start(parts, storage, identity).await?;
+        let started = parts.start(storage, identity).await?;
         started.node.note_removed();
         return Ok(started);
     }

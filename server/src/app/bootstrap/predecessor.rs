@@ -11,8 +11,9 @@ use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::join::{self, JoinOptions, NotAdded};
 use super::replacement::Successor;
-use crate::app::parts::{NodeParts, voting_mode};
+use crate::app::parts::NodeParts;
 use crate::app::peer_status;
+use crate::app::running::voting_mode;
 use crate::config::HostPort;
 use crate::node::{SILENT, VotingMode};
 use crate::runtime::clock;
