@@ -43,6 +43,8 @@ pub mod gateway;
 pub mod history;
 #[cfg(not(feature = "simulation"))]
 pub mod http;
+#[cfg(not(feature = "simulation"))]
+mod identity;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]
 pub mod multi;
@@ -53,6 +55,8 @@ pub mod node;
 mod outbound;
 pub mod platform;
 pub mod raft;
+#[cfg(not(feature = "simulation"))]
+mod running;
 pub mod runtime;
 #[cfg(not(feature = "simulation"))]
 pub mod security;

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::earlier_data;
-use super::rejoin::moving;
 use crate::config::Config;
+use crate::identity::rejoin::moving;
 use crate::platform::{IS_WINDOWS, files};
 use crate::storage::DataDirectory;
 

@@ -4,9 +4,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::bootstrap::PeerFlags;
-use super::parts::peer_flags;
 use crate::config::Config;
+use crate::identity::bootstrap::PeerFlags;
+use crate::identity::parts::peer_flags;
 use crate::storage::{
     DataDirectory, DirectoryError, Formation, IDENTITY_FILE, LowerBound, ResetRecord,
     is_bound_to_name,

@@ -6,9 +6,9 @@ use std::time::Duration;
 use conclave_shared::api::cluster::MemoryStatus;
 use conclave_shared::memory_limit::MemoryLimit;
 
-use super::parts::NodeParts;
-use super::peer_status;
-use super::running::RunningNode;
+use crate::identity::parts::NodeParts;
+use crate::identity::peer_status;
+use crate::running::RunningNode;
 use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::bootstrap::StartPlan;
 use crate::gateway::Gateway;
+use crate::identity::bootstrap::StartPlan;
 use crate::platform;
 use crate::runtime::clock;
 

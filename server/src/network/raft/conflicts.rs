@@ -1,6 +1,6 @@
 //! Keeps a leader's requests from Raft if they contradict what this node has committed. openraft assumes
 //! that every leader has all committed entries, which a majority that was restored from older copies
-//! breaks. The node then has no leader, asks for the proof, and heals (`app/leaderless.rs`).
+//! breaks. The node then has no leader, asks for the proof, and heals (`identity/leaderless.rs`).
 //!
 //! To the leader, a refused request is a lost message, so a wrong refusal cannot break Raft's safety.
 

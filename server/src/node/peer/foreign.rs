@@ -1,5 +1,5 @@
 //! Tracks nodes of other clusters that dial this node. Usually an address was reused, so the status
-//! only lists them. `app/second_cluster.rs` asks them whether their cluster claims this node.
+//! only lists them. `identity/second_cluster.rs` asks them whether their cluster claims this node.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;

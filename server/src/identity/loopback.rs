@@ -31,7 +31,7 @@ struct InvolvedAddresses {
 }
 
 /// Runs a join or a formation with the `listed` nodes, and warns if it waits or fails.
-pub(super) async fn watch<T, E>(
+pub(crate) async fn watch<T, E>(
     parts: &NodeParts<'_>,
     listed: &[HostPort],
     mut attempt: impl Future<Output = Result<T, E>> + Unpin,
@@ -57,7 +57,7 @@ pub(super) async fn watch<T, E>(
 }
 
 /// Warns of the members of a cluster that has no leader.
-pub(super) async fn check_members(config: &Config, members: &[MemberAddress]) {
+pub(crate) async fn check_members(config: &Config, members: &[MemberAddress]) {
     let mut involved = InvolvedAddresses::default();
     for member in members {
         involved.add(&member.node, &member.raft);

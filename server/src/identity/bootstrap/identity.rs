@@ -10,16 +10,16 @@ use super::inquiry::{Findings, Inquiry};
 use super::marks;
 use super::presence::FoundingRole;
 use super::survey::{Survey, known_members, open};
-use crate::app::parts::{NodeParts, group, peer_flags};
-use crate::app::running::member;
 use crate::config::Config;
 use crate::formation::{DirectoryId, Group, SeekerState};
+use crate::identity::parts::{NodeParts, group, peer_flags};
 use crate::metrics::Metrics;
+use crate::running::member;
 use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
 /// A [`StartDecision`], with what is needed to carry it out. A `DirectoryId` is present if an earlier,
 /// unfinished start has already given the data directory an id.
-pub(in crate::app) enum StartPlan {
+pub(crate) enum StartPlan {
     Resume(Storage, Identity, Findings),
     Join(Storage, Option<DirectoryId>),
     Gather(Storage, Group, Option<SeekerState>, FoundingRole),
@@ -30,7 +30,7 @@ pub(in crate::app) enum StartPlan {
 impl StartPlan {
     /// Returns true if the node must still recover its stored state, or heal damaged files. Both can
     /// fail, so the node reports readiness to systemd only afterwards.
-    pub(in crate::app) const fn depends_on_data(&self) -> bool {
+    pub(crate) const fn depends_on_data(&self) -> bool {
         match self {
             Self::Resume(..) => true,
             Self::Heal(_, lost) => lost.is_damage(),
@@ -44,7 +44,7 @@ impl StartPlan {
 /// # Errors
 ///
 /// The disk fails, or the node must not start, whatever a leader says. The message names the next step.
-pub(in crate::app) async fn load(
+pub(crate) async fn load(
     config: &Config,
     directory: Option<&DataDirectory>,
     metrics: &Metrics,
@@ -77,10 +77,7 @@ pub(in crate::app) async fn load(
 /// # Errors
 ///
 /// The disk fails, or the node must not start. The message names the next step.
-pub(in crate::app) async fn plan(
-    parts: &NodeParts<'_>,
-    survey: Survey,
-) -> anyhow::Result<StartPlan> {
+pub(crate) async fn plan(parts: &NodeParts<'_>, survey: Survey) -> anyhow::Result<StartPlan> {
     if needs_answer(survey.state, peer_flags(parts.config)) {
         plan_member(parts, survey).await
     } else {

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 
-use crate::app::http_client::{GetFailure, HttpFailure};
-use crate::app::peer_status::who_is_at_http;
 use crate::config::{Config, HostPort};
 use crate::discovery::Discovery;
 use crate::formation::{FormRequest, FormationState, Group, Reply, SeekerState, normalised};
+use crate::identity::http_client::{GetFailure, HttpFailure};
+use crate::identity::peer_status::who_is_at_http;
 use crate::network::ask_forming;
 
 /// Maximum number of concurrent requests.
@@ -50,7 +50,7 @@ impl PollRound {
 impl Candidates<'_> {
     /// Polls every candidate once, and also the node that this node is pledged to (see
     /// `formation`).
-    pub(in crate::app) async fn ask(
+    pub(crate) async fn ask(
         &mut self,
         question: &FormRequest,
         kept: &SeekerState,

@@ -18,11 +18,11 @@ use super::inquiry::{Findings, Inquiry};
 use super::invitation::{self, NotJoined};
 use super::join::JoinOptions;
 use super::{advice, marks, survey};
-use crate::app::parts::{NodeParts, peer_flags};
-use crate::app::running::{RunningNode, voting_mode};
 use crate::config::HostPort;
+use crate::identity::parts::{NodeParts, peer_flags};
 use crate::node::{Invitation, Node, Reason, SILENT, VotingMode};
 use crate::raft::NodeId;
+use crate::running::{RunningNode, voting_mode};
 use crate::runtime::{self, clock};
 use crate::storage::{DataDirectory, HealingRecord, Identity, Storage};
 
@@ -95,7 +95,7 @@ struct Healer<'a> {
 ///
 /// The disk fails, the directory is a copy, the node is no longer a member, or a damaged node could not
 /// join in time.
-pub(in crate::app) async fn heal(
+pub(crate) async fn heal(
     parts: &NodeParts<'_>,
     old: &Identity,
     lost: &IdFault,
@@ -263,7 +263,7 @@ impl Healer<'_> {
 }
 
 /// Shows the latest healing in the node's status, until the operator has removed the old files.
-pub(in crate::app) async fn report_leftovers(node: Node, directory: PathBuf) {
+pub(crate) async fn report_leftovers(node: Node, directory: PathBuf) {
     loop {
         let path = directory.clone();
         let latest = runtime::blocking(move || HealingRecord::all_in(&path).pop()).await;

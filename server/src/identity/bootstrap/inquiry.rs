@@ -8,10 +8,10 @@ use futures::future::{OptionFuture, join, join_all};
 
 use super::decision::{DirectoryState, NameHolder};
 use super::evidence::{IdFault, LeaderAnswer, OwnFacts, ProbeAnswer, time_to_reach};
-use crate::app::parts::{NodeParts, members_named};
-use crate::app::peer_status::{self, answer_limit, asker, leads_with_quorum};
 use crate::config::{AddressOrigin, HostPort};
 use crate::formation::is_same_address;
+use crate::identity::parts::{NodeParts, members_named};
+use crate::identity::peer_status::{self, answer_limit, asker, leads_with_quorum};
 use crate::network::{PeerAddress, ReachedMember, ask_advertised_address, ask_for_entry};
 use crate::node::EntryPresence;
 use crate::raft::EntryId;
@@ -20,18 +20,18 @@ use crate::storage::Identity;
 
 /// The inputs that the cluster gives to the decision.
 #[derive(Debug)]
-pub(in crate::app) struct Findings {
-    pub(in crate::app) holder: NameHolder,
+pub(crate) struct Findings {
+    pub(crate) holder: NameHolder,
     /// The address of the original, or of a member that is elsewhere.
     pub(super) address: String,
     /// What the leader has shown about an intact or removed directory.
-    pub(in crate::app) fault: Option<IdFault>,
+    pub(crate) fault: Option<IdFault>,
     /// A leader with a quorum has answered every question.
-    pub(in crate::app) is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 impl Findings {
-    pub(in crate::app) const fn new(holder: NameHolder, address: String) -> Self {
+    pub(crate) const fn new(holder: NameHolder, address: String) -> Self {
         Self {
             holder,
             address,
@@ -41,7 +41,7 @@ impl Findings {
     }
 
     /// Returns the state of a directory whose own files show `state`.
-    pub(in crate::app) fn state_after(&self, state: DirectoryState) -> DirectoryState {
+    pub(crate) fn state_after(&self, state: DirectoryState) -> DirectoryState {
         self.fault
             .as_ref()
             .map_or(state, |_| DirectoryState::Faulty)
@@ -49,14 +49,14 @@ impl Findings {
 }
 
 /// One node's questions about its identity.
-pub(in crate::app) struct Inquiry<'a> {
+pub(crate) struct Inquiry<'a> {
     parts: &'a NodeParts<'a>,
     identity: &'a Identity,
-    pub(in crate::app) own: OwnFacts,
+    pub(crate) own: OwnFacts,
 }
 
 impl<'a> Inquiry<'a> {
-    pub(in crate::app) fn new(parts: &'a NodeParts<'a>, identity: &'a Identity) -> Self {
+    pub(crate) fn new(parts: &'a NodeParts<'a>, identity: &'a Identity) -> Self {
         let own = OwnFacts {
             id: identity.id,
             name: identity.name.clone(),
@@ -96,7 +96,7 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Judges a leader's status, and asks the further questions that it raises.
-    pub(in crate::app) async fn judge(&self, leader: &NodeStatus) -> Findings {
+    pub(crate) async fn judge(&self, leader: &NodeStatus) -> Findings {
         let (findings, answer) =
             join(self.name_holder(leader), self.complete(leader.clone())).await;
         let has_compared = answer.entry.is_some() || self.committed().is_none();

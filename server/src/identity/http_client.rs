@@ -41,7 +41,7 @@ pub(crate) enum HttpFailure {
 
 /// Why [`get`] has no result.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum GetFailure {
+pub(crate) enum GetFailure {
     #[error("the request timed out")]
     TimedOut,
     #[error(transparent)]
@@ -51,7 +51,7 @@ pub(super) enum GetFailure {
 }
 
 /// Fetches a JSON document from another node.
-pub(super) async fn get<T: DeserializeOwned>(
+pub(crate) async fn get<T: DeserializeOwned>(
     config: &Config,
     target: &HostPort,
     path: &str,

@@ -14,11 +14,11 @@ use futures::{FutureExt as _, StreamExt as _};
 
 use super::http_client::{self, GetFailure, HttpFailure};
 use super::parts::NodeParts;
-use super::running::{RunningNode, member};
 use crate::config::{Config, HostPort};
 use crate::formation::{FormRequest, Reply};
 use crate::network::{LocalNode, PeerAddress, ask_forming, ask_status};
 use crate::raft::ClusterId;
+use crate::running::{RunningNode, member};
 
 /// A leader that is not in the membership is sought for this long after its last heartbeat.
 const RECENT_CONTACT: Duration = Duration::from_secs(2);
@@ -26,12 +26,12 @@ const RECENT_CONTACT: Duration = Duration::from_secs(2);
 const FIRST_LEADER_MAX_WAIT: Duration = Duration::from_secs(2);
 
 /// Time limit of one request, with its connection and handshakes: 1 s at the default `-round-trip`.
-pub(super) fn answer_limit(config: &Config) -> Duration {
+pub(crate) fn answer_limit(config: &Config) -> Duration {
     Duration::from_secs(1).max(20 * config.raft_options.round_trip)
 }
 
 /// Returns the addresses of these members of a cluster.
-pub(super) fn addresses<'a>(
+pub(crate) fn addresses<'a>(
     cluster_id: &str,
     members: impl IntoIterator<Item = &'a MemberAddress>,
 ) -> Vec<PeerAddress> {
@@ -46,7 +46,7 @@ pub(super) fn addresses<'a>(
 }
 
 /// Returns this node as a caller that is no member.
-pub(super) fn asker(config: &Config) -> LocalNode {
+pub(crate) fn asker(config: &Config) -> LocalNode {
     LocalNode {
         name: config.name.clone(),
         round_trip: config.raft_options.round_trip,
@@ -56,7 +56,7 @@ pub(super) fn asker(config: &Config) -> LocalNode {
 }
 
 /// Asks the node at an HTTP address who it is. A node answers that even while it starts.
-pub(super) async fn who_is_at_http(
+pub(crate) async fn who_is_at_http(
     config: &Config,
     address: &HostPort,
     limit: Duration,
@@ -65,7 +65,7 @@ pub(super) async fn who_is_at_http(
 }
 
 /// Asks the node at a Raft address who it is.
-pub(super) async fn who_is_at_raft(
+pub(crate) async fn who_is_at_raft(
     config: &Config,
     raft: &str,
     limit: Duration,
@@ -75,7 +75,7 @@ pub(super) async fn who_is_at_raft(
 }
 
 /// Identifies the node at an HTTP address, or the member at a Raft address.
-pub(super) async fn who_is_at(config: &Config, address: &HostPort) -> Option<NodeInfo> {
+pub(crate) async fn who_is_at(config: &Config, address: &HostPort) -> Option<NodeInfo> {
     let limit = answer_limit(config);
     match who_is_at_http(config, address, limit).await {
         Ok(here) => return Some(here),
@@ -107,20 +107,20 @@ fn distinct(peers: &[PeerAddress]) -> impl Iterator<Item = &PeerAddress> {
 }
 
 /// Returns the statuses of the peers that answer.
-pub(super) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<NodeStatus> {
+pub(crate) async fn of_peers(config: &Config, peers: &[PeerAddress]) -> Vec<NodeStatus> {
     let answers = join_all(distinct(peers).map(|peer| of_peer(config, peer))).await;
     answers.into_iter().flatten().collect()
 }
 
 /// Returns the statuses of the nodes that `-join` or `-cluster` lists, or that `-discover` finds.
-pub(super) async fn of_listed(parts: &NodeParts<'_>) -> Vec<NodeStatus> {
+pub(crate) async fn of_listed(parts: &NodeParts<'_>) -> Vec<NodeStatus> {
     let listed = parts.listed_or_found();
     let asked = listed.iter().map(|it| at_any_port(parts.config, it));
     join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Returns the status of the node at an HTTP address.
-pub(super) async fn at_http(
+pub(crate) async fn at_http(
     config: &Config,
     address: &HostPort,
     limit: Duration,
@@ -129,7 +129,7 @@ pub(super) async fn at_http(
 }
 
 /// Returns the status of the node at an HTTP or Raft address.
-pub(super) async fn at_any_port(config: &Config, address: &HostPort) -> Option<NodeStatus> {
+pub(crate) async fn at_any_port(config: &Config, address: &HostPort) -> Option<NodeStatus> {
     let limit = answer_limit(config);
     match at_http(config, address, limit).await {
         Err(GetFailure::Http(HttpFailure::NoHttp | HttpFailure::RaftPort(_))) => {
@@ -147,12 +147,12 @@ fn callers_of(parts: &NodeParts<'_>, cluster: ClusterId) -> Vec<PeerAddress> {
     callers
 }
 
-pub(super) fn leads_with_quorum(status: &NodeStatus) -> bool {
+pub(crate) fn leads_with_quorum(status: &NodeStatus) -> bool {
     status.role == Role::Leader && status.has_quorum()
 }
 
 /// Returns the status of the leader that `member` follows or is, if that leader has a quorum.
-pub(super) async fn leader_known_to(config: &Config, member: &NodeStatus) -> Option<NodeStatus> {
+pub(crate) async fn leader_known_to(config: &Config, member: &NodeStatus) -> Option<NodeStatus> {
     if leads_with_quorum(member) {
         return Some(member.clone());
     }
@@ -163,7 +163,7 @@ pub(super) async fn leader_known_to(config: &Config, member: &NodeStatus) -> Opt
 }
 
 /// Returns the statuses of a cluster's leaders that have a quorum.
-pub(super) async fn leaders(
+pub(crate) async fn leaders(
     parts: &NodeParts<'_>,
     cluster: ClusterId,
     known: &[MemberAddress],
@@ -178,7 +178,7 @@ pub(super) async fn leaders(
 }
 
 /// Returns the first leader with a quorum that answers: within 0.5 s at the default `-round-trip`.
-pub(super) async fn first_leader(
+pub(crate) async fn first_leader(
     parts: &NodeParts<'_>,
     cluster: ClusterId,
     known: &[MemberAddress],
@@ -227,7 +227,7 @@ async fn find_leaders(
 }
 
 /// Asks whichever leader sends heartbeats. An old membership may not contain it.
-pub(super) async fn of_leader(parts: &NodeParts<'_>, started: &RunningNode) -> Option<NodeStatus> {
+pub(crate) async fn of_leader(parts: &NodeParts<'_>, started: &RunningNode) -> Option<NodeStatus> {
     let node = &started.node;
     if let Some(leader) = node.leader_id() {
         let remote = (leader != started.identity.id).then_some(leader)?;

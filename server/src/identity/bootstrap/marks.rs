@@ -5,12 +5,12 @@ use super::advice;
 use super::decision::FaultCause;
 use super::evidence::IdFault;
 use super::inquiry::Findings;
-use crate::app::parts::NodeParts;
+use crate::identity::parts::NodeParts;
 use crate::runtime;
 use crate::storage::{Identity, LowerBound};
 
 /// Records an older copy or a log that is ahead. The log must be closed, and end at `last_index`.
-pub(in crate::app) async fn record(
+pub(crate) async fn record(
     parts: &NodeParts<'_>,
     identity: &Identity,
     fault: &IdFault,
@@ -29,7 +29,7 @@ pub(in crate::app) async fn record(
 }
 
 /// Records that the directory is a copy. Returns the error with which the node ends.
-pub(in crate::app) async fn end_copy(
+pub(crate) async fn end_copy(
     parts: &NodeParts<'_>,
     identity: &Identity,
     findings: &Findings,

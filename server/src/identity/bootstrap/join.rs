@@ -7,8 +7,8 @@ use conclave_shared::{ErrorCode, Problem};
 
 use super::advice;
 use super::replacement::{NameCheck, Successor};
-use crate::app::http_client::{self, HttpFailure};
 use crate::config::{Config, HostPort};
+use crate::identity::http_client::{self, HttpFailure};
 use crate::network::{AskError, ask_to_join};
 use crate::node::{JoinRequest, Node, Reason};
 use crate::runtime::clock;
@@ -111,15 +111,15 @@ pub(super) fn list(targets: &[HostPort]) -> String {
 
 /// The targets and options of a join.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::app) struct JoinOptions<'a> {
-    pub(in crate::app) targets: &'a [HostPort],
-    pub(in crate::app) limit: Duration,
+pub(crate) struct JoinOptions<'a> {
+    pub(crate) targets: &'a [HostPort],
+    pub(crate) limit: Duration,
     /// The join waits for a name whose holder has just stopped.
     pub(super) awaits_predecessor: bool,
 }
 
 impl<'a> JoinOptions<'a> {
-    pub(in crate::app) const fn new(targets: &'a [HostPort], limit: Duration) -> Self {
+    pub(crate) const fn new(targets: &'a [HostPort], limit: Duration) -> Self {
         Self {
             targets,
             limit,
@@ -199,7 +199,7 @@ pub(super) async fn ask_on<A: Future<Output = Result<(), NotAdded>>>(
 ///
 /// Waiting is not enough: the cluster may have removed this node before the node received its first
 /// membership. The node then gets no entries and has no peer addresses.
-pub(in crate::app) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
+pub(crate) async fn finish(config: Config, through: Vec<HostPort>, node: Node) {
     loop {
         let added = tokio::time::timeout(CONTACT_TIMEOUT, node.added()).await;
         if added.is_ok() || node.is_removed() {

@@ -18,11 +18,11 @@ use futures::future::{join, join_all};
 use super::bootstrap::{FaultCause, Findings, IdFault, NameHolder};
 use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, leads_with_quorum};
-use super::running::RunningNode;
 use crate::config::Config;
 use crate::formation::{is_same_address, normalised};
 use crate::network::{MAX_REDIAL_PAUSE, PeerAddress};
 use crate::node::{ForeignNode, Node, Suspension};
+use crate::running::RunningNode;
 use crate::runtime::{self, clock};
 use crate::storage::{Formation, Identity, RivalCluster};
 use crate::util::shell::quoted;
@@ -77,7 +77,7 @@ fn is_restored(identity: &Identity) -> bool {
 }
 
 /// Returns true for a restored or recovered node whose flags name other nodes.
-pub(super) fn checks_listed(parts: &NodeParts<'_>, identity: &Identity) -> bool {
+pub(crate) fn checks_listed(parts: &NodeParts<'_>, identity: &Identity) -> bool {
     is_restored(identity) && (parts.discovery.is_some() || !members_named(parts.config).is_empty())
 }
 
@@ -86,7 +86,7 @@ fn stored_rival(parts: &NodeParts<'_>, identity: &Identity) -> Option<RivalClust
 }
 
 /// Suspends a starting node until the first check, if it has other nodes to ask.
-pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &RunningNode) {
+pub(crate) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &RunningNode) {
     let RunningNode { node, identity, .. } = started;
     if checks_listed(parts, identity) || stored_rival(parts, identity).is_some() {
         started.wait_for_membership().await;
@@ -102,7 +102,7 @@ pub(super) async fn suspend_until_checked(parts: &NodeParts<'_>, started: &Runni
 
 /// Gives the members of another cluster the time to dial a new founder, which must not serve yet.
 /// Suspends the founder if they claim it.
-pub(super) async fn await_claims(parts: &NodeParts<'_>, started: &RunningNode) {
+pub(crate) async fn await_claims(parts: &NodeParts<'_>, started: &RunningNode) {
     let (config, node) = (parts.config, &started.node);
     let checking = "it is checking that no other cluster has a member at its Raft address";
     parts.gateway.set_starting(checking);
@@ -146,7 +146,7 @@ fn callers_of_other_clusters(
 
 /// Suspends and resumes the node, and reports claims. Returns only if the node is an older copy of a
 /// member.
-pub(super) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
+pub(crate) async fn guard(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let node = &started.node;
     let mut guard = SoleVoterGuard {
         parts,

@@ -8,16 +8,16 @@ use std::time::Duration;
 use anyhow::Context as _;
 use conclave_shared::ReadLevel;
 
-use crate::app::bootstrap;
-use crate::app::bootstrap::join::JoinOptions;
-use crate::app::http_client::{GetFailure, HttpFailure};
-use crate::app::loopback;
-use crate::app::parts::NodeParts;
-use crate::app::peer_status::{who_is_at_http, who_is_at_raft};
-use crate::app::running::RunningNode;
 use crate::config::{FormationMode, HostPort};
 use crate::formation::DirectoryId;
+use crate::identity::bootstrap;
+use crate::identity::bootstrap::join::JoinOptions;
+use crate::identity::http_client::{GetFailure, HttpFailure};
+use crate::identity::loopback;
+use crate::identity::parts::NodeParts;
+use crate::identity::peer_status::{who_is_at_http, who_is_at_raft};
 use crate::node::{JoinOutcome, Node, ReadOptions, ServiceError};
+use crate::running::RunningNode;
 use crate::storage::{DataDirectory, Storage};
 
 /// Longest wait for one peer's answer.
@@ -31,7 +31,7 @@ type MoveResult = Result<JoinOutcome, ServiceError>;
 /// # Errors
 ///
 /// A disk error, after which no node is running.
-pub(in crate::app) async fn carry_out(
+pub(crate) async fn carry_out(
     parts: &NodeParts<'_>,
     started: RunningNode,
     peers: &[String],
@@ -121,7 +121,7 @@ async fn change_identity(
 
 /// Rolls back an interrupted move, and returns whether there was one. This is safe because the node
 /// has not yet used its identity in the other cluster.
-pub(in crate::app) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
+pub(crate) fn undo(directory: &DataDirectory) -> anyhow::Result<bool> {
     let undone = directory.undo_move();
     undone.context("cannot undo a move to another cluster")
 }

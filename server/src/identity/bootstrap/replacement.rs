@@ -6,9 +6,9 @@
 
 use conclave_shared::{MemberAddress, NodeStatus};
 
-use crate::app::peer_status;
 use crate::config::{AddressOrigin, Config, HostPort};
 use crate::formation::is_same_address;
+use crate::identity::peer_status;
 use crate::raft::{ClusterId, NodeId};
 use crate::storage::{DataDirectory, HealingRecord, ResetRecord};
 

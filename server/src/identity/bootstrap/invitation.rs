@@ -9,11 +9,11 @@ use tokio::sync::{mpsc, oneshot};
 use super::identity::save_identity;
 use super::join::{self, JoinOptions};
 use super::predecessor;
-use crate::app::parts::NodeParts;
-use crate::app::running::{RunningNode, member, voting_mode};
 use crate::formation::DirectoryId;
+use crate::identity::parts::NodeParts;
 use crate::network::{InviteHandler, WaitingNode};
 use crate::node::{Invitation, VotingMode};
+use crate::running::{RunningNode, member, voting_mode};
 use crate::runtime::clock;
 use crate::storage::{Formation, Identity, Storage};
 
@@ -31,7 +31,7 @@ struct PendingInvite {
 /// # Errors
 ///
 /// The cluster refuses this node, or the join times out.
-pub(in crate::app) async fn join(
+pub(crate) async fn join(
     parts: &NodeParts<'_>,
     storage: &Storage,
     through: JoinOptions<'_>,
@@ -104,7 +104,7 @@ pub(super) async fn join_with(
 
 /// How far a failed join has got.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::app) enum NotJoined {
+pub(crate) enum NotJoined {
     /// Nothing was written.
     #[error("{0:#}")]
     Uninvited(anyhow::Error),

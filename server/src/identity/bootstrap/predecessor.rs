@@ -11,11 +11,11 @@ use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::join::{self, JoinOptions, NotAdded};
 use super::replacement::Successor;
-use crate::app::parts::NodeParts;
-use crate::app::peer_status;
-use crate::app::running::voting_mode;
 use crate::config::HostPort;
+use crate::identity::parts::NodeParts;
+use crate::identity::peer_status;
 use crate::node::{SILENT, VotingMode};
+use crate::running::voting_mode;
 use crate::runtime::clock;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

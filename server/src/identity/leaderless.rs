@@ -20,9 +20,9 @@ use super::loopback;
 use super::parts::{NodeParts, members_named};
 use super::peer_status::{self, answer_limit, who_is_at, who_is_at_raft};
 use super::rejoin::recheck::{self, CheckResult};
-use super::running::RunningNode;
 use crate::config::{Config, HostPort};
 use crate::formation::FormationState;
+use crate::running::RunningNode;
 use crate::runtime::{self, clock};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +38,7 @@ type JobRun<'a, T> = Fuse<LocalBoxFuture<'a, T>>;
 
 /// Runs the jobs whenever the node has no leader. Completes if a leader shows that the node must give up
 /// its id.
-pub(super) async fn watch(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
+pub(crate) async fn watch(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let node = &started.node;
     let mut search: JobRun<'_, Option<Findings>> = Fuse::terminated();
     let mut last_check: JobRun<'_, Option<Findings>> = Fuse::terminated();

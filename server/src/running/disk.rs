@@ -20,7 +20,7 @@ const MIB: u64 = 1 << 20;
 /// # Errors
 ///
 /// The free space cannot be read.
-pub(super) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
+pub(crate) fn of(config: &Config) -> anyhow::Result<DiskSpace> {
     let Some(directory) = &config.data_dir else {
         return Ok(DiskSpace::default());
     };

@@ -8,9 +8,9 @@ use std::time::Duration;
 use conclave_shared::{MemberAddress, NodeStatus};
 
 use super::decision::{FaultCause, NameHolder};
-use crate::app::peer_status::leads_with_quorum;
 use crate::config::HostPort;
 use crate::formation::is_same_address;
+use crate::identity::peer_status::leads_with_quorum;
 use crate::node::{EntryPresence, is_dead};
 use crate::raft::{EntryId, NodeId};
 
@@ -19,7 +19,7 @@ const MAX_TIME_TO_REACH: Duration = Duration::from_secs(2);
 
 /// What a node knows about itself when it asks the leader.
 #[derive(Debug, Clone)]
-pub(in crate::app) struct OwnFacts {
+pub(crate) struct OwnFacts {
     pub(super) id: NodeId,
     pub(super) name: String,
     /// The advertised Raft address.
@@ -27,19 +27,19 @@ pub(in crate::app) struct OwnFacts {
     /// The address may differ at each start, as in a container.
     pub(super) is_derived: bool,
     /// The node saw itself in a committed membership before the leader answered.
-    pub(in crate::app) is_confirmed: bool,
+    pub(crate) is_confirmed: bool,
     /// The last known membership; empty if unknown.
-    pub(in crate::app) members: Vec<MemberAddress>,
+    pub(crate) members: Vec<MemberAddress>,
     /// `None` unless the directory is intact.
-    pub(in crate::app) log: Option<OwnLog>,
+    pub(crate) log: Option<OwnLog>,
 }
 
 /// The node's log. `committed` is read before the leader's status, and the rest after it.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::app) struct OwnLog {
-    pub(in crate::app) committed: Option<EntryId>,
-    pub(in crate::app) last_index: u64,
-    pub(in crate::app) term: u64,
+pub(crate) struct OwnLog {
+    pub(crate) committed: Option<EntryId>,
+    pub(crate) last_index: u64,
+    pub(crate) term: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -62,18 +62,18 @@ pub(super) struct ProbeAnswer<'a> {
 
 /// Why a node must not use its id again.
 #[derive(Debug, Clone)]
-pub(in crate::app) struct IdFault {
-    pub(in crate::app) cause: FaultCause,
+pub(crate) struct IdFault {
+    pub(crate) cause: FaultCause,
     /// For the operator.
-    pub(in crate::app) reason: String,
+    pub(crate) reason: String,
     /// The newest known membership; empty if unknown.
-    pub(in crate::app) members: Vec<MemberAddress>,
+    pub(crate) members: Vec<MemberAddress>,
     /// The last entry that the node is known to have acknowledged; 0 if unknown.
-    pub(in crate::app) acknowledged: u64,
+    pub(crate) acknowledged: u64,
 }
 
 impl IdFault {
-    pub(in crate::app) const fn new(
+    pub(crate) const fn new(
         cause: FaultCause,
         reason: String,
         members: Vec<MemberAddress>,

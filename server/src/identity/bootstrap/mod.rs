@@ -6,14 +6,14 @@ mod candidates;
 mod decision;
 mod evidence;
 mod gather;
-pub(super) mod healing;
+pub(crate) mod healing;
 mod identity;
 mod inquiry;
-pub(super) mod invitation;
-pub(super) mod join;
-pub(super) mod marks;
+pub(crate) mod invitation;
+pub(crate) mod join;
+pub(crate) mod marks;
 mod predecessor;
-pub(super) mod presence;
+pub(crate) mod presence;
 mod replacement;
 mod survey;
 mod wrong_cluster;
@@ -22,33 +22,33 @@ use conclave_shared::api::cause::Cause;
 
 use super::loopback;
 use super::parts::{NodeParts, group, members_named, peer_flags};
-use super::running::RunningNode;
 use super::second_cluster;
 use crate::config::Config;
 use crate::formation::DirectoryId;
 use crate::node::{RaftStartError, Reason};
 use crate::raft::ClusterId;
+use crate::running::RunningNode;
 use crate::runtime;
 use crate::state::CLUSTER_FORMAT;
 use crate::storage::{Formation, HealingRecord, Identity, LowerBound, Storage};
 use identity::save_identity;
 use join::JoinOptions;
 
-pub(super) use decision::{
+pub(crate) use decision::{
     DirectoryState, FaultCause, NameHolder, PeerFlags, StartDecision, decide,
 };
-pub(super) use evidence::{IdFault, OwnLog};
-pub(super) use identity::{StartPlan, load, plan};
-pub(super) use inquiry::{Findings, Inquiry};
-pub(super) use survey::{Survey, open};
+pub(crate) use evidence::{IdFault, OwnLog};
+pub(crate) use identity::{StartPlan, load, plan};
+pub(crate) use inquiry::{Findings, Inquiry};
+pub(crate) use survey::{Survey, open};
 
 /// Returns true if the node is going to found a cluster without flags.
-pub(super) fn founds_alone(config: &Config, survey: &Survey) -> bool {
+pub(crate) fn founds_alone(config: &Config, survey: &Survey) -> bool {
     decide(survey.state, peer_flags(config), NameHolder::Unknown) == StartDecision::Found
 }
 
 /// Carries out a plan, and starts the node.
-pub(super) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
+pub(crate) async fn run(parts: &NodeParts<'_>, mut plan: StartPlan) -> anyhow::Result<RunningNode> {
     loop {
         let started = match plan {
             StartPlan::Resume(storage, identity, findings) => {
@@ -180,7 +180,7 @@ fn with_advice(error: anyhow::Error, parts: &NodeParts<'_>, identity: &Identity)
 /// # Errors
 ///
 /// As [`run`].
-pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
+pub(crate) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
     if let Some(directory) = parts.directory
         && let Some(identity) = directory.identity(None)?
         && identity.formation == Formation::Removed
@@ -199,7 +199,7 @@ pub(super) async fn restart_previous(parts: &NodeParts<'_>) -> anyhow::Result<Ru
 /// # Errors
 ///
 /// As [`run`].
-pub(super) async fn restart(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
+pub(crate) async fn restart(parts: &NodeParts<'_>) -> anyhow::Result<RunningNode> {
     let plan = plan_again(parts).await?;
     Box::pin(run(parts, plan)).await
 }

@@ -5,7 +5,7 @@
 /// What the data directory is, by its files and by the leader's evidence (see `evidence.rs`). No two
 /// states are decided alike. The reason for a state is in the survey's refusal, or in a [`FaultCause`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum DirectoryState {
+pub(crate) enum DirectoryState {
     Empty,
     /// Empty, but another node may count it as a founding member.
     Pledged,
@@ -28,7 +28,7 @@ pub(in crate::app) enum DirectoryState {
 
 /// Why a directory is [`DirectoryState::Faulty`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum FaultCause {
+pub(crate) enum FaultCause {
     /// Raft files are damaged or missing.
     Damaged,
     /// The log lacks entries that the node has acknowledged.
@@ -41,7 +41,7 @@ pub(in crate::app) enum FaultCause {
 
 /// What the flags say about other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum PeerFlags {
+pub(crate) enum PeerFlags {
     Absent,
     Join,
     /// `-cluster` or `-discover`.
@@ -52,7 +52,7 @@ pub(in crate::app) enum PeerFlags {
 
 /// Who has this node's name in its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum NameHolder {
+pub(crate) enum NameHolder {
     /// No leader with a quorum has answered.
     Unknown,
     /// Another process, which answers now with this node's cluster and id.
@@ -67,7 +67,7 @@ pub(in crate::app) enum NameHolder {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum StartDecision {
+pub(crate) enum StartDecision {
     Resume,
     Join,
     /// Join the group's cluster, or form one with the group.
@@ -85,7 +85,7 @@ pub(in crate::app) enum StartDecision {
     Stop,
 }
 
-pub(in crate::app) const fn decide(
+pub(crate) const fn decide(
     state: DirectoryState,
     flags: PeerFlags,
     holder: NameHolder,

@@ -32,7 +32,7 @@ impl PledgeStore for FormationFile {
 
 /// The part that an empty node takes when its group forms a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::app) enum FoundingRole {
+pub(crate) enum FoundingRole {
     Founder,
     /// A read replica. The others found the cluster without it.
     NonVoter,
@@ -52,7 +52,7 @@ enum PresenceState {
 
 /// Replies to bootstrap requests. Clones share their state.
 #[derive(Clone)]
-pub(in crate::app) struct Presence {
+pub(crate) struct Presence {
     state: Arc<Mutex<PresenceState>>,
     member: Member,
     environment: String,
@@ -60,7 +60,7 @@ pub(in crate::app) struct Presence {
 
 impl Presence {
     /// Starts serving bootstrap requests over the peer protocol.
-    pub(in crate::app) fn start(member: Member, environment: &str, peers: &PeerServer) -> Self {
+    pub(crate) fn start(member: Member, environment: &str, peers: &PeerServer) -> Self {
         let this = Self {
             state: Arc::new(Mutex::new(PresenceState::Elsewhere(
                 "it is starting".to_owned(),
@@ -108,7 +108,7 @@ impl Presence {
     }
 
     /// Marks this node as not taking part in bootstrap; `what` is the reason.
-    pub(in crate::app) fn elsewhere(&self, what: &str) {
+    pub(crate) fn elsewhere(&self, what: &str) {
         *self.state.lock() = PresenceState::Elsewhere(what.to_owned());
     }
 
@@ -122,12 +122,12 @@ impl Presence {
     }
 
     /// Marks this node as a cluster member.
-    pub(in crate::app) fn member(&self, identity: &Identity) {
+    pub(crate) fn member(&self, identity: &Identity) {
         *self.state.lock() = PresenceState::Member(Box::new(identity.clone()), None);
     }
 
     /// Attaches the running node to the member state.
-    pub(in crate::app) fn runs(&self, started: &Node) {
+    pub(crate) fn runs(&self, started: &Node) {
         if let PresenceState::Member(_, node) = &mut *self.state.lock() {
             *node = Some(started.clone());
         }
@@ -159,7 +159,7 @@ impl Presence {
     }
 
     /// Returns the request to send and the persisted bootstrap state, or `None` outside bootstrap.
-    pub(in crate::app) fn question(&self) -> Option<(FormRequest, SeekerState)> {
+    pub(crate) fn question(&self) -> Option<(FormRequest, SeekerState)> {
         match &*self.state.lock() {
             PresenceState::Seeking(seeker) => Some((seeker.question(), seeker.kept().clone())),
             _ => None,
@@ -183,7 +183,7 @@ impl Presence {
 
     /// Returns this node's directory id if the node is a member. Bootstrapping nodes may still be
     /// pledged to that id (see `formation`).
-    pub(in crate::app) fn directory(&self) -> Option<DirectoryId> {
+    pub(crate) fn directory(&self) -> Option<DirectoryId> {
         match &*self.state.lock() {
             PresenceState::Member(identity, _) => identity.directory,
             _ => None,

@@ -25,7 +25,7 @@ const LOG_CLOSE_WAIT: Duration = Duration::from_secs(5);
 const LOG_CLOSE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The contents of a data directory.
-pub(in crate::app) struct Survey {
+pub(crate) struct Survey {
     pub(super) state: DirectoryState,
     /// The error for the operator, if the decision is to stop.
     pub(super) refusal: String,
@@ -61,7 +61,7 @@ impl Survey {
     }
 
     /// Returns the node's name, if the directory has one.
-    pub(in crate::app) fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         let name = self.identity.as_ref().map(|it| it.name.as_str());
         match self.state {
             DirectoryState::Reset => self.reset_name.as_deref(),
@@ -71,7 +71,7 @@ impl Survey {
     }
 
     /// Returns true if the node has not been a member with this directory.
-    pub(in crate::app) const fn is_new(&self) -> bool {
+    pub(crate) const fn is_new(&self) -> bool {
         use DirectoryState::{Detached, Empty, Invited, Pledged};
         matches!(self.state, Empty | Pledged | Invited | Detached)
     }
@@ -168,7 +168,7 @@ impl Survey {
 
 /// Opens the storage, retrying while the log is in use. This process holds the directory lock, so
 /// only tasks of a node that has just stopped can have the log open.
-pub(in crate::app) async fn open(
+pub(crate) async fn open(
     directory: &DataDirectory,
     identity: Option<&Identity>,
     metrics: &Metrics,

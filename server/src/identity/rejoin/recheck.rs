@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use conclave_shared::NodeStatus;
 
-use crate::app::bootstrap::healing;
-use crate::app::bootstrap::{
+use crate::identity::bootstrap::healing;
+use crate::identity::bootstrap::{
     self, DirectoryState, Findings, Inquiry, NameHolder, OwnLog, StartDecision, decide, marks,
 };
-use crate::app::parts::{NodeParts, peer_flags};
-use crate::app::peer_status;
-use crate::app::running::RunningNode;
+use crate::identity::parts::{NodeParts, peer_flags};
+use crate::identity::peer_status;
 use crate::node::Reason;
+use crate::running::RunningNode;
 use crate::runtime;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The result of one check.
-pub(in crate::app) enum CheckResult {
+pub(crate) enum CheckResult {
     /// No leader has answered every question.
     Open,
     Passed,
@@ -29,10 +29,7 @@ pub(in crate::app) enum CheckResult {
 
 /// Checks the node with its leader, and completes when it must give up its id. `leaderless.rs` checks a
 /// node that has no leader, or was removed.
-pub(in crate::app) async fn keep_checking(
-    parts: &NodeParts<'_>,
-    started: &RunningNode,
-) -> Findings {
+pub(crate) async fn keep_checking(parts: &NodeParts<'_>, started: &RunningNode) -> Findings {
     let mut pause = FIRST_INTERVAL;
     while !started.node.is_removed() {
         runtime::sleep(pause).await;
@@ -46,7 +43,7 @@ pub(in crate::app) async fn keep_checking(
 }
 
 /// Checks the node with the status that `leader` fetches.
-pub(in crate::app) async fn check(
+pub(crate) async fn check(
     parts: &NodeParts<'_>,
     started: &RunningNode,
     leader: impl Future<Output = Option<NodeStatus>>,
@@ -89,7 +86,7 @@ pub(in crate::app) async fn check(
 /// # Errors
 ///
 /// The data directory is a copy.
-pub(in crate::app) async fn give_up_id(
+pub(crate) async fn give_up_id(
     parts: &NodeParts<'_>,
     started: RunningNode,
     findings: Findings,

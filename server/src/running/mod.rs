@@ -1,5 +1,9 @@
 //! Starting Raft and the service for a known identity, and stopping them.
 
+mod bound_recorder;
+pub(crate) mod disk;
+mod etcd_addresses;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,8 +15,7 @@ use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::bound_recorder::{BoundRecorder, FINISH_WAIT};
-use super::disk;
+use self::bound_recorder::{BoundRecorder, FINISH_WAIT};
 use crate::backup::BackupScheduler;
 use crate::config::{Config, HistoryOptions};
 use crate::events::Events;
@@ -41,38 +44,38 @@ const MEMBERSHIP_WAIT: Duration = Duration::from_secs(3);
 const MEMBERSHIP_POLL: Duration = Duration::from_millis(10);
 
 /// What a node needs to run, besides its identity and its storage.
-pub(super) struct Components<'a> {
-    pub(super) config: &'a Config,
-    pub(super) directory: Option<&'a DataDirectory>,
-    pub(super) peers: &'a PeerServer,
-    pub(super) metrics: &'a Metrics,
-    pub(super) multi: &'a Multi,
-    pub(super) backups: Option<&'a BackupScheduler>,
+pub(crate) struct Components<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) directory: Option<&'a DataDirectory>,
+    pub(crate) peers: &'a PeerServer,
+    pub(crate) metrics: &'a Metrics,
+    pub(crate) multi: &'a Multi,
+    pub(crate) backups: Option<&'a BackupScheduler>,
     /// Maximum number of change streams.
-    pub(super) max_streams: usize,
+    pub(crate) max_streams: usize,
 }
 
 /// A running node, with the tasks and stores that it needs until it stops.
 #[derive(Debug)]
-pub(super) struct RunningNode {
-    pub(super) node: Node,
+pub(crate) struct RunningNode {
+    pub(crate) node: Node,
     /// The identity as it was at the start.
-    pub(super) identity: Identity,
+    pub(crate) identity: Identity,
     /// When the node founded its cluster without flags, if that was at this start.
-    pub(super) founded_alone_at: Option<Instant>,
-    pub(super) peers: Peers,
+    pub(crate) founded_alone_at: Option<Instant>,
+    pub(crate) peers: Peers,
     /// Tasks that stop with the node.
-    pub(super) tasks: Vec<Task>,
+    pub(crate) tasks: Vec<Task>,
     _background_tasks: BackgroundTasks,
     recorder: HistoryTask,
     multi: Multi,
-    pub(super) log: LogStore,
+    pub(crate) log: LogStore,
     bound: Option<BoundRecorder>,
 }
 
 impl RunningNode {
     /// Returns the members, which Raft publishes shortly after it starts.
-    pub(super) async fn wait_for_membership(&self) -> Vec<MemberAddress> {
+    pub(crate) async fn wait_for_membership(&self) -> Vec<MemberAddress> {
         let until = clock::now() + MEMBERSHIP_WAIT;
         while self.node.members().is_empty() && clock::now() < until {
             runtime::sleep(MEMBERSHIP_POLL).await;
@@ -81,20 +84,20 @@ impl RunningNode {
     }
 
     /// Returns the index of the last entry in the log, or in a snapshot that was just installed.
-    pub(super) fn last_index(&self) -> u64 {
+    pub(crate) fn last_index(&self) -> u64 {
         last_index(&self.node, &self.log)
     }
 
     /// Hands over leadership, refuses peers with the reason `why`, stops Raft, and then closes the
     /// log and the history.
-    pub(super) async fn stop(self, peers: &PeerServer, why: &'static str) {
+    pub(crate) async fn stop(self, peers: &PeerServer, why: &'static str) {
         self.hand_over(STOP_HANDOVER).await;
         self.close(peers, why).await;
     }
 
     /// As [`Self::stop`], with a snapshot for the next start in the time that the handover leaves. That
     /// time counts from `began`.
-    pub(super) async fn stop_for_exit(self, began: Instant, peers: &PeerServer) {
+    pub(crate) async fn stop_for_exit(self, began: Instant, peers: &PeerServer) {
         let left = || STOP_HANDOVER.saturating_sub(clock::since(began));
         self.hand_over(left()).await;
         let (term, limit) = (
@@ -131,7 +134,7 @@ impl RunningNode {
 
     /// Stops Raft at once, and returns the last index of its log. Nothing writes to the data directory
     /// afterwards.
-    pub(super) async fn stop_for_good(self) -> u64 {
+    pub(crate) async fn stop_for_good(self) -> u64 {
         let (node, log) = (self.node.clone(), self.log.clone());
         self.stop_raft(Duration::MAX).await;
         last_index(&node, &log)
@@ -146,7 +149,7 @@ impl RunningNode {
     }
 
     /// Closes the history after Raft has stopped with a fatal error.
-    pub(super) async fn abandon(self) {
+    pub(crate) async fn abandon(self) {
         self.recorder.stop().await;
     }
 }
@@ -219,7 +222,7 @@ impl HistoryTask {
 }
 
 /// Starts the node with this identity.
-pub(super) async fn start(
+pub(crate) async fn start(
     parts: &Components<'_>,
     storage: Storage,
     identity: Identity,
@@ -245,10 +248,8 @@ pub(super) async fn start(
         ));
     }
     if parts.config.etcd.is_some() {
-        let addresses = super::etcd_addresses::keep_addresses(
-            started.node.clone(),
-            parts.config.data_dir.clone(),
-        );
+        let addresses =
+            etcd_addresses::keep_addresses(started.node.clone(), parts.config.data_dir.clone());
         started.tasks.push(runtime::spawn(addresses));
     }
     if let Some(backups) = parts.backups {
@@ -477,7 +478,7 @@ fn founders(config: &Config, identity: &Identity) -> BTreeMap<NodeId, Member> {
 }
 
 /// Returns this node's membership entry.
-pub(super) fn member(config: &Config) -> Member {
+pub(crate) fn member(config: &Config) -> Member {
     Member {
         name: config.name.clone(),
         http: config.http.to_string(),
@@ -486,7 +487,7 @@ pub(super) fn member(config: &Config) -> Member {
 }
 
 /// Returns the voting mode that the flags ask for.
-pub(super) const fn voting_mode(config: &Config) -> VotingMode {
+pub(crate) const fn voting_mode(config: &Config) -> VotingMode {
     if config.non_voter {
         VotingMode::NonVoter
     } else {
@@ -494,7 +495,7 @@ pub(super) const fn voting_mode(config: &Config) -> VotingMode {
     }
 }
 
-pub(super) fn member_of(config: &Config, identity: &Identity) -> Member {
+pub(crate) fn member_of(config: &Config, identity: &Identity) -> Member {
     Member {
         name: identity.name.clone(),
         ..member(config)

@@ -1,4 +1,4 @@
 //! A running node takes a new identity: in another cluster, or again in its own.
 
-pub(super) mod moving;
-pub(super) mod recheck;
+pub(crate) mod moving;
+pub(crate) mod recheck;

@@ -7,11 +7,11 @@ use anyhow::bail;
 use conclave_shared::api::cluster::NodeInfo;
 use futures::future::join_all;
 
-use crate::app::parts::members_named;
-use crate::app::peer_status::who_is_at;
-use crate::app::running::RunningNode;
 use crate::config::Config;
+use crate::identity::parts::members_named;
+use crate::identity::peer_status::who_is_at;
 use crate::node::Node;
+use crate::running::RunningNode;
 use crate::runtime::{self, clock};
 use crate::storage::reset_advice;
 
@@ -29,7 +29,7 @@ const QUESTIONS: usize = 60;
 /// # Errors
 ///
 /// The flags point to another cluster. The error message explains how to join it.
-pub(in crate::app) async fn refuse(config: &Config, started: &RunningNode) -> anyhow::Result<()> {
+pub(crate) async fn refuse(config: &Config, started: &RunningNode) -> anyhow::Result<()> {
     let node = &started.node;
     if members_named(config).is_empty() || started.wait_for_membership().await.len() > 1 {
         return Ok(());
@@ -63,7 +63,7 @@ pub(in crate::app) async fn refuse(config: &Config, started: &RunningNode) -> an
 }
 
 /// Warns once when the flags point to a node of another cluster.
-pub(in crate::app) async fn warn(config: Config, node: Node) {
+pub(crate) async fn warn(config: Config, node: Node) {
     if members_named(&config).is_empty() {
         return;
     }

@@ -2,7 +2,6 @@
 
 use super::bootstrap::presence::Presence;
 use super::bootstrap::{PeerFlags, healing};
-use super::running::{self, Components, RunningNode};
 use crate::backup::BackupScheduler;
 use crate::config::{Config, FormationMode, HostPort};
 use crate::discovery::Discovery;
@@ -11,27 +10,28 @@ use crate::gateway::Gateway;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::PeerServer;
+use crate::running::{self, Components, RunningNode};
 use crate::runtime;
 use crate::storage::{DataDirectory, Identity, Storage};
 
 /// The components that exist before the node has an identity.
-pub(super) struct NodeParts<'a> {
-    pub(super) config: &'a Config,
-    pub(super) directory: Option<&'a DataDirectory>,
-    pub(super) peers: &'a PeerServer,
-    pub(super) gateway: &'a Gateway,
-    pub(super) metrics: &'a Metrics,
-    pub(super) multi: &'a Multi,
-    pub(super) backups: Option<BackupScheduler>,
+pub(crate) struct NodeParts<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) directory: Option<&'a DataDirectory>,
+    pub(crate) peers: &'a PeerServer,
+    pub(crate) gateway: &'a Gateway,
+    pub(crate) metrics: &'a Metrics,
+    pub(crate) multi: &'a Multi,
+    pub(crate) backups: Option<BackupScheduler>,
     /// Maximum number of change streams.
-    pub(super) max_streams: usize,
-    pub(super) presence: &'a Presence,
-    pub(super) discovery: Option<&'a Discovery>,
+    pub(crate) max_streams: usize,
+    pub(crate) presence: &'a Presence,
+    pub(crate) discovery: Option<&'a Discovery>,
 }
 
 impl NodeParts<'_> {
     /// Starts the node with this identity.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         &self,
         storage: Storage,
         identity: Identity,
@@ -56,7 +56,7 @@ impl NodeParts<'_> {
 
     /// Returns the addresses that `-join` or `-cluster` lists, or that `-discover` has found. This starts
     /// the search by mDNS.
-    pub(super) fn listed_or_found(&self) -> Vec<HostPort> {
+    pub(crate) fn listed_or_found(&self) -> Vec<HostPort> {
         let mut all = members_named(self.config);
         let adverts = self.discovery.into_iter().flat_map(Discovery::found);
         all.extend(adverts.filter_map(|advert| advert.haddr.parse::<HostPort>().ok()));
@@ -65,7 +65,7 @@ impl NodeParts<'_> {
 }
 
 /// Returns the peer addresses from `-join` or `-cluster`.
-pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
+pub(crate) fn members_named(config: &Config) -> Vec<HostPort> {
     match &config.forming {
         _ if !config.join.is_empty() => config.join.clone(),
         FormationMode::List(list) => list
@@ -78,7 +78,7 @@ pub(super) fn members_named(config: &Config) -> Vec<HostPort> {
 }
 
 /// Returns what the flags say about other nodes.
-pub(super) fn peer_flags(config: &Config) -> PeerFlags {
+pub(crate) fn peer_flags(config: &Config) -> PeerFlags {
     match group(config) {
         _ if !config.join.is_empty() => PeerFlags::Join,
         Some(group) if group.needs_others() => PeerFlags::Group,
@@ -89,7 +89,7 @@ pub(super) fn peer_flags(config: &Config) -> PeerFlags {
 
 /// Returns the group of nodes to form a cluster with, or `None` if neither `-cluster` nor
 /// `-discover` is set.
-pub(super) fn group(config: &Config) -> Option<Group> {
+pub(crate) fn group(config: &Config) -> Option<Group> {
     match &config.forming {
         FormationMode::Alone => None,
         FormationMode::Discover { expect } => Some(Group::Environment {
