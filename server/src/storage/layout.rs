@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
-use super::moving::MOVING_FILE;
+use super::markers::moving::MOVING_FILE;
 use crate::platform::files;
 
 const OWN_ENTRIES: [&str; 23] = [
@@ -17,10 +17,10 @@ const OWN_ENTRIES: [&str; 23] = [
     LOCK_FILE,
     super::etcd_addresses::FILE,
     "etcd-addresses.json.tmp",
-    super::lower_bound::FILE,
-    super::reset_record::FILE,
+    super::markers::lower_bound::FILE,
+    super::markers::reset_record::FILE,
     "reset.json.tmp",
-    super::rival_cluster::FILE,
+    super::markers::rival_cluster::FILE,
     "suspended.json.tmp",
     "raft",
     "snapshots",
@@ -47,8 +47,8 @@ pub fn has_node_files(path: &Path) -> bool {
         LOCK_FILE,
         SEEKING_FILE,
         MOVING_FILE,
-        super::reset_record::FILE,
-        super::lower_bound::FILE,
+        super::markers::reset_record::FILE,
+        super::markers::lower_bound::FILE,
         "raft",
         "snapshots",
         "multi",
@@ -71,7 +71,7 @@ pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     // may have none at all.
     let has_identity = |name: &String| {
         name == IDENTITY_FILE
-            || name == super::reset_record::FILE
+            || name == super::markers::reset_record::FILE
             || (name.starts_with(LEFT) && path.join(name).join(IDENTITY_FILE).exists())
     };
     if names.iter().any(has_identity) {

@@ -17,7 +17,12 @@ const FOLDERS: [&str; 4] = ["raft", "snapshots", "history", "multi"];
 /// This process is root, and so far only another user has run the node.
 pub fn refuse_root(path: &Path) -> Result<(), DirectoryError> {
     // A directory that was reset, or has lost its identity, still has an owner.
-    let owned = [IDENTITY_FILE, super::reset_record::FILE, LOCK_FILE, "raft"];
+    let owned = [
+        IDENTITY_FILE,
+        super::markers::reset_record::FILE,
+        LOCK_FILE,
+        "raft",
+    ];
     let first = owned.iter().find_map(|it| fs::metadata(path.join(it)).ok());
     let owner = first.map_or(0, |it| files::owner_of(&it));
     if owner == 0 || crate::platform::user_id() != 0 {

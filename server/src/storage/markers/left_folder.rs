@@ -4,11 +4,12 @@
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
-use super::directory::{DataDirectory, DirectoryError, IDENTITY_FILE, LOCK_FILE};
-use super::layout::LEFT;
 use super::moving::MOVING_FILE;
-use super::{HealingRecord, reset_record};
+use super::reset_record;
 use crate::platform::files;
+use crate::storage::HealingRecord;
+use crate::storage::directory::{DataDirectory, DirectoryError, IDENTITY_FILE, LOCK_FILE};
+use crate::storage::layout::LEFT;
 
 /// Why a folder was not deleted.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +45,7 @@ pub fn directory_of_left(folder: &Path) -> Option<PathBuf> {
 }
 
 /// Returns the `left-N` folder that was filled last. Numbers are reused, so the time decides.
-pub(super) fn newest_left(directory: &Path) -> Option<PathBuf> {
+pub(in crate::storage) fn newest_left(directory: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(directory).ok()?.flatten();
     let folders = entries.filter(|it| number_of(&it.path()).is_some());
     let newest = folders.max_by_key(|it| it.metadata().and_then(|it| it.modified()).ok());

@@ -7,10 +7,10 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::directory::write_durably;
 use crate::raft::NodeId;
+use crate::storage::directory::write_durably;
 
-pub(super) const FILE: &str = "etcd-addresses.json";
+pub(in crate::storage) const FILE: &str = "etcd-addresses.json";
 
 #[derive(Serialize, Deserialize)]
 struct EtcdAddressFile {

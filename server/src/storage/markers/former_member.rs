@@ -5,10 +5,10 @@ use std::path::Path;
 
 use conclave_shared::MemberAddress;
 
-use super::directory::{DataDirectory, DirectoryError, IDENTITY_FILE};
 use super::left_folder::newest_left;
-use super::{Formation, Identity, LowerBound, ResetRecord, Storage, last_known_members};
 use crate::metrics::Metrics;
+use crate::storage::directory::{DataDirectory, DirectoryError, IDENTITY_FILE};
+use crate::storage::{Formation, Identity, LowerBound, ResetRecord, Storage, last_known_members};
 
 /// The node of a data directory, as far as the files still show it.
 #[derive(Debug, Default)]
@@ -113,7 +113,7 @@ async fn has_raft_files(directory: &DataDirectory) -> bool {
     if !has("raft") && !has("snapshots") {
         return false;
     }
-    let position = super::SyncedPosition::default();
+    let position = crate::storage::SyncedPosition::default();
     let Ok(storage) = Storage::open_verified(directory, position, Metrics::default()) else {
         return true;
     };

@@ -11,12 +11,12 @@ use std::path::Path;
 use conclave_shared::MemberAddress;
 use serde::{Deserialize, Serialize};
 
-use super::log_facts::LogBounds;
-use super::{Identity, LogStore};
 use crate::platform::files;
 use crate::raft::{LogId, NodeId, Vote};
+use crate::storage::log_facts::LogBounds;
+use crate::storage::{Identity, LogStore};
 
-pub(super) const FILE: &str = "lower-bound";
+pub(in crate::storage) const FILE: &str = "lower-bound";
 /// The file is padded to this size and overwritten in place, which also works on a full disk.
 const FILE_BYTES: usize = 4_096;
 
@@ -45,7 +45,7 @@ impl SyncedPosition {
     }
 
     /// Describes what is missing from files with a vote of `term` and the last entry `end`.
-    pub(super) fn shortfall(self, term: u64, end: Option<LogId>) -> Option<String> {
+    pub(in crate::storage) fn shortfall(self, term: u64, end: Option<LogId>) -> Option<String> {
         let (end_term, end_index) = end.map_or((0, 0), |id| (id.leader_id.term, id.index()));
         let (needed_term, needed_index) = if term > self.term || self.last_index == 0 {
             (self.commit_term, self.commit_index)

@@ -13,14 +13,14 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::directory::{
+use super::{etcd_addresses, rival_cluster, secured_mark};
+use crate::platform::files;
+use crate::storage::ResetRecord;
+use crate::storage::directory::{
     DataDirectory, IDENTITY_FILE, SEEKING_FILE, rename_if_there, write_durably,
 };
-use super::secured_mark;
-use super::{ResetRecord, etcd_addresses, rival_cluster};
-use crate::platform::files;
 
-pub(super) const MOVING_FILE: &str = "moving.json";
+pub(in crate::storage) const MOVING_FILE: &str = "moving.json";
 /// The files that belong to one identity. The identity file moves last, in a rollback too.
 const OWN: [&str; 5] = [
     "history",

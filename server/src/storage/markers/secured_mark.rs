@@ -13,7 +13,7 @@ pub const FILE: &str = "certificate";
 const TEXT: &str = "# the data of a secured cluster\n";
 
 /// Marks a new folder durably.
-pub(super) fn write(folder: &Path) -> io::Result<()> {
+pub(in crate::storage) fn write(folder: &Path) -> io::Result<()> {
     let mut file = files::create(&folder.join(FILE), files::PRIVATE)?;
     file.write_all(TEXT.as_bytes())?;
     file.sync_all()?;

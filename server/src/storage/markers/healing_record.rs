@@ -6,10 +6,10 @@ use std::{fs, io};
 use conclave_shared::MemberAddress;
 use serde::{Deserialize, Serialize};
 
-use super::Identity;
-use super::directory::write_durably;
-use super::layout::LEFT;
 use crate::raft::NodeId;
+use crate::storage::Identity;
+use crate::storage::directory::write_durably;
+use crate::storage::layout::LEFT;
 
 const FILE: &str = "healing.json";
 

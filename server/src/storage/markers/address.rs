@@ -5,8 +5,8 @@
 
 use std::io::{self, Seek as _, Write as _};
 
-use super::DataDirectory;
-use super::directory::LOCK_FILE;
+use crate::storage::DataDirectory;
+use crate::storage::directory::LOCK_FILE;
 
 impl DataDirectory {
     /// Returns the last recorded HTTP address; `None` for a directory written by an earlier

@@ -6,12 +6,12 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use super::directory::{IDENTITY_FILE, write_durably};
 use super::moving::MOVING_FILE;
 use crate::platform::files;
+use crate::storage::directory::{IDENTITY_FILE, write_durably};
 use crate::util::shell::quoted_path;
 
-pub(super) const FILE: &str = "reset.json";
+pub(in crate::storage) const FILE: &str = "reset.json";
 
 /// What `conclave reset` leaves for the next start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,10 +6,10 @@ use std::{fs, io};
 use conclave_shared::MemberAddress;
 use serde::{Deserialize, Serialize};
 
-use super::directory::write_durably;
 use crate::platform::files;
+use crate::storage::directory::write_durably;
 
-pub(super) const FILE: &str = "suspended.json";
+pub(in crate::storage) const FILE: &str = "suspended.json";
 
 /// A cluster beside which a sole voter must not serve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
