@@ -14,7 +14,6 @@ use futures::channel::mpsc;
 use futures::future::ready;
 use futures::stream::{self, BoxStream};
 use futures::{SinkExt, Stream, StreamExt};
-use openraft::raft::StreamAppendError;
 
 use crate::network::{Endpoint, SimNode};
 use crate::random;
@@ -40,13 +39,7 @@ pub(crate) fn open(
     };
     let (sink, requests) = mpsc::channel::<AppendRequest>(MAX_MESSAGES);
     let requests = carry(&near, &far, requests, size_in_entries);
-    let is_old = *near.context.old_member.lock() == Some(far.id);
-    let replies = answer(member, requests).map(move |reply| match is_old {
-        // An earlier version sends no hint.
-        true => reply.map_err(|refusal| StreamAppendError::from(refusal).into()),
-        false => reply,
-    });
-    let replies = carry(&far, &near, replies, |_| 0);
+    let replies = carry(&far, &near, answer(member, requests), |_| 0);
     let replies = fail_on_stall(replies, pending.clone());
     let mut last_sent = None;
     let sink = sink.sink_map_err(io::Error::other);

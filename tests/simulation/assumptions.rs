@@ -31,6 +31,19 @@ pub(crate) fn with_round_trip<T>(
     round_trip: Duration,
     script: impl AsyncFnOnce(&SimCluster) -> T,
 ) -> T {
+    from_the_start(size, round_trip, async |cluster| {
+        runtime::sleep(ELECTION_TIMEOUT).await;
+        assert_eq!((cluster.leader(), cluster.term()), (Some(1), 1));
+        script(cluster).await
+    })
+}
+
+/// Runs `script` on a new cluster, in which node 1 has just begun the first election.
+pub(crate) fn from_the_start<T>(
+    size: u64,
+    round_trip: Duration,
+    script: impl AsyncFnOnce(&SimCluster) -> T,
+) -> T {
     let run = async {
         let plan = SimPlan {
             size,
@@ -42,8 +55,6 @@ pub(crate) fn with_round_trip<T>(
         let cluster = SimCluster::start(plan, Delays::default()).await;
         cluster.calm_down();
         cluster.network.make_reliable();
-        runtime::sleep(ELECTION_TIMEOUT).await;
-        assert_eq!((cluster.leader(), cluster.term()), (Some(1), 1));
         let result = script(&cluster).await;
         assert_eq!(cluster.context.checks.lock().wrong, [""; 0]);
         cluster.end();

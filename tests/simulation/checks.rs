@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use conclave_server::raft::NodeId;
-use conclave_server::state::StateView;
+use conclave_server::raft::{NodeId, Payload};
+use conclave_server::state::{HIGHEST_FORMAT, Op, StateView};
 use conclave_shared::ReadLevel;
 
 use crate::ledger::CommitHistory;
@@ -39,6 +39,7 @@ pub(crate) fn check(
         wrong.extend(newest_kept(&events, key, view));
     }
     wrong.extend(as_the_log_says(view, history));
+    wrong.extend(switch_comes_first(history));
     wrong.extend(lock_checks::check(&notes.locks, history));
     wrong.extend(lease_checks::check(&notes.leases, view, history));
     let watched = notes.watched.iter().enumerate();
@@ -58,6 +59,17 @@ fn as_the_log_says(view: &StateView, history: &CommitHistory) -> Vec<String> {
         wrong.push(format!("the state at {index} differs from a log replay"));
     }
     wrong
+}
+
+/// A simulated cluster begins in the first data format, in which no other command may be applied.
+pub(crate) fn switch_comes_first(history: &CommitHistory) -> Option<String> {
+    let mut entries = history.entries.values();
+    let first = entries.find_map(|entry| match &entry.payload {
+        Payload::Normal(command) => Some(&command.op),
+        _ => None,
+    })?;
+    let is_switch = matches!(first, Op::RaiseFormat { format } if *format == HIGHEST_FORMAT);
+    (!is_switch).then(|| format!("a command precedes the switch of the format: {first:?}"))
 }
 
 fn equal_states(views: &BTreeMap<NodeId, StateView>) -> Vec<String> {

@@ -35,10 +35,6 @@ impl SimCounts {
                 "expiries",
                 leases.iter().filter(|it| it.seen_gone.is_some()).count(),
             ),
-            (
-                "refused format switches",
-                notes.leases.refused_switches as usize,
-            ),
             ("transactions", notes.transactions.transactions),
             ("batches", notes.transactions.batches),
             (

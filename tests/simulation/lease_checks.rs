@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use conclave_server::raft::Payload;
-use conclave_server::state::{Change, Key, LEASE_FORMAT, LeaseId, Lifetime, Op, StateView};
+use conclave_server::state::{Change, Key, LeaseId, Lifetime, Op, StateView};
 
 use crate::leasers::{LEASED, LeaseNotes, LeaseRecord};
 use crate::ledger::CommitHistory;
@@ -47,7 +47,6 @@ pub(crate) fn key_without_lease(view: &StateView) -> Option<String> {
 /// The keys of each lease, as the commands in the log define them.
 #[derive(Debug, Default)]
 struct LeaseModel {
-    is_switched: bool,
     keys: BTreeMap<Key, LeaseId>,
     /// Leases that ended with keys. No client uses an id twice.
     ended: BTreeSet<LeaseId>,
@@ -71,21 +70,16 @@ impl LeaseModel {
     }
 
     fn apply(&mut self, op: &Op, changes: &[Change]) -> Result<(), String> {
-        match op {
-            Op::RaiseFormat { format } => self.is_switched |= *format == LEASE_FORMAT,
-            Op::GrantLease { .. } | Op::RenewLeases { .. } | Op::RevokeLease(_)
-                if !self.is_switched =>
-            {
-                return Err("a lease command precedes the format switch".to_owned());
-            }
-            Op::Put { put, .. } if !changes.is_empty() => match put.lifetime {
+        if let Op::Put { put, .. } = op
+            && !changes.is_empty()
+        {
+            match put.lifetime {
                 Lifetime::Lease(id) if self.ended.contains(&id) => {
                     return Err(format!("`{}` was put under the ended lease {id}", put.key));
                 }
                 Lifetime::Lease(id) => drop(self.keys.insert(put.key.clone(), id)),
                 Lifetime::Forever | Lifetime::Ttl(_) => drop(self.keys.remove(&put.key)),
-            },
-            _ => {}
+            }
         }
         let mut removed: BTreeMap<LeaseId, Vec<&Key>> = BTreeMap::new();
         for change in changes {

@@ -1,5 +1,5 @@
 //! Lease clients. They put keys under a lease, renew it, and then revoke it, abandon it or watch it
-//! expire. Their first grant switches the cluster's data format, while faults are injected.
+//! expire.
 
 use std::time::{Duration, Instant};
 
@@ -38,8 +38,6 @@ pub(crate) struct LeaseRecord {
 pub(crate) struct LeaseNotes {
     pub(crate) leases: Vec<LeaseRecord>,
     pub(crate) renewals: u64,
-    /// Grants that were refused because a member was unreachable before the switch.
-    pub(crate) refused_switches: u64,
     /// Violations in the states that clients read.
     pub(crate) wrong: Vec<String>,
 }

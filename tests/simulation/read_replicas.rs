@@ -81,21 +81,6 @@ fn a_learner_is_promoted_only_after_its_present_process_has_agreed() {
 }
 
 #[test]
-fn a_read_replica_and_an_earlier_version_exclude_each_other() {
-    with_cluster(3, async |cluster| {
-        restart_as(cluster, 3, VotingMode::EarlierVersion).await;
-        let refusal = add(cluster, &new_member(VotingMode::NonVoter, None)).await;
-        let refusal = refusal.unwrap_err().to_string();
-        assert!(
-            refusal.starts_with("`node3` runs a version before"),
-            "{refusal}"
-        );
-        restart_as(cluster, 3, VotingMode::MayVote).await;
-        start_replica(cluster).await;
-    });
-}
-
-#[test]
 fn a_read_replica_takes_no_voters_name_and_their_number_is_limited() {
     with_cluster(3, async |cluster| {
         let namesake = new_member(VotingMode::NonVoter, Some(cluster.member(3)));

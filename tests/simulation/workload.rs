@@ -209,14 +209,6 @@ impl SimClient {
                     | ServiceError::NotCaughtUp { .. },
                 ),
             )) => AttemptResult::NotApplied,
-            Some((_, Err(ServiceError::MembersTooOld(_)))) => {
-                self.notes.lock().leases.refused_switches += 1;
-                AttemptResult::NotApplied
-            }
-            // A node refuses by itself while the cluster's format has no leases.
-            Some((_, Err(ServiceError::Lease(refusal)))) => {
-                AttemptResult::Outcome(Outcome::Rejected(Rejection::Lease(refusal)))
-            }
             Some((_, Err(_))) | None => AttemptResult::Unclear,
         }
     }
