@@ -1,5 +1,7 @@
 //! What each command does to the state.
 
+mod old_formats;
+
 use bytes::Bytes;
 
 use super::*;
