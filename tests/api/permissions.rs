@@ -132,7 +132,6 @@ A POST /api/cluster/members
 A DELETE /api/cluster/members/{name}
 A POST /api/cluster/members/{name}/promote?dry_run=true
 A POST /api/cluster/transfer
-A POST /api/cluster/format {"format":4}
 A POST /join
 A POST /cluster/join
 A POST /cluster/leave

@@ -116,29 +116,33 @@ test('a busy folder is followed with few requests, and its keys and revisions co
   await shows('changes-summary', 'At least 100 keys differ');
 });
 
-test('in data format 4, a folder is copied, and all keys rolled back, in parts', async (t) => {
-  const old = await startNode('old', ['-initial-format', '4']);
-  t.after(() => page.goto('about:blank').then(old.stop));
-  const { write, list } = keysOf(siteAt(t, old));
-  await write('a/', Array(128).fill('v'));
-  await write('a/', { last: 'v' });
-  const { by, having, shows, more, confirm } = await openKeys(siteAt(t, old), '?folder=a/');
+test('a folder of large values is copied, and all keys rolled back, in parts', async (t) => {
+  const own = await startNode('own');
+  t.after(() => page.goto('about:blank').then(own.stop));
+  const { write, list } = keysOf(siteAt(t, own));
+  // Eight of these fill a part.
+  const large = 'v'.repeat(1_000_000);
+  await write('a/', Array(8).fill(large));
+  await write('a/', { last: large });
+  const { by, having, shows, more, confirm } = await openKeys(siteAt(t, own), '?folder=a/');
   await more('folder-copy');
   await by('folder-target').fill('b');
   await by('folder-preview').click();
   await shows('confirm', 'Copy in 2 parts');
-  await confirm('129 keys: 129 to add');
-  assert.equal((await list('b/')).count, 129);
+  await confirm('9 keys: 9 to add');
+  assert.equal((await list('b/')).count, 9);
 
+  await write('c/', { mark: 'v' });
+  await call(own, 'DELETE', '/api/keys/b/?recursive=true');
   await having('path-link', 'All keys').click();
   await shows('folder-name', 'All keys');
   await by('folder-history').click();
-  await having('folder-point', 'a/last').click();
+  await having('folder-point', 'c/mark').click();
   await by('folder-later').click();
   await by('folder-rollback').click();
-  await confirm('129 keys: 129 to delete');
-  assert.deepEqual([(await list('a/')).count, (await list('b/')).count], [129, 0]);
-  assert.equal((await call(old, 'GET', '/api/status')).format, 4);
+  await shows('confirm', 'in 2 parts');
+  await confirm('9 keys: 9 to add');
+  assert.deepEqual([(await list('a/')).count, (await list('b/')).count], [9, 9]);
 });
 
 test('a rename keeps the bytes of a binary key, and is refused in the preview if a name gets too long', async (t) => {

@@ -1,5 +1,5 @@
 // Leases, and what comes with the etcd API: keys with a leading slash, and untyped or large values.
-// The tests share one node and run in order, because the first lease changes the data format.
+// The tests share one node and run in order.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before } from 'node:test';
@@ -16,7 +16,7 @@ let page;
 let complaints;
 
 before(async () => {
-  [node, browser] = await Promise.all([startNode('node0', ['-initial-format', '3']), launch()]);
+  [node, browser] = await Promise.all([startNode('node0'), launch()]);
   ({ page, complaints } = await open(browser, 'about:blank', { bypassCSP: true, allow: [/status of 40[04]/] }));
   page.setDefaultTimeout(15_000);
 });
@@ -52,17 +52,13 @@ async function create(key, value) {
   await by('key-create').click();
 }
 
-test('before data format 4, the page says how to get a lease and a leading slash', async () => {
+test('without leases, the page says how to get one', async () => {
   await visit('keys');
-  await create('/a', 'x');
-  await shows('create-said', 'POST /api/cluster/format');
-  await by('dialog').getByText('Cancel').click();
   await page.keyboard.press('Control+k');
   await page.locator('dialog[open] input').fill('leases');
   await by('command').filter({ hasText: 'Go to Leases' }).click();
   await by('leases-how').click();
   await shows('lease-grant', `${node.url}/api/leases`);
-  await shows('leases-format', 'cannot be undone');
   assert.deepEqual(complaints, []);
 });
 

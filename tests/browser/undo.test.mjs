@@ -134,33 +134,40 @@ test('a deletion names what stays and what has changed, and survives lost respon
 });
 
 test('parts ask before leaving, can be stopped, and are undone together', async (t) => {
-  const old = await startNode('old', ['-initial-format', '4']);
-  t.after(() => page.goto('about:blank').then(old.stop));
-  for (const folder of 'abc') await write(many(`parts/${folder}`, 100), old);
-  await previewDeletion('parts/', old);
+  const own = await startNode('own');
+  t.after(() => page.goto('about:blank').then(own.stop));
+  for (const folder of 'abc') await write(many(`parts/${folder}`, 6_700), own);
+  await previewDeletion('parts/', own);
   await shows('confirm', 'in 3 parts');
   const parts = [];
   await page.route('**/api/txn', (route) => parts.push(route));
   await by('confirm').click();
   await (await eventually('the first part', () => parts[0])).continue();
-  await shows('plan-progress', '128 deleted');
+  await shows('plan-progress', '10,000 deleted');
   const asks = () => page.evaluate(() => !dispatchEvent(new Event('beforeunload', { cancelable: true })));
   await page.keyboard.press('Escape');
   assert.equal(await asks(), true);
   await by('plan-stop').click();
   await parts[1].continue();
-  await shows('toast', /^Stopped.*256 deleted/);
+  await shows('toast', /^Stopped.*20,000 deleted/);
   await page.unroute('**/api/txn');
-  assert.deepEqual([await asks(), (await list('parts/', old)).count], [false, 44]);
+  assert.deepEqual([await asks(), (await list('parts/', own)).count], [false, 100]);
   await by('toast-undo').click();
-  await confirm('256 added.');
+  await confirm('20,000 added.');
+  assert.equal((await list('parts/', own)).count, 20_100);
+});
 
-  const { revision } = await call(old, 'DELETE', '/api/keys/parts/?recursive=true');
-  await by('nav-events').click();
+test('a deletion of large values is restored in parts', async (t) => {
+  const own = await startNode('own');
+  t.after(() => page.goto('about:blank').then(own.stop));
+  for (let at = 0; at < 9; at += 1) await write([put(`large/${at}`, 'v'.repeat(1_000_000))], own);
+  const { revision } = await call(own, 'DELETE', '/api/keys/large/?recursive=true');
+  await visit('events', own);
   await expand(revision);
   await by('event-restore').click();
-  await confirm('300 added.');
-  assert.equal((await list('parts/', old)).count, 300);
+  await shows('confirm', 'in 2 parts');
+  await confirm('9 added.');
+  assert.equal((await list('large/', own)).count, 9);
 });
 
 test('an open row stays while more events arrive than the page keeps', async () => {

@@ -1,9 +1,8 @@
-//! Data format 5 on both APIs: binary and long keys, long transactions, and the switch.
+//! Data format 5 on both APIs: binary and long keys, long transactions, and large deletes.
 
-use conclave_tests::api::leases::assert_format;
+use conclave_tests::TestNode;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::etcd::{GrpcClient, ServedCluster};
-use conclave_tests::{Cluster, TestNode};
 use serde_json::{Value, json};
 
 use super::security::{client, secured};
@@ -109,10 +108,8 @@ async fn permissions_compare_bytes_and_not_displayed_names() {
 }
 
 #[tokio::test]
-async fn format_4_refuses_until_it_is_switched_and_replays_its_refusals() {
-    const ADVICE: &str = "conclave format 5";
-    let mut served =
-        ServedCluster::start(Cluster::builder().nodes(1).args(&["-initial-format", "3"])).await;
+async fn long_keys_long_transactions_and_large_deletes_are_accepted() {
+    let served = ServedCluster::single().await;
     let keys: Vec<_> = (0..10_001).map(|n| format!("many/{n}")).collect();
     GrpcClient::connect(&served.addresses[0])
         .await
@@ -128,42 +125,12 @@ async fn format_4_refuses_until_it_is_switched_and_replays_its_refusals() {
         ),
         ("kv/deleterange", below("many/")),
     ];
-    let transactions = [
-        (
-            413,
-            json!({"then": vec![json!({"op": "get", "key": "a"}); 129]}),
-        ),
-        (
-            400,
-            json!({"then": [{"op": "put", "key_base64": "/g==", "value": ""}]}),
-        ),
-    ];
-    for (call, body) in &calls {
-        served.client(0).refused(call, body, (3, ADVICE)).await;
-    }
-    let node = &mut served.cluster[0];
-    for (status, body) in &transactions {
-        let refused = node
-            .post("/api/txn", &body.to_string())
-            .await
-            .expect_status(*status);
-        assert!(refused.text().contains(ADVICE), "{refused:?}");
-    }
-    assert_format(node, 4).await;
-    node.post("/api/cluster/format", r#"{"format":5}"#)
-        .await
-        .expect_status(200);
-    node.kill();
-    node.start().await;
-    assert_format(node, 5).await;
-    assert_eq!(
-        node.get("/api/keys?count&limit=1").await.json()["count"],
-        10_001
-    );
-    for (_, body) in &transactions {
-        node.post("/api/txn", &body.to_string())
-            .await
-            .expect_status(200);
+    for body in [
+        json!({"then": vec![json!({"op": "get", "key": "a"}); 129]}),
+        json!({"then": [{"op": "put", "key_base64": "/g==", "value": ""}]}),
+    ] {
+        let answer = served.cluster[0].post("/api/txn", &body.to_string()).await;
+        answer.expect_status(200);
     }
     for (call, body) in &calls {
         served.client(0).ok(call, body).await;

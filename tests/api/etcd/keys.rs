@@ -3,7 +3,7 @@
 use conclave_tests::campaign::System as _;
 use conclave_tests::etcd::{EtcdOracle, GrpcClient, RandomCalls, RankedClient, ServedCluster};
 use conclave_tests::settings::{rounds, seed};
-use conclave_tests::{Client, Cluster, Request};
+use conclave_tests::{Client, Request};
 use serde_json::{Value, json};
 
 use super::{base64, below, pair, put, revision, with};
@@ -194,8 +194,7 @@ async fn other_refusals_have_their_own_codes() {
 
 #[tokio::test]
 async fn a_transaction_that_passes_a_limit_midway_is_undone() {
-    let served =
-        ServedCluster::start(Cluster::builder().nodes(1).args(&["-initial-format", "4"])).await;
+    let served = ServedCluster::single().await;
     let mut client = served.client(0);
     let lease = client.ok("lease/grant", &json!({"TTL": 600})).await["ID"].clone();
     let leased = |key: String| with(&pair(&key, ""), &json!({"lease": lease}));
@@ -218,9 +217,9 @@ async fn a_transaction_that_passes_a_limit_midway_is_undone() {
         .await;
     client.ok("kv/put", &leased("l/00/0".into())).await;
     let before = put(&mut client, "l/free", "").await;
-    let txn = json!({"success": [{"request_put": pair("first", "")}, {"request_delete_range": below("l/")}]});
+    let txn = json!({"success": [{"request_put": pair("first", "")}, {"request_put": leased("l/more".into())}]});
     client
-        .refused("kv/txn", &txn, (3, "10000 keys at most"))
+        .refused("kv/txn", &txn, (3, "limit of 10000 keys"))
         .await;
     let all = json!({"key": "AA==", "range_end": "AA==", "count_only": true});
     let answer = client.ok("kv/range", &all).await;

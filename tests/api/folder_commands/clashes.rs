@@ -54,7 +54,7 @@ impl FolderShell {
 }
 
 async fn with_sources() -> FolderShell {
-    let shell = FolderShell::start(&["-initial-format", "4"]).await;
+    let shell = FolderShell::start(&[]).await;
     shell.file("base.env", "a=0\nb=0");
     shell.file("one.env", "a=1\nb=0");
     shell.file("two.env", "a=0\nb=2");
@@ -79,7 +79,7 @@ async fn of_two_applies_the_later_one_writes_nothing_and_names_its_id() {
 #[tokio::test]
 async fn a_new_key_fails_a_pruning_apply_and_its_repetition() {
     let shell = with_sources().await;
-    shell.many(130);
+    shell.many_large(9);
     for source in ["one.env", "many.json"] {
         let line = format!("apply {source} p --prune --parts --id {source}");
         let exit = shell

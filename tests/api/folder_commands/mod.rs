@@ -85,7 +85,16 @@ impl FolderShell {
 
     /// Writes `many.json`, with keys from `k0000`.
     fn many(&self, keys: usize) {
-        let object = Value::from_iter((0..keys).map(|it| (format!("k{it:04}"), json!("v"))));
+        self.many_of(keys, "v");
+    }
+
+    /// As [`Self::many`], with values so large that eight fill one part of a plan.
+    fn many_large(&self, keys: usize) {
+        self.many_of(keys, &"v".repeat(1_000_000));
+    }
+
+    fn many_of(&self, keys: usize, value: &str) {
+        let object = Value::from_iter((0..keys).map(|it| (format!("k{it:04}"), json!(value))));
         self.file("many.json", &object.to_string());
     }
 
@@ -96,19 +105,20 @@ impl FolderShell {
         response.json()["revision"].as_u64().expect("a revision")
     }
 
-    async fn listing(&self) -> Value {
-        self.cluster[0].get("/api/keys?limit=1000").await.json()
+    async fn listing(&self, query: &str) -> Value {
+        let page = self.cluster[0].get(&format!("/api/keys?{query}")).await;
+        page.expect_status(200).json()
     }
 
     async fn revision(&self) -> u64 {
-        self.listing().await["revision"]
+        self.listing("keys=true&limit=1").await["revision"]
             .as_u64()
             .expect("a revision")
     }
 
     /// Returns all keys, as in `a=1 b=2`.
     async fn keys(&self) -> String {
-        let listing = self.listing().await;
+        let listing = self.listing("limit=1000").await;
         let keys = listing["keys"].as_array().expect("keys").iter();
         let pairs = keys.map(|it| {
             ["key", "value"]

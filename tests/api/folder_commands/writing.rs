@@ -200,11 +200,10 @@ async fn a_concurrent_change_is_named() {
 
 #[tokio::test]
 async fn a_limited_token_works_in_its_folders_and_is_never_printed() {
-    let builder = Cluster::builder().nodes(1).args(&["-initial-format", "4"]);
+    let builder = Cluster::builder().nodes(1);
     let shell = FolderShell::of(builder.secured().start().await);
     let secret = secret_at(&shell.cluster[0].http_address()).expect("a secret");
-    let token =
-        secret.token("create deploy write:app/ read:other/ write:other/k00 write:other/k01");
+    let token = secret.token("create deploy write:app/ read:other/ write:other/k000");
     let authority = run(
         shell.directory.path(),
         &["secret", "certificate", &text(&secret.file)],
@@ -213,12 +212,12 @@ async fn a_limited_token_works_in_its_folders_and_is_never_printed() {
     .await;
     shell.file("token", &token);
     shell.file("ca", &authority.stdout);
-    shell.many(201);
+    shell.many_large(11);
     let before = shell.put("other/x", "1").await;
     let limited = |line: &str| format!("{line} --token token --cacert ca");
     // The token allows the whole first part.
     shell
-        .refuses(&limited("apply many.json other --parts"), 77, "other/k0200")
+        .refuses(&limited("apply many.json other --parts"), 77, "other/k0010")
         .await;
     shell
         .refuses(&limited("mv -r other app --dry-run"), 77, "other/x")

@@ -156,21 +156,14 @@ async fn a_retry_gets_its_first_revision_and_undoes_nothing_newer() {
 }
 
 #[tokio::test]
-async fn an_older_format_takes_a_large_plan_in_parts() {
-    let cluster = Cluster::builder()
-        .nodes(1)
-        .args(&["-initial-format", "3"])
-        .start()
-        .await;
+async fn a_plan_with_large_values_is_written_in_parts() {
+    let cluster = Cluster::single().await;
     let (node, client) = (&cluster[0], client(&cluster[0]));
-    for part in 0..3 {
-        write(
-            node,
-            &String::from_iter((0..100).map(|n| format!("a/{part}{n:02}=1 "))),
-        )
-        .await;
+    // Eight of these fill a part.
+    let entries = || (0..17_u8).map(|n| (format!("a/{n:02}"), vec![n; 1_000_000]));
+    for (key, value) in entries() {
+        client.put(&key, value).send().await.unwrap();
     }
-    let whole = stored(node).await;
     for is_by_revision in [false, true] {
         let deleted = client.delete_prefix("a/").send().await.unwrap().revision;
         let rollback = if is_by_revision {
@@ -180,14 +173,14 @@ async fn an_older_format_takes_a_large_plan_in_parts() {
         };
         let refusal = rollback.clone().send().await.unwrap_err().to_string();
         assert!(
-            refusal.contains("300 keys") && refusal.contains("128 keys"),
+            refusal.contains("17 keys") && refusal.contains("8388608 bytes"),
             "{refusal}"
         );
         assert_eq!(rollback.preview().await.unwrap().parts, 3);
         // The first part's cursor is lost, as in an interrupted run.
         rollback.clone().part(None).send().await.unwrap();
         let mut cursor = None;
-        for added in [128, 44, 0] {
+        for added in [8, 1, 0] {
             let named = rollback
                 .clone()
                 .part(cursor)
@@ -203,40 +196,29 @@ async fn an_older_format_takes_a_large_plan_in_parts() {
             assert_eq!((part.summary.added, part.more), (added, added > 0));
             cursor = part.next;
         }
-        assert_eq!(stored(node).await, whole);
+        for (key, value) in entries() {
+            let read = node.get(&format!("/api/keys/{key}")).await;
+            assert!(read.expect_status(200).body == value, "{key}");
+        }
     }
-    assert_eq!(node.status_number("format").await, 3);
 }
 
 #[tokio::test]
-async fn large_values_end_a_part_too() {
+async fn many_keys_end_a_part_too() {
     let cluster = Cluster::single().await;
     let client = client(&cluster[0]);
-    for n in 0..9 {
-        client
-            .put(&format!("a/{n}"), vec![n; 1 << 20])
-            .send()
-            .await
-            .unwrap();
-    }
-    let to = client.delete_prefix("a/").send().await.unwrap().revision - 1;
+    let to = write(&cluster[0], "a/kept=1").await;
+    let puts = String::from_iter((0..10_001).map(|n| format!("a/{n}=1 ")));
+    write(&cluster[0], &puts).await;
     assert_eq!(
         client.rollback("a/", to).send().await.unwrap_err().code(),
         Some("too_large")
     );
-    for added in [7, 2, 0] {
-        assert_eq!(
-            client
-                .rollback("a/", to)
-                .part(None)
-                .send()
-                .await
-                .unwrap()
-                .summary
-                .added,
-            added
-        );
+    for removed in [10_000, 1, 0] {
+        let part = client.rollback("a/", to).part(None).send().await.unwrap();
+        assert_eq!(part.summary.removed, removed);
     }
+    assert_eq!(stored(&cluster[0]).await, "a/kept=1");
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ pub async fn grant(node: &TestNode, ttl_ms: u64) -> String {
     granted.json()["id"].as_str().expect("an id").to_owned()
 }
 
-/// Grants a lease once every member can be reached, and returns its id.
+/// Grants a lease once the cluster takes writes, and returns its id.
 pub async fn grant_eventually(node: &TestNode, ttl_ms: u64) -> String {
     wait_for("a lease", RECOVERED_WITHIN, async || {
         let granted = node.send(&grant_request(ttl_ms)).await;

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The commands with the keys of data format 5. A text key looks like each binary key's displayed name.
+# The commands with binary and long keys. A text key looks like each binary key's displayed name.
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
-node 0 -initial-format 4; conclave ready --wait 30s
+node 0; conclave ready --wait 30s
 binary=$'k/\xff' twin='k/\xff' long=k/$(printf %04094d 0)
 encode() { printf %s "$1" | base64 -w0; }
 entry() { printf '{"key":"%s","value":"%s"}' "$(encode "$1")" "$(encode "$2")"; }
@@ -10,11 +10,6 @@ nested() { conclave lock outer -- conclave lock inner -- conclave "$@"; }
 conditions() { jq -n "{if: [range($1) | {key: \"absent\", exists: false}]}"; }
 echo "{\"kvs\":[$(entry "$twin" text),$(entry "$binary" binary),$(entry "$long" long)]}" >etcd.json
 
-exits 65 'conclave format 5' conclave import etcd.json
-exits 65 'conclave format 5' conclave import - <<<"{\"kvs\":[$(entry "$long" long)]}"
-prints 0 conclave ls -r --count
-conditions 128 | exits 0 '"succeeded":true' nested txn
-prints 5 conclave format 5
 conditions 128 | exits 0 '"succeeded":true' nested txn
 jq '.more = true' etcd.json | exits 65 incomplete conclave import - --dry-run
 jq '[.kvs[1] | .version = 1]' etcd.json | exits 65 'may be base64' conclave import -

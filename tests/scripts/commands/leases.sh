@@ -1,26 +1,15 @@
 #!/usr/bin/env bash
-# The commands of data format 4: format, hold and leases, and keys that start with a slash.
+# The commands format, hold and leases, and keys that start with a slash.
 # `setsid` takes the terminal away, if there is one.
 # shellcheck source=tests/scripts/commands/setup.sh
 source "$(dirname "$0")/setup.sh"
 etcd_export=$(dirname "$0")/../../api/transcripts/import/etcd.json
-node 0 -initial-format 3; conclave ready --wait 30s
+node 0; conclave ready --wait 30s
 is_absent() { local code=0; conclave get "$1" >/dev/null 2>&1 || code=$?; [ $code = 1 ]; }
 
-# Neither a key nor an import switches the format.
-exits 64 format conclave put /a 1
-exits 65 'conclave format 4' conclave import "$etcd_export" --dry-run
-grep -q -- --strip-prefix out
-exits 65 "nothing was imported: the key \`/b\`" conclave import - <<<'{"key":"b","value":""} {"key":"/b","value":""}'
-prints 0 conclave ls --count
 prints '' conclave leases
-exits 64 '' conclave format 9
-prints 3 conclave format
-prints 3 conclave format 3
-prints 4 conclave format 4
-prints 4 conclave format 4
-prints 4 conclave format 3
-prints 4 conclave format
+prints 5 conclave format
+exits 64 '' conclave format 5
 
 first=$(conclave put /a slash); conclave put a plain >/dev/null
 prints slash conclave get /a
