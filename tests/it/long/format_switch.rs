@@ -1,171 +1,203 @@
-//! The switch to data format 4 during an upgrade from 0.2.0, and to format 5 from 0.3.0.
-//! `cargo xtask rolling COMMIT` provides the earlier server.
+//! The upgrade of a cluster that the previous release runs in an older data format. It switches to the
+//! newest format by itself, under load. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
+use std::time::Duration;
 
-use conclave_tests::api::leases::{HOUR_MS, assert_format, grant_request, stored_format};
+use conclave_tests::api::leases::{
+    HOUR_MS, assert_format, attach, grant_eventually, grant_request, lease, stored_format,
+};
 use conclave_tests::cluster::RECOVERED_WITHIN;
-use conclave_tests::cluster::node::READY_WITHIN;
+use conclave_tests::faults::native::has_compiler;
+use conclave_tests::faults::stalled_disk::StalledDisk;
 use conclave_tests::http::assert_problem;
-use conclave_tests::report::{left_out, measured};
-use conclave_tests::tools::contents;
-use conclave_tests::{Cluster, TestNode, Writers, settings, wait_for};
+use conclave_tests::report::{left_out, measured, skipped};
+use conclave_tests::{Cluster, Request, Writers, settings, wait_closely_for};
+use serde_json::json;
 
-use crate::process::format_switch::{assert_nothing_lost, in_format_3, switch_and_kill_the_leader};
 use crate::process::rolling::{CLIENTS, restart, settle, stop, transfer};
 
-/// Asserts that both upgraded nodes refuse a lease, and name the member `old`.
-async fn assert_leases_refused(cluster: &Cluster, old: usize) {
-    let reason = format!("`{}` runs version", cluster[old].name());
-    for new in (0..3).filter(|node| *node != old) {
-        // A member that has just restarted may still be named as unreachable.
-        wait_for("a refusal with the version", RECOVERED_WITHIN, async || {
-            let refused = cluster[new].send(&grant_request(HOUR_MS)).await;
-            assert_eq!(refused.status, 503, "{refused:?}");
-            if !refused.text().contains(&reason) {
-                return Err(refused.text());
-            }
-            assert_problem(&refused, 503, "members_too_old");
-            Ok(())
-        })
-        .await;
-        assert_format(&cluster[new], 3).await;
-    }
+const NEWEST_FORMAT: u64 = 5;
+
+async fn prepare(earlier: &Path) -> Cluster {
+    Cluster::builder().binary(Some(earlier)).prepare().await
 }
 
-/// The earlier version must name the reason, and leave the directory as it is.
-async fn assert_no_way_back(node: &mut TestNode, earlier: &Path) {
-    stop(node).await;
-    let files = |node: &TestNode| {
-        let mut files = contents(&node.data_dir());
-        files.remove(&node.data_dir().join("LOCK"));
-        files
-    };
-    let before = files(node);
-    node.set_binary(Some(earlier));
-    node.spawn();
-    let status = node.wait_exit(READY_WITHIN).await;
-    let tail = node.log_tail();
-    assert!(status.code().is_some_and(|code| code != 0), "{tail}");
-    let reason = format!("another version: it has format {}", stored_format(node));
-    assert!(tail.contains(&reason), "{tail}");
-    assert!(files(node) == before, "the directory was changed");
-    node.set_binary(None);
-    node.start().await;
-}
-
-async fn assert_cannot_join(cluster: &mut Cluster, earlier: &Path) {
-    let (old, address) = (cluster.add_node(), cluster[0].http_address());
-    cluster[old].set_binary(Some(earlier));
-    cluster[old].add_args(["-join", &address]);
-    cluster[old].spawn();
-    let advice = format!("upgrade `{}`", cluster[old].name());
-    wait_for("the refusal of the join", READY_WITHIN, async || {
-        let log = cluster[old].stderr();
-        log.contains(&advice).then_some(()).ok_or(log)
-    })
-    .await;
-    let members = cluster[0].status().await["members"].clone();
-    assert_eq!(members.as_array().map(Vec::len), Some(3), "{members}");
-    cluster[old].kill();
-    cluster[old].set_binary(None);
-    cluster[old].start().await;
-    cluster.wait_voters(4).await;
-    assert_format(&cluster[old], stored_format(&cluster[0])).await;
-}
-
-async fn upgrade_and_switch(mut cluster: Cluster, earlier: &Path) {
+/// Lets the earlier server form the cluster in `format`, and starts the load.
+async fn form_in(cluster: &mut Cluster, format: u64) -> Writers {
+    cluster[0].add_args(["-initial-format", &format.to_string()]);
+    cluster.form().await;
+    // Only the earlier server knows that flag.
+    let usual = cluster[0].usual_args();
+    cluster[0].set_args(usual);
     let writers = Writers::start(&cluster.addresses(), CLIENTS);
-    for node in [0, 1] {
-        restart(&mut cluster, node, None).await;
-        settle(&cluster, &writers).await;
-    }
-    for leader in [2, 0] {
-        transfer(&cluster, leader).await;
-        assert_leases_refused(&cluster, 2).await;
-    }
-    // All members have run this version, and one goes back with a snapshot that this version wrote.
-    restart(&mut cluster, 2, None).await;
-    settle(&cluster, &writers).await;
-    let snapshot = cluster[1].post("/api/cluster/snapshot", "").await;
-    snapshot.expect_status(200);
-    restart(&mut cluster, 1, Some(earlier)).await;
-    settle(&cluster, &writers).await;
-    assert_leases_refused(&cluster, 1).await;
-    restart(&mut cluster, 1, None).await;
-    settle(&cluster, &writers).await;
+    settle(cluster, &writers).await;
+    assert_format(&cluster[0], format).await;
+    writers
+}
 
-    switch_and_kill_the_leader(&mut cluster, &writers).await;
-    assert_no_way_back(&mut cluster[1], earlier).await;
-    settle(&cluster, &writers).await;
-    assert_cannot_join(&mut cluster, earlier).await;
-    let acknowledged = assert_nothing_lost(&cluster, writers).await;
+/// A cluster of format 3 with one upgraded follower. Its leader cannot switch, because the earlier
+/// server asks every member, and a read replica is dead.
+struct PendingSwitch {
+    writers: Writers,
+    upgraded: usize,
+    /// The other follower.
+    other: usize,
+    replica: usize,
+}
+
+impl PendingSwitch {
+    async fn of(cluster: &mut Cluster) -> Self {
+        let writers = form_in(cluster, 3).await;
+        let replica = cluster.start_read_replica(&[]).await;
+        cluster[replica].kill();
+        let followers = cluster.followers().await;
+        let (upgraded, other) = (followers[0], followers[1]);
+        stop(&mut cluster[upgraded]).await;
+        cluster[upgraded].set_binary(None);
+        cluster[upgraded].spawn();
+        settle(cluster, &writers).await;
+        Self {
+            writers,
+            upgraded,
+            other,
+            replica,
+        }
+    }
+}
+
+/// Waits until every node has switched, and takes a lease through the node `through`.
+async fn assert_switched(cluster: &Cluster, through: usize) -> String {
+    for node in cluster.nodes() {
+        assert_format(node, NEWEST_FORMAT).await;
+    }
+    let id = grant_eventually(&cluster[through], HOUR_MS).await;
+    attach(&cluster[through], &id, &["/leased"]).await;
+    id
+}
+
+/// Stops the load, and checks that every node has the lease and all acknowledged writes.
+async fn assert_nothing_lost(cluster: &Cluster, writers: Writers, id: &str, case: &str) {
+    let log = writers.stop().await;
+    cluster.assert_converged().await;
+    for node in cluster.nodes() {
+        log.assert_kept(node, "stale").await;
+        assert_eq!(lease(node, id).await["keys"], json!(["/leased"]));
+        assert_format(node, NEWEST_FORMAT).await;
+    }
+    let acknowledged = log.acknowledged();
     measured(&format!(
-        "switch to format 4 after an upgrade, with a leader kill: 0 of {acknowledged} acknowledged \
-         writes lost; the earlier server can go back before it, and neither go back nor join after it"
+        "switch of the format {case}: 0 of {acknowledged} acknowledged writes lost"
     ));
 }
 
-/// Continues with a cluster of format 4 in which only node 2 runs the earlier version.
-async fn switch_to_format_5(cluster: &mut Cluster, writers: &Writers, earlier: &Path) {
-    let switch = async |node: &TestNode| node.post("/api/cluster/format", r#"{"format":5}"#).await;
-    for leader in [2, 0] {
-        transfer(cluster, leader).await;
-        assert_problem(&switch(&cluster[1]).await, 503, "members_too_old");
-        cluster[1]
-            .get("/api/keys?key_base64=/w==")
-            .await
-            .expect_status(404);
-    }
-    cluster[1]
-        .post("/api/cluster/snapshot", "")
-        .await
-        .expect_status(200);
-    for (node, binary) in [(2, None), (1, Some(earlier)), (1, None)] {
-        restart(cluster, node, binary).await;
-        settle(cluster, writers).await;
-        assert_format(&cluster[node], 4).await;
-    }
-    let follower = &cluster[cluster.followers().await[0]];
-    wait_for("all members are reachable", RECOVERED_WITHIN, async || {
-        let switched = switch(follower).await;
-        (switched.status == 200)
-            .then_some(())
-            .ok_or(switched.text())
-    })
-    .await;
-    for node in cluster.nodes() {
-        assert_format(node, 5).await;
-    }
-    assert_no_way_back(&mut cluster[1], earlier).await;
-    settle(cluster, writers).await;
-    assert_cannot_join(cluster, earlier).await;
-    measured(
-        "switch to format 5: the earlier server can go back before it, and neither go back nor join after it",
-    );
-}
-
-/// CI has no earlier server. There, `tests/simulation/old_members.rs` tests the wait for an upgrade.
 #[tokio::test]
-async fn the_switch_during_an_upgrade_loses_nothing() {
+async fn an_earlier_leader_switches_for_an_upgraded_follower_and_all_nodes_can_go_back() {
     let Some(earlier) = settings::earlier_binary() else {
         return left_out("cargo xtask rolling");
     };
-    let mut cluster = in_format_3(Some(&earlier)).await;
-    cluster.form().await;
-    // Only a server from before format 4 reports no format.
-    if cluster[0].status().await["highest_format"].is_null() {
-        return upgrade_and_switch(cluster, &earlier).await;
+    for format in [3, 4] {
+        let mut cluster = prepare(&earlier).await;
+        let writers = form_in(&mut cluster, format).await;
+        let first = cluster.followers().await[0];
+        restart(&mut cluster, first, None).await;
+        let id = assert_switched(&cluster, first).await;
+
+        // Each version starts from a snapshot that the other has written.
+        let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+        let upgrades = [second, third].map(|node| (node, None));
+        let ways_back = [first, second, third].map(|node| (node, Some(earlier.as_path())));
+        for (node, binary) in upgrades.into_iter().chain(ways_back) {
+            let snapshot = cluster[node].post("/api/cluster/snapshot", "").await;
+            snapshot.expect_status(200);
+            restart(&mut cluster, node, binary).await;
+            settle(&cluster, &writers).await;
+        }
+        let case = format!("from {format} by the earlier server, and the way back");
+        assert_nothing_lost(&cluster, writers, &id, &case).await;
     }
-    let writers = Writers::start(&cluster.addresses(), CLIENTS);
-    for node in [0, 1] {
-        restart(&mut cluster, node, None).await;
-        settle(&cluster, &writers).await;
+}
+
+#[tokio::test]
+async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_members() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    let mut cluster = prepare(&earlier).await;
+    let pending = PendingSwitch::of(&mut cluster).await;
+    let upgraded = pending.upgraded;
+    // The leader would apply these, although its format cannot store them.
+    for write in [grant_request(HOUR_MS), Request::put("/api/keys/%2Fa", "1")] {
+        assert_problem(&cluster[upgraded].send(&write).await, 503, "no_leader");
     }
-    assert_format(&cluster[0], 3).await;
-    switch_and_kill_the_leader(&mut cluster, &writers).await;
-    if cluster[2].status_number("highest_format").await == 4 {
-        switch_to_format_5(&mut cluster, &writers, &earlier).await;
+    assert_format(&cluster[upgraded], 3).await;
+
+    cluster[pending.other].kill();
+    transfer(&cluster, upgraded).await;
+    assert_format(&cluster[upgraded], NEWEST_FORMAT).await;
+    settle(&cluster, &pending.writers).await;
+    for dead in [pending.other, pending.replica] {
+        cluster[dead].start().await;
     }
-    assert_nothing_lost(&cluster, writers).await;
+    let id = assert_switched(&cluster, upgraded).await;
+    assert_nothing_lost(&cluster, pending.writers, &id, "with dead members").await;
+}
+
+/// Kills the leader as soon as it begins to store the switch. Depending on the moment, the entry is
+/// lost or a successor commits it.
+#[tokio::test]
+async fn the_switch_survives_a_leader_kill() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    let mut cluster = prepare(&earlier).await;
+    let pending = PendingSwitch::of(&mut cluster).await;
+    let upgraded = pending.upgraded;
+    let transferred = async {
+        transfer(&cluster, upgraded).await;
+        std::future::pending::<()>().await;
+    };
+    let stored = wait_closely_for("the leader switches", RECOVERED_WITHIN, async || {
+        let format = stored_format(&cluster[upgraded]);
+        (format == NEWEST_FORMAT)
+            .then_some(())
+            .ok_or(format.to_string())
+    });
+    tokio::select! {
+        () = transferred => {}
+        () = stored => {}
+    }
+    cluster[upgraded].kill();
+    settle(&cluster, &pending.writers).await;
+    for dead in [pending.replica, upgraded] {
+        cluster[dead].start().await;
+    }
+    let id = assert_switched(&cluster, upgraded).await;
+    assert_nothing_lost(&cluster, pending.writers, &id, "with a leader kill").await;
+}
+
+#[tokio::test]
+async fn the_switch_causes_no_election_on_slow_disks() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    if !has_compiler() {
+        return skipped("a disk that is slow needs a C compiler");
+    }
+    let mut cluster = prepare(&earlier).await;
+    let disks = StalledDisk::of_all(&mut cluster);
+    let pending = PendingSwitch::of(&mut cluster).await;
+    pending.writers.stop().await;
+    for disk in &disks {
+        disk.slow_down(Duration::from_secs(1));
+    }
+    let written = cluster[pending.other].put("/api/keys/a", "1").await;
+    written.expect_status(201);
+    transfer(&cluster, pending.upgraded).await;
+    let term = cluster[pending.upgraded].status_number("term").await;
+    grant_eventually(&cluster[pending.upgraded], HOUR_MS).await;
+    for voter in &cluster.nodes()[..3] {
+        assert_format(voter, NEWEST_FORMAT).await;
+        assert_eq!(voter.status_number("term").await, term);
+    }
 }

@@ -1,5 +1,5 @@
-//! An upgrade keeps the whole history. Going back may lose the part that the log no longer has, but
-//! the earlier server must then say so. `cargo xtask rolling COMMIT` provides that server.
+//! An upgrade and the way back keep the whole history. `cargo xtask rolling COMMIT` provides the
+//! earlier server.
 
 use conclave_tests::api::watch::{put, revision};
 use conclave_tests::cluster::run::Exit;
@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 /// A node logs this when it sets its history aside.
 const SET_ASIDE: &str = "history cannot";
-const OTHER_FORMAT: &str = "its format is not supported";
 
 struct DeletedKey {
     name: String,
@@ -42,34 +41,19 @@ impl DeletedKey {
         run_node(&args, &[], DONE_WITHIN).await
     }
 
-    async fn check_history(&self, node: &TestNode, floor: u64) {
+    async fn check_history(&self, node: &TestNode) {
         let exit = self.command(node, "history").await;
         let revision =
             |line| serde_json::from_str::<Value>(line).expect("JSON")["revision"].as_u64();
         let found = Vec::from_iter(exit.stdout.lines().filter_map(revision));
-        let mut kept = vec![self.delete, self.put];
-        kept.retain(|revision| *revision > floor);
-        assert_eq!(found, kept, "{}: {exit:#?}", self.name);
-        if self.delete <= floor {
-            // Without any version, the command only says that there is no such key.
-            let target = format!("/api/keys/{}?revision={}", self.name, self.put);
-            let earlier = node.get(&target).await;
-            assert_eq!(earlier.status, 410, "{earlier:?}");
-        } else if self.put <= floor {
-            assert!(exit.stderr.contains("no longer kept"), "{exit:#?}");
-        }
+        assert_eq!(found, [self.delete, self.put], "{}: {exit:#?}", self.name);
     }
 
-    async fn check_undo(&self, node: &TestNode, floor: u64) {
+    async fn check_undo(&self, node: &TestNode) {
         let exit = self.command(node, "undo").await;
+        assert!(exit.status.success(), "{}: {exit:#?}", self.name);
         let now = node.get(&format!("/api/keys/{}", self.name)).await;
-        if self.delete > floor {
-            assert!(exit.status.success(), "{}: {exit:#?}", self.name);
-            assert_eq!(now.text(), self.name);
-        } else {
-            assert_eq!(exit.status.code(), Some(1), "{}: {exit:#?}", self.name);
-            assert_eq!(now.status, 404, "{now:?}");
-        }
+        assert_eq!(now.text(), self.name);
     }
 }
 
@@ -93,16 +77,15 @@ impl WrittenChanges {
         }
     }
 
-    /// Checks that the node finds every change after `floor`, and admits the loss of the others.
-    async fn check(&mut self, node: &TestNode, floor: u64) {
+    /// Checks that the node finds every change.
+    async fn check(&mut self, node: &TestNode) {
         for key in &self.deleted {
-            key.check_history(node, floor).await;
+            key.check_history(node).await;
         }
         for key in self.to_undo.drain(..) {
-            key.check_undo(node, floor).await;
+            key.check_undo(node).await;
         }
-        self.quiet.retain(|revision| *revision > floor);
-        // The watch must end with this change, even if no other one is left.
+        // The watch must go on from the history to a change of this process.
         self.quiet.push(put(node, "quiet/k", "v").await);
         let api = FleetApi::Native(node.http_address());
         let mut stream = api.watch("quiet/", Some(self.quiet[0] - 1)).await;
@@ -116,30 +99,16 @@ impl WrittenChanges {
     }
 }
 
-/// Returns the newest revision that the history has lost.
-async fn floor_of(node: &TestNode) -> u64 {
-    // The history of a key waits until the node has replayed its log.
-    conclave_tests::api::key_history::history(node, "quiet/k").await;
-    let page = node
-        .get("/api/history?limit=1")
-        .await
-        .expect_status(200)
-        .json();
-    page["oldest"].as_u64().expect("a revision") - 1
-}
-
-/// Goes up, back, up, back and up, with writes under each version. Returns the floor of each
-/// history that the earlier server has rebuilt.
-async fn change_versions(args: &[&str]) -> Vec<u64> {
+/// Goes up, back, up, back and up, with writes under each version.
+async fn change_versions(args: &[&str]) {
     let Some(earlier) = settings::earlier_binary() else {
-        left_out("cargo xtask rolling");
-        return Vec::new();
+        return left_out("cargo xtask rolling");
     };
     let earlier = Some(earlier.as_path());
     let builder = Cluster::builder().nodes(1).args(args);
     let mut cluster = builder.binary(earlier).start().await;
     let node = &mut cluster[0];
-    let (mut changes, mut floors) = (WrittenChanges::default(), Vec::new());
+    let mut changes = WrittenChanges::default();
     // A kill leaves records of runs whose bytes the next version then overwrites.
     let steps = [
         (false, None),
@@ -155,35 +124,20 @@ async fn change_versions(args: &[&str]) -> Vec<u64> {
         } else {
             crate::process::rolling::stop(node).await;
         }
-        let logged = node.stderr().len();
         node.set_binary(binary);
         node.start().await;
-        let log = node.stderr().split_off(logged);
-        if binary.is_some() && log.contains(OTHER_FORMAT) {
-            floors.push(floor_of(node).await);
-        } else {
-            assert!(!log.contains(SET_ASIDE), "{log}");
-        }
-        changes
-            .check(node, floors.last().copied().unwrap_or(0))
-            .await;
+        changes.check(node).await;
+        assert!(!node.stderr().contains(SET_ASIDE), "{}", node.log_tail());
     }
-    let log = node.stderr();
-    let is_damage = |line: &&str| line.contains(SET_ASIDE) && !line.contains(OTHER_FORMAT);
-    assert_eq!(log.lines().find(is_damage), None);
-    floors
 }
 
 #[tokio::test]
 async fn both_versions_find_what_the_log_still_has() {
-    let floors = change_versions(&["-snapshot-log-bytes", "1073741824"]).await;
-    assert!(floors.iter().all(|floor| *floor == 0), "{floors:?}");
+    change_versions(&["-snapshot-log-bytes", "1073741824"]).await;
 }
 
 /// With so short a log, only the history itself has the earlier changes.
 #[tokio::test]
-async fn an_upgrade_keeps_the_history_and_going_back_admits_a_loss() {
-    let args = ["-snapshot-log-bytes", "1048576", "-snapshot-log-keep", "10"];
-    let floors = change_versions(&args).await;
-    assert!(!floors.contains(&0), "the log was not short: {floors:?}");
+async fn both_versions_find_what_only_the_history_has() {
+    change_versions(&["-snapshot-log-bytes", "1048576", "-snapshot-log-keep", "10"]).await;
 }

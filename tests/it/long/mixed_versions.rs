@@ -9,8 +9,7 @@ use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::linearizability::{self, SearchLimits};
 use conclave_tests::report::{left_out, measured};
 use conclave_tests::spread::Spread;
-use conclave_tests::wait::observe_for;
-use conclave_tests::{Cluster, TestNode, Writers, settings, wait_for};
+use conclave_tests::{Cluster, Writers, settings, wait_for};
 use futures::future::join_all;
 
 use crate::process::rolling::{CLIENTS, settle, transfer};
@@ -29,15 +28,8 @@ const LAG: Duration = Duration::from_millis(10);
 async fn start(builder: Builder, first: Option<&Path>, others: Option<&Path>) -> Cluster {
     let builder = builder.args(&["-snapshot-log-keep", "0"]);
     let mut cluster = builder.binary(others).prepare().await;
-    // The earlier server founds the cluster, because it may not read the newest data format.
-    cluster[0].set_binary(first.or(others));
+    cluster[0].set_binary(first);
     cluster.form().await;
-    if first.is_none() {
-        cluster[0].stop().await;
-        cluster[0].set_binary(None);
-        cluster[0].start().await;
-        cluster.assert_converged().await;
-    }
     cluster
 }
 
@@ -137,64 +129,6 @@ async fn consistent_reads_return_the_last_write_in_every_mix_of_versions() {
         }
         cluster.assert_converged().await;
     }
-}
-
-async fn assert_join_refused(node: &mut TestNode, words: &str) {
-    node.spawn();
-    assert!(!node.wait_exit(2 * RECOVERED_WITHIN).await.success());
-    assert!(node.stderr().contains(words), "{}", node.log_tail());
-}
-
-#[tokio::test]
-async fn versions_before_0_6_0_never_promote_a_read_replica() {
-    let Some(earlier) = settings::earlier_binary() else {
-        return left_out("cargo xtask rolling");
-    };
-    let mut cluster = start(Cluster::builder(), None, Some(&earlier)).await;
-    if cluster[1].status().await.get("non_voter").is_some() {
-        return left_out("cargo xtask rolling 1493535");
-    }
-    for leader in [0, 1] {
-        transfer(&cluster, leader).await;
-        let replica = cluster.add_read_replica();
-        cluster[replica].set_binary(None);
-        assert_join_refused(&mut cluster[replica], "upgrade all members first").await;
-    }
-    for voter in [1, 2] {
-        cluster[voter].stop().await;
-        cluster[voter].set_binary(None);
-        cluster[voter].start().await;
-    }
-    let replica = cluster.add_read_replica();
-    cluster[replica].set_binary(None);
-    cluster[replica].start().await;
-    let (old, join) = (cluster.add_node(), cluster[0].http_address());
-    cluster[old].add_args(["-join", &join]);
-    assert_join_refused(&mut cluster[old], "would promote read replicas").await;
-
-    // A voter goes back although the replica was not removed, and leads.
-    cluster[1].stop().await;
-    cluster[1].set_binary(Some(&earlier));
-    cluster[1].start().await;
-    wait_for("the transfer", RECOVERED_WITHIN, async || {
-        cluster[1]
-            .post("/api/cluster/transfer", r#"{"to": "node1"}"#)
-            .await;
-        let status = cluster[1].try_status().await?;
-        (status["role"] == "leader")
-            .then_some(())
-            .ok_or(status.to_string())
-    })
-    .await;
-    cluster[replica]
-        .wait_logs(&["refused the node `node1`", "would promote it"])
-        .await;
-    observe_for(Duration::from_secs(3), async || {
-        assert_eq!(cluster[1].status().await["members"][3]["voter"], false);
-    })
-    .await;
-    transfer(&cluster, 0).await;
-    cluster.assert_converged().await;
 }
 
 pub(crate) async fn each_version_leads(earlier: &Path) {

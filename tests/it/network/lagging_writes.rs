@@ -1,6 +1,6 @@
 //! Writes and renewals through a follower that gets heartbeats, but no entries.
 
-use conclave_tests::api::leases::{HOUR_MS, grant, grant_request};
+use conclave_tests::api::leases::{HOUR_MS, grant_request};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::{encode, number};
@@ -75,21 +75,6 @@ async fn a_lagging_node_passes_on_a_write_with_a_list_of_revisions() {
     let put = Request::put("/api/keys/b", "2").header("If-Match", &revisions);
     let put = put.header("Idempotency-Key", "once");
     node.send(&put).await.expect_status(200);
-}
-
-#[tokio::test]
-async fn a_node_that_has_missed_the_switch_of_the_format_grants_and_renews_leases() {
-    let mut cluster = Cluster::builder().links().prepare().await;
-    for node in cluster.nodes_mut() {
-        node.set_env(&[("CONCLAVE_INITIAL_FORMAT", "3")]);
-    }
-    cluster.form().await;
-    let node = &cluster[block_entries(&cluster).await];
-    let lease = grant(&cluster[cluster.leader().await], HOUR_MS).await;
-    let renewed = node.post(&format!("/api/leases/{lease}/renew"), "").await;
-    renewed.expect_status(200);
-    grant(node, HOUR_MS).await;
-    assert_eq!(node.status_number("format").await, 3);
 }
 
 /// Writes until the cluster has evicted request ids. It keeps 104,857 ids of this length.

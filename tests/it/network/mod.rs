@@ -6,6 +6,7 @@ pub(crate) mod distance;
 mod etcd_connections;
 mod fleets;
 mod half_open;
+mod handshakes;
 mod idle_streams;
 mod lagging_nodes;
 mod lagging_waiters;

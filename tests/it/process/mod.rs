@@ -2,7 +2,6 @@
 
 mod commands;
 mod failed_export;
-pub(crate) mod format_switch;
 mod lost_log_lines;
 pub(crate) mod manual;
 mod memory_limit;

@@ -1,14 +1,12 @@
 //! Rolling upgrade under load from an earlier commit's server. No acknowledged write is lost,
-//! consistent reads stay correct, and a downgrade works or is refused with a reason. Leadership is
+//! consistent reads stay correct, and a node can go back. Leadership is
 //! transferred in each direction while versions are mixed.
 //!
 //! `CONCLAVE_EARLIER_BIN` names the earlier server; `cargo xtask rolling COMMIT` builds one and runs
 //! this test. Without it, the server under test is restarted once to itself, which tests the
 //! restarts but no upgrade. `CONCLAVE_TEST_SEED` replays a random order.
 
-use std::fmt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use conclave_tests::api::leases::assert_format;
@@ -26,8 +24,6 @@ const NODES: usize = 3;
 pub(crate) const CLIENTS: usize = 3;
 /// Writes that must be acknowledged after each restart, allowing for those in flight.
 const BETWEEN: u64 = 20 + CLIENTS as u64;
-/// A refusal contains one of these: the directory format or the peer protocol differs.
-const REASONS: [&str; 2] = ["has format", "peer protocol"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RestartOrder {
@@ -52,23 +48,6 @@ impl RestartOrder {
             Self::LeaderFirst if left.contains(&leader) => leader,
             Self::LeaderFirst | Self::Random => left[random.below(left.len())],
             Self::LeaderLast => other.unwrap_or(leader),
-        }
-    }
-}
-
-/// Result of running the earlier server on a directory written by the server under test.
-#[derive(Debug)]
-enum Downgrade {
-    Works,
-    /// The downgrade was refused with this reason.
-    Refused(String),
-}
-
-impl fmt::Display for Downgrade {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Works => f.write_str("works"),
-            Self::Refused(reason) => write!(f, "refused: {reason}"),
         }
     }
 }
@@ -104,52 +83,13 @@ pub(crate) async fn transfer(cluster: &Cluster, target: usize) {
     .await;
 }
 
-/// Returns a log line with a refusal reason, searching each node's log from its offset in `before`.
-fn refusal(cluster: &Cluster, before: &[usize]) -> Option<String> {
-    let nodes = cluster.nodes().iter().zip(before);
-    let mut lines = nodes.flat_map(|(node, before)| {
-        let said = node.stderr();
-        let new = said.get(*before..).unwrap_or_default();
-        new.lines().map(str::to_owned).collect::<Vec<_>>()
-    });
-    lines.find(|line| REASONS.iter().any(|reason| line.contains(reason)))
-}
-
-/// Restarts a node with the earlier server and returns the outcome, without undoing the downgrade.
-async fn downgrade(cluster: &mut Cluster, node: usize, earlier: Option<&Path>) -> Downgrade {
-    stop(&mut cluster[node]).await;
-    let before: Vec<_> = cluster.nodes().iter().map(|it| it.stderr().len()).collect();
-    cluster[node].set_binary(earlier);
-    cluster[node].spawn();
-    let what = "the earlier server is ready or logs a refusal";
-    wait_for(what, READY_WITHIN, async || {
-        let exited = cluster[node].exited();
-        let reason = refusal(cluster, &before);
-        match (exited, reason) {
-            (Some(status), reason) => {
-                let tail = cluster[node].log_tail();
-                assert!(status.code().is_some_and(|code| code != 0), "{tail}");
-                let reason = reason.unwrap_or_else(|| panic!("exited without a reason:\n{tail}"));
-                Ok(Downgrade::Refused(reason))
-            }
-            (None, Some(reason)) => Ok(Downgrade::Refused(reason)),
-            (None, None) => match cluster[node].try_get("/readyz").await {
-                Ok(response) if response.status == 200 => Ok(Downgrade::Works),
-                Ok(response) => Err(format!("{response:?}")),
-                Err(failure) => Err(failure.to_string()),
-            },
-        }
-    })
-    .await
-}
-
 /// Upgrades all nodes, then downgrades and upgrades one node again, all under write load.
 async fn roll(
     cluster: &mut Cluster,
     order: RestartOrder,
     earlier: Option<&Path>,
     random: &mut Random,
-) -> (Downgrade, WriteLog) {
+) -> WriteLog {
     let writers = Writers::start(&cluster.addresses(), CLIENTS);
     settle(cluster, &writers).await;
     let mut left: Vec<_> = (0..NODES).collect();
@@ -169,20 +109,11 @@ async fn roll(
         }
     }
     let node = random.below(NODES);
-    let back = downgrade(cluster, node, earlier).await;
-    match back {
-        Downgrade::Works => {
-            settle(cluster, &writers).await;
-            restart(cluster, node, None).await;
-        }
-        Downgrade::Refused(_) => {
-            cluster[node].kill();
-            cluster[node].set_binary(None);
-            cluster[node].start().await;
-        }
+    for binary in [earlier, None] {
+        restart(cluster, node, binary).await;
+        settle(cluster, &writers).await;
     }
-    settle(cluster, &writers).await;
-    (back, writers.stop().await)
+    writers.stop().await
 }
 
 /// Tokens that the earlier server made before the upgrade.
@@ -230,7 +161,7 @@ async fn loses_nothing(builder: Builder, order: RestartOrder, earlier: Option<&P
         .length(Duration::from_secs(10))
         .answers(1_500);
     let work = async |cluster: &mut Cluster| roll(cluster, order, earlier, &mut random).await;
-    let ((back, log), seen) = readers.during(&mut cluster, work).await;
+    let (log, seen) = readers.during(&mut cluster, work).await;
     let checked = linearizability::check(&seen, SearchLimits::default());
     checked.assert_linearizable();
     for node in cluster.nodes() {
@@ -246,17 +177,11 @@ async fn loses_nothing(builder: Builder, order: RestartOrder, earlier: Option<&P
     let from = earlier.map_or("the same server", |_| "the earlier server");
     measured(&format!(
         "rolling restart from {from}, {kind}, {}: 0 of {} acknowledged writes lost, longest pause {} ms; the way \
-         back: {back}; {checked}",
+         back works; {checked}",
         order.shown(),
         log.acknowledged(),
         log.longest_pause().as_millis()
     ));
-}
-
-/// Returns whether a server can be secured, as every release since 0.2.0 can.
-fn has_security(server: &Path) -> bool {
-    let help = Command::new(server).arg("--help").output();
-    String::from_utf8_lossy(&help.expect("the earlier server starts").stdout).contains("--secure")
 }
 
 /// Each version forms a cluster with the other, and then joins one as a new node.
@@ -276,8 +201,8 @@ async fn versions_discover_each_other(earlier: &Path) {
     measured("both versions find each other by multicast DNS");
 }
 
-/// Founders of both versions get the newest data format that both read, whichever version
-/// coordinates the founding or has the majority.
+/// Founders of both versions get the newest data format, whichever version coordinates the founding
+/// or has the majority.
 async fn versions_found_a_cluster(earlier: &Path) {
     for old in [&[0][..], &[2], &[0, 1], &[1, 2]] {
         let mut cluster = Cluster::builder().prepare().await;
@@ -288,9 +213,8 @@ async fn versions_found_a_cluster(earlier: &Path) {
             node.spawn();
         }
         cluster.wait_formed(&[0, 1, 2], READY_WITHIN).await;
-        let format = cluster[old[0]].status().await["highest_format"].as_u64();
-        for new in (0..3).filter(|node| !old.contains(node)) {
-            assert_format(&cluster[new], format.unwrap_or(3)).await;
+        for node in cluster.nodes() {
+            assert_format(node, 5).await;
         }
         cluster.assert_converged().await;
     }
@@ -317,13 +241,13 @@ async fn securing_works_beside_open_nodes(earlier: &Path) {
     }
     let usual = cluster[0].usual_args();
     cluster[0].set_args(usual);
-    let back = downgrade(&mut cluster, 0, Some(earlier)).await;
+    restart(&mut cluster, 0, Some(earlier)).await;
     let log = writers.stop().await;
     for node in &cluster.nodes()[1..] {
         log.assert_kept(node, "consistent").await;
     }
     measured(&format!(
-        "upgrade with -securing: 0 of {} acknowledged writes lost; the way back: {back}",
+        "upgrade with -securing: 0 of {} acknowledged writes lost; the way back works",
         log.acknowledged()
     ));
 }
@@ -345,7 +269,5 @@ async fn a_rolling_restart_loses_nothing() {
             loses_nothing(Cluster::builder(), order, earlier).await;
         }
     }
-    if earlier.is_none_or(has_security) {
-        loses_nothing(Cluster::builder().secured(), RestartOrder::Random, earlier).await;
-    }
+    loses_nothing(Cluster::builder().secured(), RestartOrder::Random, earlier).await;
 }

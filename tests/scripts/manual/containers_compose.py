@@ -48,8 +48,6 @@ def upgrade(shell: Shell) -> None:
 
     def start_old_version() -> Cluster:
         shell.copy_old_manifest("compose.yaml")
-        # An engine with a lower limit of open files refuses this line.
-        shell.edit("compose.yaml", r"  ulimits: .*\n", "")
         cluster = start(shell)
         shell.copy_manifests()
         return cluster

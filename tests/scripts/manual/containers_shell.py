@@ -14,7 +14,7 @@ from pathlib import Path
 from pages import REPOSITORY, blocks
 
 IMAGE = re.findall(r"image: (\S+)", (REPOSITORY / "packaging/compose.yaml").read_text())[0]
-OLD_IMAGE, OLD_COMMIT = "conclave:0.5.0", "1493535"
+OLD_IMAGE, OLD_COMMIT = "conclave:0.8.0", "7773492a"
 BUSYBOX = "busybox:1.37-musl"
 COMMAND_LIMIT_S = 600
 PAGES = ("containers.md", "docker.md", "kubernetes.md")
