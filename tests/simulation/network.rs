@@ -50,7 +50,7 @@ pub(crate) struct Handshakes {
 impl Handshakes {
     /// Records the handshake of the node `id`.
     pub(crate) fn note(&self, id: NodeId, theirs: &Self) {
-        self.round_trips.note(id, Some(theirs.round_trip));
+        self.round_trips.note(id, theirs.round_trip);
         self.voting_modes.note(id, theirs.voting);
     }
 }
@@ -380,15 +380,7 @@ impl PeerClient for Endpoint {
                 return Err(CallError::NotSent("cannot connect".into()));
             }
             let (from, delays) = (self.id, self.context.delays.clone());
-            let is_old = *self.context.old_member.lock() == Some(to);
             let serve = move |process: SimNode| async move {
-                if is_old && matches!(request, PeerRequest::Status) {
-                    let mut status = process.node.status();
-                    status.highest_format = Some(conclave_server::state::FIRST_FORMAT);
-                    return Ok(PeerReply::Status(
-                        serde_json::to_vec(&status).expect("JSON"),
-                    ));
-                }
                 let mut reply = process.node.handle(from, request).await;
                 // As a leader does whose link to the caller is full.
                 if matches!(reply, Ok(PeerReply::Got(_))) && random::once_in(4) {

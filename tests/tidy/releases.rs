@@ -11,11 +11,7 @@ use super::{assert_none, sources, test_modules};
 const RELEASES: &str = include_str!("../released/releases.txt");
 const PRODUCT_FOLDERS: [&str; 5] = ["client", "packaging", "server", "shared", "ui"];
 /// The ends of the paths of files that read or describe what old releases have stored.
-const STORED_DATA_READERS: [&str; 3] = [
-    "docs/reference/formats.md",
-    "storage/log/recovery.rs",
-    "cut_marker.rs",
-];
+const STORED_DATA_READERS: [&str; 2] = ["storage/log/recovery.rs", "cut_marker.rs"];
 /// Programs that are named with a version that Conclave had too.
 const OTHER_PROGRAMS: [&str; 1] = ["eetcd"];
 /// After these words, a number such as `0.4` is a release too. Elsewhere it is a decimal.

@@ -65,7 +65,7 @@ impl CredentialSource {
             RequestFault::Web(WebFault::UnknownAuthority { .. } | WebFault::Bundle { .. })
             | RequestFault::NeedsHttps { .. } => fault.explain(BucketAction::Open).to_string(),
             RequestFault::Invalid => format!("its response is invalid; check {address}"),
-            _ => format!("{fault}; check {address} and the network"),
+            RequestFault::Web(_) => format!("{fault}; check {address} and the network"),
         };
         no_credentials(format!(
             "the {service} service gave no credentials: {cause}"

@@ -12,7 +12,7 @@
 pub(crate) mod bootstrap;
 mod http_client;
 pub(crate) mod leaderless;
-pub(crate) mod loopback;
+mod loopback;
 pub(crate) mod parts;
 pub(crate) mod peer_status;
 pub(crate) mod rejoin;

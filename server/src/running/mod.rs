@@ -269,7 +269,7 @@ async fn start_node(
 ) -> anyhow::Result<RunningNode> {
     let (config, metrics, multi) = (parts.config, parts.metrics, parts.multi);
     let began = clock::now();
-    let has_founding_log = write_founding_log(config, &storage, &identity).await?;
+    let must_campaign = write_founding_log(config, &storage, &identity).await?;
     let (addresses, events, disk) = (Addresses::default(), Events::default(), disk::of(config)?);
     let recorder = HistoryTask::open(config, &identity, &events, (&storage, disk.clone())).await?;
     let machine = StateMachine::new(storage.snapshots.clone(), events)
@@ -301,12 +301,9 @@ async fn start_node(
     let options = node_options(parts, &identity, local.memory.clone());
     let (calls, notified) = (Arc::new(asking.clone()), addresses.clone());
     let node = Node::new(options, consensus.clone(), calls, Contact::default());
-    note_start(&node, &identity, last_address);
-    node.attach_history(recorder.history.clone());
-    node.attach_multi_summary(multi.summariser());
+    prepare(&node, &identity, last_address, (&recorder.history, multi));
     let background_tasks = BackgroundTasks::start(&node, move |members| notified.set(members));
-    // A sole voter elects itself at once. A second election would only cost a term and a sync.
-    if has_founding_log && founders(config, &identity).len() > 1 {
+    if must_campaign {
         raft.trigger().elect(false).await?;
     }
     let sharing = start_sharing(multi, &local, &addresses, &consensus);
@@ -343,8 +340,16 @@ async fn start_node(
     })
 }
 
-/// Tells a node whose tasks do not run yet whether it has restarted, and holds back a new address.
-fn note_start(node: &Node, identity: &Identity, last_address: Option<&str>) {
+/// Gives a node whose tasks do not run yet its stores, tells it whether it has restarted, and holds
+/// back a new address.
+fn prepare(
+    node: &Node,
+    identity: &Identity,
+    last_address: Option<&str>,
+    (history, multi): (&History, &Multi),
+) {
+    node.attach_history(history.clone());
+    node.attach_multi_summary(multi.summariser());
     if last_address.is_some() && !identity.unconfirmed {
         node.note_own_restart();
     }
@@ -360,8 +365,11 @@ async fn write_founding_log(
     if identity.formation != Formation::Formed {
         return Ok(false);
     }
-    let written = storage.write_founding_log(founders(config, identity));
-    written.await.context("cannot form the cluster")
+    let founders = founders(config, identity);
+    // A sole voter elects itself at once. A second election would only cost a term and a sync.
+    let has_other_voters = founders.len() > 1;
+    let written = storage.write_founding_log(founders).await;
+    Ok(written.context("cannot form the cluster")? && has_other_voters)
 }
 
 fn node_options(parts: &Components<'_>, identity: &Identity, memory: MemoryLimits) -> NodeOptions {

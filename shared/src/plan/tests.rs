@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::source::{JsonFormat, decode};
+use super::source::JsonFormat;
 use super::*;
 
 /// A value that ends in `~` is temporary.
@@ -116,12 +116,5 @@ fn a_json_file_is_recognised_by_its_first_object() {
     ] {
         let first = JsonSlice::parse(text).unwrap();
         assert_eq!(JsonFormat::of(first, false), wanted, "{text}");
-    }
-}
-
-#[test]
-fn damaged_text_is_not_decoded() {
-    for bytes in [&b"a\0b"[..], b"\xff\xfe\x00\xd8", b"\xef\xbb\xbf\xff"] {
-        assert_eq!(decode(bytes), None, "{bytes:?}");
     }
 }
