@@ -1,5 +1,6 @@
 //! Keys, transactions, past revisions and limits.
 
+use conclave_tests::Cluster;
 use conclave_tests::campaign::System as _;
 use conclave_tests::etcd::{EtcdOracle, GrpcClient, RandomCalls, RankedClient, ServedCluster};
 use conclave_tests::settings::{rounds, seed};
