@@ -118,6 +118,13 @@ async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_
         })
         .await;
     }
+    // Each node compares by itself, so the new leader can learn of the divergence after the diverged node.
+    wait_for("the leader's verdict", RECOVERED_WITHIN, async || {
+        let status = cluster[cluster.leader().await].try_status().await?;
+        let is_known = status["node"] != cluster[odd].name() && status["diverged"][0].is_u64();
+        is_known.then_some(()).ok_or(status.to_string())
+    })
+    .await;
     transfer(&cluster[healthy], &cluster[odd], 409).await;
     assert_ne!(cluster.leader().await, odd);
 
