@@ -40,6 +40,7 @@ const START_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const DATA_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DIVERGED: &str = "the node's data differs from the majority's; run `conclave status`";
 const REPLACING_VOTER: &str = "the node has not replaced the earlier voter of its name yet";
+const OLD_FORMAT: &str = "the cluster has not switched to the new data format; see the log";
 
 /// A request to move this node into another cluster.
 #[derive(Debug)]
@@ -339,6 +340,7 @@ impl Gateway {
                 Some("the node is catching up")
             }
             Ok(node) if node.is_replacing_voter() => Some(REPLACING_VOTER),
+            Ok(node) if !node.has_cluster_format() => Some(OLD_FORMAT),
             Ok(_) => None,
         }
     }
@@ -374,6 +376,7 @@ impl Gateway {
             Ok(node) if node.has_caught_up() && node.is_state_behind() => {
                 Some("the node is behind its cluster")
             }
+            Ok(node) if node.has_caught_up() && !node.has_cluster_format() => Some(OLD_FORMAT),
             Ok(node) if node.has_caught_up() => {
                 node.is_replacing_voter().then_some(REPLACING_VOTER)
             }

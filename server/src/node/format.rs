@@ -27,15 +27,18 @@ impl Node {
             .read(|view| view.state.format())
     }
 
-    /// Refuses a write until the switch to [`CLUSTER_FORMAT`] is known to be committed. The caller
-    /// repeats the write, as while there is no leader.
+    /// Returns true once the switch to [`CLUSTER_FORMAT`] is known to be committed.
+    #[must_use]
+    pub fn has_cluster_format(&self) -> bool {
+        self.0.is_format_settled.load(Ordering::Relaxed) || self.format() >= CLUSTER_FORMAT
+    }
+
+    /// Refuses a write before the switch. The caller repeats the write, as while there is no leader.
     pub(super) fn check_format_for(&self, op: &Op) -> Result<(), ServiceError> {
-        let is_switched =
-            self.0.is_format_settled.load(Ordering::Relaxed) || self.format() >= CLUSTER_FORMAT;
         let switch = Op::RaiseFormat {
             format: CLUSTER_FORMAT,
         };
-        if is_switched || *op == switch {
+        if self.has_cluster_format() || *op == switch {
             Ok(())
         } else {
             Err(self.awaits_switch())

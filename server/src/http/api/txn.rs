@@ -215,7 +215,7 @@ fn operations(input: &TxnList<Operation>) -> Result<Vec<TxnOp>, Failure> {
     // in the overlap would be scanned repeatedly.
     let prefixes = ops.iter().filter_map(|op| match op {
         TxnOp::DeletePrefix { prefix } => Some(prefix.as_str()),
-        _ => None,
+        TxnOp::Get { .. } | TxnOp::Put { .. } | TxnOp::Delete { .. } => None,
     });
     let mut prefixes: Vec<_> = prefixes.collect();
     prefixes.sort_unstable();

@@ -189,6 +189,7 @@ impl HttpConnection {
 /// only place that can name the cause.
 fn report(error: &hyper::Error) {
     static WARNED: Mutex<Option<Instant>> = Mutex::new(None);
+    // hyper has no type for an invalid header. Its text only chooses the log line.
     let is_header = error.is_parse() && error.to_string().contains("header");
     match is_header && is_due(&mut WARNED.lock()) {
         true => tracing::warn!(

@@ -1,11 +1,10 @@
 //! Membership and leadership changes. A membership change is one log entry, or a joint
 //! configuration followed by the final one. It fails if the membership changed concurrently.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::errors::{InitializeError, RaftError};
 use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, Precondition};
 
@@ -64,19 +63,6 @@ impl Facts {
 
 /// Operations on membership, elections and snapshots.
 impl Consensus {
-    /// Initializes a new cluster. Every founding node calls this with the same members; repeating
-    /// it has no effect.
-    ///
-    /// # Errors
-    ///
-    /// Raft has stopped.
-    pub async fn form(&self, founders: BTreeMap<NodeId, Member>) -> Result<(), String> {
-        match self.raft.initialize(founders).await {
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
     /// Adds a learner and removes the members in `gone`. Does not wait for the learner to catch up.
     pub(in crate::node) async fn add_learner(
         &self,
