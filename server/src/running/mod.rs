@@ -3,23 +3,24 @@
 mod bound_recorder;
 pub(crate) mod disk;
 mod etcd_addresses;
+mod history_task;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use conclave_shared::api::cluster::DiskState;
 use conclave_shared::{MemberAddress, Role};
 use futures::future::OptionFuture;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::bound_recorder::{BoundRecorder, FINISH_WAIT};
+use self::history_task::HistoryTask;
 use crate::backup::BackupScheduler;
-use crate::config::{Config, HistoryOptions};
+use crate::config::Config;
 use crate::events::Events;
-use crate::history::{History, Limits};
+use crate::history::History;
 use crate::metrics::Metrics;
 use crate::multi::Multi;
 use crate::network::{
@@ -34,8 +35,8 @@ use crate::raft::timeouts::{STOP_HANDOVER, STOP_LAST_HANDOVER};
 use crate::raft::{Member, NodeId};
 use crate::runtime::{self, Task, clock};
 use crate::storage::{
-    DataDirectory, DiskSpace, Formation, HealingRecord, Identity, LogStore, LowerBound,
-    PublishedState, StateMachine, Storage,
+    DataDirectory, Formation, HealingRecord, Identity, LogStore, LowerBound, PublishedState,
+    StateMachine, Storage,
 };
 
 /// Capacity of the queue of reconnected members; larger than any cluster.
@@ -157,68 +158,6 @@ impl RunningNode {
 fn last_index(node: &Node, log: &LogStore) -> u64 {
     let applied = node.status().applied_index;
     applied.max(log.next_index().saturating_sub(1))
-}
-
-/// The history and the tasks that record and sync it.
-#[derive(Debug)]
-struct HistoryTask {
-    history: History,
-    tasks: [Task; 2],
-}
-
-impl HistoryTask {
-    /// Opens `DIR/history`, or an in-memory history, and subscribes it to changes.
-    async fn open(
-        config: &Config,
-        identity: &Identity,
-        events: &Events,
-        (storage, disk): (&Storage, DiskSpace),
-    ) -> anyhow::Result<Self> {
-        let HistoryOptions {
-            revisions,
-            uses_spare_disk,
-            bytes,
-            age,
-        } = config.history;
-        let limits = Limits {
-            revisions: if uses_spare_disk { u64::MAX } else { revisions },
-            bytes,
-            age,
-        };
-        let owner = identity.cluster.to_string();
-        let history = match &config.data_dir {
-            None => History::in_memory(limits),
-            Some(directory) => {
-                let path = directory.join("history");
-                let log_end = storage
-                    .last_index()
-                    .context("cannot recover the data directory")?;
-                runtime::blocking(move || History::open(&path, &owner, limits, log_end)).await?
-            }
-        };
-        if uses_spare_disk {
-            let (disk, snapshots) = (disk.clone(), storage.snapshots.clone());
-            history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
-        }
-        let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
-        let syncing = history
-            .clone()
-            .keep_synced(has_room.clone(), move |revision| {
-                let log = log.clone();
-                async move { log.sync_commit(revision).await }
-            });
-        let recording = history.start(events.clone(), has_room);
-        Ok(Self {
-            tasks: [recording, runtime::spawn(syncing)],
-            history,
-        })
-    }
-
-    /// Flushes and closes the history. Raft must have stopped.
-    async fn stop(self) {
-        drop(self.tasks);
-        self.history.close().await;
-    }
 }
 
 /// Starts the node with this identity.
@@ -516,6 +455,7 @@ mod tests {
 
     use super::*;
     use crate::raft::{ClusterId, RaftOptions};
+    use crate::storage::DiskSpace;
 
     #[tokio::test]
     async fn a_raft_that_has_panicked_is_noticed() {

@@ -1,0 +1,73 @@
+//! Opens a node's history, and runs the tasks that record and sync it.
+
+use anyhow::Context as _;
+use conclave_shared::api::cluster::DiskState;
+
+use super::disk;
+use crate::config::{Config, HistoryOptions};
+use crate::events::Events;
+use crate::history::{History, Limits};
+use crate::runtime::{self, Task};
+use crate::storage::{DiskSpace, Identity, Storage};
+
+/// The history and the tasks that record and sync it.
+#[derive(Debug)]
+pub(super) struct HistoryTask {
+    pub(super) history: History,
+    tasks: [Task; 2],
+}
+
+impl HistoryTask {
+    /// Opens `DIR/history`, or an in-memory history, and subscribes it to changes.
+    pub(super) async fn open(
+        config: &Config,
+        identity: &Identity,
+        events: &Events,
+        (storage, disk): (&Storage, DiskSpace),
+    ) -> anyhow::Result<Self> {
+        let HistoryOptions {
+            revisions,
+            uses_spare_disk,
+            bytes,
+            age,
+        } = config.history;
+        let limits = Limits {
+            revisions: if uses_spare_disk { u64::MAX } else { revisions },
+            bytes,
+            age,
+        };
+        let owner = identity.cluster.to_string();
+        let history = match &config.data_dir {
+            None => History::in_memory(limits),
+            Some(directory) => {
+                let path = directory.join("history");
+                let log_end = storage
+                    .last_index()
+                    .context("cannot recover the data directory")?;
+                runtime::blocking(move || History::open(&path, &owner, limits, log_end)).await?
+            }
+        };
+        if uses_spare_disk {
+            let (disk, snapshots) = (disk.clone(), storage.snapshots.clone());
+            history.limit_by_disk(revisions, move || disk::room_for_history(&disk, &snapshots));
+        }
+        let (log, has_room) = (storage.log.clone(), move || disk.state() != DiskState::Full);
+        let syncing = history
+            .clone()
+            .keep_synced(has_room.clone(), move |revision| {
+                let log = log.clone();
+                async move { log.sync_commit(revision).await }
+            });
+        let recording = history.start(events.clone(), has_room);
+        Ok(Self {
+            tasks: [recording, runtime::spawn(syncing)],
+            history,
+        })
+    }
+
+    /// Flushes and closes the history. Raft must have stopped.
+    pub(super) async fn stop(self) {
+        drop(self.tasks);
+        self.history.close().await;
+    }
+}
