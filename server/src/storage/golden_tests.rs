@@ -190,7 +190,7 @@ fn snapshot_records(operations: Vec<Op>) -> Vec<String> {
 
 #[test]
 fn a_snapshot_has_these_bytes_before_and_after_the_switch() {
-    let before = ["03 0000000000 00 01 ac02 00 00 00 00 00 00 00"];
+    let before = ["04 0000000000 00 01 ac02 00 00 00 00 00 00 00 03 00 00"];
     assert_eq!(
         snapshot_records(vec![Op::Tick]),
         before.map(|record| record.replace(' ', ""))

@@ -103,7 +103,7 @@ error_codes! {
     BodyTimeout = "body_timeout", 408, retry: true, [Body];
     /// A membership change was begun and may not be complete. Look at the members.
     ChangeUnfinished = "change_unfinished", 504, retry: false, [Members];
-    /// The transaction's conditions failed, and it has no `else`. For a rollback, `keys` names the keys that have changed.
+    /// The transaction's conditions failed, and it has no `else`. `condition` is the index of the first failed one, from 0. For a rollback, `keys` names the keys that have changed.
     ConditionFailed = "condition_failed", 409, retry: false, [Transaction];
     /// A browser sent the request from another site.
     CrossSite = "cross_site", 403, retry: false, [Any];

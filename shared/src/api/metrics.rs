@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn what_a_newer_node_adds_does_not_break_a_reader() {
         let text = r#"{"node":"n","now_ms":2000,"step_ms":1000,"times":[1000],
-            "series":{"keys":[3.0],"new_one":[null]},"added":1,
+            "series":{"keys":[3.0],"new_one":[null]},"follower_lag":{},"added":1,
             "marks":[{"time_ms":1,"kind":"eclipse","text":"dark"}]}"#;
         let read: MetricsSeries = serde_json::from_str(text).unwrap();
         assert_eq!(read.get(SeriesName::Keys), Some(&[Some(3.0)][..]));

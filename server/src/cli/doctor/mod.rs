@@ -129,14 +129,14 @@ pub(super) enum OutputFormat {
 
 /// All findings, in the order of the checks.
 #[derive(Debug, Serialize)]
-pub(super) struct Findings {
+pub(super) struct DoctorFindings {
     node: String,
     checks: Vec<Finding>,
     warnings: usize,
     failures: usize,
 }
 
-impl Findings {
+impl DoctorFindings {
     fn of(node: &str, checks: Vec<Finding>) -> Self {
         let count = |verdict| checks.iter().filter(|one| one.verdict == verdict).count();
         Self {
@@ -179,7 +179,7 @@ impl Findings {
 }
 
 /// Runs the checks without changing anything.
-pub(super) async fn examine(config: &Config, selection: &NodeSelection) -> Findings {
+pub(super) async fn examine(config: &Config, selection: &NodeSelection) -> DoctorFindings {
     let mut config = config.clone();
     let (dir_info, mut checks) = directory::examine(&config);
     let recorded = dir_info.address.as_ref().map(ToString::to_string);
@@ -218,7 +218,7 @@ pub(super) async fn examine(config: &Config, selection: &NodeSelection) -> Findi
         checks.extend(disk::examine(&dir_info));
         checks.extend(by_settings(config, None, &dir_info).await);
     }
-    Findings::of(&name, checks)
+    DoctorFindings::of(&name, checks)
 }
 
 /// Checks the node that runs on the configured storage.
@@ -366,7 +366,7 @@ mod tests {
 
     #[test]
     fn a_failure_is_counted_and_shown_in_both_forms() {
-        let found = |checks| Findings::of("n", checks);
+        let found = |checks| DoctorFindings::of("n", checks);
         let good = found(vec![Finding::ok("a", "1"), Finding::warn("b", "2")]);
         assert_eq!(
             good.report(OutputFormat::Lines).text,

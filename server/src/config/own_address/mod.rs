@@ -55,7 +55,7 @@ struct StoredNode {
     address: Option<HostPort>,
     /// The Raft addresses of the other members.
     peers: Vec<HostPort>,
-    /// False for a directory of 0.5.0, where only the log has the current members.
+    /// False for a directory without a lower bound, where only the log has the current members.
     knows_all_peers: bool,
 }
 

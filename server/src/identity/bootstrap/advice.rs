@@ -112,13 +112,12 @@ mod tests {
 
     #[test]
     fn a_used_name_gets_advice_that_the_directory_accepts() {
-        let of_0_7_0 = [
-            "`n` is a member at h:1: choose another -id, or wait until that member has been \
-             unreachable for 10 s",
-            "`n` is a voter, which a read replica cannot replace: remove `n` first, choose another \
-             -id, or leave -non-voter out",
+        let refusals = [
+            "`n` is a member at h:1, and it is running",
+            "`n` is a voter, which a read replica cannot replace: remove `n` first, or leave \
+             -non-voter out",
         ];
-        for refusal in of_0_7_0 {
+        for refusal in refusals {
             let directory = tempfile::tempdir().unwrap();
             for path in [None, Some(directory.path())] {
                 let text = for_used_name("n", path, refusal);
