@@ -8,7 +8,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use super::index::Index;
-use super::page;
+use super::page::{self, PageRecord};
 use super::store::Store;
 use super::writer::PageWriter;
 use super::{History, HistoryInner};
@@ -114,17 +114,22 @@ impl HistoryInner {
         let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
         // A size that cannot be read now, as without a free descriptor, is read in the next step.
         let excess = disk_limit.and_then(|it| Some((it.room)().excess(store.size().ok()?)));
-        let first_affordable = store.segments.first_after_freeing(excess.unwrap_or(0));
+        let mut first_affordable = store.segments.first_after_freeing(excess.unwrap_or(0));
+        // Dropping a part of a segment would free nothing.
+        if let Some((front, limit)) = writer.front.zip(disk_limit)
+            && front.position.segment < first_affordable
+        {
+            let needed = first_of_newest(&store.index, writer, front, limit.revisions)?;
+            first_affordable = first_affordable.min(needed.position.segment);
+        }
 
         let mut dropped = 0;
         while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
             let (kept, header) = (writer.kept(), &front.header);
             let newer_revisions = kept.revisions - u64::from(header.sets);
-            let is_unaffordable = front.position.segment < first_affordable
-                && disk_limit.is_some_and(|it| newer_revisions >= it.revisions);
             let is_needless = header.last <= self.floor()
                 || newer_revisions >= self.limits.revisions
-                || is_unaffordable
+                || front.position.segment < first_affordable
                 || kept.bytes > self.limits.bytes
                 || header.wall_ms < too_old;
             if !is_needless {
@@ -159,6 +164,26 @@ impl HistoryInner {
             .store(oldest.unwrap_or(0), Ordering::Relaxed);
         Ok(())
     }
+}
+
+/// Returns the last stored page from which on the history has `revisions`. `front` must be such a page.
+fn first_of_newest(
+    index: &Index,
+    writer: &PageWriter,
+    front: PageRecord,
+    revisions: u64,
+) -> io::Result<PageRecord> {
+    let total = writer.header.through().revisions;
+    let has_enough = |page: &PageRecord| page.header.before.revisions + revisions <= total;
+    let (mut found, mut low, mut high) = (front, front.first, writer.header.last);
+    while low < high {
+        let middle = low + (high - low).div_ceil(2);
+        match page::at_or_below(index, middle)?.filter(has_enough) {
+            Some(page) => (found, low) = (page, middle),
+            None => high = middle - 1,
+        }
+    }
+    Ok(found)
 }
 
 /// Removes some index entries that no reader needs. Returns true if none is left.

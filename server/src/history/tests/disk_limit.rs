@@ -45,6 +45,9 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_always_stay() {
     let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
     let (history, disk) = filled(&dir, &mut world);
     assert_oldest_time(&world, &history);
+    let store = history.0.store().unwrap();
+    let after = |first| page::next(&store.index, first).unwrap();
+    let pages = Vec::from_iter(std::iter::successors(after(0), |it| after(it.first)));
 
     disk.lock().total = 80 << 20;
     history.0.trim_more();
@@ -56,8 +59,13 @@ fn older_revisions_take_a_tenth_of_the_disk_and_the_newest_always_stay() {
     history.0.trim_more();
     disk.lock().needed = u64::MAX;
     history.0.trim_more();
-    let revisions = history.stats().unwrap().revisions;
-    assert!((REVISIONS..REVISIONS + 10).contains(&revisions));
+    // The older pages of a segment that must stay take no further space, so they stay too.
+    let spare = pages.last().unwrap().header.through().revisions - REVISIONS;
+    let needed = pages.iter().rfind(|it| it.header.before.revisions <= spare);
+    let segment = needed.unwrap().position.segment;
+    let oldest = pages.iter().find(|it| it.position.segment == segment);
+    assert_eq!(history.floor(), oldest.unwrap().header.after);
+    assert!(history.stats().unwrap().revisions >= REVISIONS);
     assert_answers(&world, &history, &mut Xorshift::new(1));
 }
 
