@@ -197,7 +197,8 @@ pub(crate) struct Flags {
     snapshot_log_bytes: u64,
 
     /// Log entries to keep behind a snapshot so that lagging members can catch up, as long as the
-    /// entries are smaller than the snapshot or -snapshot-log-bytes.
+    /// entries are smaller than the snapshot or -snapshot-log-bytes. While both have their defaults,
+    /// a node also keeps what an absent member lacks, up to -history-bytes.
     #[arg(long, env = "CONCLAVE_SNAPSHOT_LOG_KEEP", value_name = "ENTRIES",
           default_value_t = RaftOptions::default().snapshot_log_keep)]
     snapshot_log_keep: u64,
@@ -317,7 +318,6 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     let (http, raft) = compat_env.advertised(flags.haddr.as_deref(), flags.raddr.as_deref())?;
     let http_listen = listen("-haddr", "-hlisten", &http, flags.hlisten.as_deref())?;
     let raft_listen = listen("-raddr", "-rlisten", &raft, flags.rlisten.as_deref())?;
-    let raft_options = raft_options(&flags);
     let name_given = flags.id.is_some();
     let name = node_name(flags.id.clone().unwrap_or_else(|| raft.to_string()))?;
     if !flags.env.as_deref().is_none_or(is_name) {
@@ -343,6 +343,9 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
     }
     let memory = flags.memory_limit.or_else(platform::memory_bytes);
     let memory = memory.filter(|bytes| *bytes > 0);
+    // The indexes of a long history and a long log need memory too.
+    let has_room = !flags.inmem && memory.is_none_or(|bytes| bytes >= MemoryLimit::SAFE_BYTES);
+    let raft_options = raft_options(&flags, has_room);
     Ok(Config {
         etcd: flags.etcd_addresses(&http_listen)?,
         address_origin: flags.address_origin(),
@@ -375,10 +378,7 @@ pub(crate) fn resolve(flags: Flags, compat_env: &CompatEnvironment) -> Result<Co
         read_only: flags.read_only,
         history: HistoryOptions {
             revisions: (flags.history_revisions).unwrap_or(HistoryOptions::default().revisions),
-            // The index of a long history needs memory too.
-            uses_spare_disk: flags.history_revisions.is_none()
-                && !flags.inmem
-                && memory.is_none_or(|bytes| bytes >= MemoryLimit::SAFE_BYTES),
+            uses_spare_disk: flags.history_revisions.is_none() && has_room,
             bytes: flags.history_bytes,
             age: flags.history_age,
         },
@@ -443,10 +443,23 @@ pub(crate) fn node_name(name: String) -> Result<String, ConfigError> {
     }
 }
 
-fn raft_options(flags: &Flags) -> RaftOptions {
+/// `has_room` is true for a node with a disk and enough memory for a long log.
+fn raft_options(flags: &Flags, has_room: bool) -> RaftOptions {
+    // The values decide, because a file from `conclave config` sets the defaults too.
+    let defaults = RaftOptions::default();
+    let has_own_bytes = flags.snapshot_log_bytes != defaults.snapshot_log_bytes;
+    let has_own_keep = flags.snapshot_log_keep != defaults.snapshot_log_keep;
+    let keeps_extra_log = has_room && !has_own_bytes && !has_own_keep;
+    let snapshot_log_bytes = flags.snapshot_log_bytes.max(1);
     RaftOptions {
-        snapshot_log_bytes: flags.snapshot_log_bytes.max(1),
+        snapshot_log_bytes,
+        restart_snapshot_log_bytes: if has_own_bytes { snapshot_log_bytes } else { 0 },
         snapshot_log_keep: flags.snapshot_log_keep,
+        extra_log_bytes: if keeps_extra_log {
+            flags.history_bytes
+        } else {
+            0
+        },
         remove_dead_after: flags.remove_dead_after,
         ..RaftOptions::for_round_trip(flags.round_trip)
     }

@@ -14,12 +14,12 @@ use super::writer::PageWriter;
 use super::{History, HistoryInner};
 use crate::util::floor_file;
 
+pub use crate::util::disk_room::DiskRoom;
+
 /// Maximum pages dropped in one step, and index entries removed: more than a write adds, but too few
 /// to delay the next write.
 const MAX_DROPPED_PAGES: usize = 4_096;
 const MAX_REMOVED_ENTRIES: usize = 1_024;
-/// Older revisions stay while the history takes at most the disk's size divided by this.
-const DISK_DIVISOR: u64 = 10;
 
 /// When the history must be trimmed or indexed again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,25 +28,6 @@ pub(super) enum TrimBacklog {
     /// Nothing now, but some revisions stay only while the disk has room for them.
     WhenDiskFills,
     Some,
-}
-
-/// The disk that a history is on. All sizes are in bytes.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct DiskRoom {
-    pub total: u64,
-    pub free: u64,
-    /// The free space that the rest of the node needs.
-    pub needed: u64,
-}
-
-impl DiskRoom {
-    /// Returns by how much a history of `size` bytes must shrink.
-    fn excess(self, size: u64) -> u64 {
-        let above_share = size.saturating_sub(self.total / DISK_DIVISOR);
-        // The history's size must be free once more. A deleted byte counts twice towards that.
-        let missing = self.needed.saturating_add(size).saturating_sub(self.free);
-        above_share.max(missing.div_ceil(2))
-    }
 }
 
 /// Limits the revisions before the newest `revisions` to what the disk can spare.
@@ -114,14 +95,15 @@ impl HistoryInner {
         let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);
         // A size that cannot be read now, as without a free descriptor, is read in the next step.
         let excess = disk_limit.and_then(|it| Some((it.room)().excess(store.size().ok()?)));
-        let mut first_affordable = store.segments.first_after_freeing(excess.unwrap_or(0));
-        // Dropping a part of a segment would free nothing.
-        if let Some((front, limit)) = writer.front.zip(disk_limit)
-            && front.position.segment < first_affordable
-        {
-            let needed = first_of_newest(&store.index, writer, front, limit.revisions)?;
-            first_affordable = first_affordable.min(needed.position.segment);
-        }
+        let by_size = store.segments.first_after_freeing(excess.unwrap_or(0));
+        let first_affordable = match writer.front.zip(disk_limit) {
+            // Dropping a part of a segment would free nothing.
+            Some((front, limit)) if front.position.segment < by_size => {
+                let needed = first_of_newest(&store.index, writer, front, limit.revisions)?;
+                by_size.min(needed.position.segment)
+            }
+            _ => 0,
+        };
 
         let mut dropped = 0;
         while let Some(front) = writer.front.filter(|_| dropped < MAX_DROPPED_PAGES) {
@@ -209,28 +191,4 @@ fn needless_entry(index: &Index, floor: u64) -> io::Result<Option<Vec<u8>>> {
     }
     let (from, to) = page::FORMAT_2_ENDS;
     Ok(index.first(from, to)?.map(|(name, _)| name))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_history_takes_a_tenth_of_the_disk_and_leaves_its_size_free() {
-        let excess = |total, free, size| {
-            let needed = 100;
-            DiskRoom {
-                total,
-                free,
-                needed,
-            }
-            .excess(size)
-        };
-        assert_eq!(excess(10_000, 1_100, 1_000), 0);
-        assert_eq!(excess(10_000, 9_000, 1_001), 1);
-        // Deleting 300 leaves 700, with 800 free.
-        assert_eq!(excess(10_000, 500, 1_000), 300);
-        // A file system that reports no size can spare nothing.
-        assert_eq!(excess(0, u64::MAX, 1_000), 1_000);
-    }
 }

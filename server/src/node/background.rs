@@ -1,12 +1,13 @@
 //! Background tasks of every node: log state changes, maintain the membership, build snapshots,
-//! advance log time, compare replicas, and renew lock sessions and leases.
+//! purge the log, advance log time, compare replicas, and renew lock sessions and leases.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Node;
 use super::consensus::Facts;
-use super::consensus::log_retention::{LogReach, SnapshotBacklog};
+use super::consensus::log_purge::LogPurger;
+use super::consensus::log_retention::SnapshotBacklog;
 use super::health::table;
 use super::members::tasks::LoggedMembers;
 use crate::raft::{Member, NodeId};
@@ -16,14 +17,13 @@ use crate::runtime::{self, Task, clock};
 const INTERVAL: Duration = Duration::from_millis(250);
 /// How often a node without a leader checks that it is still a member.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
-/// Factor by which log retention grows while a member still needs old entries.
-const PATIENCE: u64 = 4;
 
 /// A node's background tasks. Dropping this value stops them.
 #[derive(Debug)]
 pub struct BackgroundTasks {
     _facts: Task,
     _duties: Task,
+    _purges: Task,
     _ticks: Task,
     _beats: Task,
     _claims: [Task; 3],
@@ -45,6 +45,7 @@ impl BackgroundTasks {
         Self {
             _facts: runtime::spawn(facts),
             _duties: runtime::spawn(duties(node.clone())),
+            _purges: runtime::spawn(keep_purging(node.clone())),
             _ticks: runtime::spawn(super::leader::expiry::keep_ticking(node.clone())),
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
@@ -174,22 +175,26 @@ struct LoggedStatus {
     denied: u8,
 }
 
-/// Log retention limits.
-struct LogRetention {
-    near: LogReach,
-    /// The larger limit, used instead of `near` while a member needs older entries. It is still
-    /// finite, because the member may never catch up.
-    far: LogReach,
+/// Purges the log. This is a separate task because a disk that fills up needs that at once, and a
+/// handover or a membership change can block the `duties` task.
+async fn keep_purging(node: Node) {
+    let consensus = &node.0.consensus;
+    let mut purger = LogPurger::new(consensus.clone(), node.0.options.raft);
+    loop {
+        let slowest_follower = node
+            .member_health()
+            .followers()
+            .filter(|(follower, health)| health.is_reachable && consensus.has_room(follower.id))
+            .map(|(follower, _)| follower.match_index)
+            .min();
+        purger.purge(slowest_follower).await;
+        runtime::sleep(INTERVAL).await;
+    }
 }
 
 async fn duties(node: Node) {
     let mut logged = LoggedStatus::default();
     let mut announced_in = None;
-    let snapshot = node.0.consensus.progress().snapshot;
-    let mut reach = LogRetention {
-        near: LogReach::since(snapshot),
-        far: LogReach::since(snapshot),
-    };
     loop {
         let facts = node.facts();
         if node.is_leader(&facts) {
@@ -211,7 +216,6 @@ async fn duties(node: Node) {
         }
         node.report_memory(&facts, &mut logged.memory_full);
         node.keep_snapshot().await;
-        node.bound_log(&mut reach).await;
         runtime::sleep(INTERVAL).await;
     }
 }
@@ -300,36 +304,6 @@ impl Node {
         let due = due && self.0.consensus.has_room_for_snapshot();
         if due && let Err(error) = self.0.consensus.build_snapshot().await {
             tracing::warn!(%error, "cannot start a snapshot");
-        }
-    }
-
-    /// Purges entries that the snapshot covers and that exceed the retention limit in bytes.
-    async fn bound_log(&self, reach: &mut LogRetention) {
-        let published = self.0.consensus.published();
-        let (index, bytes) = (
-            published.position().applied_index,
-            published.applied_bytes(),
-        );
-        let (_, snapshot) = published.snapshot_backlog();
-        let keep = self.0.options.raft.snapshot_log_bytes.max(snapshot);
-        let near = reach.near.note(index, bytes, keep);
-        let far = reach.far.note(index, bytes, PATIENCE * keep);
-        let progress = self.0.consensus.progress();
-        let mut upto = near.min(progress.snapshot);
-        // Purge less while a reachable follower still needs these entries. openraft would only
-        // postpone the purge, and a requested purge index cannot be lowered later.
-        let consensus = &self.0.consensus;
-        let is_wanted = self.member_health().followers().any(|(follower, health)| {
-            follower.match_index < upto && health.is_reachable && consensus.has_room(follower.id)
-        });
-        if is_wanted {
-            upto = far.min(progress.snapshot);
-        }
-        consensus.set_retention_limit(far.min(upto));
-        if upto > progress.purged
-            && let Err(error) = self.0.consensus.purge_log(upto).await
-        {
-            tracing::debug!(%error, "raft has stopped");
         }
     }
 }

@@ -18,7 +18,7 @@ use super::high_water::HighWaterMarks;
 use super::published::{PublishedData, PublishedState};
 use super::snapshot_builder::{SnapshotBuilder, sync_before_snapshot};
 use super::snapshot_file::{Contents, SnapshotFile};
-use super::{DiskSpace, LogStore, Snapshot, Snapshots, Wal, encoded_size};
+use super::{DiskSpace, ExtraLog, LogStore, Snapshot, Snapshots, Wal, encoded_size};
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
@@ -99,6 +99,16 @@ impl StateMachine {
     #[must_use]
     pub fn published(&self) -> Arc<PublishedState> {
         self.published.clone()
+    }
+
+    /// Returns the limits of the extra log; `None` if the log is not durable, or `history_bytes` is 0.
+    pub(crate) fn extra_log(&self, history_bytes: u64) -> Option<ExtraLog> {
+        Some(ExtraLog {
+            wal: self.wal.clone().filter(|_| history_bytes > 0)?,
+            disk: self.disk.clone(),
+            published: self.published(),
+            history_bytes,
+        })
     }
 
     /// Replaces the state with a snapshot's contents.

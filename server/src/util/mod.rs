@@ -1,6 +1,7 @@
 //! Small helpers that depend on no other module.
 
 pub(crate) mod bulk_sync;
+pub mod disk_room;
 pub(crate) mod encoding;
 #[cfg(not(feature = "simulation"))]
 pub(crate) mod floor_file;

@@ -23,7 +23,6 @@ use crate::config::in_memory::refuse_ignored_directory;
 use crate::config::layers::{EarlyExit, Layers, Source};
 use crate::config::values::refuse_secret_text;
 use crate::config::{CompatEnvironment, Config, ConfigError, HostPort, image};
-use crate::raft::RaftOptions;
 
 /// The commands that are not client commands.
 pub(super) const COMMANDS: [&str; 8] = [
@@ -251,7 +250,7 @@ fn resolve_layers(
         let text = "the data directory is given twice: as DATA_DIR and with -data-dir";
         return Err(EarlyExit::Wrong(ConfigError::Usage(text.to_owned())));
     }
-    let mut config = resolve(flags, compat_env).map_err(|error| {
+    resolve(flags, compat_env).map_err(|error| {
         // If the value came from a file, point to its line.
         let source = error.flag().map(|flag| layers.source(flag));
         EarlyExit::Wrong(match source {
@@ -265,13 +264,7 @@ fn resolve_layers(
             }
             _ => error,
         })
-    })?;
-    // The value decides, because a file from `conclave config` sets the default too.
-    let options = &mut config.raft_options;
-    if options.snapshot_log_bytes != RaftOptions::default().snapshot_log_bytes {
-        options.restart_snapshot_log_bytes = options.snapshot_log_bytes;
-    }
-    Ok(config)
+    })
 }
 
 /// Parses the arguments of the subcommand `command`.

@@ -543,3 +543,20 @@ fn only_a_node_with_a_disk_and_enough_memory_keeps_a_long_history() {
         );
     }
 }
+
+#[test]
+fn only_a_node_with_room_and_the_default_snapshot_settings_keeps_an_extra_log() {
+    for (flags, bytes) in [
+        ("448MiB data", 1 << 30),
+        ("448MiB -history-bytes 5MiB data", 5 << 20),
+        ("448MiB -snapshot-log-keep 20000 data", 1 << 30),
+        ("447MiB data", 0),
+        ("8GiB -inmem", 0),
+        ("8GiB -snapshot-log-keep 100 data", 0),
+        ("8GiB -snapshot-log-bytes 1MiB data", 0),
+    ] {
+        let words = Vec::from_iter(["-memory-limit"].into_iter().chain(flags.split(' ')));
+        let options = run(&words).unwrap().raft_options;
+        assert_eq!(options.extra_log_bytes, bytes, "{flags}");
+    }
+}

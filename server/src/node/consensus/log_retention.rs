@@ -1,6 +1,5 @@
 //! Decides when to take a snapshot, and how much of the covered log to keep so that lagging members
-//! can catch up. openraft limits the number of entries; this module limits their total size, because
-//! one entry can be megabytes long.
+//! can catch up. `log_purge.rs` collects the figures for that, and purges.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -31,9 +30,53 @@ impl SnapshotBacklog {
     }
 }
 
+/// What decides how far the log is purged. All fields but `keep_entries` are log indexes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct LogRetention {
+    pub(super) snapshot: u64,
+    /// `-snapshot-log-keep`.
+    pub(super) keep_entries: u64,
+    /// The purge index that leaves the usual number of bytes.
+    pub(super) near: u64,
+    /// The purge index that leaves several times as many.
+    pub(super) far: u64,
+    /// The lowest match index of the followers that can take entries; `None` unless this node leads.
+    pub(super) slowest_follower: Option<u64>,
+    /// How far each other member has the log; empty on a node without an extra log.
+    pub(super) member_logs: Vec<u64>,
+    /// The lowest index after which this node has the log, and can afford to keep it.
+    pub(super) affordable_after: u64,
+}
+
+impl LogRetention {
+    /// Returns the index up to which the log is purged. A requested purge cannot be taken back.
+    pub(super) fn purge_index(&self) -> u64 {
+        // A start replays the entries after the snapshot. One entry can be megabytes long, so bytes
+        // limit the others.
+        let mut upto = self.near.min(self.snapshot);
+
+        // A follower that is catching up gets more time, but a limited one: it may never succeed.
+        if self.slowest_follower.is_some_and(|index| index < upto) {
+            upto = self.far.min(self.snapshot);
+        }
+
+        // Small entries are limited by their number.
+        upto = upto.max(self.snapshot.saturating_sub(self.keep_entries));
+
+        // A member that lacks more than this node can keep needs a snapshot anyway. So a member that
+        // never returns costs disk space only until it has passed that limit.
+        let all = self.member_logs.iter().copied();
+        let within_reach = all.filter(|index| *index >= self.affordable_after);
+
+        // A snapshot would end a member's history. Followers keep the log too, because any of them may
+        // lead when the member returns.
+        within_reach.fold(upto, u64::min)
+    }
+}
+
 /// Samples of the log's size, used to find the purge index.
 #[derive(Debug)]
-pub(in crate::node) struct LogReach {
+pub(super) struct LogReach {
     /// Samples as (log index, total bytes applied up to that index), oldest first.
     marks: VecDeque<(u64, u64)>,
     /// The highest sampled index up to which the log can be purged while still retaining `keep`
@@ -43,7 +86,7 @@ pub(in crate::node) struct LogReach {
 
 impl LogReach {
     /// Starts counting applied bytes at the index of the snapshot loaded at startup.
-    pub(in crate::node) fn since(snapshot: u64) -> Self {
+    pub(super) fn since(snapshot: u64) -> Self {
         Self {
             marks: VecDeque::from([(snapshot, 0)]),
             upto: 0,
@@ -52,7 +95,7 @@ impl LogReach {
 
     /// Records that `bytes` were applied up to `index`. Returns a purge index that retains at least
     /// `keep` bytes.
-    pub(in crate::node) fn note(&mut self, index: u64, bytes: u64, keep: u64) -> u64 {
+    pub(super) fn note(&mut self, index: u64, bytes: u64, keep: u64) -> u64 {
         let step = keep / 8;
         if self.marks.back().is_none_or(|(_, at)| bytes > at + step) {
             self.marks.push_back((index, bytes));
@@ -69,7 +112,7 @@ impl LogReach {
 
 impl Consensus {
     /// Stops keeping the log up to `index` for members that are behind.
-    pub(in crate::node) fn set_retention_limit(&self, index: u64) {
+    pub(super) fn set_retention_limit(&self, index: u64) {
         self.retention_limit.store(index, Ordering::Relaxed);
     }
 
@@ -101,6 +144,53 @@ mod tests {
         assert!(!is_due(120, 490_000, 2_000_000));
         assert!(is_due(120, 510_000, 2_000_000));
         assert!(!is_due(90, 250_000, 300_000));
+    }
+
+    /// A node whose usual retention purges up to entry 800.
+    fn usual() -> LogRetention {
+        LogRetention {
+            snapshot: 1_000,
+            keep_entries: 500,
+            near: 800,
+            far: 600,
+            ..LogRetention::default()
+        }
+    }
+
+    #[test]
+    fn the_covered_log_is_limited_by_bytes_and_by_entries() {
+        let purged = |near, keep_entries, slowest_follower| {
+            let retention = LogRetention {
+                keep_entries,
+                near,
+                slowest_follower,
+                ..usual()
+            };
+            retention.purge_index()
+        };
+        assert_eq!(purged(800, 500, None), 800);
+        assert_eq!(purged(800, 100, None), 900);
+        assert_eq!(purged(1_200, 500, None), 1_000, "only the covered log");
+        assert_eq!(purged(800, 500, Some(800)), 800);
+        assert_eq!(purged(800, 500, Some(799)), 600, "a lagging follower");
+        assert_eq!(purged(800, 100, Some(799)), 900);
+    }
+
+    #[test]
+    fn the_log_stays_for_each_member_that_it_can_still_reach() {
+        let purged = |member_logs: &[u64], affordable_after| {
+            let retention = LogRetention {
+                member_logs: member_logs.to_vec(),
+                affordable_after,
+                ..usual()
+            };
+            retention.purge_index()
+        };
+        assert_eq!(purged(&[1_100, 900], 0), 800, "nobody is absent");
+        assert_eq!(purged(&[1_100, 100], 100), 100);
+        assert_eq!(purged(&[1_100, 100], 101), 800, "beyond the limit");
+        assert_eq!(purged(&[300, 100], 101), 300, "a second absent member");
+        assert_eq!(purged(&[1_100, 100], 1_050), 800, "no room at all");
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
 };
 use crate::runtime::{self, clock};
-use crate::storage::{DiskSpace, PublishedState, Raft, StateMachine, SyncMonitor};
+use crate::storage::{DiskSpace, ExtraLog, PublishedState, Raft, StateMachine, SyncMonitor};
 
 /// What Raft needs besides its log, its state machine and its transport.
 #[derive(Debug)]
@@ -63,18 +63,24 @@ impl Consensus {
         let config = openraft_config(&setup.cluster.to_string(), &setup.options)
             .map_err(RaftStartError::Configuration)?;
         let published = machine.published();
+        let extra_log = machine.extra_log(setup.options.extra_log_bytes);
         let reader = log.get_log_reader().await;
         let handle = Arc::new(OnceLock::new());
         let network = RaftNetwork::new(transport, handle.clone());
         let built = Raft::build(setup.id, config.into(), network, log, machine).await;
         let raft = built.map_err(|error| io::Error::other(fatal_reason(&error)))?;
         outlast_lease(&setup, reader, &published).await?;
-        let consensus = handle.get_or_init(|| Self::new(raft.clone(), setup, published));
+        let consensus = handle.get_or_init(|| Self::new(raft.clone(), setup, published, extra_log));
         raft.run();
         Ok((consensus.clone(), raft))
     }
 
-    fn new(raft: Raft, setup: ConsensusSetup, published: Arc<PublishedState>) -> Self {
+    fn new(
+        raft: Raft,
+        setup: ConsensusSetup,
+        published: Arc<PublishedState>,
+        extra_log: Option<ExtraLog>,
+    ) -> Self {
         let this = Self {
             raft,
             id: setup.id,
@@ -93,6 +99,8 @@ impl Consensus {
             round_trips: setup.round_trips,
             voting_modes: setup.voting_modes,
             retention_limit: Arc::default(),
+            extra_log: extra_log.map(Arc::new),
+            member_logs: Arc::default(),
             facts: Arc::new(ArcSwap::from_pointee(Facts::unknown())),
             term_changed: Arc::default(),
             refreshing: Arc::default(),

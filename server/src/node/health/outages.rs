@@ -85,7 +85,10 @@ impl Node {
             return;
         };
         match answer {
-            Ok(status) => self.note_answer(facts, id, status),
+            Ok(status) => {
+                self.0.consensus.note_member_logs(status);
+                self.note_answer(facts, id, status);
+            }
             Err(reason) if self.is_outage(facts, id, reason.cause).await => {
                 let mut timeline = self.0.health.timeline.lock();
                 timeline.note_unreachable(id, &member.name);

@@ -108,6 +108,27 @@ impl EntryIndex {
         self.runs.front().map(|run| run.file.start)
     }
 
+    /// Returns the bytes of the files from the oldest entry to the newest.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.runs.front().map_or(0, |run| self.bytes_from(run))
+    }
+
+    fn bytes_from(&self, run: &EntryRun) -> u64 {
+        let end = |last: &EntryRun| last.file.start + u64::from(last.end);
+        let start = run.file.start + u64::from(run.offset(0));
+        self.runs.back().map_or(0, end).saturating_sub(start)
+    }
+
+    /// Returns the index before the newest files that together reach `bytes` or `files`, or else before
+    /// the whole log. A file with a truncation may count more than once.
+    pub(super) fn before_newest(&self, bytes: u64, files: u64) -> u64 {
+        let mut newest_first = self.runs.iter().rev().zip(1_u64..);
+        let oldest =
+            newest_first.find(|(run, count)| *count >= files || self.bytes_from(run) >= bytes);
+        let first = oldest.map_or(self.summary.bounds.first(), |(run, _)| run.first);
+        first.saturating_sub(1)
+    }
+
     /// Returns the first entry within `bounds` that no file has.
     pub(super) fn first_missing(&self, bounds: &LogBounds) -> Option<u64> {
         let follow = |next, run: &EntryRun| if run.first == next { run.next() } else { next };

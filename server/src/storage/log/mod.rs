@@ -135,6 +135,17 @@ impl Wal {
         (summary.vote, summary.bounds)
     }
 
+    /// Returns the size of the synced entries in the files.
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.0.index.lock().stored_bytes()
+    }
+
+    /// Returns the index before the newest files that together reach `bytes` or `files`, or else before
+    /// the whole log.
+    pub(super) fn before_newest(&self, bytes: u64, files: u64) -> u64 {
+        self.0.index.lock().before_newest(bytes, files)
+    }
+
     /// Reads `[start, end)`, stopping after the entry that reaches `max_bytes`.
     pub(super) async fn read(
         &self,

@@ -181,6 +181,29 @@ fn any_range_is_read_up_to_its_size_limit() {
 }
 
 #[test]
+fn the_newest_files_are_found_by_size_and_by_number_also_after_a_start() {
+    let folder = scratch();
+    let mut log = open(folder.path()).unwrap();
+    write(&mut log, &[LogRecord::Vote(Vote::new(1, 1))], false);
+    // Each entry needs a file of its own.
+    for index in 0..10 {
+        write(&mut log, &[entry(1, index, 4_000)], false);
+    }
+    write(&mut log, &[LogRecord::Purge(id(1, 2))], false);
+    let check = |log: &LogWriter| {
+        let index = log.index.lock();
+        assert!((28_000..32_000).contains(&index.stored_bytes()));
+        assert_eq!(index.before_newest(0, u64::MAX), 8);
+        assert_eq!(index.before_newest(10_000, u64::MAX), 6);
+        assert_eq!(index.before_newest(10_000, 2), 7);
+        assert_eq!(index.before_newest(u64::MAX, u64::MAX), 2);
+    };
+    check(&log);
+    drop(log);
+    check(&open(folder.path()).unwrap());
+}
+
+#[test]
 fn records_that_contradict_earlier_ones_are_refused() {
     let mut model = LogModel::default();
     for record in [
