@@ -1,5 +1,6 @@
 //! Full, slow and damaged disks, snapshots, backups and recovery.
 
+pub(crate) mod absent_members;
 mod backup_sources;
 mod backup_targets;
 mod broken_snapshots;

@@ -1,6 +1,7 @@
 //! Tests that CI leaves out: `cargo xtask long`. Some need an earlier server, etcd, or minutes of faults.
 //! The others vary a quicker test, mostly in a file of the same name.
 
+mod absent_members;
 mod alone;
 mod buckets;
 mod commands;
