@@ -68,6 +68,10 @@ impl Introduction {
         }
     }
 
+    pub(in crate::network) fn has_own_release(&self) -> bool {
+        self.release.is_some_and(Release::is_own_or_later)
+    }
+
     /// Returns a refusal if the sender, named `peer`, cannot be a member beside this node.
     pub(in crate::network) fn too_old(&self, peer: &str, local: &LocalNode) -> Option<Reason> {
         let (own, previous) = (Release::OWN, Release::PREVIOUS);
