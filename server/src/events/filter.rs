@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 use super::NameRange;
 use crate::state::{Change, Span};
 
 /// Kinds of changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ChangeKind {
     Put,
     Delete,
@@ -67,7 +69,7 @@ pub struct Filter {
     ranges: Arc<[NameRange]>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum Names {
     /// Names that start with any of these prefixes. An empty list matches all names.
     Prefixes(Vec<String>),
@@ -161,6 +163,21 @@ impl Filter {
             Names::Key { key, .. } => vec![key],
             Names::Span(span) => vec![span.common_prefix()],
         }
+    }
+}
+
+impl Serialize for Filter {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        (self.kinds, &*self.names).serialize(to)
+    }
+}
+
+/// The ranges are computed again, because the index relies on their order.
+impl<'de> Deserialize<'de> for Filter {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        let (bits, names) = <(u8, Names)>::deserialize(from)?;
+        let kinds = ChangeKind::ALL.into_iter();
+        Ok(Self::new(kinds.filter(|it| bits & it.bit() != 0), names))
     }
 }
 

@@ -41,7 +41,10 @@ use crate::state::{ChangeSet, Record};
 pub use age::AgeClock;
 pub use filter::{ChangeKind, Filter};
 pub use name_range::{NameRange, RangeEnd};
-pub use past::{ChangeLocation, PastKeys, PastRecord, ReplacedRecords};
+pub use past::{
+    ChangeLocation, FetchReplaced, PastKeys, PastRecord, ReplacedQuery, ReplacedRecords,
+    ReplacedWindow,
+};
 pub use ring::{Rendering, RingEntry};
 pub use search::{ChangeSearch, MissingChanges};
 pub use selection::Selection;

@@ -1,18 +1,19 @@
 //! Ranges of key and lock names, as the index of watches and the index of history use them.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use crate::state::Span;
 
 /// The names from `start` on, in byte order.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NameRange {
     pub start: Bytes,
     pub end: RangeEnd,
 }
 
 /// The upper bound of a range. A greater bound includes more names.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RangeEnd {
     Before(Bytes),
     Open,

@@ -2,11 +2,13 @@
 //!
 //! A record that was current at revision R is either still in the state, or exactly one later change
 //! has replaced it: the one whose previous record was written at or before R. Replaced records are
-//! looked up in windows of key order, and their values are read only on demand.
+//! looked up in windows of key order, and their values are read only on demand. A node that lacks the
+//! changes can get the windows from another member.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::VecDeque;
+use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -23,6 +25,10 @@ const WINDOW_KEYS: [usize; 2] = if cfg!(test) {
 } else {
     [1_024, 16_384]
 };
+
+/// A window for another member has its values. It ends once they take this much for each key that was
+/// asked for: 128 KiB in the first window, which a short page may not use up, and 2 MiB in later ones.
+const WINDOW_BYTES_PER_KEY: usize = 128;
 
 /// Listings whose last count is kept.
 const KEPT_COUNTS: usize = 16;
@@ -132,6 +138,27 @@ impl ReplacedRecords {
     }
 }
 
+/// Selects the records of `revision` in a range that the changes up to `upto` have replaced.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ReplacedQuery {
+    pub revision: u64,
+    pub upto: u64,
+    range: NameRange,
+    /// With 0, the records are only counted.
+    max_keys: usize,
+}
+
+/// The result of a [`ReplacedQuery`]: its count, or all its records before `end`, in key order.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ReplacedWindow {
+    end: RangeEnd,
+    records: Vec<(Key, Arc<Record>)>,
+    count: u64,
+}
+
+/// Runs a query on another member. Blocks.
+pub type FetchReplaced = dyn Fn(ReplacedQuery) -> Option<ReplacedWindow>;
+
 /// All replaced records of a range, in key order.
 struct PastWindow {
     range: NameRange,
@@ -146,6 +173,8 @@ pub struct PastKeys<'a> {
     /// The archive with the last revision to read from it, and the ring's entries after that.
     archive: Option<(&'a Arc<dyn Archive>, u64)>,
     recent: Vec<Arc<RingEntry>>,
+    /// Takes the place of both if this node lacks the changes.
+    fetch: Option<&'a FetchReplaced>,
     window: RefCell<Option<Rc<PastWindow>>>,
     failure: RefCell<Option<MissingChanges>>,
     counts: &'a Mutex<VecDeque<PastCount>>,
@@ -159,37 +188,65 @@ impl std::fmt::Debug for PastKeys<'_> {
 
 impl Events {
     /// Passes the keys of a span at `revision` to `read`. The changes up to the revision of `state`
-    /// must have been published. Blocks.
+    /// must have been published. `fetch` is used if this node lacks them. Blocks.
     ///
     /// # Errors
     ///
     /// A change after `revision` is missing. The result of `read` is dropped then.
     pub fn read_past<T>(
         &self,
+        fetch: Option<&FetchReplaced>,
         state: &State,
         span: &Span,
         revision: u64,
         read: impl FnOnce(&PastKeys<'_>) -> T,
     ) -> Result<T, MissingChanges> {
-        let mut keys = PastKeys {
-            state,
-            range: span.into(),
-            revision,
-            archive: None,
-            recent: Vec::new(),
-            window: RefCell::default(),
-            failure: RefCell::default(),
-            counts: &self.0.past_counts,
-        };
-        if revision < state.revision() {
-            self.find_later_changes(&mut keys)?;
+        let mut keys = self.past_keys(state, span.into(), revision);
+        if revision < state.revision()
+            && let Err(missing) = self.find_later_changes(&mut keys, state.revision())
+        {
+            keys.fetch = Some(fetch.ok_or(missing)?);
         }
         let result = read(&keys);
         keys.failure.into_inner().map_or(Ok(result), Err)
     }
 
-    fn find_later_changes<'a>(&'a self, keys: &mut PastKeys<'a>) -> Result<(), MissingChanges> {
-        let (revision, upto) = (keys.revision, keys.state.revision());
+    /// Runs another member's query, whose changes must have been published. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::read_past`].
+    pub fn replaced_window(
+        &self,
+        state: &State,
+        query: &ReplacedQuery,
+    ) -> Result<ReplacedWindow, MissingChanges> {
+        let mut keys = self.past_keys(state, query.range.clone(), query.revision);
+        self.find_later_changes(&mut keys, query.upto)?;
+        let window = keys.loaded_window(query.max_keys.min(WINDOW_KEYS[1]));
+        window.ok_or_else(|| keys.failure.take().unwrap_or_else(|| self.gone()))
+    }
+
+    fn past_keys<'a>(&'a self, state: &'a State, range: NameRange, revision: u64) -> PastKeys<'a> {
+        PastKeys {
+            state,
+            range,
+            revision,
+            archive: None,
+            recent: Vec::new(),
+            fetch: None,
+            window: RefCell::default(),
+            failure: RefCell::default(),
+            counts: &self.0.past_counts,
+        }
+    }
+
+    fn find_later_changes<'a>(
+        &'a self,
+        keys: &mut PastKeys<'a>,
+        upto: u64,
+    ) -> Result<(), MissingChanges> {
+        let revision = keys.revision;
         self.check_not_trimmed(revision)?;
         let ring = self.0.ring.read();
         if revision < ring.floor() || self.is_archive_faster(&ring, revision, upto) {
@@ -224,11 +281,45 @@ impl PastKeys<'_> {
 
     fn replaced(&self, range: NameRange, max_keys: usize) -> Option<ReplacedRecords> {
         let mut replaced = ReplacedRecords::new(range, self.revision, max_keys);
+        if let Some(fetch) = self.fetch {
+            let window = fetch(ReplacedQuery {
+                revision: self.revision,
+                upto: self.state.revision(),
+                range: replaced.range.clone(),
+                max_keys,
+            });
+            let failed = || io::Error::other("no member has answered").into();
+            let window = self.unless_failed(window.ok_or_else(failed))?;
+            let loaded = |(key, record)| (key, PastRecord::Loaded(Cow::Owned(record)));
+            replaced.records = window.records.into_iter().map(loaded).collect();
+            (replaced.range.end, replaced.count) = (window.end, window.count);
+            return Some(replaced);
+        }
         if let Some((archive, upto)) = self.archive {
             self.unless_failed(archive.find_replaced(&mut replaced, upto))?;
         }
         replaced.add_entries(&self.recent, u64::MAX);
         Some(replaced)
+    }
+
+    fn loaded_window(&self, max_keys: usize) -> Option<ReplacedWindow> {
+        let mut replaced = self.replaced(self.range.clone(), max_keys)?;
+        replaced.sort_and_trim();
+        let (mut end, mut records, mut bytes) = (replaced.range.end, Vec::new(), 0);
+        for (key, handle) in replaced.records {
+            if bytes >= max_keys * WINDOW_BYTES_PER_KEY {
+                end = RangeEnd::Before(Bytes::copy_from_slice(key.as_bytes()));
+                break;
+            }
+            let record = self.record(handle)?;
+            bytes += key.len() + record.value.len() + record.content_type().len();
+            records.push((key, record));
+        }
+        Some(ReplacedWindow {
+            end,
+            records,
+            count: replaced.count,
+        })
     }
 
     fn count_range(&self, range: NameRange) -> u64 {

@@ -12,6 +12,7 @@ use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
 use crate::node::locks::{ClaimRequest, NamedOwner};
 use crate::node::read::backup::Backup;
+use crate::node::read::member_history::HistoryScope;
 use crate::node::watch::{Watch, WatchRequest};
 use crate::node::{
     Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
@@ -35,9 +36,8 @@ impl Gateway {
         need: ReadNeed<'_>,
         options: &ReadOptions,
     ) -> Result<DataReader, GatewayError> {
-        self.node_for_read(need.into(), options)
-            .await
-            .map(DataReader)
+        let node = self.node_for_read(need.into(), options).await?;
+        Ok(DataReader(node, HistoryScope::of(options.level)))
     }
 
     /// Succeeds if a `consistent` read would. Any valid token may ask.
@@ -50,7 +50,7 @@ impl Gateway {
 
     /// Returns the handle for a read that works without a leader.
     pub(crate) fn local_reader(&self, need: ReadNeed<'_>) -> Result<DataReader, GatewayError> {
-        self.node(need.into()).map(DataReader)
+        Ok(DataReader(self.node(need.into())?, HistoryScope::Node))
     }
 
     /// Opens a stream of changes. Waits at most `limit` for a node that is starting, unless the stream

@@ -294,6 +294,12 @@ impl History {
         self.0.stats()
     }
 
+    /// Returns the first revision that is kept, unless history is disabled.
+    #[must_use]
+    pub fn oldest(&self) -> Option<u64> {
+        self.taken().map(|_| self.0.floor() + 1)
+    }
+
     /// Returns the wall clock time of the oldest change, unless history is empty or disabled.
     #[must_use]
     pub fn oldest_wall_ms(&self) -> Option<u64> {

@@ -4,6 +4,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use serde::{Deserialize, Serialize};
+
 use super::names::PostingQuery;
 use super::page::{self, HistoryPage, damaged};
 use super::store::Store;
@@ -36,7 +38,7 @@ pub enum HistoryError {
 }
 
 /// One change of a key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version {
     pub revision: u64,
     pub log_time_ms: u64,
@@ -52,13 +54,30 @@ pub struct Version {
 }
 
 /// Changes of a key, newest first.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     pub versions: Vec<Version>,
     /// Older versions remain: query again with the last revision as `before`.
     pub more: bool,
-    /// History reaches back to the first revision. If false, older versions may have been trimmed.
-    pub complete: bool,
+    /// The first revision that is kept. If it is above 1, older versions may have been trimmed.
+    pub oldest: u64,
+}
+
+impl Versions {
+    /// Appends the versions that follow, as far as one response has room for their values.
+    pub fn append(&mut self, older: Self) {
+        let size = |version: &Version| version.record.as_ref().map_or(0, |it| it.value.len());
+        let mut bytes: usize = self.versions.iter().map(size).sum();
+        (self.more, self.oldest) = (older.more, older.oldest.min(self.oldest));
+        for version in older.versions {
+            bytes += size(&version);
+            if bytes > ANSWER_BYTES {
+                self.more = true;
+                break;
+            }
+            self.versions.push(version);
+        }
+    }
 }
 
 /// Queries for client requests.
@@ -218,14 +237,14 @@ impl Walk<'_> {
                 // The client can continue from the last version found.
                 Err(HistoryError::TooFar { .. }) if !found.versions.is_empty() => {
                     found.more = true;
-                    found.complete = self.inner.floor() == 0;
+                    found.oldest = self.inner.floor() + 1;
                     return Ok(found);
                 }
                 step => step?,
             };
             let Some(step) = step else {
                 // Versions before the floor may have been trimmed.
-                found.complete = self.inner.floor() == 0;
+                found.oldest = self.inner.floor() + 1;
                 return Ok(found);
             };
             position = step.older();
@@ -239,7 +258,7 @@ impl Walk<'_> {
             if found.versions.len() >= most || (bytes > ANSWER_BYTES && !found.versions.is_empty())
             {
                 found.more = true;
-                found.complete = self.inner.floor() == 0;
+                found.oldest = self.inner.floor() + 1;
                 return Ok(found);
             }
             found.versions.push(step.version);

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::{ControlFlow, RangeInclusive};
 
+use serde::{Deserialize, Serialize};
+
 use super::names::PostingQuery;
 use super::page;
 use super::store::Store;
@@ -18,7 +20,7 @@ const SCANNED_BYTES: u64 = 32 << 20;
 
 /// A position between two changes. The changes before it are those of earlier revisions, and the
 /// first `changes` changes of `revision`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ChangeCursor {
     pub revision: u64,
     pub changes: usize,
@@ -34,7 +36,7 @@ impl ChangeCursor {
 }
 
 /// The changes that a scan selects.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ChangeQuery {
     pub before: ChangeCursor,
     /// Wall clock times, in milliseconds since 1970.
@@ -47,7 +49,7 @@ pub struct ChangeQuery {
 }
 
 /// Where a scan ended, and how far back the history goes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanEnd {
     /// Where the next scan continues; `None` if no older change can match.
     pub next: Option<ChangeCursor>,

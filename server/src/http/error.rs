@@ -108,12 +108,22 @@ impl Failure {
         self
     }
 
+    /// Adds the first revision of a history that is not complete, and so may lack what was looked for.
+    pub(crate) fn with_history_start(mut self, oldest: Option<u64>) -> Self {
+        if let Some(oldest) = oldest {
+            self.detail =
+                format!("{}; the history begins at revision {oldest}", self.detail).into();
+            self.more().oldest = Some(oldest);
+        }
+        self
+    }
+
     /// Adds the time of the oldest change that is kept, if that is the `oldest` of this error or a later one.
     pub(crate) fn with_oldest_time(mut self, oldest: u64, wall_ms: u64) -> Self {
         if let Ok(time) = jiff::Timestamp::from_millisecond(wall_ms.cast_signed())
             && self.more().oldest.is_some_and(|named| named <= oldest)
         {
-            self.detail = format!("{}; this node's history begins at {time}", self.detail).into();
+            self.detail = format!("{}; the history begins at {time}", self.detail).into();
             self.more().oldest_wall_time_ms = Some(wall_ms);
         }
         self

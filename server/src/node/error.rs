@@ -96,7 +96,6 @@ pub enum ServiceError {
         oldest: u64,
         current: u64,
     },
-    /// Never sent to another node.
     #[error(
         "revision {requested} was lost when the cluster was restored; the revisions continue at \
          {oldest}. Read the state again, or use `on_compacted=snapshot` on a stream"

@@ -129,7 +129,7 @@ fn assert_answers(world: &HistoryModel, history: &History, random: &mut Xorshift
         let all = history
             .versions(key.as_bytes(), current.map(|it| &**it), None, usize::MAX)
             .unwrap();
-        assert!(!all.more && all.complete == (floor == 0));
+        assert!(!all.more && all.oldest == floor + 1);
         assert_eq!(all.versions, expected, "versions of {key:?}");
         // Begin at any revision, which need not have changed the key.
         let start = random.below(world.revision as usize + 1) as u64;

@@ -5,11 +5,20 @@ use std::io::{Seek as _, SeekFrom, Write as _};
 use std::sync::Arc;
 
 use super::*;
+use crate::events::{FetchReplaced, ReplacedQuery};
 use crate::history::{ChangeCursor, ChangeQuery, page};
 use crate::state::listing::{self, Listing};
 use crate::state::{Allowance, Change, RangeDetail, RangeQuery, SortField, Span, State};
 
 const PREFIXES: [&str; 7] = ["", "a", "b/", "b/1", "b/17/", "l", "z"];
+
+/// Returns a node without any history, and its way to the node that has `events`.
+fn new_member(events: &Events, present: &State) -> (Events, Box<FetchReplaced>) {
+    let (new, events, present) = (Events::default(), events.clone(), present.clone());
+    new.restore(present.revision(), Vec::new(), present.revision());
+    let fetch = move |query: ReplacedQuery| events.replaced_window(&present, &query).ok();
+    (new, Box::new(fetch))
+}
 
 fn state_at(world: &HistoryModel, revision: u64) -> State {
     let sets = world.sets.iter().take_while(|set| set.revision <= revision);
@@ -86,7 +95,9 @@ pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &
         );
 
         let (past, span) = (state_at(world, revision), Span::of_prefix(prefix));
-        let compared = events.read_past(&present, &span, revision, |keys| {
+        let (new, fetch) = new_member(&events, &present);
+        let reader = if prefix == "b/1" { &new } else { &events };
+        let compared = reader.read_past(Some(&*fetch), &present, &span, revision, |keys| {
             for (delimiter, start) in [(None, ""), (Some("/"), ""), (None, "b/3")] {
                 let wanted = Listing {
                     prefix,

@@ -29,9 +29,11 @@ pub(super) async fn history(
         .await?;
     let turn = edge.budget().page_turn().await?;
     let answer = node.versions(&options, key, before, limit).await?;
-    let Some(versions) = &answer.value else {
-        return Err(render::key_not_found(key, answer.meta));
-    };
+    let (versions, exists) = &answer.value;
+    let oldest = Some(versions.oldest).filter(|oldest| *oldest > 1);
+    if !exists && before.is_none() && versions.versions.is_empty() {
+        return Err(render::key_not_found(key, answer.meta).with_history_start(oldest));
+    }
     let shown = versions.versions.iter().map(|version| KeyVersion {
         revision: version.revision,
         wall_time_ms: version.wall_time_ms,
@@ -49,7 +51,8 @@ pub(super) async fn history(
         revision: answer.meta.revision,
         versions: shown.collect(),
         more: versions.more,
-        complete: versions.complete,
+        complete: oldest.is_none(),
+        oldest,
     };
     let render = move || render::json_with_meta(StatusCode::OK, &history, &answer.meta);
     turn.render(render).await

@@ -195,6 +195,12 @@ impl Node {
             })
     }
 
+    /// Returns whether the latest comparison with a member has found a difference.
+    pub(in crate::node) fn state_differs_from(&self, id: NodeId) -> bool {
+        let replicas = self.0.health.replicas.lock();
+        replicas.samples.get(&id).is_some_and(|it| !it.is_equal())
+    }
+
     /// Stops or resumes this node's service, as the comparisons demand.
     fn judge_own_state(&self, replicas: &ReplicaComparisons) {
         // A removed node has no voters to compare with, and its `stale` reads stay as wrong as they were.

@@ -257,7 +257,10 @@ impl Node {
     }
 
     pub(crate) async fn ask_peer(&self, id: NodeId) -> Result<NodeStatus, Reason> {
-        self.ask_peer_for(id).await
+        let asked = clock::now();
+        let status: Result<NodeStatus, Reason> = self.ask_peer_for(id).await;
+        self.note_member_history(id, status.as_ref().ok(), asked);
+        status
     }
 
     pub(in crate::node) async fn ask_peer_within(

@@ -4,8 +4,9 @@
 
 use conclave_shared::ReadLevel;
 
+use super::member_history::HistoryScope;
 use super::past::off_thread;
-use crate::events::Events;
+use crate::events::{Events, FetchReplaced};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
 use crate::state::{
     Allowance, Batch, BatchLimit, BatchOutcome, RangeQuery, Rejection, State, StateView,
@@ -43,7 +44,7 @@ impl Node {
         let events = self.0.consensus.published().events();
         let try_quickly = |view: &StateView| {
             let read = (newest.is_none() && batch.entries() <= QUICK_VISITS)
-                .then(|| run(&view.state, events, &batch, quick));
+                .then(|| run(&view.state, (events, None), &batch, quick));
             let read = read.filter(|it| *it != Err(BatchLimit::Visited.into()));
             read.ok_or_else(|| Box::new(view.state.clone()))
         };
@@ -66,23 +67,51 @@ impl Node {
                     },
                     bytes,
                 };
-                let (revision, events) = (state.revision(), events.clone());
-                let read = move |events: &Events| run(&state, events, &batch, all);
-                if newest.is_some() {
-                    Box::pin(self.with_changes_upto(revision, read)).await?
+                if let Some(newest) = newest {
+                    let scope = HistoryScope::of(level);
+                    Box::pin(self.read_past_batch(scope, state, (batch, newest), all)).await?
                 } else {
-                    off_thread(move || read(&events)).await?
+                    let events = events.clone();
+                    off_thread(move || run(&state, (&events, None), &batch, all)).await?
                 }
             }
         };
         Ok(Answer { value: read, meta })
+    }
+
+    /// Runs a batch whose ranges name revisions, of which `newest` is the highest.
+    async fn read_past_batch(
+        &self,
+        scope: HistoryScope,
+        state: Box<State>,
+        (batch, newest): (Batch, u64),
+        allowance: Allowance,
+    ) -> Result<Result<BatchOutcome, Rejection>, ServiceError> {
+        let current = state.revision();
+        let read = move |events: &Events, fetch: Option<&FetchReplaced>| {
+            match run(&state, (events, fetch), &batch, allowance) {
+                // What a client has compacted is refused, whoever has it.
+                Err(Rejection::Compacted) if newest >= state.compacted() => {
+                    Err(ServiceError::RevisionGone {
+                        requested: newest,
+                        oldest: events.oldest(),
+                        current,
+                    })
+                }
+                result => Ok(result),
+            }
+        };
+        match self.with_history(scope, current, read).await {
+            Err(ServiceError::RevisionGone { .. }) => Ok(Err(Rejection::Compacted)),
+            result => result,
+        }
     }
 }
 
 /// Runs a batch. Blocks if it reads a past revision.
 fn run(
     state: &State,
-    events: &Events,
+    (events, fetch): (&Events, Option<&FetchReplaced>),
     batch: &Batch,
     allowance: Allowance,
 ) -> Result<BatchOutcome, Rejection> {
@@ -96,7 +125,7 @@ fn run(
         if revision >= state.revision() {
             return Ok(query.run(state, left)?);
         }
-        let read = events.read_past(state, &query.span, revision, |keys| {
+        let read = events.read_past(fetch, state, &query.span, revision, |keys| {
             query.run_past(keys, left)
         });
         let result = read.map_err(|_missing| Rejection::Compacted)??;

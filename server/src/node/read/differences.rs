@@ -7,16 +7,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_shared::plan::join_by_key;
 
+use super::member_history::{HistoryNeed, HistoryScope};
 use super::past::{off_thread, revision_gone};
-use crate::events::{ChangeKind, ChangeSearch, Events, Filter, PastKeys, RingEntry, Selection};
+use super::questions::HistoryQuestion;
+use crate::events::{
+    ChangeKind, ChangeSearch, Events, FetchReplaced, Filter, PastKeys, RingEntry, Selection,
+};
 use crate::node::{Node, ServiceError};
 use crate::runtime;
-use crate::state::{Key, KeySource as _, Record, Span, StateView};
+use crate::state::{ChangeSet, Key, KeySource as _, Record, Span, StateView};
 
 /// One page compares at most this many names.
 const COMPARED_NAMES: usize = 100_000;
 /// A page ends once its records have this size.
 const PAGE_BYTES: usize = 4 << 20;
+/// Keys in one question to a member. Keys of any length then fit into a frame.
+const QUESTION_KEYS: usize = 1_000;
 /// Longest wait for one step of a search in the history, whose disk may hang.
 const SEARCH_WAIT: Duration = Duration::from_secs(20);
 
@@ -98,15 +104,16 @@ impl Node {
     /// As [`Self::read_past`].
     pub async fn compare(
         &self,
+        scope: HistoryScope,
         view: Arc<StateView>,
         query: RevisionComparison,
     ) -> Result<ComparedPage, ServiceError> {
         let current = view.state.revision();
-        let read = move |events: &Events| {
+        let read = move |events: &Events, fetch: Option<&FetchReplaced>| {
             let span = Span::of_prefix(&query.prefix);
             let at =
                 |revision, read: &dyn Fn(&PastKeys<'_>) -> Result<ComparedPage, ServiceError>| {
-                    let page = events.read_past(&view.state, &span, revision, read);
+                    let page = events.read_past(fetch, &view.state, &span, revision, read);
                     page.map_err(|missing| revision_gone(events, &missing, revision, current))?
                 };
             at(query.from, &|from| {
@@ -116,7 +123,7 @@ impl Node {
                 })
             })
         };
-        self.with_changes_upto(current, read).await?
+        self.with_history(scope, current, read).await
     }
 
     /// Returns the changes of keys at an applied revision; `None` if it changed no key.
@@ -124,8 +131,12 @@ impl Node {
     /// # Errors
     ///
     /// As [`Self::read_past`].
-    pub async fn changes_at(&self, revision: u64) -> Result<Option<Arc<RingEntry>>, ServiceError> {
-        self.first_changes(revision.saturating_sub(1), revision)
+    pub async fn changes_at(
+        &self,
+        scope: HistoryScope,
+        revision: u64,
+    ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
+        self.first_changes(scope, revision.saturating_sub(1), revision)
             .await
     }
 
@@ -136,6 +147,36 @@ impl Node {
     ///
     /// As [`Self::read_past`].
     pub async fn first_changes(
+        &self,
+        scope: HistoryScope,
+        after: u64,
+        upto: u64,
+    ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
+        let failure = match self.own_first_changes(after, upto).await {
+            Ok(entry) => return Ok(entry),
+            Err(failure) => failure,
+        };
+        let need = HistoryNeed::between(after, upto);
+        let mut whole: Option<ChangeSet> = None;
+        loop {
+            let skip = whole.as_ref().map_or(0, |set| set.changes.len());
+            let question = HistoryQuestion::FirstChanges { after, upto, skip };
+            let (part, has_more): (Vec<ChangeSet>, bool) = self
+                .ask_instead(failure.clone(), (scope, need), question)
+                .await?;
+            for set in part {
+                match &mut whole {
+                    Some(whole) => whole.changes.extend(set.changes),
+                    None => whole = Some(set),
+                }
+            }
+            if !has_more {
+                return Ok(whole.map(|set| Arc::new(RingEntry::new(set))));
+            }
+        }
+    }
+
+    async fn own_first_changes(
         &self,
         mut after: u64,
         upto: u64,
@@ -163,6 +204,29 @@ impl Node {
     ///
     /// As [`Self::read_past`].
     pub async fn not_deleted_between(
+        &self,
+        scope: HistoryScope,
+        keys: BTreeSet<Key>,
+        revisions: (u64, u64),
+    ) -> Result<BTreeSet<Key>, ServiceError> {
+        let failure = match self.own_not_deleted(keys.clone(), revisions).await {
+            Ok(kept) => return Ok(kept),
+            Err(failure) => failure,
+        };
+        let need = HistoryNeed::between(revisions.0, revisions.1);
+        let mut kept = BTreeSet::new();
+        for part in Vec::from_iter(keys).chunks(QUESTION_KEYS) {
+            let keys = part.iter().cloned().collect();
+            let question = HistoryQuestion::NotDeleted { keys, revisions };
+            let answer: BTreeSet<Key> = self
+                .ask_instead(failure.clone(), (scope, need), question)
+                .await?;
+            kept.extend(answer);
+        }
+        Ok(kept)
+    }
+
+    async fn own_not_deleted(
         &self,
         mut keys: BTreeSet<Key>,
         (mut after, upto): (u64, u64),

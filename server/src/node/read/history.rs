@@ -1,13 +1,19 @@
 //! History reads: a key's earlier versions, its value at a revision or time, and all changes.
 //!
-//! History is local to each node (`history`). The read level decides how fresh a result is; the
-//! node's retention decides how far back it goes.
+//! Each node keeps its own history (`history`). The read level decides how fresh a result is. Where
+//! this node's history ends, a read goes on in another member's (`member_history.rs`).
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
+use conclave_shared::ReadLevel;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::member_history::{HistoryNeed, HistoryScope};
+use super::questions::{HistoryQuestion, encoded, one_answer, single_change};
 pub use crate::history::{ChangeCursor, ChangeQuery, ScanEnd, Versions};
 use crate::history::{History, HistoryError};
 use crate::node::{Answer, Node, ReadOptions, ServiceError};
@@ -60,6 +66,51 @@ pub enum HistoryPoint {
     WallTime(u64),
 }
 
+/// A [`HistoryQuestion`] that only the stored history can answer. Each variant names the type of its
+/// answer.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum StoredQuestion {
+    /// `Versions`.
+    Versions { key: Key, before: u64, most: usize },
+    /// `Option<Arc<Record>>`.
+    Value { key: Key, revision: u64 },
+    /// `u64`: the revision at that time.
+    Revision { wall_ms: u64 },
+    /// `(Vec<ChangeSet>, ScanEnd)`, with each change in a set of its own.
+    Changes(ChangeQuery),
+}
+
+/// What other members add to a page that has reached the start of this node's history.
+enum OlderChanges<T> {
+    Nothing,
+    /// A member has older changes, which were not read.
+    OnNextPage,
+    Found(T),
+}
+
+/// Returns a change in a set of its own, and the cursor at which a scan finds it first.
+fn with_cursor(set: &ChangeSet, change: &Change) -> (ChangeSet, ChangeCursor) {
+    let earlier = set
+        .changes
+        .iter()
+        .take_while(|it| !std::ptr::eq(*it, change));
+    let cursor = ChangeCursor {
+        revision: set.revision,
+        changes: earlier.count() + 1,
+    };
+    (single_change(set, change), cursor)
+}
+
+fn shown_page<T>(
+    (sets, end): (Vec<ChangeSet>, ScanEnd),
+    show: fn(&ChangeSet, &Change) -> T,
+) -> (Vec<T>, ScanEnd) {
+    let shown = sets
+        .iter()
+        .filter_map(|set| Some(show(set, set.changes.first()?)));
+    (shown.collect(), end)
+}
+
 impl Node {
     /// Attaches this node's history. Later calls are ignored.
     pub fn attach_history(&self, history: History) {
@@ -71,53 +122,85 @@ impl Node {
         self.0.reads.history.history.get()?.oldest_wall_ms()
     }
 
-    /// Returns a key's changes, newest first, optionally only those before revision `before`.
-    /// `None` for a key that neither exists nor has history.
+    /// Returns a key's changes, newest first, optionally only those before revision `before`, and
+    /// whether the key exists.
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when this node keeps no history; `Overloaded`;
-    /// `TooFarBack`. Cancel safe.
+    /// As [`Self::get`]; `RevisionGone` when no history is kept; `Overloaded`; `TooFarBack`. Cancel
+    /// safe.
     pub async fn versions(
         &self,
+        scope: HistoryScope,
         options: &ReadOptions,
         key: &Key,
         before: Option<u64>,
         most: usize,
-    ) -> Result<Answer<Option<Versions>>, ServiceError> {
-        let answer = self.view(options).await?;
-        let exists = answer.value.state.get(key).is_some();
-        let (asked, current) = (key.clone(), answer.value.state.get(key).cloned());
+    ) -> Result<Answer<(Versions, bool)>, ServiceError> {
+        let Answer { value: view, meta } = self.view(options).await?;
+        let (asked, current) = (key.clone(), view.state.get(key).cloned());
+        let exists = current.is_some();
         let look =
             move |history: &History| history.versions(&asked, current.as_deref(), before, most);
-        let found = self.look_back(&answer.value, 0, look).await?;
-        let is_known = exists || before.is_some() || !found.versions.is_empty();
-        Ok(Answer {
-            value: is_known.then_some(found),
-            meta: answer.meta,
-        })
+        let question = |bound: u64, most| {
+            let (key, before) = (key.clone(), before.map_or(bound, |it| it.min(bound)));
+            HistoryQuestion::Stored(StoredQuestion::Versions { key, before, most })
+        };
+        let mut found = match self.look_back(&view, 0, look).await {
+            Ok(found) => found,
+            Err(failure) => {
+                let next = view.state.revision() + 1;
+                let need = (scope, HistoryNeed::before(next));
+                self.ask_instead(failure, need, question(next, most))
+                    .await?
+            }
+        };
+        if !found.more {
+            // Trimming may have passed the last version during the read.
+            let last = found.versions.last().map_or(u64::MAX, |it| it.revision);
+            let (bound, count) = (found.oldest.min(last), found.versions.len());
+            let question = question(bound, most.saturating_sub(count));
+            match self.older(scope, bound, (count, most), question).await? {
+                OlderChanges::Nothing => {}
+                OlderChanges::OnNextPage => found.more = true,
+                OlderChanges::Found(older) => found.append(older),
+            }
+        }
+        if found.more
+            && let Some(start) = self.members_history_start(scope)
+        {
+            found.oldest = found.oldest.min(start.revision);
+        }
+        let value = (found, exists);
+        Ok(Answer { value, meta })
     }
 
     /// Returns an earlier version of a key's record.
     ///
     /// # Errors
     ///
-    /// As [`Self::get`]; `RevisionGone` when this node no longer has that version; `NotCaughtUp`
-    /// for a future revision; `Overloaded`; `TooFarBack`. Cancel safe.
+    /// As [`Self::get`]; `RevisionGone` when that version is no longer kept; `NotCaughtUp` for a
+    /// future revision; `Overloaded`; `TooFarBack`. Cancel safe.
     pub async fn get_historical(
         &self,
+        scope: HistoryScope,
         options: &ReadOptions,
         key: &Key,
         point: HistoryPoint,
     ) -> Result<Answer<Option<Arc<Record>>>, ServiceError> {
-        let (answer, requested) = self.view_after(options, point).await?;
-        let (asked, current) = (key.clone(), answer.value.state.get(key).cloned());
-        let look = move |history: &History| history.value_at(&asked, current.as_ref(), requested);
-        let value = self.look_back(&answer.value, requested, look).await?;
-        Ok(Answer {
-            value,
-            meta: answer.meta,
-        })
+        let (Answer { value: view, meta }, revision) =
+            self.view_after(scope, options, point).await?;
+        let (asked, current) = (key.clone(), view.state.get(key).cloned());
+        let look = move |history: &History| history.value_at(&asked, current.as_ref(), revision);
+        let value = match self.look_back(&view, revision, look).await {
+            Ok(value) => value,
+            Err(failure) => {
+                let (key, need) = (key.clone(), HistoryNeed::between(revision, revision));
+                let question = HistoryQuestion::Stored(StoredQuestion::Value { key, revision });
+                self.ask_instead(failure, (scope, need), question).await?
+            }
+        };
+        Ok(Answer { value, meta })
     }
 
     /// Returns a view that includes a point in the history, and that point's revision.
@@ -127,6 +210,7 @@ impl Node {
     /// As [`Self::get_historical`]. Cancel safe.
     pub async fn view_after(
         &self,
+        scope: HistoryScope,
         options: &ReadOptions,
         point: HistoryPoint,
     ) -> Result<(Answer<Arc<StateView>>, u64), ServiceError> {
@@ -140,11 +224,20 @@ impl Node {
             }
             HistoryPoint::WallTime(wall_ms) => {
                 let answer = self.view(options).await?;
+                let current = answer.value.state.revision();
                 let look = move |history: &History| history.revision_at(wall_ms);
-                let revision = self.look_back(&answer.value, 0, look).await?;
+                let revision = match self.look_back(&answer.value, 0, look).await {
+                    Ok(revision) => revision,
+                    Err(failure) => {
+                        let oldest = self.0.reads.history.history.get().and_then(History::oldest);
+                        let need = HistoryNeed::before(oldest.unwrap_or(current + 1));
+                        let question =
+                            HistoryQuestion::Stored(StoredQuestion::Revision { wall_ms });
+                        self.ask_instead(failure, (scope, need), question).await?
+                    }
+                };
                 // History may be ahead of the view by now.
-                let revision = revision.min(answer.value.state.revision());
-                Ok((answer, revision))
+                Ok((answer, revision.min(current)))
             }
         }
     }
@@ -157,22 +250,113 @@ impl Node {
     /// As [`Self::versions`]. Cancel safe.
     pub async fn changes<T: Send + 'static>(
         &self,
+        scope: HistoryScope,
         options: &ReadOptions,
         mut query: ChangeQuery,
         show: fn(&ChangeSet, &Change) -> T,
     ) -> Result<Answer<(Vec<T>, ScanEnd)>, ServiceError> {
-        let answer = self.view(options).await?;
-        let newest = ChangeCursor::before(answer.value.state.revision() + 1);
-        query.before = query.before.min(newest);
+        let Answer { value: view, meta } = self.view(options).await?;
+        let next = view.state.revision() + 1;
+        query.before = query.before.min(ChangeCursor::before(next));
+        let own_query = query.clone();
         let look = move |history: &History| {
             let mut shown = Vec::new();
-            let end = history.scan(&query, |set, change| shown.push(show(set, change)))?;
+            let end = history.scan(&own_query, |set, change| shown.push(show(set, change)))?;
             Ok((shown, end))
         };
-        Ok(Answer {
-            value: self.look_back(&answer.value, 0, look).await?,
-            meta: answer.meta,
-        })
+        let (mut shown, mut end) = match self.look_back(&view, 0, look).await {
+            Ok(page) => page,
+            Err(failure) => {
+                let question = HistoryQuestion::Stored(StoredQuestion::Changes(query.clone()));
+                let need = (scope, HistoryNeed::before(next));
+                shown_page(self.ask_instead(failure, need, question).await?, show)
+            }
+        };
+        let from_ms = *query.times.start();
+        let has_all = end.oldest_wall_ms.is_some_and(|oldest| oldest < from_ms);
+        if end.next.is_none() && !has_all {
+            let (filled, before) = ((shown.len(), query.limit), ChangeCursor::before(end.oldest));
+            query.before = query.before.min(before);
+            query.limit = query.limit.saturating_sub(shown.len());
+            let rest = query.before;
+            let question = HistoryQuestion::Stored(StoredQuestion::Changes(query));
+            match self.older(scope, end.oldest, filled, question).await? {
+                OlderChanges::Nothing => {}
+                OlderChanges::OnNextPage => end.next = Some(rest),
+                OlderChanges::Found(page) => {
+                    let (older, older_end) = shown_page(page, show);
+                    shown.extend(older);
+                    end = older_end;
+                }
+            }
+        }
+        if (end.next.is_some() || has_all)
+            && let Some(start) = self.members_history_start(scope)
+            && start.revision < end.oldest
+        {
+            (end.oldest, end.oldest_wall_ms) = (start.revision, start.wall_ms);
+        }
+        let value = (shown, end);
+        Ok(Answer { value, meta })
+    }
+
+    /// Continues a page that has all changes from the revision `oldest` on. It has `count` of `limit`
+    /// entries.
+    async fn older<T: DeserializeOwned>(
+        &self,
+        scope: HistoryScope,
+        oldest: u64,
+        (count, limit): (usize, usize),
+        question: HistoryQuestion,
+    ) -> Result<OlderChanges<T>, ServiceError> {
+        let need = HistoryNeed::before(oldest);
+        if !self.has_member_for(scope, need).await {
+            return Ok(OlderChanges::Nothing);
+        }
+        if count >= limit {
+            return Ok(OlderChanges::OnNextPage);
+        }
+        match Box::pin(self.ask_members(need, question)).await {
+            Ok(older) => Ok(older.map_or(OlderChanges::Nothing, OlderChanges::Found)),
+            // The client may need no more than it gets here.
+            Err(_) if count > 0 => Ok(OlderChanges::OnNextPage),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Returns the encoded answer to a member's question.
+    pub(super) async fn stored_for_peer(
+        &self,
+        question: StoredQuestion,
+    ) -> Result<Bytes, ServiceError> {
+        let (scope, stale) = (HistoryScope::Node, &ReadOptions::level(ReadLevel::Stale));
+        match question {
+            StoredQuestion::Versions { key, before, most } => {
+                let found = self
+                    .versions(scope, stale, &key, Some(before), most)
+                    .await?;
+                encoded(found.value.0).await
+            }
+            StoredQuestion::Value { key, revision } => {
+                let point = HistoryPoint::Revision(revision);
+                let found = self.get_historical(scope, stale, &key, point).await?;
+                encoded(found.value).await
+            }
+            StoredQuestion::Revision { wall_ms } => {
+                let point = HistoryPoint::WallTime(wall_ms);
+                let (_, revision) = self.view_after(scope, stale, point).await?;
+                encoded(revision).await
+            }
+            StoredQuestion::Changes(query) => {
+                let found = self.changes(scope, stale, query, with_cursor).await?;
+                let (changes, mut end) = found.value;
+                let sets = one_answer(changes.iter().map(|(set, _)| set.clone()));
+                if let Some((_, cursor)) = changes.get(sets.len()) {
+                    end.next = Some(*cursor);
+                }
+                encoded((sets, end)).await
+            }
+        }
     }
 
     /// Queries the history, once the history has caught up with `view`.

@@ -18,6 +18,7 @@ use crate::http::request::params::Params;
 use crate::node::read::differences::{ComparedKey, RevisionComparison};
 use crate::node::read::history::HistoryPoint;
 use crate::node::read::listing::Cursor;
+use crate::node::read::member_history::HistoryScope;
 use crate::node::{Answer, ReadOptions};
 use crate::serving::Edge;
 use crate::state::{Key, Record};
@@ -30,13 +31,15 @@ struct DiffQuery {
     limit: usize,
     has_values: bool,
     options: ReadOptions,
+    scope: HistoryScope,
 }
 
 pub(crate) async fn diff(State(edge): State<Edge>, uri: Uri) -> Result<Response, Failure> {
     let query = DiffQuery::parse(Params::parse(uri.query())?)?;
     let node = edge
         .reader(ReadNeed::Keys(&query.prefix), &query.options)
-        .await?;
+        .await?
+        .with_history(query.scope);
     points::dated(&node, query.respond(&edge, &node).await).await
 }
 
@@ -50,6 +53,7 @@ impl DiffQuery {
         };
         let (mut from, mut to, mut start) = (point("from")?, point("to")?, Key::LEAST);
         let mut options = extract::read_options(&mut params)?;
+        let scope = HistoryScope::of(options.level);
         if let Some(text) = params.take("cursor")? {
             // The first page has fixed both revisions, so any node continues, without a leader.
             let (first, cursor) = decode_cursor(&text).ok_or_else(|| {
@@ -68,6 +72,7 @@ impl DiffQuery {
             limit: extract::limit(&mut params)?.unwrap_or(limits::PAGE_ENTRIES_DEFAULT),
             has_values: !params.is_on("keys")?,
             options,
+            scope,
         };
         params.finish().map(|()| query)
     }
@@ -75,9 +80,9 @@ impl DiffQuery {
     async fn respond(self, edge: &Edge, node: &DataReader) -> Result<Response, Failure> {
         let Answer { value: view, meta } =
             points::view_with(node, &self.options, &[Some(self.from), self.to]).await?;
-        let from = points::resolve(edge, node, &view, self.from).await?;
+        let from = points::resolve(node, &view, self.from).await?;
         let to = match self.to {
-            Some(point) => points::resolve(edge, node, &view, point).await?,
+            Some(point) => points::resolve(node, &view, point).await?,
             None => view.state.revision(),
         };
         let comparison = RevisionComparison {

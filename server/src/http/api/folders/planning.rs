@@ -111,7 +111,7 @@ impl RollbackPlan {
         let log_time_ms = view.state.log_time_ms();
         let (mut plan, to, unchanged_since) = match &input.target {
             RollbackTarget::Prefix { prefix, to } => {
-                let to = points::resolve(edge, node, &view, *to).await?;
+                let to = points::resolve(node, &view, *to).await?;
                 let (prefix, start) = (
                     prefix.clone(),
                     Key::bound(&[input.after.as_bytes(), &[0]].concat()),

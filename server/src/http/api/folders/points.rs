@@ -14,7 +14,6 @@ use crate::http::request::params::{bounded, number};
 use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::runtime::clock;
-use crate::serving::Edge;
 use crate::state::Span;
 use crate::util::units;
 
@@ -85,7 +84,6 @@ pub(super) async fn view_with(
 
 /// Returns the revision of a point that `view` includes.
 pub(super) async fn resolve(
-    edge: &Edge,
     node: &DataReader,
     view: &StateView,
     point: HistoryPoint,
@@ -95,7 +93,7 @@ pub(super) async fn resolve(
         .await;
     if let Err(ServiceError::RevisionGone { oldest, .. }) = &mut found {
         // Times are looked up on disk, but the changes in memory may reach further back.
-        *oldest = edge.status_view()?.status().oldest_revision;
+        *oldest = node.oldest_revision();
     }
     Ok(found?.1.min(view.state.revision()))
 }

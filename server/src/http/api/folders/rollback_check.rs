@@ -37,13 +37,7 @@ pub(super) async fn find_clash(
     let view = points::view_with(node, &ReadOptions::level(ReadLevel::Stale), &written)
         .await?
         .value;
-    let to = points::resolve(
-        edge,
-        node,
-        &view,
-        result.to.map_or(*to, HistoryPoint::Revision),
-    )
-    .await?;
+    let to = points::resolve(node, &view, result.to.map_or(*to, HistoryPoint::Revision)).await?;
     let mut query = RevisionComparison {
         prefix: prefix.clone(),
         start: Key::LEAST,

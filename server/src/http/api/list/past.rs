@@ -11,6 +11,7 @@ use crate::http::api::history;
 use crate::http::error::Failure;
 use crate::http::request::params::Params;
 use crate::node::read::history::HistoryPoint;
+use crate::node::read::member_history::HistoryScope;
 use crate::node::{Answer, ReadOptions};
 use crate::serving::Edge;
 use crate::state::Span;
@@ -44,11 +45,13 @@ pub(super) async fn list(
     if as_lines {
         query.check_streamable()?;
     }
+    let scope = HistoryScope::of(options.level);
     if query.cursor.is_some() {
         // The first page has fixed the revision, so later ones need no leader.
         options = ReadOptions::level(conclave_shared::ReadLevel::Stale);
     }
     let node = edge.reader(ReadNeed::Keys(&query.prefix), &options).await?;
+    let node = node.with_history(scope);
     let (
         Answer {
             value: view,
@@ -65,10 +68,8 @@ pub(super) async fn list(
     let past = (Span::of_prefix(&query.prefix), revision);
     if !as_lines {
         let turn = edge.budget().page_turn().await?;
-        let (page, turn) = node
-            .read_past(view, past, move |keys| {
-                (query.respond(keys, at, &meta), turn)
-            })
+        let page = node
+            .read_past(view, past, move |keys| query.respond(keys, at, &meta))
             .await?;
         return turn.render(|| page).await;
     }
@@ -78,6 +79,7 @@ pub(super) async fn list(
         async move {
             let Some(start) = start else { return Ok(None) };
             let node = edge.local_reader(ReadNeed::Keys(&query.prefix))?;
+            let node = node.with_history(scope);
             let chunk = node.read_past(view, past, move |keys| {
                 chunk_of_lines(keys, at.now_ms, &query, &start)
             });
