@@ -5,7 +5,7 @@ use std::sync::Arc;
 use conclave_shared::api::history::ChangePage;
 use leptos::prelude::*;
 
-use super::{Live, Login, http::FetchRequest};
+use super::{Live, Login, http::FetchRequest, values::read_history};
 use crate::{
     browser::{TaskScope, after, iso_time, pause, until_visible},
     model::{
@@ -120,10 +120,7 @@ impl ChangeFeed {
             } else {
                 count
             };
-            let page: ChangePage =
-                FetchRequest::get(Self::target(&filter, cursor, before.as_deref(), limit))
-                    .json()
-                    .await?;
+            let page = read_page(&Self::target(&filter, cursor, before.as_deref(), limit)).await?;
             revision.get_or_insert(page.revision);
             events.extend(
                 page.events
@@ -173,7 +170,7 @@ impl ChangeFeed {
         while before.is_some() {
             let limit = if events.is_empty() { PAGE } else { LARGE_PAGE };
             let target = Self::target(&RowFilter::default(), revision, before.as_deref(), limit);
-            let page: ChangePage = FetchRequest::get(target).json().await?;
+            let page = read_page(&target).await?;
             let all = page.events.into_iter().map(LiveEvent::from);
             events.extend(all.filter(|it| it.revision() == Some(revision)));
             before = page
@@ -190,7 +187,7 @@ impl ChangeFeed {
 
     fn target(filter: &RowFilter, min_revision: u64, before: Option<&str>, limit: usize) -> String {
         let interest = Login::of_tab().narrow(filter.interest());
-        let mut target = format!("/api/history?stale&limit={limit}&min_revision={min_revision}");
+        let mut target = format!("/api/history?limit={limit}&min_revision={min_revision}");
         let mut add = |name: &str, value: &str| {
             if !value.is_empty() {
                 target += &format!("&{name}={}", escape(value));
@@ -206,4 +203,10 @@ impl ChangeFeed {
         add("before", before.unwrap_or_default());
         target
     }
+}
+
+async fn read_page(target: &str) -> Result<ChangePage, ApiError> {
+    let read = |level| FetchRequest::get(format!("{target}{level}")).json::<ChangePage>();
+    let is_cut = |page: &ChangePage| page.next.is_none() && page.oldest > 1;
+    read_history(read, is_cut).await
 }

@@ -1,4 +1,5 @@
-//! Reads of the folder pane. They use the serving node's own state, and so need no leader.
+//! Reads of the folder pane. They use the serving node's own state, and so need no leader. Only
+//! history that this node lacks comes from another member.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -10,7 +11,10 @@ use conclave_shared::{
     },
 };
 
-use super::keys::{read_current, read_current_as};
+use super::{
+    keys::{read_current, read_current_as},
+    values::read_history,
+};
 use crate::model::{
     address::escape,
     events::row::author,
@@ -114,12 +118,13 @@ async fn history(folder: &str, before: Option<&str>, limit: usize) -> Result<Cha
     let before = before
         .map(|it| format!("&before={}", escape(it)))
         .unwrap_or_default();
-    read_current(
-        &format!("/api/history?stale&types=put,delete,expire&limit={limit}{before}"),
-        folder,
-    )
-    .await?
-    .json()
+    let target = &format!("/api/history?types=put,delete,expire&limit={limit}{before}");
+    let read = |level| async move {
+        let reply = read_current(&format!("{target}{level}"), folder).await?;
+        reply.json::<ChangePage>()
+    };
+    // Every page shows how far back the history reaches.
+    read_history(read, |page: &ChangePage| page.oldest > 1).await
 }
 
 /// Reads the revisions before `before`, or the newest. Those in `known` are not read again.
@@ -155,11 +160,12 @@ pub(crate) async fn changes_since(
     let to = to.map(|it| format!("&to={it}")).unwrap_or_default();
     for _ in 0..REQUESTS {
         let target = format!(
-            "/api/diff?stale&from={}{to}&limit={}{cursor}",
+            "/api/diff?from={}{to}&limit={}{cursor}",
             escape(point),
             LISTED - changes.keys.len()
         );
-        let reply = read_current(&target, folder).await?;
+        let read = |level| read_current(&format!("{target}{level}"), folder);
+        let reply = read_history(read, |_| false).await?;
         let page: DiffPage = reply.json()?;
         bytes += reply.body.len();
         (changes.from, changes.to, changes.is_partial) = (page.from, page.to, page.next.is_some());

@@ -70,13 +70,14 @@ pub(crate) async fn value_at(
 ///
 /// # Errors
 ///
-/// If the node no longer keeps that revision.
+/// If no member keeps that revision.
 pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, ApiError> {
     let target = format!(
-        "{}&revision={revision}&min_revision={revision}&level=stale",
+        "{}&revision={revision}&min_revision={revision}",
         key_id::target(key)
     );
-    record(FetchRequest::get(target).send().await?)
+    let read = |level| FetchRequest::get(format!("{target}{level}")).send();
+    record(read_history(read, |_| false).await?)
 }
 
 /// Reads a key's record as of a revision; `None` if the key did not exist then, or the revision is
@@ -86,11 +87,9 @@ pub(crate) async fn earlier(key: &str, revision: u64) -> Result<Arc<KeyRecord>, 
 ///
 /// If the request fails for another reason.
 pub(crate) async fn earlier_record(key: &str, revision: u64) -> Result<Option<Envelope>, ApiError> {
-    let target = format!(
-        "{}&revision={revision}&format=json&level=stale",
-        key_id::target(key)
-    );
-    match FetchRequest::get(target).json::<Envelope>().await {
+    let target = format!("{}&revision={revision}&format=json", key_id::target(key));
+    let read = |level| FetchRequest::get(format!("{target}{level}")).json::<Envelope>();
+    match read_history(read, |_| false).await {
         Err(why) if matches!(why.status(), 404 | 410) => Ok(None),
         read => read.map(Some),
     }
@@ -104,6 +103,38 @@ pub(crate) fn is_leader_gone() -> bool {
 
 fn is_leaderless(why: &ApiError) -> bool {
     matches!(why, ApiError::TimedOut(_)) || matches!(why.status(), 429 | 503 | 504)
+}
+
+/// Reads the serving node's own history, which needs no leader. If that begins too late, reads again
+/// at the default level, at which the node asks the other members. `read` gets the level's parameter.
+pub(super) async fn read_history<T, Reply: Future<Output = Result<T, ApiError>>>(
+    read: impl Fn(&'static str) -> Reply,
+    is_cut: impl FnOnce(&T) -> bool,
+) -> Result<T, ApiError> {
+    let has_leader = !is_leader_gone();
+    let own = read("&level=stale").await;
+    let lacks_history = match &own {
+        Ok(value) => is_cut(value),
+        Err(why) => history_start(why).is_some(),
+    };
+    if !lacks_history || !has_leader {
+        return own;
+    }
+    match read("").await {
+        Err(why) if why.code() == Some(ErrorCode::NoLeader) => own,
+        other => other,
+    }
+}
+
+/// Returns the oldest revision that is kept, if a request has failed for want of older ones.
+pub(crate) fn history_start(why: &ApiError) -> Option<u64> {
+    match why {
+        ApiError::Refused {
+            problem: Some(problem),
+            ..
+        } => problem.oldest,
+        _ => None,
+    }
 }
 
 fn found(answer: HttpReply) -> Result<(ValueRead, ReadSource), ApiError> {
@@ -171,20 +202,6 @@ pub(crate) async fn history(
     FetchRequest::get(target + "&level=stale").json().await
 }
 
-/// Returns the oldest retained revision, taken from the error for a read of revision 1. `None` if
-/// nothing was compacted or the request fails.
-pub(crate) async fn oldest(key: &str) -> Option<u64> {
-    let level = if is_leader_gone() { "&level=stale" } else { "" };
-    let target = format!("{}&revision=1{level}", key_id::target(key));
-    match FetchRequest::get(target).send().await {
-        Err(ApiError::Refused {
-            problem: Some(problem),
-            ..
-        }) => problem.oldest,
-        _ => None,
-    }
-}
-
 /// Returns the lock's holder and fencing token; `None` if the lock is free or there is no leader.
 pub(crate) async fn lock_holder(name: &str) -> Result<Option<(String, u64)>, ApiError> {
     // The node refuses names that a key can have, but no lock.
@@ -208,14 +225,13 @@ pub(crate) async fn versions_for_row(
     static TURN: futures::lock::Mutex<()> = futures::lock::Mutex::new(());
     let _turn = TURN.lock().await;
     let target = format!(
-        "{}&history=true&limit={limit}&before={}&min_revision={revision}&level=stale",
+        "{}&history=true&limit={limit}&before={}&min_revision={revision}",
         key_id::target(key),
         revision + 1
     );
-    Ok(FetchRequest::get(target)
-        .json::<KeyHistory>()
-        .await?
-        .versions)
+    let read = |level| FetchRequest::get(format!("{target}{level}")).json::<KeyHistory>();
+    let is_cut = |it: &KeyHistory| !it.complete && !it.more && it.versions.len() < limit;
+    Ok(read_history(read, is_cut).await?.versions)
 }
 
 /// Looks up the change of a key at a revision. The history may no longer have it.

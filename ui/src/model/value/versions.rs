@@ -102,6 +102,7 @@ mod tests {
             versions: revisions.iter().map(version).collect(),
             more,
             complete: true,
+            oldest: None,
         }
     }
 

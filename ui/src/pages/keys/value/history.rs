@@ -203,12 +203,12 @@ impl VersionList {
     async fn page(self, before: Option<u64>) -> Result<KeyHistory, ApiError> {
         let key = self.work.key();
         let read = values::history(&key, before, self.page_length()).await;
-        let is_cut = match &read {
-            Ok(history) => !history.more && !history.complete,
-            Err(why) => why.status() == 404,
+        let oldest = match &read {
+            Ok(history) => history.oldest,
+            Err(why) => values::history_start(why),
         };
-        if is_cut {
-            self.oldest.set(values::oldest(&key).await.unwrap_or(0));
+        if let Some(oldest) = oldest {
+            self.oldest.set(oldest);
         }
         let mut page = read?;
         if let Some(revision) = replaced_revision(&page, before)
