@@ -93,9 +93,8 @@ async fn a_diff_refuses_wrong_parameters() {
 
 #[tokio::test]
 async fn missing_history_names_the_oldest_revision_and_time() {
-    let mut cluster = Cluster::builder().nodes(2).prepare().await;
-    cluster[0].add_args(["-history-revisions", "1"]);
-    cluster.form().await;
+    let builder = Cluster::builder().args(&["-history-revisions", "1"]);
+    let cluster = builder.nodes(1).start().await;
     let node = &cluster[0];
     let first = write(node, "a/1=1").await;
     write(node, "a/1=2 a/2=2").await;
@@ -127,10 +126,6 @@ async fn missing_history_names_the_oldest_revision_and_time() {
         );
     }
     assert_eq!(super::stored(node).await, "a/1=2 a/2=2");
-    // The client goes on to a node that has the history.
-    let both = conclave_client::Conclave::new(&cluster.addresses().join(",")).unwrap();
-    both.rollback("a/", first).send().await.unwrap();
-    assert_eq!(super::stored(node).await, "a/1=1");
 }
 
 #[tokio::test]

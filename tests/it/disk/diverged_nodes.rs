@@ -10,6 +10,7 @@ use conclave_tests::{Client, Cluster, Request, TestNode, wait_for};
 use serde_json::json;
 
 use super::health_reports::{DAMAGED, WRITTEN, damage_log, replace_in_log, start_diverged};
+use crate::guarantees::member_history::{trim, with_one_history};
 
 async fn transfer(from: &TestNode, to: &TestNode, status: u16) {
     wait_for("an answer to the transfer", RECOVERED_WITHIN, async || {
@@ -144,4 +145,23 @@ async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_
     .await;
     let read = cluster[odd].get("/api/keys/a?level=stale").await;
     assert_eq!(read.text(), WRITTEN);
+}
+
+#[tokio::test]
+async fn no_history_is_taken_from_a_diverged_member() {
+    let mut cluster = with_one_history(Cluster::builder()).await;
+    let written = cluster[0].put("/api/keys/a", WRITTEN).await;
+    let written = written.expect_number("conclave-revision");
+    trim(&cluster[0], written).await;
+    trim(&cluster[1], written).await;
+    let earlier = format!("/api/keys/a?revision={written}");
+    assert_eq!(cluster[0].get(&earlier).await.text(), WRITTEN);
+
+    cluster[2].kill();
+    damage_log(&cluster[2]);
+    start_diverged(&mut cluster[2]).await;
+    assert_eq!(cluster[2].status_number("oldest_revision").await, 1);
+    // This gets a new status of each member, so that none counts as unreachable.
+    cluster[0].get("/api/cluster").await.expect_status(200);
+    assert_problem(&cluster[0].get(&earlier).await, 410, "revision_gone");
 }

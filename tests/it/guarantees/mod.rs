@@ -15,6 +15,7 @@ mod lock_command;
 mod lock_connection_ttl;
 mod lock_faults;
 mod lock_process_trees;
+pub(crate) mod member_history;
 mod multi_master;
 mod recipes;
 mod requests_faults;
