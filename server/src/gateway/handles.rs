@@ -17,6 +17,7 @@ use crate::multi::{self, Multi, PeerContact};
 use crate::node::locks::{Hold, KeyTurn, QueuedKey};
 use crate::node::read::differences::{ComparedPage, RevisionComparison};
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
+use crate::node::read::member_history::HistoryScope;
 use crate::node::watch::CallNeeds;
 use crate::node::watch::spans::SpanStream;
 use crate::node::{
@@ -84,9 +85,18 @@ impl MultiStatusView<'_> {
 }
 
 /// Reads keys, locks and leases. The handler keeps to the names in its [`ReadNeed`](super::ReadNeed).
-pub(crate) struct DataReader(pub(super) Arc<Node>);
+pub(crate) struct DataReader(pub(super) Arc<Node>, pub(super) HistoryScope);
 
 impl DataReader {
+    /// Sets whose history is read. A later page needs no leader, but the history of the first page.
+    pub(crate) fn with_history(self, scope: HistoryScope) -> Self {
+        Self(self.0, scope)
+    }
+
+    pub(crate) fn oldest_revision(&self) -> u64 {
+        self.0.oldest_revision(self.1)
+    }
+
     pub(crate) async fn get(
         &self,
         options: &ReadOptions,
@@ -105,7 +115,7 @@ impl DataReader {
         key: &Key,
         point: HistoryPoint,
     ) -> ReadResult<Option<Arc<Record>>> {
-        self.0.get_historical(options, key, point).await
+        self.0.get_historical(self.1, options, key, point).await
     }
 
     pub(crate) async fn view_after(
@@ -113,16 +123,16 @@ impl DataReader {
         options: &ReadOptions,
         point: HistoryPoint,
     ) -> Result<(Answer<Arc<StateView>>, u64), ServiceError> {
-        self.0.view_after(options, point).await
+        self.0.view_after(self.1, options, point).await
     }
 
     pub(crate) async fn read_past<T: Send + 'static>(
         &self,
         view: Arc<StateView>,
         at: (Span, u64),
-        read: impl FnOnce(&PastKeys<'_>) -> T + Send + 'static,
+        read: impl Fn(&PastKeys<'_>) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        self.0.read_past(view, at, read).await
+        self.0.read_past(self.1, view, at, read).await
     }
 
     pub(crate) async fn compare(
@@ -130,14 +140,14 @@ impl DataReader {
         view: Arc<StateView>,
         query: RevisionComparison,
     ) -> Result<ComparedPage, ServiceError> {
-        self.0.compare(view, query).await
+        self.0.compare(self.1, view, query).await
     }
 
     pub(crate) async fn changes_at(
         &self,
         revision: u64,
     ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
-        self.0.changes_at(revision).await
+        self.0.changes_at(self.1, revision).await
     }
 
     pub(crate) async fn first_changes(
@@ -145,7 +155,7 @@ impl DataReader {
         after: u64,
         upto: u64,
     ) -> Result<Option<Arc<RingEntry>>, ServiceError> {
-        self.0.first_changes(after, upto).await
+        self.0.first_changes(self.1, after, upto).await
     }
 
     pub(crate) async fn not_deleted_between(
@@ -153,7 +163,7 @@ impl DataReader {
         keys: BTreeSet<Key>,
         revisions: (u64, u64),
     ) -> Result<BTreeSet<Key>, ServiceError> {
-        self.0.not_deleted_between(keys, revisions).await
+        self.0.not_deleted_between(self.1, keys, revisions).await
     }
 
     pub(crate) async fn versions(
@@ -162,8 +172,8 @@ impl DataReader {
         key: &Key,
         before: Option<u64>,
         limit: usize,
-    ) -> ReadResult<Option<Versions>> {
-        self.0.versions(options, key, before, limit).await
+    ) -> ReadResult<(Versions, bool)> {
+        self.0.versions(self.1, options, key, before, limit).await
     }
 
     pub(crate) async fn changes<T: Send + 'static>(
@@ -172,7 +182,7 @@ impl DataReader {
         query: ChangeQuery,
         show: fn(&ChangeSet, &Change) -> T,
     ) -> ReadResult<(Vec<T>, ScanEnd)> {
-        self.0.changes(options, query, show).await
+        self.0.changes(self.1, options, query, show).await
     }
 
     pub(crate) fn read_batch(

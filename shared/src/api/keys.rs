@@ -62,10 +62,13 @@ pub struct KeyHistory {
     /// State revision at the time of the read.
     pub revision: u64,
     pub versions: Vec<KeyVersion>,
-    /// True if older versions exist. To get them, pass the last version's revision as `before`.
+    /// True if older versions may exist. To get them, pass the last version's revision as `before`.
     pub more: bool,
     /// True if the key's full history is still kept.
     pub complete: bool,
+    /// The first revision that is kept, unless the history is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest: Option<u64>,
 }
 
 /// One change of a key.
