@@ -121,12 +121,12 @@ async fn read_despite_lag(call: &EtcdCall, step: Step) -> Result<BatchOutcome, S
     let node = call.edge.local_reader(ReadNeed::AnyData)?;
     tokio::select! {
         biased;
-        () = node.needs_logged_reads() => {}
+        () = node.until_state_is_old() => {}
         read = keys::execute(call, vec![step]) => return read,
     }
     let options = ReadOptions::level(ReadLevel::Consistent);
     let node = call.edge.reader(ReadNeed::Batch(&batch), &options).await?;
-    Ok(node.read_through_log(batch).await?)
+    Ok(node.read_at_leader(batch).await?)
 }
 
 async fn leader_reply(

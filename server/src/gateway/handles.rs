@@ -203,15 +203,12 @@ impl DataReader {
         self.0.polled_turn(waiter).await
     }
 
-    pub(crate) async fn needs_logged_reads(&self) {
-        self.0.needs_logged_reads().await;
+    pub(crate) async fn until_state_is_old(&self) {
+        self.0.until_state_is_old().await;
     }
 
-    pub(crate) async fn read_through_log(
-        &self,
-        batch: Batch,
-    ) -> Result<BatchOutcome, ServiceError> {
-        self.0.read_through_log(batch).await
+    pub(crate) async fn read_at_leader(&self, batch: Batch) -> Result<BatchOutcome, ServiceError> {
+        self.0.read_at_leader(batch).await
     }
 
     pub(crate) fn span_stream(&self) -> Result<SpanStream, ServiceError> {

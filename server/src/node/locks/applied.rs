@@ -3,6 +3,8 @@
 //! An end is final, so a state of any age can report it. A grant may have been broken since, so only
 //! a current state reports it.
 
+use std::sync::atomic::Ordering;
+
 use super::{ClaimState, RenewedClaim};
 use crate::events::EventBatch;
 use crate::node::Node;
@@ -16,18 +18,28 @@ const TAKE_BYTES: usize = 256 << 10;
 impl Node {
     /// Refreshes a tracked claim from the applied state.
     pub(super) fn look_up(&self, session: SessionId) {
-        if let Some(kept) = self.0.claims.claims.lock().get_mut(&session) {
+        if let Some(kept) = self.0.claims.claims.lock().get(&session) {
             self.refresh_claim(kept, session, None);
         }
     }
 
+    fn look_up_all_claims(&self) {
+        let sessions: Vec<_> = self.0.claims.claims.lock().keys().copied().collect();
+        for session in sessions {
+            self.look_up(session);
+        }
+    }
+
+    /// Reports the grants that were applied while the state was old, once it is current again.
+    pub(super) fn look_up_old_grants(&self) {
+        let has_old_grants = &self.0.claims.has_old_grants;
+        if self.is_state_current() && has_old_grants.swap(false, Ordering::AcqRel) {
+            self.look_up_all_claims();
+        }
+    }
+
     /// `changed` is the claim's state after a change that this node has applied.
-    fn refresh_claim(
-        &self,
-        kept: &mut RenewedClaim,
-        session: SessionId,
-        changed: Option<ClaimState>,
-    ) {
+    fn refresh_claim(&self, kept: &RenewedClaim, session: SessionId, changed: Option<ClaimState>) {
         let shown = self.read_with_age(|view| claim_state_in(view, &kept.lock, session));
 
         // The state may be newer than the change, and already show the end of a grant.
@@ -36,7 +48,9 @@ impl Node {
         }
         let is_current = shown.age.is_some_and(|age| age <= self.max_current_age());
         match changed.or(shown.value) {
-            Some(ClaimState::Holds { .. }) if !is_current => kept.has_old_grant = true,
+            Some(ClaimState::Holds { .. }) if !is_current => {
+                self.0.claims.has_old_grants.store(true, Ordering::Release);
+            }
             Some(found) => kept.note(found),
             None => {}
         }
@@ -44,7 +58,11 @@ impl Node {
 }
 
 /// Returns `None` if the state is older than the claim.
-fn claim_state_in(view: &StateView, lock: &LockName, session: SessionId) -> Option<ClaimState> {
+pub(super) fn claim_state_in(
+    view: &StateView,
+    lock: &LockName,
+    session: SessionId,
+) -> Option<ClaimState> {
     match view.state.locks().get(lock) {
         Some(lock) if lock.holder.session == session => {
             Some(ClaimState::Holds { token: lock.token })
@@ -62,12 +80,12 @@ pub(in crate::node) async fn follow_claims(node: Node) {
     loop {
         match events.take(cursor, TAKE, TAKE_BYTES).await {
             Ok(EventBatch::Changes(entries)) => {
-                let mut claims = node.0.claims.claims.lock();
+                let claims = node.0.claims.claims.lock();
                 for entry in &entries {
                     cursor = entry.revision();
                     for change in &entry.set().changes {
                         if let Change::Lock(change) = change
-                            && let Some(kept) = claims.get_mut(&change.session)
+                            && let Some(kept) = claims.get(&change.session)
                             && let Some(claim_state) = claim_state_after(change)
                         {
                             node.refresh_claim(kept, change.session, Some(claim_state));
@@ -81,10 +99,7 @@ pub(in crate::node) async fn follow_claims(node: Node) {
             }
             Ok(EventBatch::Gone { .. }) | Err(_) => {
                 cursor = events.applied();
-                let kept: Vec<_> = node.0.claims.claims.lock().keys().copied().collect();
-                for session in kept {
-                    node.look_up(session);
-                }
+                node.look_up_all_claims();
             }
         }
         runtime::yield_now().await;

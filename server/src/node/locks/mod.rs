@@ -1,24 +1,30 @@
 //! Serves lock requests: waits for grants and renews lock sessions for connected clients.
 //!
-//! A claim is a holder's or waiter's session. The queue is replicated state, and waiters watch it
-//! for changes (`applied.rs`). A node whose state is old asks the leader instead (`polling.rs`).
+//! A claim is a holder's or waiter's session. The queue is replicated state, and a waiter learns of
+//! its grant in one of two ways: from this node's state while that is current (`applied.rs`), or by
+//! asking the leader (`polling.rs`).
+//!
 //! The serving node renews the claims of its open connections in batches, through the
 //! leader. If the node dies, they expire by TTL. A partitioned node reports a claim as lost as soon
 //! as it may have expired.
 
 mod applied;
 mod hold;
+mod leader_reads;
 mod owner;
 mod polling;
+mod previous_release;
 mod queued_keys;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use conclave_shared::limits;
+use futures::FutureExt as _;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
@@ -29,6 +35,7 @@ use crate::state::{LockName, Op, Outcome, SessionId};
 pub(super) use applied::follow_claims;
 pub use hold::Hold;
 pub use owner::NamedOwner;
+pub use polling::WaiterQuestion;
 pub(super) use polling::poll_for_waiters;
 pub use queued_keys::{KeyTurn, QueuedKey};
 
@@ -39,8 +46,8 @@ const TOGETHER: Duration = Duration::from_millis(50);
 /// Pause before a failed renewal, acquisition or release is tried again.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// The local view of a claim that this node renews.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The state of a claim, as this node or the leader sees it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClaimState {
     Waiting,
     Holds {
@@ -56,6 +63,8 @@ pub(super) struct ClaimRenewer {
     claims: Mutex<BTreeMap<SessionId, RenewedClaim>>,
     numbers: AtomicU64,
     rescheduled: Notify,
+    /// This node has applied a grant while its state was too old to report it.
+    has_old_grants: AtomicBool,
     /// The claims of connections, until their releases have ended.
     holds: tokio_util::task::TaskTracker,
     /// The waiters of the etcd API. Their clients renew the leases.
@@ -74,8 +83,6 @@ struct RenewedClaim {
     /// then.
     confirmed: Instant,
     claim_state: watch::Sender<ClaimState>,
-    /// An old state of this node has shown a grant, which only the leader can confirm.
-    has_old_grant: bool,
 }
 
 /// Keeps renewing a claim. Dropping the guard stops the renewals but does not release the claim.
@@ -253,7 +260,6 @@ impl Node {
             due: confirmed + ttl / 3,
             confirmed,
             claim_state: sender,
-            has_old_grant: false,
         };
         keeper.claims.lock().insert(session, kept);
         // Catch up on changes applied before the insert; `follow_claims` handles later ones.
@@ -299,7 +305,7 @@ pub(super) async fn keep_claims(node: Node) {
         for batch in due.chunks(limits::CLAIMS_PER_RENEWAL) {
             // Detached, so that a slow renewal does not delay the others. The write timeout bounds
             // it.
-            runtime::detach(renew(node.clone(), batch.to_vec()));
+            runtime::detach(renew(node.clone(), batch.to_vec()).map(drop));
         }
         let wait = next.clamp(TOGETHER, IDLE);
         let (Ok(()) | Err(runtime::Elapsed)) =
@@ -308,6 +314,13 @@ pub(super) async fn keep_claims(node: Node) {
 }
 
 impl ClaimRenewer {
+    /// As [`RenewedClaim::note`], if this node still renews the claim.
+    fn note(&self, session: SessionId, found: ClaimState) {
+        if let Some(kept) = self.claims.lock().get(&session) {
+            kept.note(found);
+        }
+    }
+
     /// Returns the claims due for renewal, and the time until the next renewal or possible expiry.
     fn take_due(&self) -> (Vec<(LockName, SessionId)>, Duration) {
         let now = clock::now();
@@ -364,7 +377,8 @@ impl ClaimRenewer {
     }
 }
 
-async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
+/// Returns whether the renewal was committed. The claims that had ended are then marked as lost.
+async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) -> bool {
     let claims = batch.clone();
     match node.write_renewals(Op::KeepClaims { claims }).await {
         Ok((
@@ -373,14 +387,19 @@ async fn renew(node: Node, batch: Vec<(LockName, SessionId)>) {
                 ..
             },
             began,
-        )) => node.0.claims.confirm(&batch, &lost, began),
+        )) => {
+            node.0.claims.confirm(&batch, &lost, began);
+            true
+        }
         Ok((answer, _)) => {
             tracing::error!(outcome = ?answer.value, "unexpected outcome of a lock renewal");
+            false
         }
         // A claim counts as lost if no renewal succeeds within its TTL.
         Err(error) => {
             tracing::debug!(%error, "lock sessions were not renewed: {error}");
             node.0.claims.retry(&batch);
+            false
         }
     }
 }
@@ -401,7 +420,6 @@ mod tests {
             due: now + left + IDLE,
             confirmed: now + left - ttl,
             claim_state,
-            has_old_grant: false,
         };
         keeper.claims.lock().insert(SessionId(7), kept);
         cursor

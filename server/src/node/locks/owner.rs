@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::consensus::Leader;
 use crate::node::{Answer, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
-use crate::raft::timeouts::Timeouts;
 use crate::state::{LockName, Rejection, SessionId, StateView};
 
 /// A session, and the owner that a request names for it.
@@ -83,11 +82,8 @@ impl Node {
         leader: Leader,
         named: &NamedOwner,
     ) -> Result<Option<Answer<Rejection>>, ServiceError> {
-        let unreachable = |why: String| self.no_leader(&format!("`{}`: {why}", leader.name));
-        let limit = Timeouts::forwarded_read(&self.0.options.raft) + self.timeouts().allowance;
         let request = PeerRequest::CheckOwner(named.clone());
-        let reply = self.forward_read(leader.id, request, limit).await;
-        match reply.map_err(|error| unreachable(error.to_string()))?? {
+        match self.forward_lock_read(&leader, request).await? {
             PeerReply::OwnerChecked(refusal) => Ok(refusal),
             _ => Err(ServiceError::Internal(
                 "unexpected reply to the check of an owner".to_owned(),

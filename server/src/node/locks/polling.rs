@@ -1,35 +1,48 @@
-//! Polls the leader for the waiters of a node whose own state is old. Otherwise a waiter would get
+//! Asks the leader about the waiters of a node whose own state is old. Otherwise a waiter would get
 //! a lock, never learn of it, and block the queue on all nodes.
 //!
-//! Each question is a log entry that every version of the leader accepts. Locks are granted in order,
-//! so a round asks only for this node's oldest waiter of each lock. A current node asks nothing.
+//! The leader answers from its state as it is, outside the log. An end is final, so a state of any
+//! age can report it. A grant may have ended since, so it is reported only after a commit.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
+use conclave_shared::limits;
 use futures::future::{join, join_all};
+use serde::{Deserialize, Serialize};
 
-use super::{ClaimRenewer, ClaimState};
-use crate::node::{Node, ServiceError};
+use super::applied::claim_state_in;
+use super::queued_keys::key_states_in;
+use super::{ClaimRenewer, ClaimState, QueuedKey, renew};
+use crate::node::consensus::Leader;
+use crate::node::{Node, PeerReply, PeerRequest, ServiceError};
 use crate::runtime::{self, clock};
-use crate::state::{Batch, BatchOutcome, LockName, Op, Outcome, Rejection, SessionId};
+use crate::state::{LockName, SessionId, StateView};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Every third round also checks that the later waiters are still queued.
-const ROUNDS_PER_FULL_CHECK: usize = 3;
-/// Maximum number of native locks that a round asks for. More locks take turns.
-const LOCKS_PER_ROUND: usize = 128;
-/// Interval at which a waiting read checks the age of this node's state.
-const AGE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// One renewal can confirm all grants of an answer. Even the longest keys fit a frame.
+const WAITERS_PER_QUESTION: usize = limits::CLAIMS_PER_RENEWAL;
 
-/// The waiters that a round asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PollScope {
-    /// Only those whose grant this node has applied while its state was old.
-    OldGrants,
-    /// The oldest of each lock.
-    Oldest,
-    All,
+type ClaimId = (LockName, SessionId);
+
+/// Asks for the state of each of these claims or keys.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum WaiterQuestion {
+    Claims(Vec<(LockName, SessionId)>),
+    Keys(Vec<QueuedKey>),
+}
+
+impl WaiterQuestion {
+    /// A state that is older than a waiter reports it as waiting, which is never news.
+    fn answer(&self, view: &StateView) -> Vec<ClaimState> {
+        match self {
+            Self::Claims(claims) => claims
+                .iter()
+                .map(|(lock, session)| claim_state_in(view, lock, *session))
+                .map(|state| state.unwrap_or(ClaimState::Waiting))
+                .collect(),
+            Self::Keys(keys) => key_states_in(&view.state, keys),
+        }
+    }
 }
 
 /// Runs until it is dropped. A round begins only after the previous one, so that questions do not
@@ -39,160 +52,114 @@ pub(in crate::node) async fn poll_for_waiters(node: Node) {
     for round in 0_usize.. {
         runtime::sleep(pause).await;
         let began = clock::now();
-        let scope = if node.is_state_current() {
-            PollScope::OldGrants
-        } else if round.is_multiple_of(ROUNDS_PER_FULL_CHECK) {
-            PollScope::All
-        } else {
-            PollScope::Oldest
-        };
-        join(node.poll_claims(scope, round), node.poll_queued_keys(scope)).await;
+        node.look_up_old_grants();
+        if node.needs_leaders_state() {
+            node.poll_leader(round).await;
+        }
         pause = POLL_INTERVAL.saturating_sub(clock::since(began));
     }
 }
 
 impl ClaimRenewer {
-    /// Brings renewals forward, because their answers name the claims that have ended.
-    fn check_for_losses(&self, scope: PollScope) {
-        if scope == PollScope::OldGrants {
-            return;
-        }
-        let now = clock::now();
-        for kept in self.claims.lock().values_mut() {
-            if scope == PollScope::All || kept.state() != ClaimState::Waiting {
-                kept.due = kept.due.min(now);
-            }
-        }
-        self.rescheduled.notify_one();
+    /// Returns the waiters, and also the holders, because a lock can be broken.
+    fn open_claims(&self) -> Vec<ClaimId> {
+        let claims = self.claims.lock();
+        claims
+            .iter()
+            .filter(|(_, kept)| kept.state() != ClaimState::Lost)
+            .map(|(session, kept)| (kept.lock.clone(), *session))
+            .collect()
     }
 
-    /// Returns the waiters that a round asks for, at most one of each lock.
-    fn oldest_waiters(&self, scope: PollScope, round: usize) -> Vec<(LockName, SessionId)> {
-        let (mut locks, mut oldest) = (BTreeSet::new(), Vec::new());
-        // A session id is a log index, so the claims are in the order of their queues.
-        for (session, kept) in self.claims.lock().iter() {
-            let is_in_scope = scope != PollScope::OldGrants || kept.has_old_grant;
-            if is_in_scope && kept.state() == ClaimState::Waiting && locks.insert(kept.lock.clone())
-            {
-                oldest.push((kept.lock.clone(), *session));
+    /// Records the ends in an answer, and returns the grants that are new.
+    fn note_ends(&self, asked: &[ClaimId], states: Vec<ClaimState>) -> Vec<(ClaimId, ClaimState)> {
+        let (claims, mut grants) = (self.claims.lock(), Vec::new());
+        for (claim, found) in asked.iter().zip(states) {
+            let Some(kept) = claims.get(&claim.1) else {
+                continue;
+            };
+            match found {
+                ClaimState::Lost => kept.note(found),
+                ClaimState::Holds { .. } if kept.state() == ClaimState::Waiting => {
+                    grants.push((claim.clone(), found));
+                }
+                ClaimState::Holds { .. } | ClaimState::Waiting => {}
             }
         }
-        let turns = oldest.len().div_ceil(LOCKS_PER_ROUND).max(1);
-        let this_turn = oldest.into_iter().skip(round % turns * LOCKS_PER_ROUND);
-        this_turn.take(LOCKS_PER_ROUND).collect()
+        grants
     }
 }
 
 impl Node {
-    async fn poll_claims(&self, scope: PollScope, round: usize) {
-        self.0.claims.check_for_losses(scope);
-        let waiters = self.0.claims.oldest_waiters(scope, round).into_iter();
-        join_all(waiters.map(|(lock, session)| self.poll_claim(lock, session))).await;
-    }
-
-    async fn poll_claim(&self, lock: LockName, session: SessionId) {
-        let renewed = self.write_renewals(Op::RenewLock { lock, session }).await;
-        let found = match renewed.map(|(answer, _began)| answer.value) {
-            Ok(Outcome::LockGranted { token, .. }) => ClaimState::Holds { token },
-            Ok(Outcome::Rejected(Rejection::LockLost { .. })) => ClaimState::Lost,
-            Ok(_) => return,
-            Err(error) => {
-                return tracing::debug!(%error, "a waiter's turn was not checked: {error}");
-            }
+    async fn poll_leader(&self, round: usize) {
+        let facts = self.facts();
+        let Some(leader) = &facts.leader else {
+            return;
         };
-        if let Some(kept) = self.0.claims.claims.lock().get(&session) {
-            kept.note(found);
+        if self.needs_logged_questions(leader) {
+            return self.poll_through_log(round).await;
+        }
+        let claims = self.0.claims.open_claims();
+        let claims = claims.chunks(WAITERS_PER_QUESTION);
+        let keys = self.0.claims.queued_keys.all();
+        let keys = keys.chunks(WAITERS_PER_QUESTION);
+        join(
+            join_all(claims.map(|claims| self.poll_claims(leader, claims))),
+            join_all(keys.map(|keys| self.poll_keys(leader, keys))),
+        )
+        .await;
+    }
+
+    async fn poll_claims(&self, leader: &Leader, claims: &[ClaimId]) {
+        let question = WaiterQuestion::Claims(claims.to_vec());
+        let states = self.ask_about_waiters(leader, question).await;
+        let grants = self.0.claims.note_ends(claims, states);
+        if grants.is_empty() {
+            return;
+        }
+
+        // The answer may be old, or come from a leader that has a successor. A holder keeps its token
+        // until its claim ends, and the renewal marks the claims that have ended.
+        let granted = grants.iter().map(|(claim, _)| claim.clone()).collect();
+        if !renew(self.clone(), granted).await {
+            return;
+        }
+        for ((_, session), grant) in grants {
+            self.0.claims.note(session, grant);
         }
     }
 
-    /// Completes once this node's state is old, and [`Self::read_through_log`] can replace it.
-    /// Cancel safe.
-    pub async fn needs_logged_reads(&self) {
-        while self.is_state_current() {
-            runtime::sleep(AGE_CHECK_INTERVAL).await;
+    /// Returns the state of each waiter, or nothing if the leader does not answer. The next round
+    /// asks again.
+    pub(super) async fn ask_about_waiters(
+        &self,
+        leader: &Leader,
+        question: WaiterQuestion,
+    ) -> Vec<ClaimState> {
+        let reply = if leader.id == self.0.consensus.id() {
+            self.answer_about_waiters(question).await
+        } else {
+            let request = PeerRequest::CheckWaiters(question);
+            self.forward_lock_read(leader, request).await
+        };
+        match reply {
+            Ok(PeerReply::Waiters(states)) => return states,
+            Ok(_) => tracing::error!("unexpected reply to a question about waiters"),
+            Err(error) => tracing::debug!(%error, "a waiter's turn was not checked: {error}"),
         }
+        Vec::new()
     }
 
-    /// Runs a batch that only reads as a log entry. The result is consistent, and does not wait for
-    /// this node's state.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::write`]; `InvalidArgument` if the batch writes or passes a limit. Cancel safe.
-    pub async fn read_through_log(&self, batch: Batch) -> Result<BatchOutcome, ServiceError> {
-        if batch.may_write() {
-            let reason = "a read must not put or delete".to_owned();
-            return Err(ServiceError::InvalidArgument(reason));
-        }
-        // As a renewal, the read is safe to repeat when the leader changes.
-        let (answer, _began) = self.write_renewals(Op::Batch(batch)).await?;
-        match answer.value {
-            // A replayed outcome has no results.
-            Outcome::Batch(_) if answer.meta.replayed => {
-                Err(self.no_leader("the leader's answer was lost"))
-            }
-            Outcome::Batch(outcome) => Ok(outcome),
-            Outcome::Rejected(Rejection::BatchTooLarge(limit)) => {
-                Err(ServiceError::InvalidArgument(limit.to_string()))
-            }
-            other => Err(ServiceError::Internal(format!(
-                "unexpected outcome of a read: {other:?}"
-            ))),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::sync::watch;
-
-    use super::super::RenewedClaim;
-    use super::*;
-
-    /// Returns 1,000 waiters with the sessions 0 to 999, spread over some locks.
-    fn waiters(locks: u64) -> ClaimRenewer {
-        let keeper = ClaimRenewer::default();
-        for number in 0..1_000 {
-            let kept = RenewedClaim {
-                number,
-                lock: LockName::try_from(format!("lock{}", number % locks).as_str()).unwrap(),
-                ttl: Duration::from_secs(10),
-                due: clock::now(),
-                confirmed: clock::now(),
-                claim_state: watch::Sender::new(ClaimState::Waiting),
-                has_old_grant: false,
-            };
-            keeper.claims.lock().insert(SessionId(number), kept);
-        }
-        keeper
-    }
-
-    fn polled(keeper: &ClaimRenewer, scope: PollScope, round: usize) -> Vec<u64> {
-        let oldest = keeper.oldest_waiters(scope, round);
-        oldest.into_iter().map(|(_, session)| session.0).collect()
-    }
-
-    #[test]
-    fn a_round_asks_only_for_the_oldest_waiter_of_each_lock() {
-        let keeper = waiters(2);
-        keeper.claims.lock()[&SessionId(0)].note(ClaimState::Lost);
-        assert_eq!(polled(&keeper, PollScope::All, 5), [1, 2]);
-    }
-
-    #[test]
-    fn a_current_node_asks_only_for_a_grant_that_an_old_state_has_shown() {
-        let keeper = waiters(2);
-        assert!(polled(&keeper, PollScope::OldGrants, 0).is_empty());
-        let mut claims = keeper.claims.lock();
-        claims.get_mut(&SessionId(1)).unwrap().has_old_grant = true;
-        drop(claims);
-        assert_eq!(polled(&keeper, PollScope::OldGrants, 0), [1]);
-    }
-
-    #[test]
-    fn more_locks_than_a_round_asks_for_take_turns() {
-        let keeper = waiters(1_000);
-        let rounds = (0..8).flat_map(|round| polled(&keeper, PollScope::Oldest, round));
-        assert!(rounds.eq(0..1_000));
+    /// Answers from this node's state, whatever its age and role.
+    pub(in crate::node) async fn answer_about_waiters(
+        &self,
+        question: WaiterQuestion,
+    ) -> Result<PeerReply, ServiceError> {
+        // A queue can have many keys, so neither applying nor a heartbeat may wait for this.
+        let view = self.0.consensus.published().read(StateView::clone);
+        let states = runtime::blocking(move || question.answer(&view)).await;
+        states
+            .map(PeerReply::Waiters)
+            .map_err(|error| ServiceError::Internal(error.to_string()))
     }
 }

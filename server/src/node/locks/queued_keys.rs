@@ -1,5 +1,7 @@
 //! The waiters whose queue is a span of keys, as in the etcd API: the oldest key is first.
-//! While this node's state is old, `polling.rs` asks the leader for them, many in one log entry.
+//! While this node's state is old, `polling.rs` asks the leader about them.
+//!
+//! Only its client renews a waiter's lease. So a log entry that only reads confirms a grant.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,17 +9,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use futures::future::join_all;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use super::polling::PollScope;
+use super::{ClaimState, WaiterQuestion};
+use crate::node::consensus::Leader;
 use crate::node::{Node, ServiceError};
-use crate::state::{Batch, Comparison, Operand, Relation, Span, Step, StepResult};
+use crate::state::{Batch, Comparison, Operand, Relation, Span, State, Step, StepResult};
 
-/// Waiters in one log entry. Each needs up to two steps, and a batch of 128 steps is not long.
+/// Waiters in one log entry. Each needs two steps, and a batch of 128 steps is not long.
 const KEYS_PER_BATCH: usize = 64;
 
 /// A waiter's key, whose put is committed.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct QueuedKey {
     pub queue: Span,
     pub key: Bytes,
@@ -32,7 +36,7 @@ pub enum KeyTurn {
 }
 
 /// The create revision of a waiter's key, and a number, because calls with one lease share a key.
-type WaiterId = (u64, u64);
+pub(super) type WaiterId = (u64, u64);
 
 /// This node's waiters, oldest first.
 #[derive(Debug, Default)]
@@ -50,18 +54,9 @@ impl Drop for QueuedKeyGuard<'_> {
     }
 }
 
-/// What a round asks for one waiter.
-#[derive(Debug)]
-struct KeyQuestion {
-    id: WaiterId,
-    waiter: QueuedKey,
-    /// No other waiter of this node is ahead in the queue.
-    may_be_first: bool,
-}
-
-impl KeyQuestion {
+impl QueuedKey {
     /// Returns the conditions that the key still exists, and that no key of the queue is older.
-    fn steps(&self) -> impl Iterator<Item = Step> {
+    fn steps(&self) -> [Step; 2] {
         let condition = |span, relation, revision| Step::If {
             comparisons: vec![Comparison {
                 span,
@@ -71,30 +66,45 @@ impl KeyQuestion {
             then: 0,
             or_else: 0,
         };
-        let created = self.waiter.create_revision.cast_signed();
-        let exists = condition(Span::Key(self.waiter.key.clone()), Relation::Equal, created);
-        let is_first = self
-            .may_be_first
-            .then(|| condition(self.waiter.queue.clone(), Relation::Greater, created - 1));
-        std::iter::once(exists).chain(is_first)
+        let created = self.create_revision.cast_signed();
+        [
+            condition(Span::Key(self.key.clone()), Relation::Equal, created),
+            condition(self.queue.clone(), Relation::Greater, created - 1),
+        ]
     }
 }
 
+/// Returns the state of each key. The first of a queue holds it, with its create revision as the token.
+pub(super) fn key_states_in(state: &State, keys: &[QueuedKey]) -> Vec<ClaimState> {
+    let (mut oldest, mut states) = (BTreeMap::new(), Vec::new());
+    for waiter in keys {
+        let token = waiter.create_revision;
+        let oldest_in_queue = *oldest.entry(waiter.queue.start()).or_insert_with(|| {
+            let queue = state.span(&waiter.queue);
+            queue.map(|(_, record)| record.create_revision).min()
+        });
+        let record = state.get(&waiter.key);
+        states.push(if state.revision() < token {
+            // The state is older than the key.
+            ClaimState::Waiting
+        } else if record.is_none_or(|it| it.create_revision != token) {
+            ClaimState::Lost
+        } else if oldest_in_queue == Some(token) {
+            ClaimState::Holds { token }
+        } else {
+            ClaimState::Waiting
+        });
+    }
+    states
+}
+
 impl QueuedKeys {
-    fn questions(&self, scope: PollScope) -> Vec<KeyQuestion> {
-        let (mut oldest, mut questions) = (BTreeMap::new(), Vec::new());
-        for (id, (waiter, _)) in self.waiters.lock().iter() {
-            let queue = waiter.queue.start().clone();
-            let may_be_first = *oldest.entry(queue).or_insert(id.0) == id.0;
-            if may_be_first || scope == PollScope::All {
-                questions.push(KeyQuestion {
-                    id: *id,
-                    waiter: waiter.clone(),
-                    may_be_first,
-                });
-            }
-        }
-        questions
+    pub(super) fn all(&self) -> Vec<(WaiterId, QueuedKey)> {
+        let waiters = self.waiters.lock();
+        waiters
+            .iter()
+            .map(|(id, (key, _))| (*id, key.clone()))
+            .collect()
     }
 
     fn end_wait(&self, id: WaiterId, turn: KeyTurn) {
@@ -118,70 +128,55 @@ impl Node {
         turn.await.unwrap_or(KeyTurn::Gone)
     }
 
-    pub(super) async fn poll_queued_keys(&self, scope: PollScope) {
-        if scope == PollScope::OldGrants {
-            return;
+    pub(super) async fn poll_keys(&self, leader: &Leader, waiters: &[(WaiterId, QueuedKey)]) {
+        let question = WaiterQuestion::Keys(waiters.iter().map(|(_, key)| key.clone()).collect());
+        let states = self.ask_about_waiters(leader, question).await;
+        let mut granted = Vec::new();
+        for ((id, key), state) in waiters.iter().zip(states) {
+            match state {
+                ClaimState::Waiting => {}
+                ClaimState::Holds { .. } => granted.push((*id, key.clone())),
+                ClaimState::Lost => self.0.claims.queued_keys.end_wait(*id, KeyTurn::Gone),
+            }
         }
-        let questions = self.0.claims.queued_keys.questions(scope);
-        let batches = questions.chunks(KEYS_PER_BATCH);
-        join_all(batches.map(|batch| self.poll_key_batch(batch))).await;
+        self.confirm_keys(&granted).await;
     }
 
-    async fn poll_key_batch(&self, questions: &[KeyQuestion]) {
-        match self.ask_for_keys(questions).await {
+    /// Ends the waits of those keys that a committed entry shows to be first or gone.
+    pub(super) async fn confirm_keys(&self, waiters: &[(WaiterId, QueuedKey)]) {
+        let batches = waiters.chunks(KEYS_PER_BATCH);
+        join_all(batches.map(|batch| self.confirm_key_batch(batch))).await;
+    }
+
+    async fn confirm_key_batch(&self, waiters: &[(WaiterId, QueuedKey)]) {
+        match self.commit_key_checks(waiters).await {
             Ok(()) => {}
             // The queues together have more keys than one log entry may look at.
-            Err(ServiceError::InvalidArgument(_)) if questions.len() > 1 => {
-                join_all(questions.chunks(1).map(|one| self.ask_for_keys(one))).await;
+            Err(ServiceError::InvalidArgument(_)) if waiters.len() > 1 => {
+                join_all(waiters.chunks(1).map(|one| self.commit_key_checks(one))).await;
             }
             Err(error) => tracing::debug!(%error, "a waiter's turn was not checked: {error}"),
         }
     }
 
-    async fn ask_for_keys(&self, questions: &[KeyQuestion]) -> Result<(), ServiceError> {
-        let batch = Batch::new(questions.iter().flat_map(KeyQuestion::steps).collect());
+    async fn commit_key_checks(
+        &self,
+        waiters: &[(WaiterId, QueuedKey)],
+    ) -> Result<(), ServiceError> {
+        let batch = Batch::new(waiters.iter().flat_map(|(_, key)| key.steps()).collect());
         let batch = batch.map_err(|error| ServiceError::Internal(error.to_string()))?;
         let outcome = self.read_through_log(batch).await?;
         let (keys, revision) = (&self.0.claims.queued_keys, outcome.revision);
         let mut results = outcome.results.iter();
         let mut next_holds = || results.next() == Some(&StepResult::If { succeeded: true });
-        for question in questions {
-            let exists = next_holds();
-            let is_first = question.may_be_first && next_holds();
+        for (id, _) in waiters {
+            let (exists, is_first) = (next_holds(), next_holds());
             if !exists {
-                keys.end_wait(question.id, KeyTurn::Gone);
+                keys.end_wait(*id, KeyTurn::Gone);
             } else if is_first {
-                keys.end_wait(question.id, KeyTurn::First { revision });
+                keys.end_wait(*id, KeyTurn::First { revision });
             }
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_round_asks_for_the_oldest_key_of_each_queue_with_all_its_calls() {
-        let keys = QueuedKeys::default();
-        for (number, (name, create_revision)) in (0..).zip([("a", 5), ("a", 6), ("b", 7), ("a", 5)])
-        {
-            let waiter = QueuedKey {
-                queue: Span::Range {
-                    start: format!("{name}/").into(),
-                    end: Some(format!("{name}0").into()),
-                },
-                key: format!("{name}/{create_revision}").into(),
-                create_revision,
-            };
-            let waiter = (waiter, oneshot::channel().0);
-            keys.waiters
-                .lock()
-                .insert((create_revision, number), waiter);
-        }
-        let asked = |scope| Vec::from_iter(keys.questions(scope).iter().map(|it| it.id.1));
-        assert_eq!(asked(PollScope::Oldest), [0, 3, 2]);
-        assert_eq!(asked(PollScope::All), [0, 3, 1, 2]);
     }
 }

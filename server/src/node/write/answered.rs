@@ -32,11 +32,11 @@ impl AnsweredWrites {
     }
 }
 
-/// Returns whether a read could miss the effect of `op`. A lagging node polls for its waiters with
-/// batches that only read, and no reader should wait for those.
+/// Returns whether a read could miss the effect of `op`. A lagging node confirms its waiters'
+/// grants with batches that only read, and no reader should wait for those.
 pub(super) fn concerns_readers(op: &Op) -> bool {
-    let is_poll = matches!(op, Op::Batch(batch) if !batch.may_write());
-    !is_poll && !op.is_renewal()
+    let only_reads = matches!(op, Op::Batch(batch) if !batch.may_write());
+    !only_reads && !op.is_renewal()
 }
 
 impl Node {
