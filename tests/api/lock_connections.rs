@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use conclave_tests::api::locks::{SOON, connect, connection};
 use conclave_tests::api::locks::{is_free, waiting};
+use conclave_tests::http::assert_problem;
 use conclave_tests::sse::{EventStream, SseItem, SseResponse};
 use conclave_tests::{Cluster, Request, wait_for};
+use futures::future::join_all;
 
 use crate::locks::{again, queue};
 
@@ -146,4 +148,24 @@ async fn a_claim_through_a_follower_is_granted_once() {
             other => panic!("{other:?}"),
         }
     }
+}
+
+#[tokio::test]
+async fn a_connection_is_refused_with_the_name_of_the_full_queue() {
+    let cluster = Cluster::start().await;
+    let node = &cluster[cluster.leader().await];
+    let claim = Request::post("/api/locks/job", r#"{"ttl_ms": 600000, "wait_ms": 1}"#);
+    node.send(&claim).await.expect_status(200);
+    for _ in 0..20 {
+        for waiter in join_all((0..50).map(|_| node.send(&claim))).await {
+            waiter.expect_status(423);
+        }
+    }
+
+    // As curl asks. A request for an event stream gets 200 if the answer takes a second.
+    let request = Request::get("/api/locks/job").header("Accept", "*/*");
+    let refused = node.send(&request).await;
+    assert_problem(&refused, 429, "overloaded");
+    let detail = "1000 clients are already waiting for the lock `job`";
+    assert_eq!(refused.json()["detail"], detail);
 }

@@ -14,7 +14,7 @@ use conclave_shared::{ClusterStatus, MemberAddress, NodeStatus, ReadLevel};
 
 use crate::events::{PastKeys, RingEntry};
 use crate::multi::{self, Multi, PeerContact};
-use crate::node::locks::{Hold, KeyTurn, QueuedKey};
+use crate::node::locks::{Hold, HoldError, KeyTurn, QueuedKey};
 use crate::node::read::differences::{ComparedPage, RevisionComparison};
 use crate::node::read::history::{ChangeQuery, HistoryPoint, ScanEnd, Versions};
 use crate::node::read::member_history::HistoryScope;
@@ -252,11 +252,11 @@ pub(crate) struct LockAccess {
 }
 
 impl LockAccess {
-    pub(crate) async fn hold(self, owner: Arc<str>) -> Result<Hold, ServiceError> {
+    pub(crate) async fn hold(self, owner: Arc<str>) -> Result<Hold, HoldError> {
         self.node.hold(self.lock, owner).await
     }
 
-    pub(crate) async fn hold_once_led(self, owner: Arc<str>) -> Result<Hold, ServiceError> {
+    pub(crate) async fn hold_once_led(self, owner: Arc<str>) -> Result<Hold, HoldError> {
         self.node.hold_once_led(self.lock, owner).await
     }
 }

@@ -16,13 +16,13 @@ use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
-use crate::http::sse;
 use crate::http::waiting::WaitPolicy;
+use crate::http::{render, sse};
 use crate::node::ServiceError;
-use crate::node::locks::{ClaimState, Hold};
+use crate::node::locks::{ClaimState, Hold, HoldError};
 use crate::serving::browser::cross_site;
 use crate::serving::{ConnectionFlags, Edge};
-use crate::state::{HolderInfo, LockName, Outcome};
+use crate::state::{HolderInfo, Key, LockName, Outcome};
 
 /// How long bytes to the holder of a lock may stay unacknowledged.
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,13 +72,19 @@ async fn open(
     let (draining, hold) = match patience {
         WaitPolicy::Short => {
             let lock = edge.lock(&name, patience.limit(&edge)).await?;
-            (edge.draining(), lock.hold(owner).await?)
+            (edge.draining(), lock.hold(owner).await)
         }
         WaitPolicy::Long => {
             let lock = edge.lock_once_led(&name).await?;
-            (edge.draining(), lock.hold_once_led(owner).await?)
+            (edge.draining(), lock.hold_once_led(owner).await)
         }
     };
+    let hold = hold.map_err(|error| match error {
+        HoldError::Service(error) => Failure::from(error),
+        HoldError::Rejected(answer) => {
+            render::rejected(&Key::bound(name.as_bytes()), answer.value, answer.meta)
+        }
+    })?;
     let (events, mut queue) = mpsc::channel(QUEUED_EVENTS);
     let connection = HoldConnection {
         edge: edge.clone(),

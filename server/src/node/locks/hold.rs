@@ -9,9 +9,9 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use tracing::{Instrument as _, Span};
 
 use super::{AGAIN, ClaimState, RenewalGuard};
-use crate::node::{Node, ServiceError, WriteRequest};
+use crate::node::{Answer, Node, ServiceError, WriteRequest};
 use crate::runtime::{self, clock};
-use crate::state::{LockName, Op, Outcome, Release, RequestId, SessionId};
+use crate::state::{LockName, Op, Outcome, Rejection, Release, RequestId, SessionId};
 
 /// TTL of a claim that lives as long as its connection, milliseconds.
 const CONNECTION_TTL_MS: u64 = 10_000;
@@ -23,14 +23,28 @@ enum NoLeaderPolicy {
     TryAgain,
 }
 
+/// Why a connection has no claim.
+#[derive(Debug)]
+pub enum HoldError {
+    Service(ServiceError),
+    /// The log has refused the claim, as it does when the queue is full.
+    Rejected(Box<Answer<Rejection>>),
+}
+
+impl From<ServiceError> for HoldError {
+    fn from(error: ServiceError) -> Self {
+        Self::Service(error)
+    }
+}
+
 impl Node {
     /// Acquires a lock or joins its queue. The claim lasts until the returned `Hold` is dropped.
     /// Dropping the future also releases the claim.
     ///
     /// # Errors
     ///
-    /// As [`Self::write`], and `Overloaded` when the queue is full.
-    pub async fn hold(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, ServiceError> {
+    /// As [`Self::write`], and the log's rejection.
+    pub async fn hold(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, HoldError> {
         self.claim(lock, owner, NoLeaderPolicy::Fail).await
     }
 
@@ -40,11 +54,7 @@ impl Node {
     /// # Errors
     ///
     /// As [`Self::hold`], but neither `NoLeader` nor `OutcomeUnknown`.
-    pub async fn hold_once_led(
-        &self,
-        lock: LockName,
-        owner: Arc<str>,
-    ) -> Result<Hold, ServiceError> {
+    pub async fn hold_once_led(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, HoldError> {
         self.claim(lock, owner, NoLeaderPolicy::TryAgain).await
     }
 
@@ -59,7 +69,7 @@ impl Node {
         lock: LockName,
         owner: Arc<str>,
         without_leader: NoLeaderPolicy,
-    ) -> Result<Hold, ServiceError> {
+    ) -> Result<Hold, HoldError> {
         let (claimed, hold) = oneshot::channel();
         let (node, mut span) = (self.clone(), Span::current());
         let tracked = self.0.claims.holds.token();
@@ -77,11 +87,12 @@ impl Node {
                         id = node.new_request_id();
                         continue;
                     }
-                    Err(error) => error,
+                    Err(HoldError::Service(error)) => error,
+                    Err(rejected) => break Err(rejected),
                 };
                 let is_over = without_leader == NoLeaderPolicy::Fail || claimed.is_closed();
                 if is_over || !may_pass(&error) {
-                    break Err(error);
+                    break Err(error.into());
                 }
                 tracing::debug!(%error, "retrying to acquire lock `{lock}`: {error}");
                 runtime::sleep(AGAIN).await;
@@ -92,7 +103,8 @@ impl Node {
             Ok(hold) => hold,
             Err(oneshot::error::RecvError { .. }) => Err(ServiceError::Internal(
                 "the task that acquires the lock was cancelled".to_owned(),
-            )),
+            )
+            .into()),
         }
     }
 
@@ -103,7 +115,7 @@ impl Node {
         lock: &LockName,
         owner: &Arc<str>,
         id: &RequestId,
-    ) -> Result<Option<Hold>, ServiceError> {
+    ) -> Result<Option<Hold>, HoldError> {
         let mut began = clock::now();
         let op = Op::AcquireLock {
             lock: lock.clone(),
@@ -127,17 +139,22 @@ impl Node {
                 return Ok(None);
             }
         }
-        let outcome = answer.value;
+        let Answer {
+            value: outcome,
+            meta,
+        } = answer;
         let (session, claim_state) = match &outcome {
             Outcome::LockGranted { session, token, .. } => {
                 (*session, ClaimState::Holds { token: *token })
             }
             Outcome::LockQueued { session, .. } => (*session, ClaimState::Waiting),
-            Outcome::Rejected(_) => return Err(ServiceError::Overloaded),
+            Outcome::Rejected(rejection) => {
+                let value = rejection.clone();
+                return Err(HoldError::Rejected(Box::new(Answer { value, meta })));
+            }
             other => {
-                return Err(ServiceError::Internal(format!(
-                    "unexpected outcome of a lock request: {other:?}"
-                )));
+                let reason = format!("unexpected outcome of a lock request: {other:?}");
+                return Err(ServiceError::Internal(reason).into());
             }
         };
         let ttl = Duration::from_millis(CONNECTION_TTL_MS);

@@ -33,7 +33,7 @@ use crate::runtime::{self, clock};
 use crate::state::{LockName, Op, Outcome, SessionId};
 
 pub(super) use applied::follow_claims;
-pub use hold::Hold;
+pub use hold::{Hold, HoldError};
 pub use owner::NamedOwner;
 pub use polling::WaiterQuestion;
 pub(super) use polling::poll_for_waiters;
