@@ -1,9 +1,10 @@
 //! Raft between two versions, with each as the leader: transfers, changes of the voters, snapshots,
-//! and reads. `cargo xtask rolling COMMIT` provides the earlier server.
+//! reads and waiters. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use conclave_tests::api::locks::{SOON, connect, connection, hold};
 use conclave_tests::campaign::{Campaign, Clocks, pause_leaders};
 use conclave_tests::cluster::{Builder, RECOVERED_WITHIN};
 use conclave_tests::linearizability::{self, SearchLimits};
@@ -128,6 +129,28 @@ async fn consistent_reads_return_the_last_write_in_every_mix_of_versions() {
             cluster.links().heal();
         }
         cluster.assert_converged().await;
+    }
+}
+
+#[tokio::test]
+async fn a_waiter_on_a_lagging_node_gets_its_grant_under_a_leader_of_the_other_version() {
+    let Some(earlier) = settings::earlier_binary() else {
+        return left_out("cargo xtask rolling");
+    };
+    for (first, others) in [(Some(&*earlier), None), (None, Some(&*earlier))] {
+        let cluster = start(Cluster::builder().links(), first, others).await;
+        transfer(&cluster, 0).await;
+        let holder = hold(&cluster[0], "job").await;
+        let mut waiter = connect(&cluster[1], &connection("job")).await;
+        waiter.expect("not_granted", SOON).await;
+
+        // Heartbeats pass this link, but no entry from the large one on.
+        cluster.links().largest_request(0, 1, 4_000);
+        let large = "x".repeat(400_000);
+        let written = cluster[0].put("/api/keys/large", &large).await;
+        written.expect_status(201);
+        drop(holder);
+        waiter.expect("granted", RECOVERED_WITHIN).await;
     }
 }
 
