@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rustls::RootCertStore;
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
+use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls_pki_types::CertificateDer;
 
@@ -18,6 +18,13 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
         kx_groups: vec![X25519, SECP256R1],
         ..ring::default_provider()
     })
+}
+
+/// As [`provider`], for a client of other people's servers. Some of them accept only P-384.
+pub(super) fn web_provider() -> Arc<CryptoProvider> {
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.kx_groups.push(SECP384R1);
+    Arc::new(provider)
 }
 
 pub(super) fn trusting(

@@ -33,7 +33,7 @@ impl WebTls {
                 .into_iter()
                 .find_map(|path| read(Path::new(path)).ok()),
         };
-        let builder = ClientConfig::builder_with_provider(crypto::provider())
+        let builder = ClientConfig::builder_with_provider(crypto::web_provider())
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?;
         let builder = match verifier {
