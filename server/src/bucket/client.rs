@@ -2,11 +2,12 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::thread;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3;
+use object_store::aws::{AmazonS3, AwsCredential};
 use object_store::list::{PaginatedListOptions, PaginatedListStore as _};
-use object_store::{BackoffConfig, ObjectStoreExt as _, RetryConfig};
+use object_store::{ObjectStoreExt as _, PutPayload, RetryConfig};
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::block_in_place;
 
@@ -18,8 +19,12 @@ use crate::outbound::{ProgressWatch, WebClient};
 
 /// Time without progress after which a request fails.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Repetitions of a request after a transient failure. A download resumes where it was cut.
-const MAX_RETRIES: usize = 3;
+/// Pause before the first repetition of a request. Each further pause is twice as long.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+/// Repetitions after a response such as 503, which providers send by design.
+const MAX_RETRIES_OF_REFUSAL: u32 = 4;
+/// Repetitions after a failed connection. They are fewer, because the address may be wrong.
+const MAX_RETRIES_OF_CONNECTION: u32 = 3;
 /// A page has up to 1,000 objects.
 const MAX_PAGES: usize = 1_000;
 /// Threads for resolving names, which may hang beyond a request's end.
@@ -29,7 +34,7 @@ const RESOLVER_THREADS: usize = 4;
 #[derive(Clone)]
 pub(crate) struct Bucket {
     pub(super) store: AmazonS3,
-    pub(super) stall_limit: Duration,
+    first_pause: Duration,
     source: CredentialSource,
     runtime: &'static Runtime,
 }
@@ -80,13 +85,11 @@ impl Bucket {
             source,
             bundle,
         } = settings;
+        // The library's random pauses need not grow, and a whole download shares its retries.
         let retry = RetryConfig {
-            backoff: BackoffConfig::default(),
-            max_retries: MAX_RETRIES,
-            // This time includes the transfer, so it would deny a slow line its retries.
-            retry_timeout: Duration::MAX,
+            max_retries: 0,
+            ..RetryConfig::default()
         };
-        let stall_limit = watch.limit;
         let builder = builder
             .with_retry(retry)
             .with_http_connector(BucketConnector(WebClient { bundle, watch }));
@@ -97,10 +100,16 @@ impl Bucket {
             .map_err(|error| BucketError::new(BucketErrorKind::Unavailable, error.to_string()))?;
         Ok(Self {
             store,
-            stall_limit,
+            first_pause: FIRST_PAUSE,
             source,
             runtime,
         })
+    }
+
+    /// Returns a client whose pauses between repetitions begin with this one.
+    pub(crate) fn with_first_pause(mut self, pause: Duration) -> Self {
+        self.first_pause = pause;
+        self
     }
 
     /// Blocks until a future ends. The connector limits each wait inside it.
@@ -108,20 +117,58 @@ impl Bucket {
         block_in_place(|| self.runtime.block_on(future))
     }
 
-    /// Makes one call of the library.
-    pub(super) fn call<T>(
+    /// Returns true, after a pause, if a request that has had `retries` repetitions gets another.
+    pub(super) fn pause_for_retry(&self, fault: &RequestFault, retries: u32) -> bool {
+        let limit = match fault {
+            RequestFault::Refused(_) => MAX_RETRIES_OF_REFUSAL,
+            _ => MAX_RETRIES_OF_CONNECTION,
+        };
+        if !fault.is_transient() || retries >= limit {
+            return false;
+        }
+        block_in_place(|| thread::sleep(self.first_pause * 2_u32.pow(retries)));
+        true
+    }
+
+    /// Makes a request, and repeats it after a transient failure. All of ours may be repeated.
+    pub(super) fn send<T, F>(&self, request: impl Fn() -> F) -> Result<T, RequestFault>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
+        let mut retries = 0;
+        loop {
+            let fault = match self.wait(request()) {
+                Ok(response) => return Ok(response),
+                Err(error) => RequestFault::of(&error),
+            };
+            if !self.pause_for_retry(&fault, retries) {
+                return Err(fault);
+            }
+            retries += 1;
+        }
+    }
+
+    /// Returns the current credentials, which the library caches.
+    pub(super) fn credentials(&self) -> Result<Arc<AwsCredential>, BucketError> {
+        self.send(|| self.store.credentials().get_credential())
+            .map_err(|fault| self.source.explain(&fault))
+    }
+
+    /// As [`Self::send`], with a whole message for a failure.
+    pub(super) fn call<T, F>(
         &self,
         action: BucketAction,
         url: &BucketUrl,
-        request: impl Future<Output = object_store::Result<T>>,
-    ) -> Result<T, BucketError> {
+        request: impl Fn() -> F,
+    ) -> Result<T, BucketError>
+    where
+        F: Future<Output = object_store::Result<T>>,
+    {
         // The request would fetch the credentials too, but its error would not say which step failed.
-        let result = match self.wait(self.store.credentials().get_credential()) {
-            Err(error) => Err(self.source.explain(&RequestFault::of(&error))),
-            Ok(_cached) => self
-                .wait(request)
-                .map_err(|error| RequestFault::of(&error).explain(action)),
-        };
+        let result = self.credentials().and_then(|credentials| {
+            self.send(request)
+                .map_err(|fault| fault.explain_signed(action, &credentials))
+        });
         result.map_err(|error| error.during(action, url))
     }
 
@@ -140,7 +187,7 @@ impl Bucket {
                 page_token,
                 ..PaginatedListOptions::default()
             };
-            let request = self.store.list_paginated(start, options);
+            let request = || self.store.list_paginated(start, options.clone());
             let page = self.call(BucketAction::List, prefix, request)?;
             for object in page.result.objects {
                 let key = String::from(object.location);
@@ -157,10 +204,20 @@ impl Bucket {
         Err(BucketError::new(BucketErrorKind::Unavailable, text).during(BucketAction::List, prefix))
     }
 
+    /// Stores a short text with one request.
+    pub(crate) fn put(&self, url: &BucketUrl, text: &'static str) -> Result<(), BucketError> {
+        let path = url.path();
+        let request = || {
+            self.store
+                .put(&path, PutPayload::from_static(text.as_bytes()))
+        };
+        self.call(BucketAction::Upload, url, request).map(drop)
+    }
+
     /// Deletes an object, unless it is gone already.
     pub(crate) fn delete(&self, url: &BucketUrl) -> Result<(), BucketError> {
         let path = url.path();
-        match self.call(BucketAction::Delete, url, self.store.delete(&path)) {
+        match self.call(BucketAction::Delete, url, || self.store.delete(&path)) {
             Err(error) if error.kind == BucketErrorKind::Missing => Ok(()),
             result => result,
         }

@@ -15,7 +15,7 @@ use object_store::{ClientConfigKey, ClientOptions};
 use parking_lot::Mutex;
 
 use super::error::{ErrorResponse, RequestFault};
-use super::xml::with_plain_names_only;
+use super::xml::{is_cut_without_token, with_plain_names_only};
 use crate::outbound::{ResponseChunks, ServerUrl, WebClient, WebFault, read_at_most};
 
 /// Maximum size of a response that is no object. It fits a page of 1,000 long, escaped names.
@@ -66,13 +66,17 @@ impl BucketTransport {
             let region = head.headers.get("x-amz-bucket-region");
             let region = region.and_then(|value| value.to_str().ok());
             let response = ErrorResponse::new(head.status, region, &body);
-            return Err(RequestFault::Refused(response));
+            return Err(RequestFault::Refused(Box::new(response)));
         }
         let body = if is_listing {
             let listing = text_of(chunks).await?;
             // The library would take any other page for an empty listing.
             if !listing.contains("ListBucketResult") {
                 return Err(RequestFault::Invalid);
+            }
+            // The library would take this page for the last one.
+            if is_cut_without_token(&listing) {
+                return Err(RequestFault::CutListing);
             }
             with_plain_names_only(&listing).into()
         } else if reads {

@@ -1,15 +1,18 @@
-//! The message of each failure: the `s3://` URL, the server's code and a remedy.
+//! The message of each failure: the `s3://` URL, the server's code, a remedy and the server's message.
 //!
 //! A response may repeat the request's credentials, and the URL of a request may hold a token. So a
-//! message quotes nothing of either but a code and a region, and those only if they look like one.
+//! code and a region are quoted only if they look like one, and a message only without the secrets.
 
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use http::StatusCode;
 use object_store::RetryError;
+use object_store::aws::AwsCredential;
 use object_store::client::{HttpError, HttpErrorKind};
 
+use super::message::ServerMessage;
+use super::transfer::PART_BYTES;
 use super::url::BucketUrl;
 use super::xml::element;
 use crate::outbound::{WebFault, causes};
@@ -17,6 +20,7 @@ use crate::runtime::clock;
 
 /// Maximum length of a code or a region.
 const WORD_BYTES: usize = 48;
+const SEE_DOCUMENTATION: &str = "see the provider's documentation of this error";
 
 /// What must be corrected. It selects a command's exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +44,18 @@ impl BucketError {
     pub(super) fn new(kind: BucketErrorKind, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { kind, text }
+    }
+
+    /// Ends the message with the server's own, if the fault has one. `secrets` must include every
+    /// credential that the server has got or knows.
+    pub(super) fn quoting(mut self, fault: &RequestFault, secrets: &[&str]) -> Self {
+        if let RequestFault::Refused(response) = fault {
+            let message = response.message.without(secrets);
+            if !message.is_empty() {
+                self.text += &format!(". The server's message: \"{message}\"");
+            }
+        }
+        self
     }
 
     /// Begins the message with what has failed.
@@ -74,7 +90,7 @@ impl BucketAction {
             Self::Upload => "s3:PutObject",
             Self::Abort => "s3:AbortMultipartUpload",
             Self::Download => "s3:GetObject",
-            Self::Delete => "s3:DeleteObject, or set -backup-keep all",
+            Self::Delete => "s3:DeleteObject",
         }
     }
 }
@@ -83,11 +99,15 @@ impl BucketAction {
 #[derive(Debug, Clone, thiserror::Error)]
 pub(super) enum RequestFault {
     #[error("the request failed ({0})")]
-    Refused(ErrorResponse),
+    Refused(Box<ErrorResponse>),
     #[error(transparent)]
     Web(WebFault),
     #[error("{server} would get a token without TLS")]
     NeedsHttps { server: String },
+    #[error("the server has cut the listing short, and offers no way to continue it")]
+    CutListing,
+    #[error("the object was replaced during the download")]
+    Replaced,
     #[error("the server's response is not one of S3")]
     Invalid,
 }
@@ -101,22 +121,9 @@ impl From<WebFault> for RequestFault {
     }
 }
 
-/// The kind decides whether `object_store` repeats the request. All of ours may be repeated.
 impl From<RequestFault> for HttpError {
     fn from(fault: RequestFault) -> Self {
-        let is_transient = match &fault {
-            RequestFault::Refused(response) => response.is_transient(),
-            other => matches!(
-                other,
-                RequestFault::Web(WebFault::Unreachable { .. } | WebFault::Cut { .. })
-            ),
-        };
-        let kind = if is_transient {
-            HttpErrorKind::Request
-        } else {
-            HttpErrorKind::Unknown
-        };
-        Self::new(kind, fault)
+        Self::new(HttpErrorKind::Unknown, fault)
     }
 }
 
@@ -131,10 +138,33 @@ impl RequestFault {
             if let Some(request) = cause.downcast_ref::<RetryError>()
                 && let (Some(status), Some(body)) = (request.status(), request.body())
             {
-                return Self::Refused(ErrorResponse::new(status, None, body));
+                return Self::Refused(Box::new(ErrorResponse::new(status, None, body)));
             }
         }
         Self::Invalid
+    }
+
+    /// Returns true if a repetition may succeed. A stall has taken too long already.
+    pub(super) fn is_transient(&self) -> bool {
+        match self {
+            Self::Refused(response) => response.is_transient(),
+            Self::Web(WebFault::Unreachable { .. } | WebFault::Cut { .. }) => true,
+            _ => false,
+        }
+    }
+
+    /// As [`Self::explain`], with the server's message, for a request with these credentials.
+    pub(super) fn explain_signed(
+        &self,
+        action: BucketAction,
+        credentials: &AwsCredential,
+    ) -> BucketError {
+        let secrets = [
+            credentials.key_id.as_str(),
+            credentials.secret_key.as_str(),
+            credentials.token.as_deref().unwrap_or_default(),
+        ];
+        self.explain(action).quoting(self, &secrets)
     }
 
     pub(super) fn explain(&self, action: BucketAction) -> BucketError {
@@ -154,6 +184,10 @@ impl RequestFault {
             }
             Self::Web(WebFault::Bundle { .. }) => "check AWS_CA_BUNDLE",
             Self::NeedsHttps { .. } => "use https:// in AWS_ENDPOINT_URL_STS",
+            Self::CutListing => {
+                "update the server, or use a prefix with fewer objects. A restore can name one object"
+            }
+            Self::Replaced => "find out what else writes to it",
             Self::Invalid | Self::Web(WebFault::InvalidUrl | WebFault::NoHttp { .. }) => {
                 "check AWS_ENDPOINT_URL"
             }
@@ -162,22 +196,26 @@ impl RequestFault {
     }
 }
 
-/// What may be shown of a response that reports an error.
-#[derive(Debug, Clone)]
+/// A response that reports an error. It is shown as its code.
+#[derive(Clone)]
 pub(super) struct ErrorResponse {
     status: StatusCode,
     code: Option<String>,
     /// The bucket's region.
     region: Option<String>,
+    /// True if the body has a code, even one that may not be shown.
+    is_of_s3: bool,
+    message: ServerMessage,
 }
 
-/// Returns true for words such as `NoSuchKey`. Keys and tokens have digits, or only one case.
+/// Returns true for words such as `NoSuchKey` and `KMS.DisabledException`. Keys and tokens have
+/// digits, or only one case.
 fn is_code(text: &str) -> bool {
     let letters = text.replace("SHA256", "").replace("MD5", "");
     text.len() <= WORD_BYTES
         && letters.starts_with(|c: char| c.is_ascii_uppercase())
         && letters.contains(|c: char| c.is_ascii_lowercase())
-        && letters.chars().all(|c| c.is_ascii_alphabetic())
+        && letters.chars().all(|c| c.is_ascii_alphabetic() || c == '.')
 }
 
 /// Returns true for words such as `eu-west-1`.
@@ -214,6 +252,14 @@ fn diagnose_name(
             "leave the bucket's name out of AWS_ENDPOINT_URL",
         ),
         "NoSuchKey" => (Missing, "the object does not exist", "check the URL"),
+        // The codes of Alibaba OSS, Tencent COS and Huawei OBS.
+        "SecondLevelDomainForbidden" | "PathStyleDomainForbidden" | "VirtualHostDomainRequired" => {
+            (
+                Unavailable,
+                "the server takes the bucket's name only in the host name",
+                "set AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true, with a host name in AWS_ENDPOINT_URL",
+            )
+        }
         "NoSuchUpload" => (
             Missing,
             "the server has dropped the upload",
@@ -232,12 +278,19 @@ impl ErrorResponse {
             status,
             code: code.map(str::to_owned),
             region: region.filter(|it| is_region(it)).map(str::to_owned),
+            is_of_s3: element(body, "Code").is_some(),
+            message: ServerMessage::of(body),
         }
     }
 
     fn is_transient(&self) -> bool {
+        // The codes count with any status, because a completion can fail inside a success.
+        let code = self.code.as_deref().unwrap_or_default();
         matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504)
-            || self.code.as_deref() == Some("RequestTimeout")
+            || matches!(
+                code,
+                "RequestTimeout" | "SlowDown" | "InternalError" | "ServiceUnavailable"
+            )
     }
 
     fn explain(&self, action: BucketAction) -> BucketError {
@@ -252,64 +305,96 @@ impl ErrorResponse {
         if let Some((kind, cause, remedy)) = diagnose_name(code, action) {
             return (kind, cause, remedy.to_owned());
         }
-        let (kind, cause, remedy) = match (code, self.status.as_u16()) {
-            ("InvalidAccessKeyId" | "SignatureDoesNotMatch", _)
-            | ("InvalidToken" | "InvalidTokenId", _) => (
+        let (kind, cause, remedy) = match code {
+            "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken" | "InvalidTokenId" => (
                 Credentials,
                 "the credentials were refused",
                 "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
             ),
-            ("ExpiredToken" | "TokenRefreshRequired", _) => (
+            "ExpiredToken" | "TokenRefreshRequired" => (
                 Credentials,
                 "the credentials have expired",
                 "renew them, and restart a node that uses them",
             ),
-            ("RequestTimeTooSkewed", _) => {
+            "RequestTimeTooSkewed" => {
                 let now = UNIX_EPOCH + Duration::from_millis(clock::wall_ms());
                 let now = humantime::format_rfc3339_seconds(now);
                 let remedy = format!("correct this machine's clock, which shows {now}");
                 let cause = "the clocks of this machine and the server differ";
                 return (Clock, cause, remedy);
             }
-            ("AuthorizationHeaderMalformed" | "IllegalLocationConstraintException", _)
-            | ("InvalidRegion" | "PermanentRedirect" | "TemporaryRedirect", _) => {
+            "AuthorizationHeaderMalformed"
+            | "IllegalLocationConstraintException"
+            | "InvalidRegion"
+            | "PermanentRedirect"
+            | "TemporaryRedirect" => {
                 let region = self.region.as_deref().unwrap_or("the bucket's region");
                 let remedy = format!("set AWS_REGION to {region}");
                 return (Unavailable, "the bucket is in another region", remedy);
             }
-            ("InvalidObjectState", _) => (
+            "InvalidObjectState" => (
                 Unavailable,
                 "the object is archived",
                 "have the provider restore it first",
             ),
-            ("InvalidRequest" | "MissingContentMD5", _) if action == BucketAction::Upload => (
+            "InvalidRequest" | "MissingContentMD5" if action == BucketAction::Upload => (
                 Unavailable,
                 "the upload was refused",
                 "a bucket with Object Lock needs AWS_CHECKSUM_ALGORITHM=sha256",
             ),
-            (_, 401 | 403) => return Self::denied(action),
-            ("", 300..=499) => (
-                Unavailable,
-                "the server's response is not one of S3",
-                "check the scheme, port and path in AWS_ENDPOINT_URL",
-            ),
-            _ => (
-                Unavailable,
-                "the request failed",
-                "see the provider's documentation of this error",
-            ),
+            _ => return self.diagnose_status(action),
         };
         (kind, cause, remedy.to_owned())
     }
 
-    fn denied(action: BucketAction) -> (BucketErrorKind, &'static str, String) {
-        let cause = if action == BucketAction::Delete {
-            "the deletion was refused"
-        } else {
-            "access was denied"
+    /// As [`Self::diagnose`], for a code without a remedy of its own.
+    fn diagnose_status(&self, action: BucketAction) -> (BucketErrorKind, &'static str, String) {
+        let status = self.status.as_u16();
+        let is_too_large = status == 413 || self.code.as_deref() == Some("EntityTooLarge");
+        let (cause, remedy) = match status {
+            _ if is_too_large => (
+                "the request is too large",
+                format!(
+                    "raise the size limit of the server or its proxy above {} MiB, the size of a part",
+                    PART_BYTES >> 20
+                ),
+            ),
+            401 | 403 => return self.denied(action),
+            300..=499 if !self.is_of_s3 && !self.is_transient() => (
+                "the server's response is not one of S3",
+                "check the scheme, port and path in AWS_ENDPOINT_URL".to_owned(),
+            ),
+            _ => ("the request failed", SEE_DOCUMENTATION.to_owned()),
         };
-        let remedy = format!("give the credentials the right {}", action.right());
+        (BucketErrorKind::Unavailable, cause, remedy)
+    }
+
+    fn denied(&self, action: BucketAction) -> (BucketErrorKind, &'static str, String) {
+        let is_about_rights = self.code.as_deref() == Some("AccessDenied");
+        let mut remedy = if is_about_rights {
+            let right = action.right();
+            format!(
+                "give the credentials the right {right}, or check the bucket's policy and its KMS key"
+            )
+        } else if self.is_of_s3 {
+            SEE_DOCUMENTATION.to_owned()
+        } else {
+            "check AWS_ENDPOINT_URL, and the rules of any proxy before the server".to_owned()
+        };
+        let mut cause = "access was denied";
+        if action == BucketAction::Delete {
+            cause = "the deletion was refused";
+            remedy += ". To delete nothing, set -backup-keep all";
+        } else if action == BucketAction::Upload && is_about_rights {
+            remedy += ". A policy that demands encryption needs AWS_SERVER_SIDE_ENCRYPTION";
+        }
         (BucketErrorKind::Credentials, cause, remedy)
+    }
+}
+
+impl fmt::Debug for ErrorResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 

@@ -4,8 +4,10 @@
 //! instance metadata service at a built-in address.
 
 use std::fs;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
+use http::Uri;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 
 use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
@@ -22,6 +24,9 @@ const CONTAINER_FILE: &str = "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE";
 const INSTANCE_SERVICE: &str = "AWS_EC2_METADATA_SERVICE_ENDPOINT";
 const ENDPOINT: &str = "AWS_ENDPOINT_URL";
 const TOKEN_SERVICE: &str = "AWS_ENDPOINT_URL_STS";
+const HOST_STYLE: &str = "AWS_VIRTUAL_HOSTED_STYLE_REQUEST";
+const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
+const KMS_KEY: &str = "AWS_SSE_KMS_KEY_ID";
 const DEFAULT_REGION: &str = "us-east-1";
 
 /// Where credentials come from.
@@ -44,6 +49,7 @@ impl CredentialSource {
             Self::Container(file) => ("metadata", CONTAINER_SERVICE, Some((CONTAINER_FILE, file))),
             Self::Instance => ("metadata", INSTANCE_SERVICE, None),
         };
+        let mut sent_token = None;
         if let Some((variable, path)) = file {
             match fs::read_to_string(path) {
                 Err(error) => {
@@ -57,19 +63,26 @@ impl CredentialSource {
                         "the token in `{path}` has a line break; remove it"
                     ));
                 }
-                Ok(_) => {}
+                Ok(token) => sent_token = Some(token),
             }
         }
         let cause = match fault {
             RequestFault::Refused(_) => format!("{fault}; check the role, and who may assume it"),
             RequestFault::Web(WebFault::UnknownAuthority { .. } | WebFault::Bundle { .. })
             | RequestFault::NeedsHttps { .. } => fault.explain(BucketAction::Open).to_string(),
-            RequestFault::Invalid => format!("its response is invalid; check {address}"),
+            RequestFault::Invalid | RequestFault::CutListing | RequestFault::Replaced => {
+                format!("its response is invalid; check {address}")
+            }
             RequestFault::Web(_) => format!("{fault}; check {address} and the network"),
         };
-        no_credentials(format!(
+        let error = no_credentials(format!(
             "the {service} service gave no credentials: {cause}"
-        ))
+        ));
+        match sent_token {
+            Some(token) => error.quoting(fault, &[token.as_str()]),
+            // Only the library knows the token of a machine's service, which a message could repeat.
+            None => error,
+        }
     }
 }
 
@@ -110,14 +123,8 @@ impl BucketSettings {
             // Some providers refuse to delete many objects with one request.
             .with_disable_bulk_delete(true)
             .with_allow_http(true);
-        builder = match variables.url(&["AWS_ENDPOINT_URL_S3", ENDPOINT])? {
-            Some(endpoint) => builder.with_endpoint(endpoint),
-            None => {
-                // Amazon's certificates do not cover a host name with further dots.
-                let fits_host = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-                builder.with_virtual_hosted_style_request(bucket.chars().all(fits_host))
-            }
-        };
+        builder = variables.with_server(builder, bucket)?;
+        builder = variables.with_encryption(builder)?;
         if let Some(algorithm) = variables.get("AWS_CHECKSUM_ALGORITHM") {
             let algorithm = algorithm.parse::<Checksum>().map_err(|()| {
                 wrong_setting("AWS_CHECKSUM_ALGORITHM must be sha256 or crc64nvme".to_owned())
@@ -130,6 +137,30 @@ impl BucketSettings {
             bundle: variables.get("AWS_CA_BUNDLE").map(PathBuf::from),
         })
     }
+}
+
+fn server_of(url: &str) -> Option<ServerUrl> {
+    ServerUrl::of(&url.parse::<Uri>().ok()?)
+}
+
+/// Returns an endpoint whose host begins with the bucket's name, or `None` for an IP address.
+fn with_bucket_in_host(endpoint: &str, bucket: &str) -> Option<String> {
+    let server = server_of(endpoint)?;
+    if server.name().parse::<IpAddr>().is_ok() {
+        return None;
+    }
+    let (endpoint, label) = (endpoint.trim_end_matches('/'), format!("{bucket}."));
+    // Other programs that read this variable expect the name in the endpoint.
+    if server.name().starts_with(&label) {
+        return Some(endpoint.to_owned());
+    }
+    Some(endpoint.replacen("://", &format!("://{label}"), 1))
+}
+
+/// Returns the library's key for a variable. It does not export those of encryption.
+fn library_key(variable: &str) -> AmazonS3ConfigKey {
+    let key = variable.to_ascii_lowercase().parse::<AmazonS3ConfigKey>();
+    key.expect("the library has a key of this name")
 }
 
 /// An error names a variable, and never its value.
@@ -151,13 +182,73 @@ impl AwsVariables<'_> {
         let Some((name, url)) = self.first(names) else {
             return Ok(None);
         };
-        let server = url.parse().ok().as_ref().and_then(ServerUrl::of);
-        if server.is_none() || url.contains(['?', '#', '@']) {
+        if server_of(&url).is_none() || url.contains(['?', '#', '@']) {
             return Err(wrong_setting(format!(
                 "{name} must be http://HOST[:PORT] or https://HOST[:PORT], without a user or a query"
             )));
         }
         Ok(Some(url))
+    }
+
+    /// Returns a value that is sent in a header.
+    fn header(&self, name: &str) -> Result<Option<String>, BucketError> {
+        match self.get(name) {
+            Some(value) if !value.chars().all(|c| c.is_ascii_graphic()) => Err(wrong_setting(
+                format!("{name} must be one word of printable ASCII"),
+            )),
+            value => Ok(value),
+        }
+    }
+
+    fn switch(&self, name: &str) -> Result<Option<bool>, BucketError> {
+        match self.get(name).map(|it| it.to_ascii_lowercase()).as_deref() {
+            None => Ok(None),
+            Some("true" | "1" | "on" | "yes" | "y") => Ok(Some(true)),
+            Some("false" | "0" | "off" | "no" | "n") => Ok(Some(false)),
+            Some(_) => Err(wrong_setting(format!("{name} must be true or false"))),
+        }
+    }
+
+    /// Sets the server's address, with the bucket's name in the host or in the path.
+    fn with_server(
+        &self,
+        builder: AmazonS3Builder,
+        bucket: &str,
+    ) -> Result<AmazonS3Builder, BucketError> {
+        let is_in_host = self.switch(HOST_STYLE)?;
+        let Some(endpoint) = self.url(&["AWS_ENDPOINT_URL_S3", ENDPOINT])? else {
+            // Amazon's certificates do not cover a host name with further dots.
+            let fits_host = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+            let is_in_host = is_in_host != Some(false) && bucket.chars().all(fits_host);
+            return Ok(builder.with_virtual_hosted_style_request(is_in_host));
+        };
+        Ok(match with_bucket_in_host(&endpoint, bucket) {
+            Some(endpoint) if is_in_host == Some(true) => builder
+                .with_endpoint(endpoint)
+                .with_virtual_hosted_style_request(true),
+            _ => builder.with_endpoint(endpoint),
+        })
+    }
+
+    /// Sets the headers that ask the server to encrypt an object. A key alone selects KMS.
+    fn with_encryption(&self, builder: AmazonS3Builder) -> Result<AmazonS3Builder, BucketError> {
+        let (method, key) = (self.get(ENCRYPTION), self.header(KMS_KEY)?);
+        let method = match (method.as_deref(), key.is_some()) {
+            (None, false) => return Ok(builder),
+            (None, true) => "aws:kms",
+            (Some(method @ ("aws:kms" | "aws:kms:dsse")), _) => method,
+            (Some("AES256"), false) => "AES256",
+            (Some(_), _) => {
+                return Err(wrong_setting(format!(
+                    "{ENCRYPTION} must be aws:kms or aws:kms:dsse, or AES256 without {KMS_KEY}"
+                )));
+            }
+        };
+        let builder = builder.with_config(library_key(ENCRYPTION), method);
+        Ok(match key {
+            Some(key) => builder.with_config(library_key(KMS_KEY), key),
+            None => builder,
+        })
     }
 
     /// Returns two values that are useless alone. Half a source never leads to the next source.
@@ -175,18 +266,11 @@ impl AwsVariables<'_> {
     fn credentials(&self) -> Result<(AmazonS3Builder, CredentialSource), BucketError> {
         let builder = AmazonS3Builder::new();
         if let Some((id, secret)) = self.pair(KEY_ID, SECRET_KEY)? {
-            // These two are sent in headers.
-            for name in [KEY_ID, SESSION_TOKEN] {
-                let value = self.get(name).unwrap_or_default();
-                if !value.chars().all(|c| c.is_ascii_graphic()) {
-                    let text = format!("{name} must be one word of printable ASCII");
-                    return Err(wrong_setting(text));
-                }
-            }
+            self.header(KEY_ID)?;
             let mut builder = builder
                 .with_access_key_id(id)
                 .with_secret_access_key(secret);
-            if let Some(token) = self.get(SESSION_TOKEN) {
+            if let Some(token) = self.header(SESSION_TOKEN)? {
                 builder = builder.with_token(token);
             }
             return Ok((builder, CredentialSource::Variables));
@@ -280,6 +364,10 @@ mod tests {
             (SESSION_TOKEN, "hidden\nhidden"),
             ("AWS_REGION", "hidden/"),
             ("AWS_CHECKSUM_ALGORITHM", "hidden"),
+            (HOST_STYLE, "hidden"),
+            (ENCRYPTION, "hidden"),
+            (ENCRYPTION, "AES256 AWS_SSE_KMS_KEY_ID=hidden"),
+            (KMS_KEY, "hidden\nhidden"),
         ] {
             let error = refusal(&format!("{KEYS} {name}={value}"));
             assert!(error.starts_with(&format!("{name} must be")), "{error}");
@@ -287,15 +375,36 @@ mod tests {
     }
 
     #[test]
-    fn only_amazon_gets_the_bucket_in_the_host_name() {
+    fn by_default_only_amazon_gets_the_bucket_in_the_host_name() {
         for (bucket, more, expected) in [
             ("acme", "", "true"),
             ("acme.example", "", "false"),
+            ("acme", "AWS_VIRTUAL_HOSTED_STYLE_REQUEST=false", "false"),
+            ("acme", "AWS_ENDPOINT_URL=http://localhost", "false"),
             ("acme", "AWS_ENDPOINT_URL=http://[::1]:9000/", "false"),
         ] {
             let settings = read(bucket, &format!("{KEYS} {more}")).unwrap();
             let key = AmazonS3ConfigKey::VirtualHostedStyleRequest;
             assert_eq!(settings.builder.get_config_value(&key).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn on_request_the_bucket_is_in_the_host_name_once() {
+        for (given, used, is_in_host) in [
+            ("http://localhost:9/", "http://acme.localhost:9", "true"),
+            ("https://acme.localhost", "https://acme.localhost", "true"),
+            ("http://127.0.0.1:9", "http://127.0.0.1:9", "false"),
+            ("http://[::1]:9", "http://[::1]:9", "false"),
+        ] {
+            let variables = format!("{KEYS} {HOST_STYLE}=true {ENDPOINT}={given}");
+            let builder = read("acme", &variables).unwrap().builder;
+            let value = |key: AmazonS3ConfigKey| builder.get_config_value(&key).unwrap();
+            assert_eq!(value(AmazonS3ConfigKey::Endpoint), used);
+            assert_eq!(
+                value(AmazonS3ConfigKey::VirtualHostedStyleRequest),
+                is_in_host
+            );
         }
     }
 

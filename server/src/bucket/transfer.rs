@@ -7,13 +7,13 @@ use bytes::{Buf as _, Bytes};
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
 use object_store::multipart::{MultipartStore as _, PartId};
-use object_store::{MultipartId, ObjectStoreExt as _, PutPayload};
-use tokio::time::timeout;
+use object_store::{
+    GetOptions, GetRange, MultipartId, ObjectStore as _, ObjectStoreExt as _, PutPayload,
+};
 
 use super::client::Bucket;
 use super::error::{BucketAction, BucketError, BucketErrorKind, RequestFault};
 use super::url::BucketUrl;
-use crate::outbound::WebFault;
 
 /// S3 demands at least 5 MiB for each part but the last.
 pub(super) const PART_BYTES: usize = 8 << 20;
@@ -30,6 +30,7 @@ pub(crate) struct BucketUpload {
     id: MultipartId,
     part_bytes: usize,
     sent: Vec<PartId>,
+    sent_bytes: u64,
     unsent: Vec<Bytes>,
     unsent_bytes: usize,
 }
@@ -42,7 +43,7 @@ impl BucketUpload {
         expected: u64,
     ) -> Result<Self, BucketError> {
         let path = url.path();
-        let request = bucket.store.create_multipart(&path);
+        let request = || bucket.store.create_multipart(&path);
         let id = bucket.call(BucketAction::Upload, url, request)?;
         Ok(Self {
             bucket: bucket.clone(),
@@ -50,6 +51,7 @@ impl BucketUpload {
             id,
             part_bytes: PART_BYTES.max((expected / PLANNED_PARTS) as usize),
             sent: Vec::new(),
+            sent_bytes: 0,
             unsent: Vec::new(),
             unsent_bytes: 0,
         })
@@ -68,11 +70,16 @@ impl BucketUpload {
         Ok(())
     }
 
-    fn send_part(&mut self) -> Result<(), BucketError> {
+    /// Sends what was written as one part. Only the last part may be short.
+    pub(crate) fn send_part(&mut self) -> Result<(), BucketError> {
         let payload = PutPayload::from_iter(mem::take(&mut self.unsent));
-        self.unsent_bytes = 0;
+        self.sent_bytes += mem::take(&mut self.unsent_bytes) as u64;
         let (path, index) = (self.url.path(), self.sent.len());
-        let request = self.bucket.store.put_part(&path, &self.id, index, payload);
+        let request = || {
+            self.bucket
+                .store
+                .put_part(&path, &self.id, index, payload.clone())
+        };
         let part = self.bucket.call(BucketAction::Upload, &self.url, request)?;
         self.sent.push(part);
         Ok(())
@@ -84,15 +91,26 @@ impl BucketUpload {
             self.send_part()?;
         }
         let (path, parts) = (self.url.path(), mem::take(&mut self.sent));
-        let request = self.bucket.store.complete_multipart(&path, &self.id, parts);
-        self.bucket.call(BucketAction::Upload, &self.url, request)?;
-        Ok(())
+        let request = || {
+            self.bucket
+                .store
+                .complete_multipart(&path, &self.id, parts.clone())
+        };
+        let Err(error) = self.bucket.call(BucketAction::Upload, &self.url, request) else {
+            return Ok(());
+        };
+        // The server may have completed the upload while its response was lost. It then refuses the
+        // repetition.
+        match BucketDownload::begin(&self.bucket, &self.url) {
+            Ok(object) if object.bytes == self.sent_bytes => Ok(()),
+            _ => Err(error),
+        }
     }
 
     /// Discards the parts, unless they are gone already.
     pub(crate) fn abort(&self) -> Result<(), BucketError> {
         let path = self.url.path();
-        let request = self.bucket.store.abort_multipart(&path, &self.id);
+        let request = || self.bucket.store.abort_multipart(&path, &self.id);
         match self.bucket.call(BucketAction::Abort, &self.url, request) {
             Err(error) if error.kind == BucketErrorKind::Missing => Ok(()),
             result => result,
@@ -101,12 +119,13 @@ impl BucketUpload {
 }
 
 /// An object as a blocking reader. It reports the end only after the object's last byte, and every
-/// read after a failure fails too.
+/// read after a failure fails too. A cut download resumes for as long as it makes progress.
 pub(crate) struct BucketDownload {
     bucket: Bucket,
     url: BucketUrl,
     chunks: BoxStream<'static, object_store::Result<Bytes>>,
     chunk: Bytes,
+    e_tag: Option<String>,
     /// The object's size.
     pub(crate) bytes: u64,
     pub(crate) received_bytes: u64,
@@ -117,34 +136,69 @@ pub(crate) struct BucketDownload {
 impl BucketDownload {
     pub(crate) fn begin(bucket: &Bucket, url: &BucketUrl) -> Result<Self, BucketError> {
         let path = url.path();
-        let object = bucket.call(BucketAction::Download, url, bucket.store.get(&path))?;
-        let bytes = object.meta.size;
+        let object = bucket.call(BucketAction::Download, url, || bucket.store.get(&path))?;
+        let (bytes, e_tag) = (object.meta.size, object.meta.e_tag.clone());
         Ok(Self {
             bucket: bucket.clone(),
             url: url.clone(),
             chunks: object.into_stream(),
             chunk: Bytes::new(),
+            e_tag,
             bytes,
             received_bytes: 0,
             failure: None,
         })
     }
 
-    /// Returns the next bytes of an object that has more.
-    fn next_chunk(&mut self) -> Result<Bytes, BucketError> {
-        // The library resumes after any error, so a stall would otherwise last once for each retry.
-        let (limit, next) = (self.bucket.stall_limit, self.chunks.try_next());
-        let fault = match self.bucket.wait(async { timeout(limit, next).await }) {
-            Ok(Ok(Some(chunk))) => return Ok(chunk),
-            Ok(Ok(None)) => RequestFault::Invalid,
-            Ok(Err(error)) => RequestFault::of(&error),
-            Err(_elapsed) => RequestFault::Web(WebFault::Stalled {
-                server: "the server".to_owned(),
-                limit,
-            }),
+    /// Returns the next bytes of an object that has more. Each call has its own retries.
+    fn next_chunk(&mut self) -> Result<Bytes, RequestFault> {
+        let mut failures: u32 = 0;
+        loop {
+            let fault = match self.bucket.wait(self.chunks.try_next()) {
+                Ok(Some(chunk)) => return Ok(chunk),
+                Ok(None) => RequestFault::Invalid,
+                Err(error) => RequestFault::of(&error),
+            };
+            let may_resume = match failures.checked_sub(1) {
+                // A pause would only slow down a line that is cut regularly.
+                None => fault.is_transient(),
+                Some(retries) => self.bucket.pause_for_retry(&fault, retries),
+            };
+            if !may_resume {
+                return Err(fault);
+            }
+            failures += 1;
+            match self.resume() {
+                // The server serves no ranges, so the cut is what must be repaired.
+                Err(RequestFault::Invalid) => return Err(fault),
+                resumed => resumed?,
+            }
+        }
+    }
+
+    /// Requests the bytes that have not arrived.
+    fn resume(&mut self) -> Result<(), RequestFault> {
+        let path = self.url.path();
+        let options = GetOptions {
+            range: Some(GetRange::Bounded(self.received_bytes..self.bytes)),
+            ..GetOptions::default()
         };
+        let request = || self.bucket.store.get_opts(&path, options.clone());
+        let rest = self.bucket.send(request)?;
+        if rest.meta.size != self.bytes || rest.meta.e_tag != self.e_tag {
+            return Err(RequestFault::Replaced);
+        }
+        self.chunks = rest.into_stream();
+        Ok(())
+    }
+
+    fn explain(&self, fault: &RequestFault) -> BucketError {
         let action = BucketAction::Download;
-        Err(fault.explain(action).during(action, &self.url))
+        let error = match self.bucket.credentials() {
+            Ok(credentials) => fault.explain_signed(action, &credentials),
+            Err(error) => error,
+        };
+        error.during(action, &self.url)
     }
 }
 
@@ -159,7 +213,7 @@ impl Read for BucketDownload {
                     self.received_bytes += chunk.len() as u64;
                     self.chunk = chunk;
                 }
-                Err(failure) => self.failure = Some(failure),
+                Err(fault) => self.failure = Some(self.explain(&fault)),
             }
         }
         (&mut self.chunk).reader().read(buffer)

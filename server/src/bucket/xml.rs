@@ -1,4 +1,4 @@
-//! The two things that the connector does with S3's XML before `object_store` parses it. A name
+//! What the connector does with S3's XML before `object_store` parses it. A name
 //! cannot imitate a tag, because XML escapes every `<` in a text.
 
 use super::url::is_plain;
@@ -7,6 +7,12 @@ use super::url::is_plain;
 pub(super) fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     Some(rest.split_once('<')?.0)
+}
+
+/// Returns true for a page of a listing that has further pages, but no way to ask for them.
+pub(super) fn is_cut_without_token(listing: &str) -> bool {
+    let text = |name| element(listing, name).unwrap_or_default().trim();
+    text("IsTruncated").eq_ignore_ascii_case("true") && text("NextContinuationToken").is_empty()
 }
 
 /// Removes the folders from a listing, and the objects whose names are not plain. `object_store`

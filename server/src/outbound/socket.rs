@@ -59,7 +59,7 @@ impl ServerUrl {
     }
 
     /// Returns the host's name or IP address.
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         self.host.trim_matches(['[', ']'])
     }
 

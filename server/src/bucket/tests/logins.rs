@@ -7,6 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
+use rustls::crypto::SupportedKxGroup;
+use rustls::crypto::ring::kx_group::{SECP384R1, X25519};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use rustls_pki_types::PrivateKeyDer;
 use tempfile::TempDir;
@@ -43,17 +45,22 @@ fn json_credentials() -> String {
 }
 
 /// Starts a token service that responds once with each expiry, and writes the file `authority`.
-/// Returns its URL, and a thread that ends with the heads of the requests.
+/// It exchanges keys only with `curve`. Returns its URL, and a thread that ends with the heads of
+/// the requests.
 #[expect(deprecated, reason = "the server links no other provider than ring")]
-fn token_service(folder: &Path, expiries: [&'static str; 2]) -> (String, JoinHandle<[String; 2]>) {
+fn token_service<const N: usize>(
+    folder: &Path,
+    expiries: [&'static str; N],
+    curve: &'static dyn SupportedKxGroup,
+) -> (String, JoinHandle<[String; N]>) {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let encoded = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, own.cert.der());
     let pem = format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
     fs::write(folder.join("authority"), pem).unwrap();
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let config =
-        ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let config = config
+    let mut provider = rustls::crypto::ring::default_provider();
+    provider.kx_groups = vec![curve];
+    let config = ServerConfig::builder_with_provider(provider.into())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth();
@@ -86,7 +93,7 @@ const IDENTITY: &str = "AWS_WEB_IDENTITY_TOKEN_FILE=./token AWS_ROLE_ARN=role";
 fn a_web_identity_gives_credentials_and_renews_expired_ones_with_the_latest_token() {
     let (server, folder) = (guarded_bucket(), TempDir::new().unwrap());
     let expiries = ["2020-01-01T00:00:00Z", "2100-01-01T00:00:00Z"];
-    let (service, requests) = token_service(folder.path(), expiries);
+    let (service, requests) = token_service(folder.path(), expiries, X25519);
     let variables = format!(
         "{IDENTITY} AWS_CA_BUNDLE=./authority AWS_ENDPOINT_URL_STS={service} AWS_ENDPOINT_URL={}",
         server.endpoint
@@ -103,6 +110,32 @@ fn a_web_identity_gives_credentials_and_renews_expired_ones_with_the_latest_toke
     assert!(first.contains("WebIdentityToken=first"), "{first}");
     assert!(second.contains("WebIdentityToken=second"), "{second}");
     assert!(second.contains("RoleArn=role"), "{second}");
+}
+
+#[test]
+fn a_server_that_has_only_p384_is_reached() {
+    let (server, folder) = (guarded_bucket(), TempDir::new().unwrap());
+    let (service, _requests) = token_service(folder.path(), ["2100-01-01T00:00:00Z"], SECP384R1);
+    let variables = format!(
+        "{IDENTITY} AWS_CA_BUNDLE=./authority AWS_ENDPOINT_URL_STS={service} AWS_ENDPOINT_URL={}",
+        server.endpoint
+    );
+    fs::write(folder.path().join("token"), "token").unwrap();
+    assert_eq!(names(&client(&variables, folder.path())).unwrap(), ["a"]);
+}
+
+#[test]
+fn a_refusal_of_credentials_is_quoted_without_the_token() {
+    let (server, folder) = (guarded_bucket(), TempDir::new().unwrap());
+    let service = ScriptedS3::start(|_, socket| reply(socket, 403, "no role for hidden"));
+    let variables = format!(
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI={}/v1/credentials \
+         AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=./token AWS_ENDPOINT_URL={}",
+        service.endpoint, server.endpoint
+    );
+    fs::write(folder.path().join("token"), "hidden").unwrap();
+    let error = names(&client(&variables, folder.path())).unwrap_err();
+    assert!(error.to_string().ends_with("no role for ***\""), "{error}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The client against a scripted server on this machine.
 
 mod logins;
+mod retries;
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -20,6 +21,7 @@ use crate::outbound::ProgressWatch;
 const KEYS: &str =
     "AWS_ACCESS_KEY_ID=hidden1 AWS_SECRET_ACCESS_KEY=hidden2 AWS_SESSION_TOKEN=hidden3";
 const NO_STALL: Duration = Duration::from_secs(60);
+const SHORT_PAUSE: Duration = Duration::from_millis(1);
 pub(crate) const BEGUN: &str = "<Result><UploadId>up</UploadId></Result>";
 
 /// Returns the variables of a text such as `A=1 B=2`.
@@ -64,7 +66,8 @@ impl ScriptedS3 {
     fn client(&self, credentials: &str, watch: ProgressWatch) -> Bucket {
         let variables = format!("{credentials} AWS_ENDPOINT_URL={}", self.endpoint);
         let settings = BucketSettings::read("acme", &lookup(&variables)).unwrap();
-        Bucket::with(settings, watch).unwrap()
+        let bucket = Bucket::with(settings, watch).unwrap();
+        bucket.with_first_pause(SHORT_PAUSE)
     }
 
     pub(crate) fn bucket(&self) -> Bucket {
@@ -111,7 +114,8 @@ fn a_listing_reads_every_page_whatever_the_foreign_names_are() {
             page(&["prod/b", "prod/deeper/c"], folders)
         } else {
             let keys = ["prod/", "prod/..", "prod/a", "prod/a\tb", "prod/a&#x1;"];
-            page(&keys, "<NextContinuationToken>next</NextContinuationToken>")
+            let token = "<NextContinuationToken>next</NextContinuationToken>";
+            page(&keys, &format!("<IsTruncated>true</IsTruncated>{token}"))
         };
         reply(socket, 200, &body);
     });
@@ -158,10 +162,19 @@ fn each_refusal_has_its_own_message_without_the_echoed_credentials() {
         (404, "NoSuchKey", "name out of AWS_ENDPOINT_URL"),
         (503, "SlowDown", "failed (SlowDown); see"),
         (403, "hidden3", "denied (HTTP 403)"),
+        (403, "QuotaExceeded", "denied (QuotaExceeded); see"),
+        (400, "KMS.DisabledException", "(KMS.DisabledException); see"),
+        (400, "cap_exceeded", "failed (HTTP 400); see"),
+        (
+            403,
+            "SecondLevelDomainForbidden",
+            "HOSTED_STYLE_REQUEST=true",
+        ),
+        (400, "EntityTooLarge", "above 8 MiB"),
     ] {
         let server = ScriptedS3::start(move |head, socket| {
             assert!(head.contains("hidden1") && head.contains("hidden3"));
-            let more = format!("<Region>eu-west-1</Region><Message>{head}</Message>");
+            let more = format!("<Region>eu-west-1</Region><Message>Why: hidden2 {head}</Message>");
             reply(
                 socket,
                 status,
@@ -171,9 +184,59 @@ fn each_refusal_has_its_own_message_without_the_echoed_credentials() {
         let error = names(&server.bucket()).unwrap_err().to_string();
         assert!(error.starts_with("cannot list `s3://acme/prod/`: "));
         assert!(error.contains(expected), "{error}");
+        assert!(error.contains("message: \"Why: *** GET /"), "{error}");
         assert!(!error.contains("hidden"), "{error}");
-        let attempts = if status == 503 { 4 } else { 1 };
+        let attempts = if status == 503 { 5 } else { 1 };
         assert_eq!(server.requests.lock().len(), attempts, "{code}");
+    }
+}
+
+#[test]
+fn the_page_of_a_proxy_is_quoted_and_gets_a_fitting_remedy() {
+    for (status, remedy) in [
+        (413, "above 8 MiB"),
+        (403, "any proxy"),
+        (429, "documentation"),
+        (404, "scheme, port and path"),
+    ] {
+        let server = ScriptedS3::start(move |_, socket| reply(socket, status, "<h1>No way</h1>"));
+        let error = server.bucket().put(&prefix().join("a"), "x").unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains(remedy), "{error}");
+        assert!(error.ends_with("message: \"No way\""), "{error}");
+    }
+}
+
+#[test]
+fn a_cut_listing_without_a_token_is_no_whole_listing() {
+    for token in ["", "<NextContinuationToken></NextContinuationToken>"] {
+        let more = format!("<IsTruncated>true</IsTruncated>{token}");
+        let body = page(&["prod/a"], &more);
+        let server = ScriptedS3::start(move |_, socket| reply(socket, 200, &body));
+        let error = names(&server.bucket()).unwrap_err().to_string();
+        assert!(error.contains("has cut the listing short"), "{error}");
+    }
+}
+
+#[test]
+fn uploads_ask_for_the_encryption_that_a_policy_demands() {
+    for (variables, header) in [
+        ("AWS_SERVER_SIDE_ENCRYPTION=AES256", "encryption: AES256"),
+        ("AWS_SSE_KMS_KEY_ID=alias/a", "encryption: aws:kms"),
+        ("AWS_SSE_KMS_KEY_ID=alias/a", "kms-key-id: alias/a"),
+    ] {
+        let server = ScriptedS3::start(move |head, socket| {
+            if head.contains(header) {
+                return reply(socket, 200, BEGUN);
+            }
+            reply(socket, 403, "<Error><Code>AccessDenied</Code></Error>");
+        });
+        let url = prefix().join("a");
+        let error = server.bucket().put(&url, "x").unwrap_err().to_string();
+        assert!(error.ends_with("AWS_SERVER_SIDE_ENCRYPTION"), "{error}");
+        let bucket = server.client(&format!("{KEYS} {variables}"), watch(NO_STALL));
+        bucket.put(&url, "x").unwrap();
+        BucketUpload::begin(&bucket, &url, 0).unwrap();
     }
 }
 
