@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use conclave_tests::Cluster;
-use conclave_tests::api::backups::{names, wait_failing, wait_saved};
+use conclave_tests::api::backups::{names, number, wait_backup, wait_failing, wait_saved};
 use conclave_tests::api::metrics::scrape;
 use conclave_tests::tools::{run, text};
 use tempfile::TempDir;
@@ -104,6 +104,36 @@ async fn a_restart_makes_a_backup_only_if_one_is_due_and_removes_only_own_files(
         expected.sort();
         assert_eq!(names(target, ""), expected);
     }
+}
+
+#[tokio::test]
+async fn a_second_writer_is_reported_and_spared_until_its_mark_is_deleted() {
+    let folder = TempDir::new().unwrap();
+    let target = folder.path();
+    let path = text(target);
+    let flags = ["-backup-dir", &path, "-backup-every=1s", "-backup-keep=all"];
+    let mut cluster = Cluster::builder().nodes(1).args(&flags).start().await;
+    let node = &mut cluster[0];
+    let first = wait_saved(node, 1).await;
+    fs::write(target.join(with_part(&first, 3, "100.backup")), "text").unwrap();
+    wait_failing(node, "another node writes backups").await;
+    wait_backup(node, "a further backup", |it| number(it) > 100).await;
+
+    node.kill();
+    let id = first.split('-').nth(2).unwrap();
+    let unfinished = target.join(format!(".node0-{id}.unfinished-abc"));
+    fs::write(&unfinished, "text").unwrap();
+    node.start().await;
+    wait_backup(node, "a backup after the restart", |it| number(it) > 100).await;
+    wait_failing(node, "another node writes backups").await;
+    assert!(unfinished.exists());
+
+    for mark in names(target, ".second-writer") {
+        fs::remove_file(target.join(mark)).unwrap();
+    }
+    let last = number(&node.status().await["backup"]);
+    wait_saved(node, last + 2).await;
+    assert!(!unfinished.exists());
 }
 
 #[tokio::test]

@@ -3,9 +3,10 @@
 //!
 //! A backup counts only once it is known to be intact. An earlier backup is removed only after a new
 //! one was verified, so a download path that damages everything cannot empty the destination.
-//! A backup is removed as damaged only if two readings have just shown that.
+//! A backup is removed as damaged only if two readings have just shown that. Nothing is removed while
+//! a second writer is recorded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,8 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::destination::{BackupCondition, BackupDestination, BackupFile};
-use super::names::{BackupNames, BackupStamp};
+use super::names::{BackupNames, BackupStamp, MARK_SUFFIX};
+use super::writers::{BackupWriters, MARK_TEXT};
 use crate::config::BackupRetention;
 use crate::runtime::clock;
 
@@ -25,6 +27,8 @@ pub(super) struct BackupArchive {
     /// The listed backups that were read whole since the start, by name.
     known: Mutex<BTreeMap<String, BackupCondition>>,
     unreadable: Mutex<Option<UnreadableBackup>>,
+    /// The status reads it, so it is never locked during a call of the destination.
+    writers: Mutex<BackupWriters>,
 }
 
 /// The newest backup, while reading it fails.
@@ -47,13 +51,30 @@ impl BackupArchive {
             keep,
             known: Mutex::default(),
             unreadable: Mutex::default(),
+            writers: Mutex::default(),
         }
     }
 
-    /// Returns the backups, the oldest first.
+    /// Returns the backups, the oldest first. Writes a mark if one is of a second writer.
     fn list(&self) -> Result<Vec<BackupFile>, String> {
-        let mut files = self.destination.list(&self.names)?;
+        let names = &self.names;
+        let is_wanted = |name: &str| names.parse(name).or(names.parse_mark(name)).is_some();
+        let (mut files, mut marks) = (Vec::<BackupFile>::new(), Vec::<BackupStamp>::new());
+        for (name, bytes) in self.destination.list(&is_wanted)? {
+            files.extend(names.parse(&name).map(|stamp| BackupFile { stamp, bytes }));
+            marks.extend(names.parse_mark(&name));
+        }
         files.sort_unstable_by_key(|file| file.stamp);
+        let new_mark = self.writers.lock().record_listing(&files, marks);
+        // Backups go on without the mark, and the next listing tries again.
+        if let Some(mark) = new_mark
+            && let Err(reason) = self
+                .destination
+                .store_text(&names.format_mark(mark), MARK_TEXT)
+        {
+            tracing::warn!("cannot record a second writer of this node's backups: {reason}");
+        }
+
         let mut known = self.known.lock();
         let listed = files.iter().map(|file| self.names.format(file.stamp));
         let still_known = listed
@@ -61,6 +82,26 @@ impl BackupArchive {
             .collect();
         *known = still_known;
         Ok(files)
+    }
+
+    fn has_second_writer(&self) -> bool {
+        self.writers.lock().mark_in_force(self.keep).is_some()
+    }
+
+    /// Returns the message for the status while a second writer is recorded. Does not block.
+    pub(super) fn describe_second_writer(&self) -> Option<String> {
+        let mark = self.writers.lock().mark_in_force(self.keep)?;
+        let end = match self.keep {
+            BackupRetention::Newest(_) => "wait for -backup-keep more backups, or delete",
+            BackupRetention::All => "delete",
+        };
+        Some(format!(
+            "another node writes backups under this node's name and cluster id, as `{}` records; \
+             this node still saves backups, but deletes none, and a restore must name its backup; \
+             stop the other node, which may be a clone of this machine, and then {end} the files \
+             that end in `{MARK_SUFFIX}`",
+            self.destination.locate(&self.names.format_mark(mark))
+        ))
     }
 
     fn recall(&self, name: &str) -> Option<BackupCondition> {
@@ -109,11 +150,23 @@ impl BackupArchive {
         )
     }
 
-    /// Returns the newest backup if it is intact. Its damage is an error once.
+    /// Returns the newest backup if it is intact and this node's. Its damage is an error once.
     pub(super) fn newest(&self, interval: Duration) -> Result<Option<BackupFile>, String> {
-        let Some(file) = self.list()?.pop() else {
+        let mut files = self.list()?;
+        let Some(file) = files.pop() else {
             return Ok(None);
         };
+        if !self.writers.lock().is_own(file.stamp, self.keep) {
+            return Ok(None);
+        }
+        // `restore` refuses to choose between such backups, until a new one follows both.
+        let later_times = file.stamp.wall_ms + 1..=clock::wall_ms();
+        if files
+            .iter()
+            .any(|it| later_times.contains(&it.stamp.wall_ms))
+        {
+            return Ok(None);
+        }
         let name = self.names.format(file.stamp);
         if let Some(condition) = self.recall(&name) {
             return Ok((condition == BackupCondition::Intact).then_some(file));
@@ -130,6 +183,15 @@ impl BackupArchive {
         }
     }
 
+    /// Makes the checks that are cheaper than encoding a backup of about `bytes`.
+    pub(super) fn prepare(&self, bytes: u64) -> Result<(), String> {
+        // An unfinished file may be the one that the second writer is filling.
+        if !self.has_second_writer() {
+            self.destination.remove_unfinished()?;
+        }
+        self.destination.prepare(bytes)
+    }
+
     /// Stores a backup of about `expected` bytes, and returns it once it is known to be intact.
     pub(super) fn save(
         &self,
@@ -137,26 +199,33 @@ impl BackupArchive {
         expected: u64,
         wall_ms: u64,
     ) -> Result<BackupFile, String> {
-        let last = self.list()?.pop();
-        let number = last.map_or(1, |file| file.stamp.number.saturating_add(1));
+        self.list()?;
+        let number = self.writers.lock().next_number();
         let stamp = BackupStamp { number, wall_ms };
         let name = self.names.format(stamp);
+        self.writers.lock().record_own(stamp, None);
         let bytes = self.destination.store(&name, chunks, expected)?;
-        match self.inspect(&name) {
+        let condition = self.inspect(&name);
+        // A wrong size of a damaged backup shows no second writer.
+        if !matches!(condition, BackupCondition::Damaged(_)) {
+            self.writers.lock().record_own(stamp, Some(bytes));
+        }
+        match condition {
             BackupCondition::Intact => Ok(BackupFile { stamp, bytes }),
             BackupCondition::Unreadable(reason) => Err(reason),
             BackupCondition::Damaged(reason) => {
                 // A restore would take it for the newest backup. `prune` repeats a failed removal.
-                let is_removed =
-                    self.keep != BackupRetention::All && self.destination.remove(&name).is_ok();
+                let is_removed = self.keep != BackupRetention::All
+                    && !self.has_second_writer()
+                    && self.destination.remove(&name).is_ok();
                 let outcome = if is_removed { ", and was deleted" } else { "" };
                 Err(self.describe_damage(&name, &reason, outcome))
             }
         }
     }
 
-    /// Removes the damaged backups, and all that are older than enough intact ones. Call it only after
-    /// a successful [`Self::save`].
+    /// Removes the damaged backups, all that are older than enough intact ones, and outdated marks.
+    /// Call it only after a successful [`Self::save`].
     ///
     /// One failure does not stop the other removals. What is slow ends after `patience`, and goes on
     /// at the next call: reading backups from before the start, and removals after a failure.
@@ -165,6 +234,10 @@ impl BackupArchive {
             return Ok(());
         };
         let (files, keep) = (self.list()?, usize::from(keep));
+        if self.has_second_writer() {
+            return Ok(());
+        }
+        let latest = latest_by_time(&files, keep);
         let (started, mut intact, mut result) = (clock::now(), 0, Ok(()));
         for file in files.iter().rev() {
             let is_late = clock::since(started) > patience;
@@ -185,10 +258,18 @@ impl BackupArchive {
                 if !matches!(condition, BackupCondition::Damaged(_)) {
                     continue;
                 }
+            } else if latest.contains(&file.stamp) {
+                continue;
             }
             result = result.and(self.destination.remove(&name));
         }
-        result
+        result.and(self.remove_marks())
+    }
+
+    fn remove_marks(&self) -> Result<(), String> {
+        let marks = self.writers.lock().take_marks();
+        let mut names = marks.into_iter().map(|mark| self.names.format_mark(mark));
+        names.try_for_each(|name| self.destination.remove(&name))
     }
 
     fn inspect_and_warn(&self, name: &str) -> BackupCondition {
@@ -206,6 +287,17 @@ impl BackupArchive {
     }
 }
 
+/// Returns the `count` backups with the latest times. They stay whatever their numbers are, because
+/// older backups with higher numbers may have been copied in. `files` ends with the one just saved.
+fn latest_by_time(files: &[BackupFile], count: usize) -> BTreeSet<BackupStamp> {
+    let mut stamps = Vec::from_iter(files.iter().map(|file| file.stamp));
+    // A later time is from a clock that was ahead, and would keep its backup for ever.
+    let now_ms = stamps.last().map_or(0, |stamp| stamp.wall_ms);
+    stamps.retain(|stamp| stamp.wall_ms <= now_ms);
+    stamps.sort_unstable_by_key(|stamp| (stamp.wall_ms, stamp.number));
+    stamps.into_iter().rev().take(count).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -215,7 +307,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3_600);
 
     /// Each backup is one letter: intact, damaged, unreadable, or locked against removal. A digit is an
-    /// intact backup that so many downloads damage.
+    /// intact backup that so many downloads damage, and `b` is an intact one that is bigger.
     #[derive(Clone, Default)]
     struct LetterStore(Arc<Mutex<BTreeMap<String, u8>>>);
 
@@ -224,10 +316,16 @@ mod tests {
             name.to_owned()
         }
 
-        fn list(&self, names: &BackupNames) -> Result<Vec<BackupFile>, String> {
+        fn list(&self, is_wanted: &dyn Fn(&str) -> bool) -> Result<Vec<(String, u64)>, String> {
             let stored = self.0.lock();
-            let stamps = stored.keys().filter_map(|name| names.parse(name));
-            Ok(stamps.map(|stamp| BackupFile { stamp, bytes: 1 }).collect())
+            let wanted = stored.iter().filter(|(name, _)| is_wanted(name));
+            let sized = wanted.map(|(name, letter)| (name.clone(), 1 + u64::from(*letter == b'b')));
+            Ok(sized.collect())
+        }
+
+        fn store_text(&self, name: &str, _: &'static str) -> Result<(), String> {
+            self.0.lock().insert(name.to_owned(), b'i');
+            Ok(())
         }
 
         fn store(
@@ -286,6 +384,85 @@ mod tests {
     fn numbers(archive: &BackupArchive) -> Vec<u64> {
         let files = archive.list().unwrap();
         files.iter().map(|file| file.stamp.number).collect()
+    }
+
+    fn started_on(store: &LetterStore, keep: BackupRetention) -> BackupArchive {
+        BackupArchive::new(Box::new(store.clone()), BackupNames::new("n", "c"), keep)
+    }
+
+    fn save_and_prune(archive: &BackupArchive) {
+        save(archive, b'i').unwrap();
+        archive.prune(HOUR).unwrap();
+    }
+
+    #[test]
+    fn two_writers_delete_nothing_and_one_resumes_after_enough_backups_also_across_restarts() {
+        for (keep, quiet_backups) in [(1, 2), (3, 3)] {
+            let (store, retention) = (LetterStore::default(), BackupRetention::Newest(keep));
+            let (original, twin) = (started_on(&store, retention), started_on(&store, retention));
+            assert!(twin.newest(HOUR).unwrap().is_none());
+            save_and_prune(&original);
+            for _ in 0..4 {
+                for writer in [&twin, &original] {
+                    assert!(writer.newest(HOUR).unwrap().is_none());
+                    save_and_prune(writer);
+                    assert!(writer.describe_second_writer().is_some());
+                }
+            }
+            for last in 9..9 + quiet_backups {
+                let restarted = started_on(&store, retention);
+                assert_eq!(numbers(&restarted), Vec::from_iter(1..=last));
+                assert!(restarted.newest(HOUR).unwrap().is_none());
+                assert!(restarted.describe_second_writer().is_some());
+                save_and_prune(&restarted);
+            }
+            assert_eq!(store.0.lock().len(), usize::from(keep), "no mark is left");
+        }
+    }
+
+    #[test]
+    fn a_backup_that_another_writer_has_replaced_does_not_count() {
+        let store = LetterStore::default();
+        let archive = started_on(&store, BackupRetention::Newest(1));
+        save_and_prune(&archive);
+        store.0.lock().values_mut().for_each(|it| *it = b'b');
+        assert!(archive.newest(HOUR).unwrap().is_none());
+        assert!(!save(&archive, b'd').unwrap_err().contains("was deleted"));
+
+        store.0.lock().retain(|it, _| !it.ends_with(MARK_SUFFIX));
+        save_and_prune(&archive);
+        assert_eq!(archive.describe_second_writer(), None);
+        assert_eq!(numbers(&archive), [3]);
+    }
+
+    #[test]
+    fn other_nodes_and_backups_that_return_show_no_second_writer() {
+        let (store, keep) = (LetterStore::default(), BackupRetention::Newest(2));
+        let archive = started_on(&store, keep);
+        save_and_prune(&archive);
+        let other = BackupArchive::new(Box::new(store.clone()), BackupNames::new("m", "c"), keep);
+        save_and_prune(&other);
+        let away = std::mem::take(&mut *store.0.lock());
+        assert!(archive.newest(HOUR).unwrap().is_none());
+        *store.0.lock() = away;
+        assert!(archive.newest(HOUR).unwrap().is_some());
+        assert_eq!(archive.describe_second_writer(), None);
+    }
+
+    #[test]
+    fn older_backups_with_higher_numbers_displace_no_newer_one() {
+        let store = LetterStore::default();
+        let archive = started_on(&store, BackupRetention::Newest(2));
+        for (number, age_s) in [(1, 10), (2, 50), (3, 40), (4, 30)] {
+            let wall_ms = clock::wall_ms() - 1_000 * age_s;
+            let name = archive.names.format(BackupStamp { number, wall_ms });
+            store.0.lock().insert(name, b'i');
+        }
+        assert!(archive.newest(HOUR).unwrap().is_none());
+        save_and_prune(&archive);
+        assert_eq!(numbers(&archive), [1, 4, 5]);
+        save_and_prune(&archive);
+        assert_eq!(numbers(&archive), [5, 6]);
     }
 
     #[test]
@@ -359,8 +536,7 @@ mod tests {
     #[test]
     fn an_unreadable_backup_is_downloaded_ever_less_often() {
         let store = LetterStore::default();
-        let (names, keep) = (BackupNames::new("n", "c"), BackupRetention::All);
-        let archive = BackupArchive::new(Box::new(store.clone()), names, keep);
+        let archive = started_on(&store, BackupRetention::All);
         save(&archive, b'u').unwrap_err();
         for _ in 1..=4 {
             archive.newest(HOUR).unwrap_err();

@@ -8,9 +8,12 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::BOTH_PARTS;
-use super::names::{BackupNames, BackupStamp};
+use super::names::BackupStamp;
 use crate::multi::state_file;
 use crate::storage::StateSummary;
+
+/// Size of what `conclave doctor` writes to a destination.
+pub(super) const PROBE_BYTES: usize = 4 << 10;
 
 /// A file or an object with one of the node's names.
 #[derive(Debug)]
@@ -37,8 +40,13 @@ pub(super) trait BackupDestination: Send + Sync {
         false
     }
 
-    /// Returns the backups with these names, in any order.
-    fn list(&self, names: &BackupNames) -> Result<Vec<BackupFile>, String>;
+    /// Returns the wanted names with their sizes, in any order.
+    fn list(&self, is_wanted: &dyn Fn(&str) -> bool) -> Result<Vec<(String, u64)>, String>;
+
+    /// Removes what a killed backup has left, as far as possible.
+    fn remove_unfinished(&self) -> Result<(), String> {
+        Ok(())
+    }
 
     /// Makes the checks that are cheaper than encoding a backup of about `bytes`.
     fn prepare(&self, _bytes: u64) -> Result<(), String> {
@@ -53,6 +61,9 @@ pub(super) trait BackupDestination: Send + Sync {
         chunks: mpsc::Receiver<Bytes>,
         expected: u64,
     ) -> Result<u64, String>;
+
+    /// Writes a short text. A file that has the name already may stay as it is.
+    fn store_text(&self, name: &str, text: &'static str) -> Result<(), String>;
 
     /// Finds out whether the stored bytes are a backup.
     fn inspect(&self, name: &str) -> BackupCondition;

@@ -1,9 +1,7 @@
 //! The names of scheduled backups: `NODE-TIME-CLUSTER-NUMBER.backup`.
 //!
 //! The number orders the backups of one node in one cluster, so a wrong clock cannot make the
-//! newest backup look like the oldest.
-
-use std::collections::BTreeMap;
+//! newest backup look like the oldest. The mark of a second writer has a backup's name and a suffix.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -11,6 +9,7 @@ use jiff::tz::Offset;
 
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 const CLUSTER_DIGITS: usize = 12;
+pub(crate) const MARK_SUFFIX: &str = ".second-writer";
 
 /// What a file's name says about a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -18,6 +17,14 @@ pub(super) struct BackupStamp {
     pub(super) number: u64,
     /// When the backup began, in milliseconds since 1970. A name has only whole seconds.
     pub(super) wall_ms: u64,
+}
+
+impl BackupStamp {
+    /// Returns the stamp that a listing shows for this one.
+    pub(super) const fn as_in_name(mut self) -> Self {
+        self.wall_ms -= self.wall_ms % 1_000;
+        self
+    }
 }
 
 /// The file names of one node in one cluster.
@@ -53,6 +60,24 @@ impl BackupNames {
         (backup.names == *self).then_some(backup.stamp)
     }
 
+    pub(super) fn format_mark(&self, stamp: BackupStamp) -> String {
+        self.format(stamp) + MARK_SUFFIX
+    }
+
+    /// Returns `None` unless [`Self::format_mark`] returns exactly this name.
+    pub(super) fn parse_mark(&self, name: &str) -> Option<BackupStamp> {
+        self.parse(name.strip_suffix(MARK_SUFFIX)?)
+    }
+
+    pub(super) fn node(&self) -> &str {
+        &self.node
+    }
+
+    /// Returns the start of the cluster's id.
+    pub(super) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
     /// Returns the start of the name of a file that is still being written.
     pub(super) fn unfinished_prefix(&self) -> String {
         format!(".{}-{}.unfinished-", self.node, self.cluster)
@@ -62,12 +87,12 @@ impl BackupNames {
 /// The name of a scheduled backup of any node and cluster.
 #[derive(Debug)]
 pub(crate) struct ScheduledBackup {
-    names: BackupNames,
-    stamp: BackupStamp,
+    pub(super) names: BackupNames,
+    pub(super) stamp: BackupStamp,
 }
 
 impl ScheduledBackup {
-    /// Returns `None` unless [`Self::name`] returns exactly this name.
+    /// Returns `None` unless a node would write exactly this name.
     pub(crate) fn of(name: &str) -> Option<Self> {
         let mut parts = name.strip_suffix(".backup")?.rsplitn(4, '-');
         let number = parts.next()?.parse().ok()?;
@@ -80,32 +105,12 @@ impl ScheduledBackup {
             names: BackupNames { node, cluster },
             stamp: BackupStamp { number, wall_ms },
         };
-        (backup.name() == name).then_some(backup)
+        (backup.names.format(backup.stamp) == name).then_some(backup)
     }
 
-    pub(crate) fn name(&self) -> String {
-        self.names.format(self.stamp)
-    }
-
-    /// Returns the start of the cluster's id.
-    pub(crate) fn cluster(&self) -> &str {
-        &self.names.cluster
-    }
-
-    pub(crate) const fn wall_ms(&self) -> u64 {
-        self.stamp.wall_ms
-    }
-
-    /// Removes the newest backup from a list. Numbers order the backups of one node, so times decide
-    /// only between the nodes.
-    pub(crate) fn take_newest<T>(backups: &mut Vec<(Self, T)>) -> Option<(Self, T)> {
-        backups.sort_by_key(|(backup, _)| backup.stamp);
-        let mut last_of_node = BTreeMap::new();
-        for (index, (backup, _)) in backups.iter().enumerate() {
-            last_of_node.insert(&backup.names, (backup.stamp.wall_ms, index));
-        }
-        let (_, index) = last_of_node.into_values().max()?;
-        Some(backups.remove(index))
+    /// Returns the backup after which a mark of a second writer is named.
+    pub(super) fn of_mark(name: &str) -> Option<Self> {
+        Self::of(name.strip_suffix(MARK_SUFFIX)?)
     }
 }
 
@@ -127,6 +132,10 @@ mod tests {
                 let parsed = BackupNames::new(reader, "c").parse(&name);
                 assert_eq!(parsed, (reader == writer).then_some(stamp), "{name}");
             }
+            let names = BackupNames::new(writer, "c");
+            let mark = names.format_mark(stamp);
+            assert_eq!(names.parse_mark(&mark), Some(stamp));
+            assert_eq!((names.parse(&mark), names.parse_mark(&name)), (None, None));
         }
     }
 }

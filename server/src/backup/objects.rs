@@ -6,15 +6,18 @@
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use tokio::sync::mpsc;
 
-use super::destination::{BackupCondition, BackupDestination, BackupFile, verify};
-use super::names::BackupNames;
+use super::destination::{BackupCondition, BackupDestination, PROBE_BYTES, verify};
 use super::worker::BackupProgress;
 use crate::bucket::{Bucket, BucketDownload, BucketError, BucketUpload, BucketUrl};
 use crate::storage::UnknownFormat;
+
+/// With this first pause, the retries of a check end before `conclave doctor` stops waiting.
+const CHECK_PAUSE: Duration = Duration::from_millis(400);
 
 pub(super) struct BackupObjects {
     prefix: BucketUrl,
@@ -78,10 +81,10 @@ impl BackupDestination for BackupObjects {
         self.prefix.join(name).to_string()
     }
 
-    fn list(&self, names: &BackupNames) -> Result<Vec<BackupFile>, String> {
+    fn list(&self, is_wanted: &dyn Fn(&str) -> bool) -> Result<Vec<(String, u64)>, String> {
         self.with_bucket(|bucket| {
             bucket.list(&self.prefix, |name, bytes| {
-                names.parse(name).map(|stamp| BackupFile { stamp, bytes })
+                is_wanted(name).then(|| (name.to_owned(), bytes))
             })
         })
     }
@@ -101,6 +104,10 @@ impl BackupDestination for BackupObjects {
             tracing::warn!("the parts of a failed backup may remain: {error}");
         }
         stored
+    }
+
+    fn store_text(&self, name: &str, text: &'static str) -> Result<(), String> {
+        self.with_bucket(|bucket| bucket.put(&self.prefix.join(name), text))
     }
 
     fn inspect(&self, name: &str) -> BackupCondition {
@@ -162,9 +169,17 @@ impl Read for UploadedChunks<'_> {
 
 /// Checks that the credentials can list a prefix and upload to it. Creates no object.
 pub(crate) fn check_bucket(prefix: &BucketUrl) -> Result<(), BucketError> {
-    let bucket = Bucket::open(prefix, || {})?;
+    let bucket = Bucket::open(prefix, || {})?.with_first_pause(CHECK_PAUSE);
     bucket.list(prefix, |_, _| None::<()>)?;
-    BucketUpload::begin(&bucket, &prefix.join("conclave-doctor"), 0)?.abort()
+    check_upload(&bucket, prefix)
+}
+
+/// Sends one part, because Object Lock and quotas refuse nothing before that.
+fn check_upload(bucket: &Bucket, prefix: &BucketUrl) -> Result<(), BucketError> {
+    let mut upload = BucketUpload::begin(bucket, &prefix.join("conclave-doctor"), 0)?;
+    upload.write(Bytes::from(vec![1; PROBE_BYTES]))?;
+    let sent = upload.send_part();
+    sent.and(upload.abort())
 }
 
 #[cfg(test)]
@@ -226,6 +241,24 @@ mod tests {
             let requests = std::mem::take(&mut *server.requests.lock());
             let methods = requests.iter().filter_map(|it| it.0.split(' ').next());
             assert_eq!(Vec::from_iter(methods), ["POST", "DELETE"], "{at}");
+        }
+    }
+
+    #[test]
+    fn the_check_of_a_bucket_sends_a_part_and_always_aborts() {
+        for status in [200, 400] {
+            let server = ScriptedS3::start(move |head, socket| {
+                if head.starts_with("PUT") {
+                    return reply(socket, status, "<Code>InvalidRequest</Code>");
+                }
+                reply(socket, 200, BEGUN);
+            });
+            let checked = check_upload(&server.bucket(), &BucketUrl::parse("s3://acme/").unwrap());
+            assert_eq!(checked.is_ok(), status == 200, "{checked:?}");
+            let requests = server.requests.lock();
+            let methods = requests.iter().filter_map(|it| it.0.split(' ').next());
+            assert_eq!(Vec::from_iter(methods), ["POST", "PUT", "DELETE"]);
+            assert_eq!(requests[1].1, PROBE_BYTES as u64);
         }
     }
 

@@ -215,8 +215,7 @@ impl BackupSchedule {
             checked => checked?,
         }
         let bytes = node.status().bytes;
-        self.in_archive(move |it| it.destination.prepare(bytes))
-            .await?;
+        self.in_archive(move |it| it.prepare(bytes)).await?;
         let last = self.save(node, multi).await?;
         let name = self.archive.names.format(last.file.stamp);
         tracing::info!(
@@ -270,10 +269,11 @@ impl BackupSchedule {
     }
 
     fn error(&self) -> Option<String> {
-        match self.worker.stalled_for().filter(|time| *time >= STALL) {
-            Some(time) => Some(self.options.target.describe_hang(time)),
-            None => self.results.lock().error.clone(),
+        if let Some(time) = self.worker.stalled_for().filter(|time| *time >= STALL) {
+            return Some(self.options.target.describe_hang(time));
         }
+        let failure = self.results.lock().error.clone();
+        failure.or_else(|| self.archive.describe_second_writer())
     }
 
     async fn log_errors(&self) {

@@ -1,8 +1,7 @@
 //! What `restore --in` names: a file, a pipe, an object, or the newest backup below a prefix.
 //!
-//! It never falls back to an older backup, because that would silently lose writes.
+//! It never guesses or falls back to an older backup, because that would silently lose writes.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -12,7 +11,7 @@ use super::backup::multi_file;
 use super::backup_source::PROGRESS;
 use super::revisions::date;
 use super::tool::{Status, ToolError};
-use crate::backup::ScheduledBackup;
+use crate::backup::{BackupChoice, BackupDoubt, ListedBackup, MARK_SUFFIX, ScheduledBackup};
 use crate::bucket::{Bucket, BucketDownload, BucketError, BucketErrorKind, BucketUrl};
 use crate::runtime::clock;
 
@@ -70,8 +69,8 @@ impl RestoreInput {
         let (bucket, mut previous) = (Bucket::open(&url, || {})?, None);
         let download = match BucketLookup::of(&bucket, &url)? {
             BucketLookup::Object(download) => *download,
-            BucketLookup::Prefix(backups) => {
-                (url, previous) = choose(&url.into_prefix(), backups)?;
+            BucketLookup::Prefix(listed) => {
+                (url, previous) = choose(&url.into_prefix(), &listed)?;
                 say(&format!("the newest backup is `{url}`"));
                 BucketDownload::begin(&bucket, &url)?
             }
@@ -93,8 +92,8 @@ impl RestoreInput {
 /// What a URL names.
 enum BucketLookup {
     Object(Box<BucketDownload>),
-    /// With the scheduled backups below it, and their sizes.
-    Prefix(Vec<(ScheduledBackup, u64)>),
+    /// With the names and sizes of the scheduled backups and the marks below it.
+    Prefix(Vec<(String, u64)>),
 }
 
 impl BucketLookup {
@@ -102,7 +101,7 @@ impl BucketLookup {
         let list = || {
             let prefix = url.clone().into_prefix();
             bucket.list(&prefix, |name, bytes| {
-                Some((ScheduledBackup::of(name)?, bytes))
+                BackupChoice::needs(name).then(|| (name.to_owned(), bytes))
             })
         };
         if url.is_prefix() {
@@ -125,41 +124,48 @@ impl BucketLookup {
     }
 }
 
-/// Returns the newest of the backups below a prefix, and the one before it. Each comes with its size.
+/// Returns the newest of the backups below a prefix, and the one before it.
 fn choose(
     prefix: &BucketUrl,
-    backups: Vec<(ScheduledBackup, u64)>,
+    listed: &[(String, u64)],
 ) -> Result<(BucketUrl, Option<BucketUrl>), ToolError> {
-    let mut clusters = BTreeMap::<String, Vec<_>>::new();
-    for (backup, bytes) in backups {
-        let of_cluster = clusters.entry(backup.cluster().to_owned()).or_default();
-        of_cluster.push((backup, bytes));
-    }
-    let clusters = clusters.values_mut();
-    let mut newest = Vec::from_iter(clusters.filter_map(|backups| {
-        let first = ScheduledBackup::take_newest(backups)?;
-        Some((first, ScheduledBackup::take_newest(backups)))
-    }));
-    let url = |backup: &ScheduledBackup| prefix.join(&backup.name());
-    if let [((backup, _), previous)] = &newest[..] {
-        return Ok((url(backup), previous.as_ref().map(|it| url(&it.0))));
-    }
-    if newest.is_empty() {
+    let BackupChoice { doubts, backups } = BackupChoice::of(listed);
+    let url = |backup: &ListedBackup| prefix.join(&backup.name);
+    let Some(newest) = backups.first() else {
         let text =
             format!("`{prefix}` has no scheduled backup; check the prefix, or name an object");
         return Err(ToolError::new(Status::NoInput, text));
+    };
+    if doubts.is_empty() {
+        return Ok((url(newest), backups.get(1).map(url)));
     }
-    let mut text = format!(
-        "`{prefix}` has backups of {} clusters, and the newest may be that of an empty one. \
-         Pass one of these URLs to --in:",
-        newest.len()
-    );
-    newest.sort_by_key(|((backup, _), _)| backup.wall_ms());
-    for ((backup, bytes), _) in newest.iter().rev() {
-        let time = date(backup.wall_ms());
-        text += &format!("\n  {}  {time}  {bytes} bytes", url(backup));
+    let mut text = String::new();
+    for doubt in &doubts {
+        text += &describe_doubt(prefix, doubt);
+    }
+    text += "Pass one of these URLs to --in:";
+    for backup in &backups {
+        let time = date(backup.wall_ms);
+        text += &format!("\n  {}  {time}  {} bytes", url(backup), backup.bytes);
     }
     Err(ToolError::new(Status::Usage, text))
+}
+
+/// Returns whole sentences, each with a space at its end.
+fn describe_doubt(prefix: &BucketUrl, doubt: &BackupDoubt) -> String {
+    match doubt {
+        BackupDoubt::Clusters(count) => format!(
+            "`{prefix}` has backups of {count} clusters, and the newest may be that of an empty one. "
+        ),
+        BackupDoubt::SecondWriter(node) => format!(
+            "`{prefix}` has backups of two writers named `{node}`, as its `{MARK_SUFFIX}` files \
+             record. The newest may be that of a clone, so compare them with --dry-run. "
+        ),
+        BackupDoubt::Order(node) => format!(
+            "`{prefix}` has backups of `{node}` whose counters and times disagree. A clock was set \
+             back, or they come from two sources, so compare them with --dry-run. "
+        ),
+    }
 }
 
 impl RestoreReader {
@@ -251,19 +257,50 @@ mod tests {
     }
 
     fn chosen(names: &[&String]) -> Result<(String, Option<String>), ToolError> {
-        let backups = names.iter().map(|it| (ScheduledBackup::of(it).unwrap(), 7));
-        let (newest, previous) = choose(&BucketUrl::parse("s3://b").unwrap(), backups.collect())?;
+        let listed = Vec::from_iter(names.iter().map(|&it| (it.clone(), 7)));
+        let (newest, previous) = choose(&BucketUrl::parse("s3://b").unwrap(), &listed)?;
         let name = |url: BucketUrl| url.to_string().replace("s3://b/", "");
         Ok((name(newest), previous.map(name)))
     }
 
+    /// Returns the reason for refusing a prefix, and the names that it offers.
+    fn refusal(names: &[&String]) -> (String, Vec<String>) {
+        let error = chosen(names).unwrap_err();
+        assert_eq!(error.status, Status::Usage);
+        let text = error.to_string();
+        let words = text.split_whitespace();
+        let offered = words.filter_map(|word| word.strip_prefix("s3://b/"));
+        let offered = offered.map(str::to_owned).collect();
+        (text, offered)
+    }
+
     #[test]
-    fn times_order_the_nodes_and_numbers_order_the_backups_of_one_node() {
-        let before_reset_of_clock = name("a", 23, "c", 9);
+    fn times_order_the_nodes_whatever_their_numbers_are() {
         let (of_a, of_b) = (name("a", 5, "c", 10), name("b-1", 6, "c", 2));
-        let found = chosen(&[&before_reset_of_clock, &of_b, &of_a]).unwrap();
+        let found = chosen(&[&name("a", 5, "c", 9), &of_b, &of_a]).unwrap();
         assert_eq!(found, (of_b, Some(of_a.clone())));
         assert_eq!(chosen(&[&of_a]).unwrap(), (of_a, None));
+    }
+
+    #[test]
+    fn counters_and_times_that_disagree_are_refused_until_a_backup_follows_both() {
+        let (oldest, highest) = (name("a", 1, "c", 3), name("a", 2, "c", 4));
+        for number in [1, 4] {
+            let (latest, next) = (name("a", 3, "c", number), name("a", 4, "c", 5));
+            let (reason, offered) = refusal(&[&oldest, &highest, &latest]);
+            assert!(reason.contains("disagree"), "{reason}");
+            assert_eq!(offered, [latest.clone(), highest.clone()]);
+            let found = chosen(&[&oldest, &highest, &latest, &next]).unwrap();
+            assert_eq!(found, (next, Some(latest)));
+        }
+    }
+
+    #[test]
+    fn a_recorded_second_writer_is_refused() {
+        let (first, second) = (name("a", 1, "c", 1), name("a", 2, "c", 2));
+        let (reason, offered) = refusal(&[&first, &second, &format!("{first}{MARK_SUFFIX}")]);
+        assert!(reason.contains("two writers named `a`"), "{reason}");
+        assert_eq!(offered, [second, first]);
     }
 
     #[test]

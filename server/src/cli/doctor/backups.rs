@@ -49,7 +49,7 @@ fn check(target: &BackupTarget) -> Result<String, String> {
         BackupTarget::Bucket(prefix) => {
             check_bucket(prefix).map_err(|error| error.to_string())?;
             Ok(format!(
-                "these credentials can list `{target}` and upload to it"
+                "these credentials can list `{target}` and upload to it; reading and deleting were not checked"
             ))
         }
     }
