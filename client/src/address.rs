@@ -81,6 +81,14 @@ impl Address {
     pub(crate) fn host(&self) -> &str {
         self.host.trim_matches(['[', ']'])
     }
+
+    /// Returns the `Host` header. It omits the scheme's own port, because proxies route by the name.
+    pub(crate) fn host_header(&self) -> String {
+        match (self.needs_tls, self.port) {
+            (true, 443) | (false, 80) => self.host.clone(),
+            _ => self.to_string(),
+        }
+    }
 }
 
 impl fmt::Display for Address {
@@ -112,6 +120,18 @@ mod tests {
         assert_eq!(Address::list("a:1, b:2,\r\n").unwrap().len(), 2);
         for text in ["", "11000", "a:b", "a:70000", "ftp://a", "me@a:1", "a:1?b"] {
             assert!(Address::list(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_host_header_omits_only_the_port_of_the_scheme() {
+        for (text, header) in [
+            ("https://kv.example.com/conclave", "kv.example.com"),
+            ("http://[::1]", "[::1]"),
+            ("http://n0:443", "n0:443"),
+            ("n0", "n0:11000"),
+        ] {
+            assert_eq!(Address::parse(text).unwrap().host_header(), header);
         }
     }
 

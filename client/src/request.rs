@@ -226,7 +226,7 @@ impl Request {
         let mut request = http::Request::builder()
             .method(self.method.as_str())
             .uri(format!("{}{}", address.base, self.target))
-            .header(HOST, address.to_string());
+            .header(HOST, address.host_header());
         for (name, value) in &self.cluster.shared.headers {
             request = request.header(name, value);
         }
