@@ -26,6 +26,9 @@ class Connection:
         self.socket = sock
         self.http = HTTPConnection(host, port)
         self.http.sock = sock
+        if isinstance(sock, ssl.SSLSocket):
+            # The header `Host` omits this port. A proxy that routes by name does not match `NAME:443`.
+            self.http.default_port = 443
         self.process = os.getpid()
         self.idle_since = time.monotonic()
 

@@ -5,6 +5,7 @@ import os
 import select
 import signal
 import socket
+import ssl
 import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -14,6 +15,7 @@ from unittest.mock import patch
 
 from checking import SOON, raised, run_checks, warnings
 from conclave_client import Conclave, ConclaveError, Refused, Unavailable
+from conclave_client._connections import Connection
 
 ADDRESS = os.environ["CONCLAVE_ADDR"]
 TOKEN = Path("token").read_text().strip()
@@ -36,6 +38,16 @@ def check_threads_share_few_connections() -> None:
 
     assert raised(Refused, lambda: cluster.put("checks/large", bytes(9 << 20))).code == "too_large"
     cluster.put("checks/after", "")
+
+
+def check_the_host_header_omits_only_the_port_of_the_scheme() -> None:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    for has_tls, port, host in (True, 443, "kv"), (True, 80, "kv:80"), (False, 80, "kv"), (False, 443, "kv:443"):
+        with context.wrap_socket(socket.socket(), server_hostname="kv") if has_tls else socket.socket() as sock:
+            http = Connection(sock, "kv", port).http
+            with patch.object(http, "send") as send:
+                http.request("GET", "/")
+            assert f"\r\nHost: {host}\r\n".encode() in send.call_args.args[0], send.call_args
 
 
 def check_byte_order_marks() -> None:
