@@ -316,7 +316,7 @@ impl Node {
         if count >= limit {
             return Ok(OlderChanges::OnNextPage);
         }
-        match Box::pin(self.ask_members(need, question)).await {
+        match Box::pin(self.ask_members_for_history(need, question)).await {
             Ok(older) => Ok(older.map_or(OlderChanges::Nothing, OlderChanges::Found)),
             // The client may need no more than it gets here.
             Err(_) if count > 0 => Ok(OlderChanges::OnNextPage),

@@ -248,7 +248,7 @@ impl Node {
         let is_gone = matches!(failure, ServiceError::RevisionGone { .. });
         if is_gone
             && self.has_member_for(scope, need).await
-            && let Some(answer) = Box::pin(self.ask_members(need, question)).await?
+            && let Some(answer) = Box::pin(self.ask_members_for_history(need, question)).await?
         {
             return Ok(answer);
         }
@@ -279,7 +279,7 @@ impl Node {
     ///
     /// A member that has it is busy or behind. The client must then try again, and not be told that
     /// the history is gone.
-    pub(super) async fn ask_members<T: DeserializeOwned>(
+    pub(super) async fn ask_members_for_history<T: DeserializeOwned>(
         &self,
         mut need: HistoryNeed,
         question: HistoryQuestion,

@@ -92,7 +92,7 @@ impl Node {
         let asking = async move {
             while let Some((query, reply)) = queries.recv().await {
                 let need = HistoryNeed::between(query.revision, query.upto);
-                let window = self.ask_members(need, HistoryQuestion::Replaced(query));
+                let window = self.ask_members_for_history(need, HistoryQuestion::Replaced(query));
                 // Sending fails only if the read has panicked.
                 drop(reply.send(window.await?));
             }
