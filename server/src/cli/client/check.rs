@@ -1,0 +1,79 @@
+//! `--check PROGRAM`: a user's program whose exit code says whether files or a service are good.
+//!
+//! It runs without a shell and without input. Whatever it has started is killed when it ends, at its
+//! time limit, and when this process ends.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::connection::positive;
+use super::job;
+use crate::cli::tool::ToolError;
+
+/// Each command describes `check` itself, with `mut_arg`.
+#[derive(Debug, Args)]
+pub(super) struct CheckFlags {
+    #[arg(long, value_name = "PROGRAM")]
+    check: Option<OsString>,
+    /// Kill the check after this time, and count it as failed.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive, requires = "check")]
+    check_timeout: Duration,
+}
+
+impl CheckFlags {
+    pub(super) fn check(&self) -> Option<Check> {
+        Some(Check {
+            program: self.check.clone()?,
+            limit: self.check_timeout,
+        })
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Check {
+    program: OsString,
+    limit: Duration,
+}
+
+impl Check {
+    /// Returns the command for [`Self::run`], to which the caller may add variables. The directory is
+    /// the program's only argument. Its output goes to standard error, because it is no result.
+    pub(super) fn command(&self, directory: Option<&Path>) -> Result<Command, ToolError> {
+        let mut command = job::command(std::slice::from_ref(&self.program))?;
+        command.args(directory).stdout(io::stderr());
+        Ok(command)
+    }
+
+    /// Runs the check once. Dropping the future kills its processes. It may run beside a job.
+    pub(super) async fn run(&self, command: Command) -> Result<(), CheckFailure> {
+        let limit = humantime::format_duration(self.limit);
+        let reason = match job::run_bounded(command, self.limit).await {
+            Ok(Some(0)) => return Ok(()),
+            Ok(Some(127)) if self.program.as_encoded_bytes().contains(&b' ') => {
+                "failed with exit code 127 (--check takes one program, without arguments)"
+                    .to_owned()
+            }
+            Ok(Some(code)) => format!("failed with exit code {code}"),
+            Ok(None) => format!("was killed after {limit} (--check-timeout)"),
+            Err(error) => format!("could not be run: {error}"),
+        };
+        let program = self.program.display();
+        Err(CheckFailure(format!("the check `{program}` {reason}")))
+    }
+}
+
+/// The start of a message, such as "the check `./test` failed with exit code 1".
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct CheckFailure(String);
+
+impl fmt::Display for CheckFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
