@@ -13,6 +13,8 @@ pub mod memory_limit;
 pub mod plan;
 pub mod read_level;
 pub mod sse;
+#[cfg(feature = "syntax")]
+pub mod syntax;
 #[cfg(feature = "text")]
 pub mod text;
 pub mod verdict;

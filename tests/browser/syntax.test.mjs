@@ -73,6 +73,17 @@ test('an empty key of type JSON is checked, also for a name that it has twice', 
   assert.equal((await record('typed')).value, '');
 });
 
+test('JSON may have comments, and broken TOML gets a question', async (t) => {
+  const json = await edit(t, 'tsconfig.json', '{}');
+  await json.by('value-editor').fill('// A note\n{"strict": true,}');
+  await json.by('key-save').click();
+  await json.shows('toast', 'Saved');
+  const toml = await edit(t, 'agent.toml', 'port = 1\n');
+  await toml.by('value-editor').fill('port = 1\nhost = word\n');
+  await toml.by('key-save').click();
+  await toml.shows('dialog', /not valid TOML.*Line 2/);
+});
+
 test('a template is saved without a question', async (t) => {
   const { by, shows } = await edit(t, 'template.json', '{"port": {{ .Port }}}');
   await by('value-editor').fill('{"port": {{ .Port }}, {{ .More }}}');

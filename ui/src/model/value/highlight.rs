@@ -22,6 +22,7 @@ pub fn coloured_lines(
             ValueFormat::Yaml => yaml.add_line(line, &mut found),
             ValueFormat::Json if at >= skipped => found.append(&mut pieces(line)),
             ValueFormat::Json => {}
+            ValueFormat::Toml => found.push(("", line)),
         }
         if at < skipped {
             found.clear();

@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use conclave_shared::syntax::yaml::{self, NodeKind, YamlNode, without_mark};
+
 use super::{
     json,
     secret_signs::{
@@ -12,7 +14,6 @@ use super::{
         is_named_like_secret, secret_assignments,
     },
     syntax::{ValueFormat, has_other_ending},
-    yaml::{self, NodeKind, YamlNode, without_mark},
 };
 
 /// Fields of a mapping among which the `name` of a `value` is looked for.

@@ -20,4 +20,3 @@ pub mod secret;
 mod secret_signs;
 pub mod syntax;
 pub mod versions;
-mod yaml;

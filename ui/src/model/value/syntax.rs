@@ -1,117 +1,53 @@
-//! The one rule for whether a value is JSON or YAML: by its name, else by its content type, else by
-//! its old value. The rule decides the colours, the marked line and the question before a save.
+//! The one rule for whether a value is JSON, YAML or TOML: by its name, else by its content type, else
+//! by its old value. The rule decides the colours, the marked line and the question before a save.
+//! The text is judged by the code of `conclave apply`, and what that only warns of is a fault here.
 //!
 //! Almost any text is valid YAML, so an old value counts as YAML only if it has settings. There is
 //! no question for a template, for a value that was already broken, or for another format's ending.
 
-use std::collections::BTreeSet;
+use conclave_shared::syntax::yaml::{self, NodeKind, YamlNode, without_mark};
+use conclave_shared::syntax::{self, ParsedText};
+pub use conclave_shared::syntax::{SyntaxFault, ValueFormat};
 
 use super::{
     json,
-    record::{KeyRecord, RecordStamps, beginning},
-    yaml::{self, NodeKind, YamlNode, without_mark},
+    record::{KeyRecord, RecordStamps},
 };
-use crate::model::invisible::visible;
 
-/// Endings of names whose text may look like JSON or YAML by chance.
+/// Endings of names whose text may look like plain JSON or YAML by chance.
 const OTHER_FORMATS: &str = "txt md ini properties env toml xml html csv sh hcl jsonc json5 jsonl \
     ndjson tpl tmpl gotmpl j2 jinja jinja2 erb";
 /// Up to this many bytes, a text is fully checked at each keystroke. A larger one is checked only
 /// for JSON's syntax until it is saved.
 const CHECKED_WHILE_TYPING: usize = 64 << 10;
-/// Bytes of a field's name that a message quotes.
-const QUOTED_BYTES: usize = 60;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ValueFormat {
-    Json,
-    Yaml,
-}
-
-impl ValueFormat {
-    #[must_use]
-    pub const fn word(self) -> &'static str {
-        match self {
-            Self::Json => "JSON",
-            Self::Yaml => "YAML",
-        }
+/// Knows `application/ld+json; charset=utf-8` and `text/x-yaml`, but not `application/x-ndjson`.
+fn by_content_type(content_type: &str) -> Option<ValueFormat> {
+    let essence = content_type.split(';').next().unwrap_or_default();
+    let essence = essence.trim().to_ascii_lowercase();
+    match essence.rsplit(['/', '+', '-']).next() {
+        Some("json") => Some(ValueFormat::Json),
+        Some("yaml" | "yml") => Some(ValueFormat::Yaml),
+        Some("toml") => Some(ValueFormat::Toml),
+        _ => None,
     }
-
-    pub(super) fn by_name(name: &str) -> Option<Self> {
-        match ending(name).as_str() {
-            "json" => Some(Self::Json),
-            "yaml" | "yml" => Some(Self::Yaml),
-            _ => None,
-        }
-    }
-
-    /// Knows `application/ld+json; charset=utf-8` and `text/x-yaml`, but not `application/x-ndjson`.
-    fn by_content_type(content_type: &str) -> Option<Self> {
-        let essence = content_type.split(';').next().unwrap_or_default();
-        let essence = essence.trim().to_ascii_lowercase();
-        match essence.rsplit(['/', '+', '-']).next() {
-            Some("json") => Some(Self::Json),
-            Some("yaml" | "yml") => Some(Self::Yaml),
-            _ => None,
-        }
-    }
-}
-
-fn ending(name: &str) -> String {
-    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
-    ending.to_ascii_lowercase()
 }
 
 pub(super) fn has_other_ending(name: &str) -> bool {
-    let ending = ending(name);
-    OTHER_FORMATS.split(' ').any(|other| other == ending)
+    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
+    let mut others = OTHER_FORMATS.split(' ');
+    others.any(|other| other.eq_ignore_ascii_case(ending))
 }
 
 /// Chooses the content type of a new key.
 #[must_use]
 pub fn content_type(name: &str, text: &str) -> &'static str {
     match ValueFormat::by_name(name) {
+        _ if has_other_ending(name) => "text/plain",
         Some(ValueFormat::Json) => "application/json",
         Some(ValueFormat::Yaml) => "application/yaml",
-        None if json::is_document(text) && !has_other_ending(name) => "application/json",
-        None => "text/plain",
-    }
-}
-
-/// The first fault of a text. Lines and columns count from 1, columns in characters.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SyntaxFault {
-    pub line: usize,
-    pub column: usize,
-    /// A sentence without the position.
-    pub message: String,
-}
-
-impl SyntaxFault {
-    fn new(line: usize, column: usize, what: &str) -> Self {
-        let mut message = format!("{what}.");
-        if let Some(first) = message.get_mut(..1) {
-            first.make_ascii_uppercase();
-        }
-        Self {
-            line,
-            column,
-            message,
-        }
-    }
-
-    /// Describes the fault and its position.
-    #[must_use]
-    pub fn sentence(&self) -> String {
-        let mut message = self.message.clone();
-        if !message
-            .get(1..)
-            .is_some_and(|rest| rest.starts_with(char::is_uppercase))
-            && let Some(first) = message.get_mut(..1)
-        {
-            first.make_ascii_lowercase();
-        }
-        format!("Line {}, column {}: {message}", self.line, self.column)
+        None if json::is_document(text) => "application/json",
+        Some(ValueFormat::Toml) | None => "text/plain",
     }
 }
 
@@ -143,13 +79,14 @@ impl SyntaxRule {
         let whole = old.map_or(Some(""), KeyRecord::text);
         let text = without_mark(whole.unwrap_or_default());
         let is_empty = text.trim().is_empty();
-        let by_type = old.and_then(|old| ValueFormat::by_content_type(&old.content_type));
+        let by_type = old.and_then(|old| by_content_type(&old.content_type));
         // Some clients send every value as `application/json`.
         let may_be_json =
             || is_empty || text.trim_start().starts_with(['{', '[']) || json::check(text).is_ok();
-        let by_type = by_type.filter(|it| *it == ValueFormat::Yaml || may_be_json());
-        let is_other = has_other_ending(name);
-        let format = ValueFormat::by_name(name)
+        let by_type = by_type.filter(|it| *it != ValueFormat::Json || may_be_json());
+        let by_name = ValueFormat::by_name(name);
+        let is_other = by_name.is_none() && has_other_ending(name);
+        let format = by_name
             .or(by_type)
             .or_else(|| json::is_document(text).then_some(ValueFormat::Json))
             .or_else(|| {
@@ -179,7 +116,7 @@ impl SyntaxRule {
     #[must_use]
     pub fn fault(self, text: &str) -> Option<SyntaxFault> {
         let is_large = text.len() > CHECKED_WHILE_TYPING;
-        if text.is_empty() || (is_large && self.format == Some(ValueFormat::Yaml)) {
+        if text.is_empty() || (is_large && self.format != Some(ValueFormat::Json)) {
             return None;
         }
         self.first_fault(text, is_large)
@@ -199,7 +136,9 @@ impl SyntaxRule {
             ));
         }
         if is_quick {
-            return json::check(text).err().map(|it| json_fault(&it));
+            return syntax::check_quickly(format, text)
+                .and_then(without_doubt)
+                .err();
         }
         check(format, text).err()
     }
@@ -210,6 +149,7 @@ impl SyntaxRule {
 pub enum SyntaxLoss {
     Json(String),
     Yaml(String),
+    Toml(String),
 }
 
 impl SyntaxLoss {
@@ -231,74 +171,26 @@ impl SyntaxLoss {
         Some(match rule.format? {
             ValueFormat::Json => Self::Json(sentence),
             ValueFormat::Yaml => Self::Yaml(sentence),
+            ValueFormat::Toml => Self::Toml(sentence),
         })
     }
 }
 
-fn json_fault(error: &json::JsonError) -> SyntaxFault {
-    SyntaxFault::new(error.line, error.column, error.what)
-}
-
-/// Returns the first fault, or else whether the text has an unquoted `{{ … }}`, which YAML reads as
-/// a mapping whose key is a mapping.
+/// Returns the first fault, or else whether the text is YAML with an unquoted `{{ … }}`.
 fn check(format: ValueFormat, text: &str) -> Result<bool, SyntaxFault> {
-    let mut names = DuplicateFinder::default();
-    let mut has_placeholder = false;
-    if format == ValueFormat::Json {
-        json::names(text, &mut |object, at, name| names.add(object, at, name))
-            .map_err(|it| json_fault(&it))?;
-    } else {
-        let nodes = yaml::nodes(text).map_err(|error| {
-            // An error at the end of the text is reported for the line after it.
-            let (at, lines) = (error.marker(), text.split('\n').count());
-            SyntaxFault::new(at.line().min(lines), at.col() + 1, &error.info())
-        })?;
-        for key in nodes.iter().filter(|it| it.is_key) {
-            let mapping = key.parent.unwrap_or_default();
-            has_placeholder |= key.kind == NodeKind::Mapping && nodes[mapping].is_flow;
-            if key.kind == NodeKind::Scalar && key.text != "<<" {
-                names.add(mapping, key.range.start, &key.text);
-            }
-        }
-    }
-    names.repetition(text).map_or(Ok(has_placeholder), Err)
+    syntax::check(format, text).and_then(without_doubt)
 }
 
-/// Finds the first name that a mapping has twice.
-#[derive(Default)]
-struct DuplicateFinder {
-    known: BTreeSet<String>,
-    /// Each name so far, after the number of its mapping, with its offset in the text.
-    all: Vec<(String, usize)>,
-    is_repeated: bool,
+fn without_doubt(parsed: ParsedText) -> Result<bool, SyntaxFault> {
+    parsed.doubt.map_or(Ok(parsed.has_template_braces), Err)
 }
 
-impl DuplicateFinder {
-    fn add(&mut self, mapping: usize, offset: usize, name: &str) {
-        if !self.is_repeated {
-            let entry = format!("{mapping} {name}");
-            self.is_repeated = !self.known.insert(entry.clone());
-            self.all.push((entry, offset));
-        }
-    }
-
-    fn repetition(&self, text: &str) -> Option<SyntaxFault> {
-        let (entry, second) = self.all.last().filter(|_| self.is_repeated)?;
-        let (_, first) = self.all.iter().find(|it| it.0 == *entry)?;
-        let name = visible(beginning(entry.split_once(' ')?.1, QUOTED_BYTES));
-        let ((earlier, _), (line, column)) =
-            (json::position(text, *first), json::position(text, *second));
-        let what = format!("“{name}” is already set on line {earlier}");
-        Some(SyntaxFault::new(line, column, &what))
-    }
-}
-
-/// Looks for `{{` or `{%`. JSON may have them in strings, and `{{"a": 1}` is a typing error.
+/// Looks for `{{` or `{%`. JSON and TOML may have them in strings, and `{{"a": 1}` is a typing error.
 fn is_template(format: ValueFormat, text: &str) -> bool {
     let opens = |code: &str| code.contains("{{") || code.contains("{%");
     match format {
         ValueFormat::Yaml => opens(text),
-        ValueFormat::Json => {
+        ValueFormat::Json | ValueFormat::Toml => {
             let unescaped = text.replace("\\\\", "").replace("\\\"", "");
             let mut outside = unescaped.split('"').step_by(2);
             outside.any(|code| opens(code.trim_end().trim_end_matches('{')))

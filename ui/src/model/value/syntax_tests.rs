@@ -125,6 +125,26 @@ fn other_text_gets_no_question() {
 }
 
 #[test]
+fn what_apply_accepts_without_a_warning_gets_no_question() {
+    for (name, text) in [
+        ("tsconfig.json", "// A note\n{\"a\": 1,}"),
+        ("a.json", "{\"port\": ${PORT}}"),
+        ("a.yml", "version: @project.version@"),
+        ("a.toml", "[db]\nport = 1"),
+    ] {
+        assert_eq!(SyntaxLoss::of(name, None, Some(text)), None, "{text}");
+        assert!(loss(name, text, BROKEN).is_some(), "{text}");
+    }
+}
+
+#[test]
+fn toml_is_checked_by_its_name() {
+    let asked = loss("a.toml", "a = 1", "a = 1\nb = word");
+    assert!(matches!(asked, Some(SyntaxLoss::Toml(text)) if text.starts_with("Line 2")));
+    assert_eq!(content_type("a.toml", "[1]"), "text/plain");
+}
+
+#[test]
 fn a_template_has_no_faults() {
     for (name, template) in [
         ("a.yaml", "{{- if .On }}\na: 1\n{{- end }}"),

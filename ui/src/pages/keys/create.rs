@@ -253,6 +253,7 @@ impl CreateForm {
             let (format, fault) = match loss {
                 SyntaxLoss::Json(fault) => ("JSON", fault),
                 SyntaxLoss::Yaml(fault) => ("YAML", fault),
+                SyntaxLoss::Toml(fault) => ("TOML", fault),
             };
             self.warned.set(Some(name));
             return self

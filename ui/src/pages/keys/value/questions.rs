@@ -84,6 +84,11 @@ pub(in crate::pages::keys) fn syntax_warning(fault: SyntaxLoss, is_hidden: bool)
             text,
             "Programs that read this key as YAML may break.",
         ),
+        SyntaxLoss::Toml(text) => (
+            "This is not valid TOML",
+            text,
+            "Programs that read this key as TOML may break.",
+        ),
     };
     match text.split_once(':').filter(|_| is_hidden) {
         Some((position, _)) => warning(

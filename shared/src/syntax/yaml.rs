@@ -5,7 +5,7 @@ use std::{borrow::Cow, ops::Range};
 use granit_parser::{Event, Parser, ScalarStyle, ScanError, StructureStyle};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NodeKind {
+pub enum NodeKind {
     Scalar,
     /// A value that is left out, as after `name:`.
     Omitted,
@@ -16,25 +16,29 @@ pub(super) enum NodeKind {
 
 /// A node. Its descendants follow it in the list, and a mapping's keys and values alternate.
 #[derive(Debug)]
-pub(super) struct YamlNode<'a> {
-    pub(super) kind: NodeKind,
+pub struct YamlNode<'a> {
+    pub kind: NodeKind,
     /// A scalar's text, without quotes and escapes.
-    pub(super) text: Cow<'a, str>,
+    pub text: Cow<'a, str>,
     /// Its bytes in the source, without a tag or an anchor.
-    pub(super) range: Range<usize>,
+    pub range: Range<usize>,
     /// `None` for the root of a document.
-    pub(super) parent: Option<usize>,
+    pub parent: Option<usize>,
     /// The index after its last descendant.
-    pub(super) after: usize,
+    pub after: usize,
     /// The anchor that it defines, or that an alias refers to; 0 for none.
-    pub(super) anchor: usize,
-    pub(super) is_key: bool,
+    pub anchor: usize,
+    pub is_key: bool,
     /// It is a list or a mapping in brackets.
-    pub(super) is_flow: bool,
+    pub is_flow: bool,
 }
 
 /// Reads all documents of a text that has no byte order mark.
-pub(super) fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
+///
+/// # Errors
+///
+/// The first syntax error.
+pub fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
     let mut nodes: Vec<YamlNode<'_>> = Vec::new();
     // The open collections, each with the number of its children so far.
     let mut open: Vec<(usize, usize)> = Vec::new();
@@ -116,6 +120,7 @@ fn count_child(nodes: &[YamlNode<'_>], open: &mut [(usize, usize)]) -> bool {
 }
 
 /// Returns a text without its byte order mark.
-pub(super) fn without_mark(text: &str) -> &str {
+#[must_use]
+pub fn without_mark(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }

@@ -1,0 +1,70 @@
+//! Fills in the placeholders that a program or a build replaces before it parses a file.
+//!
+//! `{{ … }}` is not among them. Ansible replaces it only after parsing, and Helm's actions can stand
+//! for any part of a file.
+
+/// Returns the text with as many digits in place of each placeholder, or `None` if it has none. Digits
+/// are valid as a value and within a string in every format, and faults keep their position.
+pub(super) fn filled(text: &str) -> Option<String> {
+    let (mut filled, mut rest) = (String::with_capacity(text.len()), text);
+    while let Some(start) = rest.find(['$', '@', '<']) {
+        filled.push_str(&rest[..start]);
+        rest = &rest[start..];
+        let Some(length) = placeholder_length(rest) else {
+            filled.push_str(&rest[..1]);
+            rest = &rest[1..];
+            continue;
+        };
+        // A statement of Ruby leaves no text.
+        let is_statement = rest.starts_with("<%") && !rest.starts_with("<%=");
+        let mut filler = if is_statement { ' ' } else { '1' };
+        for letter in rest[..length].chars() {
+            if letter == '\n' {
+                filler = ' ';
+            }
+            filled.push(if letter == '\n' { letter } else { filler });
+        }
+        rest = &rest[length..];
+    }
+    filled.push_str(rest);
+    (filled != text).then_some(filled)
+}
+
+/// Limits the search for a placeholder's end, so that many open ones take no quadratic time.
+const PLACEHOLDER_BYTES: usize = 1_024;
+
+/// Returns the length of the `${NAME:default}`, `$(NAME)`, `$NAME`, `@name@` or `<% … %>` that `text`
+/// starts with.
+fn placeholder_length(text: &str) -> Option<usize> {
+    let text = &text[..text.floor_char_boundary(PLACEHOLDER_BYTES)];
+    let name_end = |signs: &str| {
+        let is_in_name = |it: &u8| it.is_ascii_alphanumeric() || signs.as_bytes().contains(it);
+        1 + text.bytes().skip(1).take_while(is_in_name).count()
+    };
+    match text.as_bytes() {
+        [b'$', b'{', ..] => enclosed_length(text, b'{', b'}'),
+        [b'$', b'(', ..] => enclosed_length(text, b'(', b')'),
+        [b'$', b'A'..=b'Z', ..] => Some(name_end("_")),
+        [b'@', b'a'..=b'z' | b'A'..=b'Z', ..] => {
+            let end = name_end("_.-");
+            text[end..].starts_with('@').then_some(end + 1)
+        }
+        [b'<', b'%', ..] => text.find("%>").map(|end| end + 2),
+        _ => None,
+    }
+}
+
+/// A placeholder ends within its line and its string, so that it cannot hide another fault.
+fn enclosed_length(text: &str, open: u8, close: u8) -> Option<usize> {
+    let mut depth = 0_usize;
+    for (at, byte) in text.bytes().enumerate() {
+        if matches!(byte, b'\n' | b'"') {
+            break;
+        }
+        if byte == close && depth == 1 {
+            return Some(at + 1);
+        }
+        depth = depth + usize::from(byte == open) - usize::from(byte == close);
+    }
+    None
+}
