@@ -65,6 +65,18 @@ async fn later_folders_and_set_variables_win() {
 }
 
 #[tokio::test]
+async fn punctuation_gives_the_names_that_spring_and_dotnet_read() {
+    let cluster = Cluster::single().await;
+    for name in ["a%5B0%5D", "b%5B1%5D.c", "db:conn", "x%3B%24(id)"] {
+        put(&cluster[0], &format!("app/{name}"), "1").await;
+    }
+    assert_eq!(
+        env(&cluster, "app", "").await.stdout,
+        "export A_0_='1'\nexport B_1_C='1'\nexport DB__CONN='1'\nexport X___ID_='1'\n"
+    );
+}
+
+#[tokio::test]
 async fn the_command_replaces_the_process() {
     let cluster = Cluster::single().await;
     put(&cluster[0], "app/a", "1").await;
@@ -148,7 +160,7 @@ async fn after_an_error_nothing_is_printed_or_started() {
     for (folder, name, value, cause) in [
         ("twice", "a.b", "1", "twice/a-b"),
         ("digit", "1a", "1", "A to Z"),
-        ("code", "a%3B%24(id)", "1", "A to Z"),
+        ("code", "a%3B%20id", "1", "A to Z"),
         ("letter", "%C3%9F", "1", "A to Z"),
         ("zero", "a", "a\0b", "NUL"),
         ("large", "a", &large, "128 KiB"),

@@ -4,6 +4,8 @@
 //! This module has the rules, which [`Plan`] applies to the keys that a client has listed. Only a
 //! rollback writes keys with a TTL, because only a node has their deadlines.
 
+#[cfg(feature = "dotenv")]
+pub mod dotenv;
 mod key_sets;
 mod nested_json;
 pub mod source;

@@ -10,7 +10,7 @@ use serde::de::{Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
-use super::source::SourceValue;
+use super::source::{SourceValue, folder_name};
 use super::transactions::quoted;
 
 /// Deepest nesting. Each level parses its content again.
@@ -131,7 +131,7 @@ impl<'a> JsonSlice<'a> {
             }
             let name = format!("{folder}{name}");
             let value = match json.text.as_bytes() {
-                [b'{', ..] => return json.for_each_key(&(name + "/"), add),
+                [b'{', ..] => return json.for_each_key(&folder_name(&name), add),
                 b"null" => None,
                 [b'"', ..] => Some(SourceValue::plain(json.string()?)),
                 [b'[', ..] => {

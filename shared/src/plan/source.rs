@@ -130,25 +130,19 @@ impl JsonFormat {
     }
 }
 
+/// Adds the final `/`, so that `app` never means `apple/`. The empty name means all keys.
+#[must_use]
+pub fn folder_name(name: &str) -> String {
+    if name.is_empty() || name.ends_with('/') {
+        name.to_owned()
+    } else {
+        format!("{name}/")
+    }
+}
+
 /// Returns true if a key may have this content type.
 #[must_use]
 pub fn is_content_type(text: &str) -> bool {
     (1..=limits::CONTENT_TYPE_BYTES).contains(&text.len())
         && text.bytes().all(|it| (32..127).contains(&it))
-}
-
-/// Says why a `.env` file with this diagnostic is refused; `None` if it can still be read.
-#[cfg(feature = "dotenv")]
-#[must_use]
-pub fn dotenv_fault(code: adotenv::DiagnosticCode) -> Option<&'static str> {
-    use adotenv::{DiagnosticCode, Severity};
-
-    match code {
-        DiagnosticCode::InvalidKey | DiagnosticCode::BareKey => {
-            Some("expected NAME=value, with a name of ASCII letters, digits, `_`, `.` and `-`")
-        }
-        DiagnosticCode::UnterminatedQuote => Some("the closing quote is missing"),
-        _ if code.severity() == Severity::Error => Some(code.message()),
-        _ => None,
-    }
 }

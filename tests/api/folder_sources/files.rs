@@ -3,7 +3,7 @@
 use conclave_tests::Cluster;
 use conclave_tests::http::encodings::utf16;
 
-use super::{assert_folder, conclave, save};
+use super::{assert_folder, assert_keys, conclave, save};
 
 const JSON: &str = r#"{
   "db": {"city": "Zürich", "version": 1.10, "none": null, "empty": {}},
@@ -151,6 +151,45 @@ async fn an_env_file_is_read_however_it_was_saved_and_nothing_is_substituted() {
 }
 
 #[tokio::test]
+async fn the_last_value_in_an_env_file_counts() {
+    let cluster = Cluster::single().await;
+    let expected = [("A", "3"), ("B", "2")];
+    let warnings = assert_keys(&cluster, "a.env", "A=1\nB=2\nA=3", &expected).await;
+    assert!(
+        warnings.contains("line 3: `A` is given again"),
+        "{warnings}"
+    );
+}
+
+#[tokio::test]
+async fn the_output_of_env_is_read_unchanged() {
+    let cluster = Cluster::single().await;
+    let values = ["We're", "''", r"\'", r"'\''", "a'\n#'b", "x[$(y)]"];
+    for (index, value) in values.iter().enumerate() {
+        conclave(&cluster, &format!("put prod/V{index} {value}"), 0).await;
+    }
+    let printed = conclave(&cluster, "env prod", 0).await.stdout;
+    save(&cluster, "prod.env", printed);
+    conclave(&cluster, "diff prod --source prod.env", 0).await;
+    assert_keys(&cluster, "a.env", r"A=a'\''b", &[("A", r"a'\''b")]).await;
+}
+
+#[tokio::test]
+async fn a_folder_that_is_named_with_its_slash_gets_no_second_one() {
+    let cluster = Cluster::single().await;
+    for (name, content) in [
+        ("a.json", r#"{"db/": {"port": 1}}"#),
+        ("a.yaml", "db/:\n  port: 1"),
+        ("a.toml", "['db/']\nport = 1"),
+        ("a.ini", "[db/]\nport = 1"),
+    ] {
+        assert_keys(&cluster, name, content, &[("db/port", "1")]).await;
+    }
+    let warnings = assert_keys(&cluster, "b.json", r#"{"/db": 1}"#, &[("/db", "1")]).await;
+    assert!(warnings.contains("`b.json//db` has two"), "{warnings}");
+}
+
+#[tokio::test]
 async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
     let cluster = Cluster::single().await;
     conclave(&cluster, "put app/old 1", 0).await;
@@ -175,7 +214,8 @@ async fn a_bad_file_is_named_with_its_line_and_changes_nothing() {
         ("a.toml", b"a = 1\na = 2", "duplicate"),
         ("a.toml", b"a = 1\nb = [nan]", "JSON"),
         ("a.toml", long.as_bytes(), "4,096"),
-        (".env", b"A=1\nA=2", "twice"),
+        (".env", b"A=1\nB='a'b", "closing quote"),
+        ("a.properties", b"a=1\n<<<<<<< HEAD", "merge conflict"),
         (".env", b"A=1\nB", "NAME=value"),
         (".env", b"A=1\nB=\"open\nC=3", "closing quote"),
         (".env", b"A=1\nB=Z\xfcrich", "UTF-8"),

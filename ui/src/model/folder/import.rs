@@ -1,11 +1,12 @@
 //! Turns an export, a nested JSON object or a `.env` file into the keys that `conclave apply` makes of it.
 
+use std::collections::BTreeSet;
+
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use conclave_shared::plan::source::{
-    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, dotenv_fault,
-    is_content_type,
+    EXPORT_FIELDS, JsonFormat, OWN_FIELDS, REVISION_FIELDS, SourceValue, is_content_type,
 };
-use conclave_shared::plan::{JsonSlice, KeySet, is_reserved};
+use conclave_shared::plan::{JsonSlice, KeySet, dotenv, is_reserved};
 use conclave_shared::text::decode;
 
 use super::names;
@@ -35,6 +36,8 @@ pub struct ImportFile {
     /// The names are whole, not relative to the target folder.
     is_export: bool,
     nulls: u64,
+    /// Number of values in a `.env` file whose name a later line gives again.
+    replaced: u64,
     bytes: usize,
 }
 
@@ -98,10 +101,11 @@ impl ImportFile {
                     .to_owned(),
             );
         }
-        let ((document, diagnostics), mut file) = (adotenv::parse(text), Self::default());
+        let text = dotenv::prepare(text);
+        let ((document, diagnostics), mut file) = (adotenv::parse(&text), Self::default());
         let fault = diagnostics
             .into_iter()
-            .find(|it| dotenv_fault(it.code()).is_some());
+            .find(|it| dotenv::fault(it.code()).is_some());
         if let Some(fault) = fault {
             return Err(if name.contains("env") {
                 format!(
@@ -112,12 +116,18 @@ impl ImportFile {
                 OTHER_FORMAT.to_owned()
             });
         }
-        for entry in document.entries() {
+        let mut names = BTreeSet::new();
+        for entry in document.entries().rev() {
+            if !names.insert(entry.key().to_owned()) {
+                file.replaced += 1;
+                continue;
+            }
             file.add(FileKey {
                 name: entry.key().into(),
-                value: SourceValue::plain(entry.value().unwrap_or_default()),
+                value: SourceValue::plain(dotenv::value(entry)),
             })?;
         }
+        file.keys.reverse();
         Ok(file)
     }
 
@@ -236,6 +246,12 @@ impl ImportFile {
             text += &format!(
                 " {} no key.",
                 count(self.nulls, "null value makes", "null values make")
+            );
+        }
+        if self.replaced > 0 {
+            text += &format!(
+                " {} replaced by a later line.",
+                count(self.replaced, "value is", "values are")
             );
         }
         text

@@ -86,6 +86,17 @@ fn an_export_of_all_keys_is_imported_without_those_of_conclave() {
 }
 
 #[test]
+fn an_env_file_may_repeat_a_name_and_have_the_quotes_of_a_shell() {
+    let text = b"A=1\nexport B='it'\\''s'\nA=2\n";
+    assert_eq!(
+        lines(&import(text, "p/").unwrap()),
+        ["p/A=2 text/plain", "p/B=it's text/plain"]
+    );
+    let summary = ImportFile::parse(".env", text).unwrap().summary("", "p/");
+    assert!(summary.contains("1 value is replaced"), "{summary}");
+}
+
+#[test]
 fn other_files_are_refused_with_the_reason() {
     let deep = format!("{}1{}", "{\"a\":".repeat(70), "}".repeat(70));
     for (text, reason) in [

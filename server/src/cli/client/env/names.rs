@@ -37,7 +37,12 @@ const PROTECTED: [&str; 8] = [
 
 /// Turns `db/host` into `db_host`. The result may be invalid.
 pub(super) fn of_key(relative_key: &[u8]) -> String {
-    String::from_utf8_lossy(relative_key).replace(['/', '-', '.'], "_")
+    let mut name = String::from_utf8_lossy(relative_key).into_owned();
+    // Spring reads `a[0].b` from `A_0_B`, and .NET reads `A:B` from `A__B`.
+    for (signs, replacement) in [("].", "_"), ("]/", "_"), ("][", "_"), (":", "__")] {
+        name = name.replace(signs, replacement);
+    }
+    name.replace(|it: char| it.is_ascii_punctuation(), "_")
 }
 
 pub(super) fn parse(name: &str) -> Result<String, &'static str> {

@@ -33,6 +33,7 @@ pub(super) struct KeyCollector<'a> {
     bytes: usize,
     /// Number of relative names that start with the target folder's name.
     doubled_names: usize,
+    has_two_slashes: bool,
     warnings: Vec<String>,
     further_warnings: usize,
     /// The warning about the first null, and the number of nulls.
@@ -52,10 +53,26 @@ impl<'a> KeyCollector<'a> {
     pub(super) fn add(&mut self, name: &[u8], value: SourceValue) -> Result<(), SourceError> {
         let Some(source_folder) = &self.source_folder else {
             self.doubled_names += usize::from(name.starts_with(self.folder.as_bytes()));
+            self.warn_of_two_slashes(name);
             return self.insert(name, value);
         };
         name.strip_prefix(source_folder.as_bytes())
             .map_or(Ok(()), |rest| self.insert(rest, value))
+    }
+
+    /// Names such as `/app/db` or a URL stay as they are, but not every command can use their keys.
+    fn warn_of_two_slashes(&mut self, name: &[u8]) {
+        let folder = self.folder;
+        let has_two = (name.starts_with(b"/") && !folder.is_empty())
+            || name.windows(2).any(|pair| pair == b"//");
+        if has_two && !std::mem::replace(&mut self.has_two_slashes, true) {
+            self.warn(|| {
+                format!(
+                    "the key `{folder}{}` has two slashes in a row; `mirror` skips all such keys",
+                    key_name::shown(name)
+                )
+            });
+        }
     }
 
     /// Leaves out a file with private settings. A key of its name is neither written nor pruned.
@@ -79,8 +96,22 @@ impl<'a> KeyCollector<'a> {
         Some([self.folder.as_bytes(), rest].concat())
     }
 
+    /// As [`Self::add`], for a format in which the last of two values counts.
+    pub(super) fn replace(
+        &mut self,
+        line: usize,
+        name: &str,
+        value: SourceValue,
+    ) -> Result<(), SourceError> {
+        if self.remove(name.as_bytes()) {
+            self.warn(|| format!("line {line}: `{name}` is given again; the last value counts"));
+        }
+        self.add(name.as_bytes(), value)
+            .map_err(|error| error.at_line(line))
+    }
+
     /// Takes back [`Self::add`]. Returns false if there is no such key.
-    pub(super) fn remove(&mut self, name: &[u8]) -> bool {
+    fn remove(&mut self, name: &[u8]) -> bool {
         let key = self.key_of(name);
         let Some((key, value)) = key.and_then(|key| self.keys.remove_entry(&key)) else {
             return false;
@@ -191,6 +222,7 @@ impl<'a> KeyCollector<'a> {
         let keys = SourceKeys {
             values: self.keys,
             spared: self.spared,
+            directory: None,
         };
         Ok((keys, self.warnings))
     }

@@ -1,7 +1,7 @@
 //! A `.env` file as a source. Names stay as they are written, and nothing is substituted.
 
 use adotenv::DiagnosticCode;
-use conclave_shared::plan::source::dotenv_fault;
+use conclave_shared::plan::dotenv;
 
 use super::collector::KeyCollector;
 use super::error::SourceError;
@@ -15,10 +15,11 @@ const ESCAPE_MEMORY_BYTES: usize = 200;
 pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), SourceError> {
     let escape_bytes = text.matches('\\').count() * ESCAPE_MEMORY_BYTES;
     memory::check_room(text.lines().count() * LINE_MEMORY_BYTES + escape_bytes + 2 * text.len())?;
-    let (document, diagnostics) = adotenv::parse(text);
+    let text = dotenv::prepare(text);
+    let (document, diagnostics) = adotenv::parse(&text);
     for diagnostic in diagnostics {
         let line = diagnostic.line();
-        if let Some(reason) = dotenv_fault(diagnostic.code()) {
+        if let Some(reason) = dotenv::fault(diagnostic.code()) {
             return Err(SourceError::Other(format!(
                 "line {line}: not a valid .env file: {reason}"
             )));
@@ -32,18 +33,17 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
         if let Some(syntax) = foreign_syntax(entry.raw_value().unwrap_or_default()) {
             keys.warn(|| format!("line {line}: the value of `{name}` is stored with its {syntax}; put it in single quotes if that is meant"));
         }
-        let value = SourceValue::plain(entry.value().unwrap_or_default());
-        keys.add(name.as_bytes(), value)
-            .map_err(|error| error.map_message(|reason| format!("line {line}: {reason}")))?;
+        keys.replace(line, name, SourceValue::plain(dotenv::value(entry)))?;
     }
     Ok(())
 }
 
 /// Names the part of a written value that its author probably did not mean as text.
+/// A zero character stands for `'\''`.
 fn foreign_syntax(written: &str) -> Option<&'static str> {
     if written.starts_with('\'') {
         None
-    } else if written.starts_with(['`', '“', '„', '‘']) {
+    } else if written.starts_with(['\0', '`', '“', '„', '‘']) {
         Some("quotation marks")
     } else if !written.starts_with('"') && written.contains('\u{a0}') {
         Some("no-break space (U+00A0)")

@@ -1,5 +1,7 @@
 //! Why a source is refused.
 
+use std::num::NonZeroUsize;
+
 /// Each variant holds the message for the user.
 #[derive(Debug)]
 pub(super) enum SourceError {
@@ -11,6 +13,18 @@ pub(super) enum SourceError {
 }
 
 impl SourceError {
+    pub(super) fn second_document(format: &str, line: usize) -> Self {
+        let reason =
+            format!("a second {format} document starts here; choose one with --document N");
+        Self::Other(reason).at_line(line)
+    }
+
+    pub(super) fn no_document(number: NonZeroUsize, documents: usize) -> Self {
+        Self::WithoutAdvice(format!(
+            "there is no document {number}: the file has {documents}"
+        ))
+    }
+
     pub(super) fn map_message(mut self, change: impl FnOnce(&str) -> String) -> Self {
         let (Self::NoMemory(message) | Self::WithoutAdvice(message) | Self::Other(message)) =
             &mut self;

@@ -5,7 +5,7 @@ use configparser::ini::Ini;
 
 use super::collector::KeyCollector;
 use super::error::SourceError;
-use super::{SourceValue, at_line};
+use super::{SourceValue, at_line, folder_name};
 
 const COMMENT_MARKS: [char; 2] = ['#', ';'];
 
@@ -29,7 +29,7 @@ pub(super) fn read(text: &str, keys: &mut KeyCollector<'_>) -> Result<(), Source
         }
         let (name, value) = match parse_line(&mut parser, line.trim()) {
             Some(IniLine::Section(name)) => {
-                folder = name + "/";
+                folder = folder_name(&name);
                 continue;
             }
             Some(IniLine::Entry(name, Some(mut value))) => {

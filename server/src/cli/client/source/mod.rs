@@ -18,12 +18,13 @@ mod yaml_tree;
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read as _};
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use conclave_shared::limits;
 use conclave_shared::plan::source::SourceValue;
 use conclave_shared::plan::{KeySet, is_reserved};
+use conclave_shared::syntax::merge_conflict;
 use conclave_shared::text::{TextFault, decode};
 use encoding_rs::mem::decode_latin1;
 
@@ -48,7 +49,7 @@ pub(super) struct SourceFlags {
     /// Use only this folder of the source, such as staging/ of an export that is meant for prod/.
     #[arg(long, value_name = "FOLDER", requires = "source")]
     source_folder: Option<String>,
-    /// Use this document of a YAML file that has several. The first is 1; empty ones do not count.
+    /// Use this document of a YAML or .properties file that has several. The first is 1; empty ones do not count.
     #[arg(long, value_name = "N", requires = "source")]
     document: Option<NonZeroUsize>,
 }
@@ -59,6 +60,8 @@ pub(super) struct SourceKeys {
     values: BTreeMap<Vec<u8>, SourceValue>,
     /// The keys of the files and directories that were left out. What is stored there stays as it is.
     spared: Vec<Vec<u8>>,
+    /// The directory whose files are the values, if the source is one.
+    pub(super) directory: Option<PathBuf>,
 }
 
 impl SourceKeys {
@@ -92,7 +95,8 @@ pub(super) fn read(
     folder: &str,
 ) -> Result<SourceKeys, ToolError> {
     let mut keys = KeyCollector::new(folder, flags.source_folder.as_deref().map(folder_name));
-    if path == Path::new("-") || !path.is_dir() {
+    let is_directory = path != Path::new("-") && path.is_dir();
+    if !is_directory {
         let input = open_input(path)?.take(SOURCE_BYTES as u64 + 1);
         let bytes = memory::read_all(input).map_err(|error| match error.kind() {
             ErrorKind::OutOfMemory => invalid(path, memory::NO_MEMORY),
@@ -119,7 +123,9 @@ pub(super) fn read(
     } else {
         directory::read(path, &mut keys)?;
     }
-    let (keys, warnings) = keys.finish().map_err(|reason| invalid(path, &reason))?;
+    let (mut keys, warnings) = keys.finish().map_err(|reason| invalid(path, &reason))?;
+    let source_folder = flags.source_folder.as_deref().unwrap_or_default();
+    keys.directory = is_directory.then(|| path.join(source_folder));
     for warning in warnings {
         say(&format!("warning: {}", about(path, &warning)));
     }
@@ -155,12 +161,19 @@ fn read_file(
     if text.trim().is_empty() {
         return Ok(());
     }
+    if let Some(fault) = merge_conflict(text) {
+        let message = at_line(fault.line, &fault.reason());
+        return Err(SourceError::WithoutAdvice(message));
+    }
     match named.map_or_else(|| Reading::of_unnamed(text), Ok)? {
         Reading::As(SourceFormat::Yaml) if flags.document.is_some() => {
             yaml::read(text, flags.document, keys)
         }
+        Reading::As(SourceFormat::Properties) if flags.document.is_some() => {
+            properties::read(text, flags.document, keys)
+        }
         _ if flags.document.is_some() => Err(SourceError::WithoutAdvice(
-            "--document is for YAML files".to_owned(),
+            "--document is for YAML and .properties files".to_owned(),
         )),
         Reading::As(format) => read_as(format, text, keys),
         Reading::JsonOrExport => {
@@ -182,7 +195,7 @@ fn read_as(
         SourceFormat::Json => Ok(json::read(&json::without_comments(text)?, keys)?),
         SourceFormat::Yaml => yaml::read(text, None, keys),
         SourceFormat::Ini => ini::read(text, keys),
-        SourceFormat::Properties => properties::read(text, keys),
+        SourceFormat::Properties => properties::read(text, None, keys),
         SourceFormat::Toml => nested_toml::read(text, keys),
         SourceFormat::Env => dotenv::read(text, keys),
         SourceFormat::Export => read_export(text, None, keys),

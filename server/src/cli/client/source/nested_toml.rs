@@ -9,7 +9,7 @@ use toml_parser::lexer::TokenKind;
 
 use super::collector::KeyCollector;
 use super::error::SourceError;
-use super::{SourceValue, at_offset, memory};
+use super::{SourceValue, at_offset, folder_name, memory};
 
 // Estimates of the parser's memory for a byte of the file, a token, a value and a table.
 const BYTE_MEMORY_BYTES: usize = 7;
@@ -80,7 +80,7 @@ fn add_table(
         let name = format!("{folder}{}", name.get_ref());
         let value = match item.get_ref() {
             DeValue::Table(inner) => {
-                add_table(text, inner, &format!("{name}/"), keys)?;
+                add_table(text, inner, &folder_name(&name), keys)?;
                 continue;
             }
             DeValue::Array(_) => SourceValue::list(to_json(text, item)?),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::collector::KeyCollector;
 use super::error::SourceError;
 use super::yaml_tree::{self, YamlContent, YamlMember, YamlNode};
-use super::{SourceValue, at_line};
+use super::{SourceValue, at_line, folder_name};
 
 /// Words that are booleans in YAML 1.1, and text in YAML 1.2.
 const OLD_BOOLEANS: [&str; 4] = ["yes", "no", "on", "off"];
@@ -59,7 +59,7 @@ fn add_map(
         }
         let value = match &member.value.content {
             YamlContent::Map(inner) => {
-                add_map(inner, &(name + "/"), keys)?;
+                add_map(inner, &folder_name(&name), keys)?;
                 continue;
             }
             YamlContent::Null(_) => {

@@ -84,15 +84,11 @@ pub(super) fn parse(text: &str, wanted: Option<NonZeroUsize>) -> NextNode<'_> {
         } else if wanted.is_some() {
             builder.skip(&event)?;
         } else {
-            let reason = "a second YAML document starts here; choose one with --document N";
-            return Err(at_line(builder.document_line, reason).into());
+            return Err(SourceError::second_document("YAML", builder.document_line));
         }
     }
     match wanted {
-        Some(number) if root.is_none() => {
-            let reason = format!("there is no document {number}: the file has {documents}");
-            Err(SourceError::WithoutAdvice(reason))
-        }
+        Some(number) if root.is_none() => Err(SourceError::no_document(number, documents)),
         _ => Ok(root),
     }
 }
