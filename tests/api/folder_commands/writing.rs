@@ -86,6 +86,21 @@ async fn a_rollback_that_would_empty_a_folder_needs_its_flag() {
 }
 
 #[tokio::test]
+async fn a_rollback_of_a_key_fails_and_names_undo() {
+    let shell = FolderShell::start(&[]).await;
+    let good = shell.put("app/pool", "20").await;
+    shell.put("app/pool", "1").await;
+    let undo = format!("`conclave undo app/pool --to {good}`");
+    for flags in ["", " --dry-run", " --allow-empty"] {
+        let line = format!("rollback app/pool --to {good}{flags}");
+        shell.refuses(&line, 65, &undo).await;
+    }
+    let of_folder = format!("rollback app/pool/ --to {good} --allow-empty");
+    shell.run(&of_folder, 0).await;
+    assert_eq!(shell.keys().await, "app/pool=1");
+}
+
+#[tokio::test]
 async fn keys_and_folders_are_copied_and_moved() {
     let shell = FolderShell::start(&[]).await;
     shell.run("put a/x 1 --type application/json", 0).await;

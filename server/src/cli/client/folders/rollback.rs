@@ -10,6 +10,7 @@ use super::{folder_to_write, rollback_id};
 use crate::cli::client::CommandResult;
 use crate::cli::client::terminal::progress;
 use crate::cli::tool::{Status, ToolError};
+use crate::util::shell::quoted;
 
 pub(in crate::cli::client) const HELP: &str = "\
 A rollback is one new revision, so it can be taken back too. A TTL keeps its original deadline,
@@ -45,6 +46,9 @@ pub(in crate::cli) struct RollbackFlags {
     /// Allow a --to at which the folder had no keys, and delete all of them.
     #[arg(long)]
     allow_empty: bool,
+    /// FOLDER as it was given, if that could be the name of a key.
+    #[arg(skip)]
+    key: Option<String>,
     #[command(flatten)]
     plan: PlanFlags,
 }
@@ -79,6 +83,7 @@ impl RollbackFlags {
 
 pub(in crate::cli::client) async fn run(mut flags: RollbackFlags) -> CommandResult {
     if let Some(folder) = &mut flags.folder {
+        flags.key = Some(folder.clone()).filter(|it| !it.is_empty() && !it.ends_with('/'));
         *folder = folder_to_write(folder, flags.all)?;
     }
     let cluster = flags.plan.open()?;
@@ -158,11 +163,25 @@ async fn check_emptying(
     report: &PlanReport,
 ) -> Result<(), ToolError> {
     let restores_keys = report.summary.added + report.summary.changed > 0;
-    if flags.allow_empty || restores_keys || had_keys(cluster, folder, to).await? {
+    let may_empty = flags.allow_empty && report.parts > 0;
+    if may_empty || restores_keys || had_keys(cluster, folder, to).await? {
         return Ok(());
     }
     if report.parts > 0 {
         return Err(emptying(flags));
+    }
+    // An error only costs the advice: a token may be limited to the folder.
+    if let Some(key) = &flags.key
+        && cluster.get(key).await.is_ok_and(|it| it.is_some())
+    {
+        let text = format!(
+            "nothing was changed: `{key}` is a key, and rollback is for folders; use `conclave undo {} --to {to}`",
+            quoted(key.as_bytes())
+        );
+        return Err(ToolError::new(Status::Data, text));
+    }
+    if flags.allow_empty {
+        return Ok(());
     }
     let text = format!(
         "nothing was changed: the folder `{folder}` has no keys to roll back; check its name, use `conclave undo` for one key, or add --allow-empty"
