@@ -1,5 +1,6 @@
 //! The sources of `conclave apply` and `diff --source`, and the exports that feed them.
 
+mod checks;
 mod directories;
 mod exports;
 mod files;

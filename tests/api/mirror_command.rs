@@ -11,7 +11,7 @@ use conclave_tests::api::key_history::put;
 use conclave_tests::cluster::{RECOVERED_WITHIN as SOON, conclave};
 use conclave_tests::etcd::json::encode;
 use conclave_tests::secured::secret_at;
-use conclave_tests::tools::{contents, run, text};
+use conclave_tests::tools::{contents, executable, run, text};
 use conclave_tests::{Cluster, Request, wait_closely_for, wait_for};
 use serde_json::json;
 use tokio::process::{Child, Command};
@@ -240,6 +240,58 @@ async fn changes_during_a_failing_run_cause_one_further_run() {
         read(&cluster.folder().join("revision")),
         revision.to_string()
     );
+}
+
+#[tokio::test]
+async fn files_that_the_check_rejects_never_become_current() {
+    let cluster = Cluster::single().await;
+    let script = r#"cat "$1/sub/b" >>runs; echo edited >>"$1/sub/b"; grep -q good "$1/a""#;
+    executable(&cluster.folder().join("check"), script);
+    let flags = ["--check", "./check", "--", "sh", "-c", "printf c >>runs"];
+    put(&cluster[0], "app/sub/b", "b").await;
+    put(&cluster[0], "app/a", "bad").await;
+    let messages = once(&cluster, &flags, 1).await;
+    assert!(messages.contains("does not exist yet"), "{messages}");
+
+    put(&cluster[0], "app/a", "good").await;
+    once(&cluster, &flags, 0).await;
+    once(&cluster, &flags, 0).await;
+    put(&cluster[0], "app/a", "bad").await;
+    let messages = once(&cluster, &flags, 1).await;
+    assert!(messages.contains("stays as it is"), "{messages}");
+    let files = Vec::from_iter(contents(&current(&cluster)).into_values());
+    assert_eq!(files, [&b"good"[..], b"b"]);
+    assert_eq!(read(&cluster.folder().join("runs")), "bbcb");
+    let all = contents(&cluster.folder().join("out"));
+    assert!(!all.values().any(|it| it == b"bad"), "{all:?}");
+}
+
+#[tokio::test]
+async fn a_failed_check_runs_again_for_the_newest_revision_with_growing_pauses() {
+    let cluster = Cluster::single().await;
+    executable(&cluster.folder().join("check"), "test -e go");
+    put(&cluster[0], "app/a", "1").await;
+    let _mirror = Command::new(conclave())
+        .args(["mirror", "app", "out", "--check", "./check", "-a"])
+        .arg(cluster[0].http_address())
+        .current_dir(cluster.folder())
+        .stderr(File::create(cluster.folder().join("messages")).unwrap())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let until_said = async |words: &str| {
+        wait_for(words, SOON, async || {
+            let messages = read(&cluster.folder().join("messages"));
+            messages.contains(words).then_some(()).ok_or(messages)
+        })
+        .await;
+    };
+    until_said("again in 2s").await;
+    let revision = put(&cluster[0], "app/a", "2").await;
+    until_said(&format!("revision {revision} is not published")).await;
+    assert!(!cluster.folder().join("out/current").exists());
+    fs::write(cluster.folder().join("go"), "").unwrap();
+    until_file_has(&cluster, "out/current/a", "2").await;
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -22,6 +23,12 @@ pub async fn run(folder: &Path, args: &[&str], status: i32) -> Exit {
     let exit = run_in(folder, args, &[], DONE_WITHIN).await;
     assert_eq!(exit.status.code(), Some(status), "{args:?}: {exit:#?}");
     exit
+}
+
+/// Writes a shell script that runs as a program.
+pub fn executable(path: &Path, script: &str) {
+    fs::write(path, format!("#!/bin/sh\n{script}\n")).expect("a script");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("a program");
 }
 
 /// Returns the bytes of every file below a folder.

@@ -177,6 +177,30 @@ fn a_lost_lock_or_a_killed_holder_ends_the_commands_children() {
 }
 
 #[test]
+fn a_check_decides_whether_apply_writes() {
+    let node = PortableNode::started(&new_folder("check"), "a", "");
+    script(
+        &node.folder,
+        "#!/bin/sh\ntest -f \"$1/good\"",
+        r#"@if not exist "%~1\good" exit 3"#,
+    );
+    #[cfg(unix)]
+    fs::set_permissions(
+        node.folder.join("job.sh"),
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
+    let program = if cfg!(windows) { r".\job" } else { "./job.sh" };
+    let line = format!("apply files app --check {program}");
+    fs::create_dir_all(node.folder.join("files")).unwrap();
+    fs::write(node.folder.join("files/a"), "1").unwrap();
+    assert!(node.run(&line, 1).contains("nothing was changed"));
+    node.run("put app/good 1", 0);
+    node.run(&line, 0);
+    assert_eq!(node.run("get app/a", 0), "1");
+}
+
+#[test]
 fn files_become_keys_and_keys_become_variables() {
     let node = PortableNode::started(&new_folder("commands"), "a", "");
     fs::create_dir_all(node.folder.join("files/db")).unwrap();

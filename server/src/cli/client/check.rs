@@ -72,6 +72,12 @@ impl Check {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CheckFailure(String);
 
+impl From<ToolError> for CheckFailure {
+    fn from(error: ToolError) -> Self {
+        Self(format!("the check could not be run: {error}"))
+    }
+}
+
 impl fmt::Display for CheckFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

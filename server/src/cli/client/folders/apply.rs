@@ -8,7 +8,9 @@ use conclave_shared::plan::{Plan, PlanEntry};
 
 use super::expected::ExpectedFolder;
 use super::plan_flags::PlanFlags;
-use super::{folder_to_write, read_folder, refuse_reserved, writing};
+use super::{folder_to_write, read_folder, refuse_reserved, validation, writing};
+use crate::cli::client::check::CheckFlags;
+use crate::cli::client::child::{Signals, code_of};
 use crate::cli::client::source::{self, SourceFlags, SourceKeys};
 use crate::cli::client::{CommandResult, say};
 use crate::cli::tool::{Status, ToolError};
@@ -17,17 +19,22 @@ pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
 skipped. One transaction holds 10,000 keys or 8 MiB.
 With --prune, the command fails if another client's change leaves the folder unlike the source.
+A directory is refused if one of its changed JSON, YAML or TOML files does not parse.
 
 Examples:
+  conclave apply ./nginx config/nginx --check ./test-nginx
   conclave apply ./nginx config/nginx --prune --dry-run
   conclave apply settings.toml config/app
 
-Exit codes: 0 done, 1 a key has just changed or a lock is lost, 64 invalid command line,
-65 invalid source or --parts is needed, 66 no such file,
+Exit codes: 0 done, 1 the check has failed, a key has just changed or a lock is lost,
+64 invalid command line, 65 invalid source or --parts is needed, 66 no such file,
 69 no node or no leader (nothing was changed), 74 no space,
 75 interrupted or the outcome is unknown, 77 refused, 78 invalid -c file.";
 
+const CHECK_HELP: &str = "Write only if this program succeeds. Its argument is a private directory with the whole folder as it would be";
+
 #[derive(Debug, Args)]
+#[command(mut_arg("check", |check| check.help(CHECK_HELP)))]
 pub(in crate::cli) struct ApplyFlags {
     /// A directory, an export, a JSON (also with comments), YAML, TOML, INI, .properties or .env file, or - for standard input.
     source: PathBuf,
@@ -39,6 +46,11 @@ pub(in crate::cli) struct ApplyFlags {
     /// Allow an empty FOLDER, which means all keys.
     #[arg(long)]
     all: bool,
+    /// Store a directory's JSON, YAML and TOML files even if they do not parse, as with Helm's templates.
+    #[arg(long)]
+    allow_invalid: bool,
+    #[command(flatten)]
+    checking: CheckFlags,
     #[command(flatten)]
     reading: SourceFlags,
     #[command(flatten)]
@@ -64,27 +76,50 @@ pub(in crate::cli::client) async fn run(mut flags: ApplyFlags) -> CommandResult 
         }
         say(&format!("warning: {problem}"));
     }
+    if flags.checking.check().is_none() {
+        let cluster = flags.plan.open()?;
+        return Box::pin(apply(&flags, &cluster, &folder, keys)).await;
+    }
+    let _copies = flags.plan.write.connection.credentials.copy_pipes()?;
     let cluster = flags.plan.open()?;
-    Box::pin(apply(&flags, &cluster, &folder, keys)).await
+    // A signal must not leave the check's directory behind, because values may be secrets.
+    let mut signals = Signals::listen()?;
+    tokio::select! {
+        biased;
+        signal = signals.next() => Ok(code_of(signal)),
+        result = Box::pin(apply(&flags, &cluster, &folder, keys)) => result,
+    }
 }
 
 async fn apply(
     flags: &ApplyFlags,
     cluster: &Conclave,
     folder: &str,
-    keys: SourceKeys,
+    mut keys: SourceKeys,
 ) -> CommandResult {
+    let directory = keys.directory.take().filter(|_| !flags.allow_invalid);
     let (seen, current) = read_folder(cluster, folder).await?;
     let wanted = keys.into_wanted(&current);
     wanted.keys().try_for_each(|key| refuse_reserved(key))?;
     let expected = ExpectedFolder::new(folder, &current, &wanted, flags.prune);
-    let guards = if flags.prune {
-        PlanEntry::guards(&current, &wanted)
-    } else {
-        Vec::new()
+    let check = flags.checking.check();
+    let checked = check.map(|it| (it, validation::candidate(&current, &wanted, flags.prune)));
+    let guards = match &checked {
+        // The check's verdict also depends on the keys that are not written.
+        Some((_, candidate)) => PlanEntry::guards(&current, candidate),
+        None if flags.prune => PlanEntry::guards(&current, &wanted),
+        None => Vec::new(),
     };
     let work = Box::pin(async {
         let plan = Plan::between(current, wanted, flags.prune);
+        if let Some(directory) = &directory {
+            validation::check_syntax(&plan, folder, directory)?;
+        }
+        if let Some((check, candidate)) = checked {
+            let connection = &flags.plan.write.connection;
+            let checking = validation::run_check(&check, connection, cluster, folder, candidate);
+            Box::pin(checking).await?;
+        }
         let report = writing::carry_out(&flags.plan, cluster, &plan, &guards, &[folder]).await?;
         drop(plan);
         if flags.prune {

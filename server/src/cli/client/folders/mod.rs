@@ -13,6 +13,7 @@ pub(super) mod revisions;
 pub(super) mod rollback;
 mod rollback_id;
 mod unified;
+mod validation;
 mod writing;
 
 use conclave_shared::api::access::ADMIN_KEYS;
@@ -21,16 +22,8 @@ use conclave_shared::plan::is_reserved;
 use super::key_name;
 use crate::cli::tool::{Status, ToolError};
 
+pub(super) use conclave_shared::plan::source::folder_name;
 pub(super) use reading::{read_folder, read_folders};
-
-/// Adds the final `/`, so that `app` never means `apple/`. The empty name means all keys.
-pub(super) fn folder_name(name: &str) -> String {
-    if name.is_empty() || name.ends_with('/') {
-        name.to_owned()
-    } else {
-        format!("{name}/")
-    }
-}
 
 pub(super) fn warn_of_empty(folder: &str) {
     super::say(&format!(

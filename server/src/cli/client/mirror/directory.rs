@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::MirrorFiles;
+use super::candidate::CandidateFiles;
 use super::file_tree::{FileTree, LIST_EXTENSION, create_directory};
 use crate::cli::client::say;
 use crate::cli::tool::{Status, ToolError, cannot_make};
@@ -92,6 +93,15 @@ impl MirrorDirectory {
                 Ok(mut entries) => entries.next().is_some(),
                 Err(error) => error.kind() != ErrorKind::NotFound,
             }
+    }
+
+    pub(super) fn shows(&self, files: &MirrorFiles) -> bool {
+        self.published.as_ref().is_some_and(|it| it.1 == *files)
+    }
+
+    /// Writes a copy for a check. It is beside the trees, because a container may have no other place.
+    pub(super) fn candidate(&self, files: &MirrorFiles) -> io::Result<CandidateFiles> {
+        CandidateFiles::write(&self.trees, files, self.mode)
     }
 
     /// Makes `current` show these files. Returns false if it does so already.

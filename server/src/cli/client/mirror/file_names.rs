@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::MirrorFiles;
 use crate::cli::client::{key_name, say};
+use crate::platform::IS_WINDOWS;
 use crate::util::text::escape_controls;
 
 const PART_BYTES: usize = 255;
@@ -46,8 +47,16 @@ fn obstacle(name: &[u8]) -> Option<&'static str> {
             b"" => Some("a part of its name is empty"),
             b"." | b".." => Some("a part of its name is `.` or `..`"),
             _ if part.len() > PART_BYTES => Some("a part of its name is longer than 255 bytes"),
+            _ if IS_WINDOWS && is_special_on_windows(part) => {
+                Some("Windows does not allow its name")
+            }
             _ => part.contains(&0).then_some("its name has a zero byte"),
         })
+}
+
+/// Windows reads `\` and `:` as parts of a path, and drops a final dot or space.
+fn is_special_on_windows(part: &[u8]) -> bool {
+    part.iter().any(|it| br"\:".contains(it)) || matches!(part, [.., b'.' | b' '])
 }
 
 /// Returns the directories above a file, the outermost first.

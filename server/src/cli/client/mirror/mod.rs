@@ -1,5 +1,6 @@
 //! `conclave mirror`: keeps a folder's keys as files, and runs a command after each change.
 
+mod candidate;
 mod directory;
 mod feed;
 mod file_names;
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel};
 
+use super::check::{CheckFailure, CheckFlags};
 use super::child::{self, ChildProcess, Signals, code_of};
 use super::connection::{ClusterFlags, positive};
 use super::folders::{folder_name, warn_of_empty};
@@ -26,6 +28,8 @@ use crate::runtime::clock;
 use directory::MirrorDirectory;
 use feed::{FolderFeed, MirroredFolder};
 use file_names::FileNameFilter;
+
+pub(super) use candidate::CandidateFiles;
 
 pub(super) const HELP: &str = "\
 DIR/current is a link to the files of one whole revision. While the cluster is away, the files stay.
@@ -38,16 +42,24 @@ COMMAND gets the revision in CONCLAVE_REVISION. The files do not change while it
 come meanwhile cause one further run. If it fails, the new files stay. At the start, it runs unless
 it has succeeded for the present files.
 
+With --check, new files become current only if PROGRAM succeeds. Otherwise the last files stay, and
+the newest revision is checked at each change, and after pauses that grow to a minute.
+
 Examples:
-  conclave mirror nginx/ /etc/nginx/live -- nginx -s reload
+  conclave mirror nginx/ /etc/nginx/live --check ./test-nginx -- nginx -s reload
   conclave mirror app/ config --once
 
-Exit codes: 0 done, 1 an empty folder was not published (with --once), 64 invalid command line,
-69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error,
+Exit codes: 0 done, 1 the check has failed or an empty folder was not published (with --once),
+64 invalid command line, 69 no node or no leader (with --once), 73 DIR cannot be used, 74 disk error,
 75 another mirror uses DIR, 77 refused, 78 invalid -c file; with --once or --stop that of COMMAND.";
 
 /// Interval at which replaced files are removed, and a full disk is tried again.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a failed check. It doubles up to the longest, while the folder does not change.
+const FIRST_CHECK_PAUSE: Duration = Duration::from_secs(1);
+const MAX_CHECK_PAUSE: Duration = Duration::from_secs(60);
+
+const CHECK_HELP: &str = "Publish new files only if this program succeeds. Its argument is a private directory with all files";
 
 /// Values by their key's name below the folder.
 type MirrorFiles = BTreeMap<Vec<u8>, Bytes>;
@@ -56,6 +68,7 @@ type MirrorFiles = BTreeMap<Vec<u8>, Bytes>;
 // a stale copy, and only a level that was given may forbid that.
 #[derive(Debug, Args)]
 #[command(mut_arg("level", |level| level.default_value("default").hide_default_value(true)))]
+#[command(mut_arg("check", |check| check.help(CHECK_HELP)))]
 pub(in crate::cli) struct MirrorFlags {
     /// The folder whose keys become files.
     #[arg(value_name = "PREFIX")]
@@ -78,6 +91,8 @@ pub(in crate::cli) struct MirrorFlags {
     /// When COMMAND fails, run it again after this time, or at the next change.
     #[arg(long, value_name = "TIME", value_parser = positive, requires = "command", conflicts_with_all = ["stop", "once"])]
     retry: Option<Duration>,
+    #[command(flatten)]
+    checking: CheckFlags,
     /// The command to run after changes, without a shell.
     #[arg(last = true)]
     command: Vec<OsString>,
@@ -112,6 +127,7 @@ pub(super) async fn run(mut flags: MirrorFlags) -> CommandResult {
         signals: Signals::listen()?,
         revision: None,
         next_run: None,
+        next_check: None,
         is_waiting_for_keys: false,
         cluster,
         flags,
@@ -146,7 +162,21 @@ struct FolderMirror {
     revision: Option<u64>,
     /// The command is due this long after this instant.
     next_run: Option<(Instant, Duration)>,
+    /// The same for the check, while it has rejected the newest files.
+    next_check: Option<(Instant, Duration)>,
     is_waiting_for_keys: bool,
+}
+
+/// The files that one revision of the folder gives.
+struct RevisionFiles {
+    origin: String,
+    revision: u64,
+    has_keys: bool,
+    files: MirrorFiles,
+}
+
+fn time_until(due: Option<(Instant, Duration)>) -> Option<Duration> {
+    due.map(|(from, pause)| pause.saturating_sub(clock::since(from)))
 }
 
 impl FolderMirror {
@@ -156,12 +186,16 @@ impl FolderMirror {
             signal = self.signals.next() => return Ok(code_of(signal)),
         };
         self.directory.sweep();
-        let written = self.write(&state);
+        let new = self.files_of(&state);
+        let written = Box::pin(self.update(new, FIRST_CHECK_PAUSE)).await;
+        if let Ok(Some(code)) = written {
+            return Ok(code);
+        }
         let code = self.run_if_due().await?;
         // Also after a failure: a full disk needs the space.
         let interrupted = self.finish_sweep().await;
         written.map_err(|error| self.write_error(&error))?;
-        let refused = self.is_waiting_for_keys.then_some(NO);
+        let refused = (self.is_waiting_for_keys || self.next_check.is_some()).then_some(NO);
         Ok(code.or(interrupted).or(refused).unwrap_or(0))
     }
 
@@ -178,16 +212,24 @@ impl FolderMirror {
             FolderFeed::start(&self.cluster, stale, folder, &self.flags.connection.notices);
         let mut is_disk_full = false;
         loop {
-            let pause = self
-                .time_to_run()
-                .map_or(SWEEP_INTERVAL, |it| it.min(SWEEP_INTERVAL));
+            let due = [self.next_run, self.next_check].into_iter();
+            let pause = due
+                .filter_map(time_until)
+                .fold(SWEEP_INTERVAL, Duration::min);
             let has_changed = tokio::select! {
                 changed = feed.next_burst(pause) => changed?,
                 signal = self.signals.next() => return Ok(code_of(signal)),
             };
-            if has_changed || is_disk_full {
-                match self.write(&feed.state()) {
-                    Ok(()) => is_disk_full = false,
+            if has_changed || is_disk_full || time_until(self.next_check) == Some(Duration::ZERO) {
+                let check_pause = match self.next_check {
+                    Some((_, last)) if !has_changed => last.saturating_mul(2).min(MAX_CHECK_PAUSE),
+                    _ => FIRST_CHECK_PAUSE,
+                };
+                // The feed cannot go on while its state is borrowed.
+                let new = self.files_of(&feed.state());
+                match Box::pin(self.update(new, check_pause)).await {
+                    Ok(Some(code)) => return Ok(code),
+                    Ok(None) => is_disk_full = false,
                     Err(error)
                         if matches!(
                             error.kind(),
@@ -216,23 +258,77 @@ impl FolderMirror {
         }
     }
 
-    fn write(&mut self, state: &MirroredFolder) -> io::Result<()> {
-        let files = self.filter.usable(&state.keys);
-        let (count, revision) = (files.len(), state.revision);
-        let must_wait = count == 0
+    fn files_of(&mut self, state: &MirroredFolder) -> RevisionFiles {
+        RevisionFiles {
+            origin: state.origin.clone(),
+            revision: state.revision,
+            has_keys: !state.keys.is_empty(),
+            files: self.filter.usable(&state.keys),
+        }
+    }
+
+    /// Publishes the files, unless a guard keeps the last ones. Returns an exit code if a signal ends
+    /// the check.
+    async fn update(
+        &mut self,
+        new: RevisionFiles,
+        check_pause: Duration,
+    ) -> io::Result<Option<u8>> {
+        let was_rejected = self.next_check.take().is_some();
+        let must_wait = new.files.is_empty()
             && !self.flags.allow_empty
-            && self.directory.has_foreign_files(&state.origin);
+            && self.directory.has_foreign_files(&new.origin);
         let has_waited = std::mem::replace(&mut self.is_waiting_for_keys, must_wait);
         if must_wait {
             if !has_waited {
                 self.say_kept();
             }
-            return Ok(());
+            return Ok(None);
         }
-        let has_changed = self.directory.publish(&state.origin, revision, files)?;
+        if let Some(check) = self.flags.checking.check()
+            && !self.directory.shows(&new.files)
+        {
+            let candidate = self.directory.candidate(&new.files)?;
+            let (connection, revision) = (&self.flags.connection, Some(new.revision));
+            let verdict = tokio::select! {
+                biased;
+                signal = self.signals.next() => return Ok(Some(code_of(signal))),
+                verdict = candidate.check(&check, connection, &self.cluster, revision) => verdict,
+            };
+            if let Err(failure) = verdict {
+                self.say_rejected(&failure, new.revision, check_pause);
+                self.next_check = Some((clock::now(), check_pause));
+                return Ok(None);
+            }
+        }
+        self.publish(new, has_waited || was_rejected).map(|()| None)
+    }
+
+    fn say_rejected(&self, failure: &CheckFailure, revision: u64, pause: Duration) {
+        let link = self.flags.directory.join("current");
+        let state = if self.directory.is_new() {
+            "does not exist yet"
+        } else {
+            "stays as it is"
+        };
+        let next = if self.flags.once {
+            String::new()
+        } else {
+            let pause = humantime::format_duration(pause);
+            format!("; it runs again in {pause}, or at the next change")
+        };
+        say(&format!(
+            "{failure}, so revision {revision} is not published, and `{}` {state}{next}",
+            link.display()
+        ));
+    }
+
+    fn publish(&mut self, new: RevisionFiles, has_waited: bool) -> io::Result<()> {
+        let (count, revision) = (new.files.len(), new.revision);
+        let has_changed = self.directory.publish(&new.origin, revision, new.files)?;
         let is_first = self.revision.replace(revision).is_none();
         if has_changed || is_first || has_waited {
-            if state.keys.is_empty() {
+            if !new.has_keys {
                 warn_of_empty(&folder_name(&self.flags.prefix));
             }
             let (link, plural) = (
@@ -277,14 +373,10 @@ impl FolderMirror {
         }
     }
 
-    fn time_to_run(&self) -> Option<Duration> {
-        self.next_run
-            .map(|(from, pause)| pause.saturating_sub(clock::since(from)))
-    }
-
     /// Returns an exit code if the mirror must end.
     async fn run_if_due(&mut self) -> Result<Option<u8>, ToolError> {
-        let (Some(Duration::ZERO), Some(revision)) = (self.time_to_run(), self.revision) else {
+        let (Some(Duration::ZERO), Some(revision)) = (time_until(self.next_run), self.revision)
+        else {
             return Ok(None);
         };
         let flags = &self.flags;

@@ -1,0 +1,66 @@
+//! The directory that the check of `mirror` or `apply` gets. It is a copy, so a check may change it.
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use conclave_client::Conclave;
+
+use super::MirrorFiles;
+use super::file_names::{FileNameFilter, say_skipped};
+use crate::cli::client::check::{Check, CheckFailure};
+use crate::cli::client::connection::ClusterFlags;
+use crate::cli::work_folder::WorkFolder;
+use crate::platform::{self, files};
+
+const PREFIX: &str = "conclave-check-";
+
+/// Files that only this user can read. They are deleted on drop.
+pub(in crate::cli::client) struct CandidateFiles {
+    path: PathBuf,
+    _parent: WorkFolder,
+}
+
+impl CandidateFiles {
+    /// Writes the keys that `mirror` would make files of, in a new directory below `parent`.
+    pub(in crate::cli::client) fn write(
+        parent: &Path,
+        keys: &MirrorFiles,
+        mode: u32,
+    ) -> io::Result<Self> {
+        let parent = WorkFolder::create(parent, PREFIX)?;
+        let path = parent.path().join("files");
+        files::create_folder(&path, files::PRIVATE_FOLDER)?;
+        for (name, value) in FileNameFilter::default().usable(keys) {
+            match write_file(&path.join(platform::os_string(&name)), &value, mode) {
+                Err(error) if files::is_name_refused(&error) => {
+                    say_skipped(&name, &error.to_string());
+                }
+                written => written?,
+            }
+        }
+        Ok(Self {
+            path,
+            _parent: parent,
+        })
+    }
+
+    /// Runs the check, which can reach the cluster as this process does.
+    pub(in crate::cli::client) async fn check(
+        &self,
+        check: &Check,
+        connection: &ClusterFlags,
+        cluster: &Conclave,
+        revision: Option<u64>,
+    ) -> Result<(), CheckFailure> {
+        let mut command = check.command(Some(&self.path))?;
+        connection.pass_to(&mut command, cluster).await;
+        command.envs(revision.map(|it| ("CONCLAVE_REVISION", it.to_string())));
+        check.run(command).await
+    }
+}
+
+fn write_file(path: &Path, value: &[u8], mode: u32) -> io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    files::create(path, mode)?.write_all(value)
+}
