@@ -112,7 +112,7 @@ impl ChildProcess {
 
     /// Waits for the command. The daemons that it has started run until this process ends.
     pub(crate) async fn exit(&mut self) -> u8 {
-        let code = self.wait(|job| job.inner_mut().try_wait()).await;
+        let code = self.exit_of_command().await;
         if let Self::Running(mut job) = std::mem::replace(self, Self::Ended(code))
             && matches!(job.try_wait(), Ok(None))
         {
@@ -120,6 +120,11 @@ impl ChildProcess {
             drop(job.into_inner());
         }
         code
+    }
+
+    /// Waits for the command. The daemons that it has started run until this value is dropped.
+    pub(crate) async fn exit_of_command(&mut self) -> u8 {
+        self.wait(|job| job.inner_mut().try_wait()).await
     }
 
     /// Waits for the command and all its descendants, and returns the command's exit code.

@@ -1,7 +1,7 @@
 //! A job object holds the processes. Windows has no TERM, so they are killed without notice.
 
 use std::ffi::OsString;
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 use std::time::Duration;
 
 use super::KILL_MARGIN;
@@ -19,6 +19,19 @@ pub(in crate::cli) const fn run_helper(_: &[OsString]) -> Option<ExitCode> {
 
 pub(in crate::cli) const fn is_reload(_: Signal) -> bool {
     false
+}
+
+/// Runs a command without input, and then kills what it has left. Returns its exit code, or `None` if
+/// it was killed at `limit`. Dropping the future kills all its processes.
+pub(in crate::cli) async fn run_bounded(
+    mut command: Command,
+    limit: Duration,
+) -> Result<Option<u8>, ToolError> {
+    let mut child = ChildProcess::start(command.stdin(Stdio::null()))?;
+    let code = tokio::time::timeout(limit, child.exit_of_command()).await;
+    child.kill_all();
+    drop(tokio::time::timeout(KILL_TIMEOUT, child.exit_of_all()).await);
+    Ok(code.ok())
 }
 
 pub(in crate::cli) struct CommandJob {

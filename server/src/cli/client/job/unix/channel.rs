@@ -4,7 +4,7 @@
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::net;
 use std::time::Duration;
 
@@ -66,8 +66,13 @@ pub(super) struct JobChannel {
 impl JobChannel {
     /// Returns the wrapper's end, and the standard input for the reaper.
     pub(super) fn of_wrapper() -> io::Result<(Self, OwnedFd)> {
-        let ((own, other), input) = (net::UnixStream::pair()?, io::stdin());
-        let (input, mut space) = ([input.as_fd()], [MaybeUninit::uninit(); DESCRIPTOR_BYTES]);
+        Self::with_input(io::stdin().as_fd())
+    }
+
+    /// As [`Self::of_wrapper`], for a command that does not share this process's standard input.
+    pub(super) fn with_input(input: BorrowedFd<'_>) -> io::Result<(Self, OwnedFd)> {
+        let (own, other) = net::UnixStream::pair()?;
+        let (input, mut space) = ([input], [MaybeUninit::uninit(); DESCRIPTOR_BYTES]);
         let mut rights = SendAncillaryBuffer::new(&mut space);
         rights.push(SendAncillaryMessage::ScmRights(&input));
         sendmsg(&own, &[IoSlice::new(&[0])], &mut rights, SendFlags::empty())?;

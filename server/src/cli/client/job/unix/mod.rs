@@ -1,6 +1,7 @@
 //! The wrapper is the process that renews the lock or lease. It runs the job below a [`reaper`], and
 //! tells it each new deadline. If either of the two is killed, the other kills the job.
 
+mod bounded;
 mod channel;
 mod reaper;
 mod tree;
@@ -24,6 +25,8 @@ use crate::cli::client::{block_on, say};
 use crate::cli::tool::ToolError;
 use crate::platform;
 use crate::platform::terminal::has_terminal;
+
+pub(in crate::cli) use bounded::run_bounded;
 
 /// The first argument of a reaper. The command follows.
 const REAP: &str = "--reap";
