@@ -301,8 +301,10 @@ async fn the_trace_log_has_the_audit_lines_and_no_secret() {
         lines("audit: administration: POST /api/cluster/transfer token=ops"),
         1
     );
-    assert!(
-        (1..=2).contains(&lines("audit: refused as forbidden")),
-        "one line a minute"
+    let refused_reads = lines("audit: refused as forbidden: GET");
+    assert!(refused_reads <= 2, "one line a minute");
+    assert_eq!(
+        lines("audit: refused as forbidden: POST /key token=jobs"),
+        1
     );
 }

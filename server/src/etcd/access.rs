@@ -72,6 +72,7 @@ impl EtcdClient {
             token: token.as_ref().ok().cloned(),
             is_open: false,
             audited: Mutex::default(),
+            refused_key: Mutex::default(),
             is_just_checked: AtomicBool::new(false),
         };
         (caller, token.map(drop))

@@ -19,6 +19,8 @@ pub(crate) struct Caller {
     pub(crate) is_open: bool,
     /// The action to record in the audit log when the request ends.
     pub(crate) audited: Mutex<Option<String>>,
+    /// The key of a write that the gateway has refused, for the audit log.
+    pub(crate) refused_key: Mutex<Option<String>>,
     /// True until the first permission check of a read whose token was just checked. Such a request
     /// has not waited for a body or for the node, so the token needs no second check.
     pub(crate) is_just_checked: AtomicBool,
@@ -33,6 +35,7 @@ impl Caller {
             token: None,
             is_open: true,
             audited: Mutex::default(),
+            refused_key: Mutex::default(),
             is_just_checked: AtomicBool::new(false),
         }
     }

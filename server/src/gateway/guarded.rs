@@ -56,7 +56,9 @@ impl Gateway {
     /// Checks the caller's permission. An open node allows everything.
     pub(crate) fn authorize(&self, need: Need<'_>) -> Result<(), GatewayError> {
         match self.caller() {
-            Some(caller) => self.authorize_caller(caller, need),
+            Some(caller) => self
+                .authorize_caller(caller, need)
+                .inspect_err(|_| self.note_refusal(need)),
             None if !self.shared.is_secured => Ok(()),
             None => Err(GatewayError::NoToken),
         }
@@ -99,6 +101,15 @@ impl Gateway {
     pub(crate) fn refuse_early(&self, need: Need<'_>) -> Result<(), GatewayError> {
         self.token()
             .map_or(Ok(()), |token| need.check(&token.claims).map(drop))
+            .inspect_err(|_| self.note_refusal(need))
+    }
+
+    /// Keeps the key of a refused write for the audit log, which cannot see a request's body.
+    fn note_refusal(&self, need: Need<'_>) {
+        let claims = self.token().map(|token| &token.claims);
+        if let (Some(caller), Some(key)) = (self.caller(), need.refused_key(claims)) {
+            *caller.refused_key.lock() = Some(key);
+        }
     }
 
     /// Returns whether this node has applied a revocation of the token. Always false during
@@ -203,7 +214,8 @@ impl Gateway {
     pub(super) async fn node_for_write(&self, need: Need<'_>) -> Result<Arc<Node>, GatewayError> {
         let node = self.writable_node(need)?;
         check_not_diverged(&node, need)?;
-        self.confirm_token(&node).await?;
+        let confirmed = self.confirm_token(&node).await;
+        confirmed.inspect_err(|_| self.note_refusal(need))?;
         Ok(node)
     }
 

@@ -3,6 +3,8 @@
 
 #![warn(clippy::wildcard_enum_match_arm)]
 
+use std::borrow::Cow;
+
 use conclave_shared::api::access::{ADMIN_KEYS, Permission, TokenClaims};
 
 use super::GatewayError;
@@ -85,6 +87,48 @@ impl Need<'_> {
                 Err(GatewayError::Forbidden(detail))
             }
         }
+    }
+
+    /// Returns the key or prefix that stands for a refused write: the first that `claims` do not
+    /// allow. If the refusal has another reason, such as a condition or a lock, it is the first of all.
+    pub(super) fn refused_key(self, claims: Option<&TokenClaims>) -> Option<String> {
+        if let Self::Write(key) = self {
+            return Some(key.to_owned());
+        }
+        let Self::Request(request) = self else {
+            return None;
+        };
+        let effects = || request.op.effects();
+        let denied = claims.and_then(|claims| {
+            let mut denied = effects().filter(|effect| is_denied(*effect, claims));
+            denied.find_map(written_key)
+        });
+        let key = denied.or_else(|| effects().find_map(written_key));
+        key.map(Cow::into_owned)
+    }
+}
+
+fn is_denied<'a>(effect: Effect<'a>, claims: &'a TokenClaims) -> bool {
+    let mut check = PermissionCheck {
+        claims,
+        audited: None,
+    };
+    check.effect(effect).is_err()
+}
+
+/// Returns the key that an effect writes, or the start of the keys that it deletes.
+fn written_key(effect: Effect<'_>) -> Option<Cow<'_, str>> {
+    if let Effect::Put { key, .. } = effect {
+        return Some(key.shown());
+    }
+    let Effect::Delete(deletion) = effect else {
+        return None;
+    };
+    match deletion {
+        Deletion::Key(key) => Some(key.shown()),
+        Deletion::Prefix(prefix) => Some(prefix.into()),
+        Deletion::Span(span) => Some(String::from_utf8_lossy(span.start())),
+        Deletion::Lease(_) | Deletion::Expired => None,
     }
 }
 

@@ -100,6 +100,7 @@ impl SecuredClient {
                 token,
                 is_open: false,
                 audited: Mutex::default(),
+                refused_key: Mutex::default(),
                 is_just_checked: AtomicBool::new(runs_at_once && refusal.is_none()),
             },
             refusal,

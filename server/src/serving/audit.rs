@@ -1,9 +1,11 @@
 //! Writes the log target `audit`: requests that need `admin`, backups, forced lock releases and
 //! refusals, also those inside a stream.
 //!
-//! Query strings are never logged, because they can contain the values of keys.
+//! Of a query string, only the name of a key, prefix or lock is logged: other parameters can contain
+//! the values of keys.
 
 use std::collections::HashMap;
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -11,6 +13,7 @@ use std::time::{Duration, Instant};
 use conclave_shared::ErrorCode;
 use http::{HeaderName, Method, Request};
 use parking_lot::Mutex;
+use percent_encoding::percent_decode_str;
 
 use crate::gateway::Caller;
 use crate::metrics::ACCESS_REFUSALS;
@@ -19,28 +22,44 @@ use crate::serving::Edge;
 use crate::util::text::escape_controls;
 
 static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
-/// Minimum time between two log lines for the same token name, address and error code.
+/// Minimum time between two log lines for the same refusal.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
-/// Maximum number of different refusals logged within [`REPEAT_AFTER`]. The metric counts all
-/// refusals.
+/// Maximum number of different callers, and of different writes, whose refusals are logged within
+/// [`REPEAT_AFTER`]. The metric counts all refusals.
 const REFUSALS: usize = 1_024;
-/// A line shows this much of a path or a header.
+/// A line shows this much of a path, a key or a header.
 const SHOWN_BYTES: usize = 300;
+/// The query parameters that say which key, prefix or lock a request is about.
+const SUBJECT_PARAMETERS: [&str; 4] = ["key", "key_base64", "prefix", "name"];
 
-/// When each refusal was last logged.
+/// A token's name, an address, and an error code.
+type RefusedCaller = (String, IpAddr, ErrorCode);
+
+/// When each refusal was last logged. Writes have their own limit, so that one caller's many keys
+/// cannot hide the first refusal of another caller.
 #[derive(Debug, Default)]
-pub(crate) struct RefusalLog(Mutex<HashMap<(String, IpAddr, ErrorCode), Instant>>);
+pub(crate) struct RefusalLog {
+    callers: Mutex<HashMap<RefusedCaller, Instant>>,
+    writes: Mutex<HashMap<(RefusedCaller, String), Instant>>,
+}
 
 impl RefusalLog {
-    fn is_due(&self, refusal: (String, IpAddr, ErrorCode), now: Instant) -> bool {
-        let is_recent = |logged: &Instant| now.duration_since(*logged) < REPEAT_AFTER;
-        let mut logged = self.0.lock();
-        if logged.get(&refusal).is_some_and(is_recent) {
-            return false;
-        }
-        logged.retain(|_, at| is_recent(at));
-        logged.len() < REFUSALS && logged.insert(refusal, now).is_none()
+    fn is_due(&self, caller: RefusedCaller, write: Option<String>, now: Instant) -> bool {
+        let write = write.map(|write| (caller.clone(), write));
+        let is_new_write = write.is_some_and(|it| note_if_new(&mut self.writes.lock(), it, now));
+        let is_new_caller = note_if_new(&mut self.callers.lock(), caller, now);
+        is_new_write || is_new_caller
     }
+}
+
+/// Returns false if the refusal was logged recently, or if too many others were.
+fn note_if_new<R: Eq + Hash>(logged: &mut HashMap<R, Instant>, refusal: R, now: Instant) -> bool {
+    let is_recent = |logged: &Instant| now.duration_since(*logged) < REPEAT_AFTER;
+    if logged.get(&refusal).is_some_and(is_recent) {
+        return false;
+    }
+    logged.retain(|_, at| is_recent(at));
+    logged.len() < REFUSALS && logged.insert(refusal, now).is_none()
 }
 
 /// What the audit lines of one request show. It lasts as long as the request's stream, so it has
@@ -49,32 +68,62 @@ impl RefusalLog {
 pub(super) struct AuditedRequest {
     method: Method,
     path: String,
+    /// The query's first of [`SUBJECT_PARAMETERS`], with its value.
+    subject: Option<(&'static str, String)>,
     forwarded_for: Option<String>,
     is_unauthenticated: AtomicBool,
 }
 
 impl AuditedRequest {
     pub(super) fn new<B>(request: &Request<B>) -> Self {
-        let shortened = |text: &str| text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned();
         let forwarded_for = request.headers().get(&FORWARDED_FOR);
         Self {
             method: request.method().clone(),
             path: shortened(request.uri().path()),
+            subject: request.uri().query().and_then(subject_of),
             forwarded_for: forwarded_for.and_then(|it| it.to_str().ok()).map(shortened),
             is_unauthenticated: AtomicBool::new(false),
         }
     }
 
-    /// `status` is `None` if the client has left before the response.
-    fn log(&self, caller: &Caller, action: &str, status: Option<u16>) {
+    /// Returns a text that differs between writes of different keys; `None` for a read.
+    fn write_of(&self, key: Option<&str>) -> Option<String> {
+        let (method, path, subject) = (self.method.as_str(), &self.path, &self.subject);
+        (!self.method.is_safe()).then(|| format!("{method:.20} {path} {subject:?} {key:?}"))
+    }
+
+    fn parameter(&self, name: &str) -> Option<&str> {
+        let (found, value) = self.subject.as_ref()?;
+        (*found == name).then_some(value.as_str())
+    }
+
+    /// `status` is `None` if the client has left before the response. `key` is that of a refused write.
+    fn log(&self, caller: &Caller, action: &str, status: Option<u16>, key: Option<&str>) {
         let forwarded_for = self.forwarded_for.as_deref().map(escape_controls);
         let result = status.map_or_else(|| "disconnected".to_owned(), |it| it.to_string());
         tracing::info!(
             target: "audit",
             token = %token_name(caller), from = %caller.address, forwarded_for, %result,
+            key = key.or_else(|| self.parameter("key")), key_base64 = self.parameter("key_base64"),
+            prefix = self.parameter("prefix"), lock = self.parameter("name"),
             "audit: {action}: {:.20} {}", self.method.as_str(), escape_controls(&self.path)
         );
     }
+}
+
+fn shortened(text: &str) -> String {
+    text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned()
+}
+
+/// A refused request may be malformed, so this takes any query.
+fn subject_of(query: &str) -> Option<(&'static str, String)> {
+    query.split('&').find_map(|pair| {
+        let (name, value) = pair.split_once('=')?;
+        let name = SUBJECT_PARAMETERS.into_iter().find(|it| *it == name)?;
+        let value = value.replace('+', " ");
+        let value = shortened(&percent_decode_str(&value).decode_utf8_lossy());
+        Some((name, value))
+    })
 }
 
 impl Edge {
@@ -109,9 +158,13 @@ impl Edge {
             return;
         }
         self.metrics().refused(code);
-        let refusal = (token_name(caller).to_owned(), caller.address, code);
-        if self.refusals().is_due(refusal, clock::now()) {
-            request.log(caller, &format!("refused as {code}"), Some(status));
+        let key = caller.refused_key.lock().take().as_deref().map(shortened);
+        let key = key.as_deref();
+        // Anybody can send requests without a token, so those get no line for each key.
+        let write = request.write_of(key).filter(|_| caller.token.is_some());
+        let refused = (token_name(caller).to_owned(), caller.address, code);
+        if self.refusals().is_due(refused, write, clock::now()) {
+            request.log(caller, &format!("refused as {code}"), Some(status), key);
         }
     }
 }
@@ -148,7 +201,7 @@ impl Drop for AuditEntry {
         };
         let action = caller.audited.lock().take();
         if let Some(action) = action {
-            request.log(caller, &action, self.status);
+            request.log(caller, &action, self.status, None);
         }
     }
 }
@@ -176,11 +229,33 @@ mod tests {
         };
         let due = |now| {
             (0..REFUSALS + 5)
-                .filter(|number| log.is_due(refusal(*number), now))
+                .filter(|number| log.is_due(refusal(*number), None, now))
                 .count()
         };
         assert_eq!(due(start), REFUSALS);
         assert_eq!(due(start + REPEAT_AFTER / 2), 0);
         assert_eq!(due(start + REPEAT_AFTER), REFUSALS);
+    }
+
+    #[test]
+    fn each_refused_write_is_logged_and_a_flood_of_them_hides_no_other_caller() {
+        let (log, now) = (RefusalLog::default(), clock::now());
+        let is_due = |name: &str, key: usize| {
+            let address = IpAddr::from([10, 0, 0, 1]);
+            let caller = (name.to_owned(), address, ErrorCode::Forbidden);
+            log.is_due(caller, Some(key.to_string()), now)
+        };
+        assert!(is_due("job", 0));
+        assert!(!is_due("job", 0));
+        let due = (1..REFUSALS + 5).filter(|key| is_due("job", *key));
+        assert_eq!(due.count(), REFUSALS - 1);
+        assert!(is_due("other", 0));
+    }
+
+    #[test]
+    fn only_a_name_is_taken_from_a_query() {
+        let subject = subject_of("value=secret&key=a%2Fb+c%&if_value=secret");
+        assert_eq!(subject, Some(("key", "a/b c%".to_owned())));
+        assert_eq!(subject_of("value=secret&monkey=a&key"), None);
     }
 }

@@ -87,6 +87,17 @@ async fn every_call_but_the_login_needs_a_token() {
 }
 
 #[tokio::test]
+async fn the_audit_log_names_the_key_of_each_refused_write() {
+    let served = secured().await;
+    let mut jobs = client(&served, "jobs write:jobs/");
+    for key in ["prod/a", "prod/b"] {
+        jobs.refused("kv/put", &pair(key, "v"), DENIED).await;
+        let field = format!(" key={key:?}");
+        served.cluster[0].wait_logs(&[&field]).await;
+    }
+}
+
+#[tokio::test]
 async fn a_token_may_stand_in_the_metadata_headers_of_the_json_gateway() {
     let served = secured().await;
     let password = token(&served, "jobs write:jobs/");

@@ -44,7 +44,9 @@ pub(crate) async fn write(State(edge): State<Edge>, request: Request) -> Result<
     conditions::refuse(&headers, &mut params)?;
     let ttl_ms = extract::ttl(&headers, &mut params)?;
     params.finish()?;
-    edge.refuse_early(Need::AnyWrite)?;
+    // The body of a token that may only read is parsed too, so that the audit log names the key.
+    edge.refuse_early(Need::AnyData)
+        .or_else(|_| edge.refuse_early(Need::AnyWrite))?;
     let (body, _share) = body::read(&edge, &headers, body).await?;
     let object = json::parse_object(&body)?;
     drop(body);
