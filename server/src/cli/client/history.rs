@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 use conclave_client::{Conclave, ReadLevel, Request, WriteRequest};
+use conclave_shared::limits::CLIENT_LABEL_BYTES;
 use conclave_shared::{KeyHistory, KeyVersion, RequestOutcome};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -14,23 +15,60 @@ use super::key_name::{self, KeyArgument};
 use super::terminal::{Table, print_line, wall_time};
 use super::{CommandResult, folders, say};
 use crate::cli::tool::{Status, ToolError};
+use crate::security::client_name;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct HistoryFlags {
     /// The key.
-    #[arg(required_unless_present = "prefix")]
+    #[arg(required_unless_present_any = ["prefix", "by"])]
     key: Option<OsString>,
     /// KEY is in base64, as --json prints a binary key.
-    #[arg(long)]
+    #[arg(long, requires = "key")]
     key_base64: bool,
     /// List the revisions that have changed this folder.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["key", "key_base64"])]
     prefix: Option<String>,
+    /// List only the changes of the token with this name; without KEY and --prefix, in all folders.
+    #[arg(long, value_name = "NAME", value_parser = Author::parse)]
+    by: Option<Author>,
     /// Print the API's JSON: per line a version with its value, or with --prefix one key's change.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     connection: ClusterFlags,
+}
+
+/// The name of a token or client certificate. A node puts it at the start of each client label, where
+/// it is followed by `/` and whatever the client calls itself.
+#[derive(Debug, Clone)]
+pub(super) struct Author(String);
+
+impl Author {
+    fn parse(text: &str) -> Result<Self, &'static str> {
+        let mut name = client_name(text)?;
+        if name.contains('/') {
+            return Err("give the token's name, which is the part before the first `/`");
+        }
+        // A label has only the start of a certificate's long name.
+        name.truncate(name.floor_char_boundary(CLIENT_LABEL_BYTES));
+        Ok(Self(name))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns true if a change with this client label is the author's.
+    pub(super) fn has_written(&self, label: Option<&str>) -> bool {
+        label.and_then(|label| label.split('/').next()) == Some(self.name())
+    }
+
+    pub(super) fn say_none_found(&self) {
+        say(&format!(
+            "no kept change is by `{}`; --by takes a token's whole name",
+            self.0
+        ));
+    }
 }
 
 #[derive(Deserialize)]
@@ -44,32 +82,51 @@ fn versions(cluster: &Conclave, key: &[u8], level: ReadLevel) -> Request {
 }
 
 pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
-    if let Some(prefix) = &flags.prefix {
-        return folders::revisions::run(&flags.connection, prefix, flags.json).await;
+    let (by, connection) = (flags.by.as_ref(), &flags.connection);
+    if connection.client.is_some() {
+        say(
+            "warning: --client names this command's own client, and is no filter; --by NAME lists the changes of one token",
+        );
     }
-    let (cluster, level) = (flags.connection.open()?, flags.connection.level);
-    let key = key_name::decode(&flags.key.unwrap_or_default(), flags.key_base64)?;
+    if by.is_some() && !connection.credentials.logs_in() {
+        say(
+            "warning: only a secured cluster verifies names; without tokens, any client can claim a name",
+        );
+    }
+    let Some(key) = &flags.key else {
+        let prefix = flags.prefix.as_deref().unwrap_or_default();
+        return folders::revisions::run(connection, prefix, by, flags.json).await;
+    };
+    let (cluster, level) = (connection.open()?, connection.level);
+    let key = key_name::decode(key, flags.key_base64)?;
     let first = versions(&cluster, &key, level);
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT"]);
     let mut request = first.clone();
-    let mut oldest = None;
-    loop {
+    let is_selected = |it: &KeyVersion| by.is_none_or(|by| by.has_written(it.client.as_deref()));
+    let (mut oldest, mut is_found) = (None, false);
+    let is_complete = loop {
         let response = request.send().await?;
         let page: KeyHistory = response.json()?;
+        is_found |= page.versions.iter().any(is_selected);
         if flags.json {
             let raw: RawVersions = response.json()?;
-            raw.versions
-                .iter()
-                .try_for_each(|json| print_line(json.get()))?;
+            let all = page.versions.iter().zip(&raw.versions);
+            all.filter(|(version, _)| is_selected(version))
+                .try_for_each(|(_, json)| print_line(json.get()))?;
         } else {
-            table.print(page.versions.iter().map(row))?;
+            table.print(page.versions.iter().filter(|it| is_selected(it)).map(row))?;
         }
         oldest = page.versions.last().map(|it| it.revision).or(oldest);
         match page.versions.last().filter(|_| page.more) {
             Some(last) => request = first.clone().query("before", last.revision),
-            None if page.complete => return Ok(0),
-            None => break,
+            None => break page.complete,
         }
+    };
+    if !is_found && let Some(by) = by {
+        by.say_none_found();
+    }
+    if is_complete {
+        return Ok(0);
     }
     if let Some(change) = oldest {
         offer_replaced(&cluster, &key, change, level).await?;
@@ -186,4 +243,25 @@ async fn take_back(
     // The condition keeps a change that somebody has made since the history was read.
     let unchanged = last.record.as_ref().map_or(0, |record| record.mod_revision);
     Ok(write.if_revision(unchanged))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_verified_part_of_a_label_names_the_author() {
+        let author = Author::parse("shop").unwrap();
+        for label in ["shop", "shop/ada@host", "shop/a/b"] {
+            assert!(author.has_written(Some(label)), "{label}");
+        }
+        for label in ["shop-dev", "workshop", "blog/shop", "shop-dev/shop", ""] {
+            assert!(!author.has_written(Some(label)), "{label}");
+        }
+        assert!(!author.has_written(None));
+        assert!(Author::parse("blog/shop").is_err() && Author::parse("").is_err());
+
+        let long = "a".repeat(CLIENT_LABEL_BYTES + 1);
+        assert!(Author::parse(&long).unwrap().has_written(Some(&long[1..])));
+    }
 }
