@@ -54,12 +54,17 @@ impl CommandJob {
     pub(in crate::cli) async fn run(
         &mut self,
         held: &impl Supervised,
-        _: &mut Signals,
+        signals: &mut Signals,
     ) -> Option<u8> {
-        tokio::select! {
-            code = self.child.exit_of_all() => return Some(code),
-            () = held.expiring(self.margin) => self.child.kill_all(),
+        loop {
+            tokio::select! {
+                code = self.child.exit_of_all() => return Some(code),
+                () = held.expiring(self.margin) => break,
+                // The console has sent the event to the command too.
+                _ = signals.next() => held.before_stop().await,
+            }
         }
+        self.child.kill_all();
         drop(tokio::time::timeout(KILL_TIMEOUT, self.child.exit_of_all()).await);
         None
     }

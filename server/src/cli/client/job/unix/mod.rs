@@ -109,7 +109,7 @@ impl CommandJob {
             self.send_deadline(held, margin);
             tokio::select! {
                 report = self.channel.receive() => match report {
-                    Some(report) => if self.handle(report, signals).await {
+                    Some(report) => if self.handle(report, held, signals).await {
                         // A slow release must not end the daemons that the command has left.
                         let never = JobDeadline { term_at: Duration::MAX, kill_at: Duration::MAX };
                         self.channel.send(&ReaperOrder::Deadline(never));
@@ -117,7 +117,7 @@ impl CommandJob {
                     },
                     None => return self.end().await,
                 },
-                signal = signals.next() => self.pass_on(signal),
+                signal = signals.next() => self.pass_on(signal, held).await,
                 () = held.expiring(self.kill_after), if !self.is_lost => {
                     self.is_lost = true;
                     // A broken lock leaves no time, but TERM would mean nothing without some.
@@ -168,16 +168,23 @@ impl CommandJob {
     }
 
     /// Returns true for the command's normal end.
-    async fn handle(&mut self, report: ReaperReport, signals: &mut Signals) -> bool {
+    async fn handle(
+        &mut self,
+        report: ReaperReport,
+        held: &impl Supervised,
+        signals: &mut Signals,
+    ) -> bool {
         // Ctrl-C reaches the command and this process together. Its signal must be seen first.
         tokio::task::yield_now().await;
         while let Some(signal) = signals.next().now_or_never() {
-            self.pass_on(signal);
+            self.pass_on(signal, held).await;
         }
         match report {
-            ReaperReport::Signal(number) => Signal::from_named_raw(number)
-                .into_iter()
-                .for_each(|it| self.signal(it)),
+            ReaperReport::Signal(number) => {
+                if let Some(signal) = Signal::from_named_raw(number) {
+                    self.signal(signal, held).await;
+                }
+            }
             ReaperReport::Expired => self.is_lost = true,
             ReaperReport::CommandEnded(code) => {
                 self.code = Some(code);
@@ -206,15 +213,19 @@ impl CommandJob {
         }
     }
 
-    fn pass_on(&mut self, signal: Signal) {
+    async fn pass_on(&mut self, signal: Signal, held: &impl Supervised) {
         if is_of_keyboard(signal) {
+            held.before_stop().await;
             self.is_asked_to_end = true;
         } else {
-            self.signal(signal);
+            self.signal(signal, held).await;
         }
     }
 
-    fn signal(&mut self, signal: Signal) {
+    async fn signal(&mut self, signal: Signal, held: &impl Supervised) {
+        if !is_reload(signal) {
+            held.before_stop().await;
+        }
         self.has_got_term |= signal == Signal::TERM;
         let scope = match signal {
             _ if self.signals_command_only => SignalScope::Command,

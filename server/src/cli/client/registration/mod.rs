@@ -4,23 +4,33 @@
 //! An outage never ends a registration. Only a refusal that waiting cannot change does. The first
 //! write replaces any key, such as that of a crashed predecessor. Later ones replace only a key under
 //! one of this process's leases.
+//!
+//! The key is removed only by revoking those leases, which cannot delete another process's key.
 
+mod service_check;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_client::{
     Availability, Conclave, Error, ErrorKind, HeldLease, ReadLevel, Result, WriteRequest,
 };
-use futures::future::join_all;
-use tokio::sync::{oneshot, watch};
+use futures::future::{join, join_all};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
 
 use super::notices::Notices;
 use super::say;
 use super::supervise::Supervised;
 
+pub(super) use service_check::ServiceCheck;
+
 /// Longest time that the command waits for its key. An election is shorter.
 const START_WAIT: Duration = Duration::from_secs(3);
-/// Pause after a failed attempt to store the key.
+/// Longest time that a signal to stop waits for the key's removal.
+const STOP_WAIT: Duration = Duration::from_secs(1);
+/// Pause after a failed attempt to store or remove the key.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Most earlier leases that are kept because the key may still be under one of them.
 const MAX_EARLIER_LEASES: usize = 8;
@@ -44,10 +54,13 @@ impl KeyToHold {
 
 /// A key that a background task keeps stored.
 pub(super) struct Registration {
-    /// `None` until the key has been stored or refused. A refusal is final.
+    /// `None` until the key has been stored or refused. A refusal is final. The task's end closes
+    /// the channel.
     outcome: watch::Receiver<Option<Result<()>>>,
-    /// Dropping this makes the task revoke its leases, and end.
-    stop: oneshot::Sender<()>,
+    /// Lets the checks begin.
+    started: Arc<Notify>,
+    /// Makes the task revoke its leases, and end.
+    stop: CancellationToken,
     task: JoinHandle<Result<()>>,
     notices: Notices,
 }
@@ -57,10 +70,12 @@ impl Registration {
         cluster: Conclave,
         entry: KeyToHold,
         ttl: Duration,
+        check: Option<ServiceCheck>,
         notices: Notices,
     ) -> Self {
         let (report, outcome) = watch::channel(None);
-        let (stop, stopped) = oneshot::channel::<()>();
+        let (started, stop) = (Arc::new(Notify::new()), CancellationToken::new());
+        let (start, stopped) = (started.clone(), stop.clone());
         let mut registrar = Registrar {
             cluster,
             entry,
@@ -68,19 +83,28 @@ impl Registration {
             notices: notices.clone(),
             lease: None,
             earlier_leases: Vec::new(),
+            unrevoked: Vec::new(),
             key: KeyState::NeverStored,
         };
         let task = tokio::spawn(async move {
+            let keep = Box::pin(async {
+                let Some(check) = &check else {
+                    return Box::pin(registrar.keep(&report)).await;
+                };
+                start.notified().await;
+                Box::pin(registrar.keep_while_healthy(check, &report)).await
+            });
             tokio::select! {
-                refusal = Box::pin(registrar.keep(&report)) => {
+                refusal = keep => {
                     report.send_replace(Some(Err(refusal)));
                 }
-                _ = stopped => {}
+                () = stopped.cancelled() => {}
             }
-            registrar.revoke().await
+            Box::pin(registrar.revoke()).await
         });
         Self {
             outcome,
+            started,
             stop,
             task,
             notices,
@@ -121,10 +145,27 @@ impl Supervised for Registration {
     async fn expiring(&self, _margin: Duration) {
         let mut outcome = self.outcome.clone();
         drop(outcome.wait_for(|it| matches!(it, Some(Err(_)))).await);
+        // A service that has left the registry may take any time to stop.
+        if self.stop.is_cancelled() && self.refusal().is_none() {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    fn note_start(&self) {
+        self.started.notify_one();
+    }
+
+    /// Removes the key. A slow revocation goes on while the service stops.
+    async fn before_stop(&self) {
+        if !self.stop.is_cancelled() {
+            self.stop.cancel();
+            let mut outcome = self.outcome.clone();
+            drop(tokio::time::timeout(STOP_WAIT, outcome.wait_for(|_| false)).await);
+        }
     }
 
     async fn release(self) -> Result<()> {
-        drop(self.stop);
+        self.stop.cancel();
         // A task that has panicked has dropped its leases, which revokes them.
         self.task.await.unwrap_or(Ok(()))
     }
@@ -151,10 +192,52 @@ struct Registrar {
     /// These may still exist in the cluster, so they are revoked only once the key has its next
     /// lease. Watchers then see no deletion.
     earlier_leases: Vec<HeldLease>,
+    /// The leases whose revocation the cluster has not confirmed. They are not renewed.
+    unrevoked: Vec<u64>,
     key: KeyState,
 }
 
 impl Registrar {
+    /// Keeps the key stored while the check succeeds, and returns the refusal that ends this.
+    async fn keep_while_healthy(
+        &mut self,
+        check: &ServiceCheck,
+        report: &watch::Sender<Option<Result<()>>>,
+    ) -> Error {
+        Box::pin(check.until_started()).await;
+        loop {
+            tokio::select! {
+                refusal = Box::pin(self.keep(report)) => return refusal,
+                () = Box::pin(check.until_unhealthy()) => {}
+            }
+            Box::pin(self.withdraw()).await;
+            Box::pin(check.until_healthy()).await;
+        }
+    }
+
+    /// Removes the key, also across an outage: its TTL may be long.
+    async fn withdraw(&mut self) {
+        self.note_lost();
+        let mut has_waited = false;
+        while let Err(error) = Box::pin(self.revoke()).await {
+            let key = &self.entry.key;
+            if !is_temporary(&error) {
+                say(&format!(
+                    "warning: cannot remove `{key}`, which ends with its TTL: {error}"
+                ));
+                self.unrevoked.clear();
+                return;
+            }
+            let text = format!("cannot remove `{key}`; still trying: {error}");
+            self.notices.begin_trouble(&text);
+            has_waited = true;
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        if has_waited {
+            self.notices.end_outage();
+        }
+    }
+
     /// Keeps the key stored, and returns the refusal that ends this.
     async fn keep(&mut self, report: &watch::Sender<Option<Result<()>>>) -> Error {
         loop {
@@ -200,6 +283,10 @@ impl Registrar {
         // Its renewals may go on failing, which is no trouble.
         let lease = self.lease.take().map(|it| it.on_outage(|_| ()));
         self.earlier_leases.extend(lease);
+        self.note_lost();
+    }
+
+    fn note_lost(&mut self) {
         if self.key == KeyState::Stored {
             self.key = KeyState::Lost;
         }
@@ -285,8 +372,7 @@ impl Registrar {
     }
 
     fn is_final(&self, error: &Error) -> bool {
-        // In an outage, a read-only node may be the only one that responds.
-        if error.is_retryable() || matches!(error.code(), Some("lease_gone" | "read_only")) {
+        if is_temporary(error) || error.code() == Some("lease_gone") {
             return false;
         }
 
@@ -299,17 +385,34 @@ impl Registrar {
         is_lock_lost(error) || self.key == KeyState::NeverStored
     }
 
-    async fn revoke(self) -> Result<()> {
-        let leases = self.lease.into_iter().chain(self.earlier_leases);
-        let revocations: Vec<_> = leases.map(HeldLease::revoke).collect();
-        for result in join_all(revocations).await {
+    /// Revokes all leases. After a failure or a cancellation, the next call tries them again.
+    async fn revoke(&mut self) -> Result<()> {
+        let mut repeated = Vec::new();
+        for id in &self.unrevoked {
+            repeated.push(self.cluster.revoke_lease(*id).send());
+        }
+        let mut leases = std::mem::take(&mut self.earlier_leases);
+        leases.extend(self.lease.take());
+        self.unrevoked.extend(leases.iter().map(HeldLease::id));
+        let first: Vec<_> = leases.into_iter().map(HeldLease::revoke).collect();
+        let (first, repeated) = join(join_all(first), join_all(repeated)).await;
+        for result in first
+            .into_iter()
+            .chain(repeated.into_iter().map(|it| it.map(drop)))
+        {
             match result {
                 Err(error) if error.code() != Some("lease_gone") => return Err(error),
                 _ => {}
             }
         }
+        self.unrevoked.clear();
         Ok(())
     }
+}
+
+fn is_temporary(error: &Error) -> bool {
+    // In an outage, a read-only node may be the only one that responds.
+    error.is_retryable() || error.code() == Some("read_only")
 }
 
 /// Returns a lease whose failing renewals begin trouble. Only a check of the key ends it.
