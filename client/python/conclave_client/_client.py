@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from pathlib import Path
 
+from ._checks import ServiceCheck
 from ._credentials import Login, Trust
 from ._election import Candidate, Leader, default_owner
 from ._errors import Json
@@ -13,7 +14,7 @@ from ._jobs import Job, checked_wait, holding
 from ._listing import list_prefix, read_key
 from ._mirror import Mirror, Snapshot
 from ._records import Level, Record, Value, parse_record
-from ._registration import Registrar
+from ._registration import CheckedRegistrar, Registrar, leaving_on_signal
 from ._transport import PATIENCE, Transport
 from ._writes import Condition, Writer, surrounding_locks
 
@@ -141,13 +142,31 @@ class Conclave:
                     leader._grant.end()
 
     @contextmanager
-    def register(self, key: str, value: Value, *, ttl: float = 10) -> Iterator[None]:
+    def register(
+        self,
+        key: str,
+        value: Value,
+        *,
+        ttl: float = 10,
+        check: Callable[[], object] | None = None,
+        check_timeout: float = 5,
+        leave_on_signal: bool = False,
+    ) -> Iterator[None]:
         """Keeps a key stored during the block. After a crash, the key ends within `ttl`.
 
         The block also starts and continues during an outage. A key that was lost is stored again.
         A refusal is raised before the block, and only logged during it.
+
+        With `check`, the block starts first, and the key is stored once `check()` has returned a true
+        value. Another thread then calls it every second. Three failures in a row remove the key, and a
+        success stores it again. An exception is a failure, and so is no result within `check_timeout`.
+
+        With `leave_on_signal`, SIGTERM, SIGINT and SIGQUIT first remove the key for good, and then reach
+        the handler that the program had set before the block. This works only in the main thread.
         """
-        with holding(Registrar(self._transport, self._locks, key, value, ttl), 2 * PATIENCE):
+        registrar = Registrar(self._transport, self._locks, key, value, ttl)
+        holder = registrar if check is None else CheckedRegistrar(registrar, ServiceCheck(check, check_timeout, key))
+        with leaving_on_signal(holder) if leave_on_signal else nullcontext(), holding(holder, 2 * PATIENCE):
             yield
 
     def _writer(self, fence: Leader | None, request_id: str | None) -> Writer:

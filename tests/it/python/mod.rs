@@ -29,3 +29,8 @@ async fn a_wait_for_a_lock_has_a_limit_and_surrounding_locks_fence_writes() {
 async fn connections_are_reused_and_credentials_stay_secret() {
     run("check_connections.py").await;
 }
+
+#[tokio::test]
+async fn a_registration_follows_its_check_and_ends_before_a_signal_is_handled() {
+    run("check_register.py").await;
+}
