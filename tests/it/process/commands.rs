@@ -38,6 +38,21 @@ async fn a_registered_service_outlasts_an_outage_but_no_refusal() {
 }
 
 #[tokio::test]
+async fn a_service_is_registered_only_while_it_can_serve() {
+    run("commands/service-checks.sh").await;
+}
+
+#[tokio::test]
+async fn instances_behind_nginx_are_replaced_without_a_failed_request() {
+    run("commands/nginx-services.sh").await;
+}
+
+#[tokio::test]
+async fn the_history_and_the_audit_log_name_tokens_and_keys() {
+    run("commands/authors.sh").await;
+}
+
+#[tokio::test]
 async fn a_folder_configures_nginx_and_is_rolled_back_and_restored() {
     run("commands/nginx-folder.sh").await;
 }
