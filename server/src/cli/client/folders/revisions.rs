@@ -1,4 +1,4 @@
-//! `conclave history --prefix`: the revisions of a folder.
+//! `conclave history --prefix` and `--by`: the revisions of a folder, or of all keys.
 
 use std::collections::BTreeSet;
 
@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 
 use super::{folder_name, report, warn_of_empty};
 use crate::cli::client::connection::ClusterFlags;
+use crate::cli::client::history::Author;
 use crate::cli::client::terminal::{Table, print_line, wall_time};
 use crate::cli::client::{CommandResult, say};
 
@@ -70,6 +71,7 @@ impl FolderRevision {
 pub(in crate::cli::client) async fn run(
     connection: &ClusterFlags,
     prefix: &str,
+    by: Option<&Author>,
     is_json: bool,
 ) -> CommandResult {
     let (cluster, folder) = (connection.open()?, folder_name(prefix));
@@ -79,29 +81,39 @@ pub(in crate::cli::client) async fn run(
         .query("prefix", &folder)
         .query("level", connection.level);
     let now: KeyPage = listing.send().await?.json()?;
-    if now.keys.is_empty() {
+    if now.keys.is_empty() && !folder.is_empty() {
         warn_of_empty(&folder);
     }
-    let first = cluster
+    let mut first = cluster
         .request("GET", "/api/history?types=put,delete,expire")
         .query("prefix", &folder)
         .query("limit", limits::PAGE_ENTRIES)
         .query("min_revision", now.revision);
+    if let Some(by) = by {
+        // The node selects every label that contains the name, also one that merely claims it.
+        first = first.query("client", by.name());
+    }
+    let is_selected = |it: &KeyChange| by.is_none_or(|by| by.has_written(it.client.as_deref()));
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
-    let (mut request, mut open) = (first.clone(), None);
+    let (mut request, mut open, mut is_found) = (first.clone(), None, false);
     loop {
         let response = read_own_history(request).await?;
-        let page: KeyEventPage<KeyChange> = response.json()?;
+        let mut page: KeyEventPage<KeyChange> = response.json()?;
+        is_found |= page.events.iter().any(is_selected);
         if is_json {
             let raw: KeyEventPage<&RawValue> = response.json()?;
-            raw.events
-                .iter()
-                .try_for_each(|json| print_line(json.get()))?;
+            let all = page.events.iter().zip(&raw.events);
+            all.filter(|(change, _)| is_selected(change))
+                .try_for_each(|(_, json)| print_line(json.get()))?;
         } else {
+            page.events.retain(is_selected);
             let complete = group(&page, &folder, &mut open);
             table.print(complete.into_iter().map(FolderRevision::into_row))?;
         }
         let Some(next) = page.next else {
+            if !is_found && let Some(by) = by {
+                by.say_none_found();
+            }
             if page.oldest > 1 {
                 say(&format!(
                     "changes before revision {} are no longer kept",
