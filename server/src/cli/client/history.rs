@@ -104,7 +104,7 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
     let mut request = first.clone();
     let is_selected = |it: &KeyVersion| by.is_none_or(|by| by.has_written(it.client.as_deref()));
     let (mut oldest, mut is_found) = (None, false);
-    let is_complete = loop {
+    let (is_complete, start) = loop {
         let response = request.send().await?;
         let page: KeyHistory = response.json()?;
         is_found |= page.versions.iter().any(is_selected);
@@ -119,7 +119,7 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
         oldest = page.versions.last().map(|it| it.revision).or(oldest);
         match page.versions.last().filter(|_| page.more) {
             Some(last) => request = first.clone().query("before", last.revision),
-            None => break page.complete,
+            None => break (page.complete, page.oldest),
         }
     };
     if !is_found && let Some(by) = by {
@@ -131,7 +131,12 @@ pub(super) async fn history(flags: HistoryFlags) -> CommandResult {
     if let Some(change) = oldest {
         offer_replaced(&cluster, &key, change, level).await?;
     }
-    say("earlier versions are no longer kept");
+    match start.filter(|_| level == ReadLevel::Stale) {
+        Some(start) => say(&format!(
+            "this node's history begins at revision {start}; other members are asked only without `--level stale`"
+        )),
+        None => say("earlier versions are no longer kept"),
+    }
     Ok(0)
 }
 

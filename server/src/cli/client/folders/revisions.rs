@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use conclave_client::{Request, Response};
+use conclave_client::{ReadLevel, Request, Response};
 use conclave_shared::api::events::KeyChange;
 use conclave_shared::plan::{Difference, PlanAction, PlanSummary};
 use conclave_shared::{KeyPage, limits};
@@ -97,7 +97,7 @@ pub(in crate::cli::client) async fn run(
     let mut table = Table::new(["REVISION", "TIME", "CHANGE", "CLIENT", "KEYS"]);
     let (mut request, mut open, mut is_found) = (first.clone(), None, false);
     loop {
-        let response = read_own_history(request).await?;
+        let response = read_page(request, connection.level).await?;
         let mut page: KeyEventPage<KeyChange> = response.json()?;
         is_found |= page.events.iter().any(is_selected);
         if is_json {
@@ -126,8 +126,12 @@ pub(in crate::cli::client) async fn run(
     }
 }
 
-/// Reads a page from the node's own copy. A node of version 0.8.0 always does, and refuses a level.
-async fn read_own_history(request: Request) -> conclave_client::Result<Response> {
+/// Reads a page. `min_revision` makes it fresh, so only `stale` is passed on: it keeps the request on
+/// one node. A node of version 0.8.0 refuses a level.
+async fn read_page(request: Request, level: ReadLevel) -> conclave_client::Result<Response> {
+    if level != ReadLevel::Stale {
+        return request.send().await;
+    }
     match request.clone().query("level", "stale").send().await {
         Err(error) if error.code() == Some("invalid_argument") => request.send().await,
         response => response,
