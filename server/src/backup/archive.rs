@@ -51,7 +51,7 @@ impl BackupArchive {
             keep,
             known: Mutex::default(),
             unreadable: Mutex::default(),
-            writers: Mutex::default(),
+            writers: BackupWriters::starting_at(clock::wall_ms()).into(),
         }
     }
 
@@ -156,7 +156,7 @@ impl BackupArchive {
         let Some(file) = files.pop() else {
             return Ok(None);
         };
-        if !self.writers.lock().is_own(file.stamp, self.keep) {
+        if !self.writers.lock().is_own(file.stamp) {
             return Ok(None);
         }
         // `restore` refuses to choose between such backups, until a new one follows both.
@@ -412,7 +412,10 @@ mod tests {
             for last in 9..9 + quiet_backups {
                 let restarted = started_on(&store, retention);
                 assert_eq!(numbers(&restarted), Vec::from_iter(1..=last));
-                assert!(restarted.newest(HOUR).unwrap().is_none());
+                assert!(
+                    restarted.newest(HOUR).unwrap().is_some(),
+                    "a restart adds no backup"
+                );
                 assert!(restarted.describe_second_writer().is_some());
                 save_and_prune(&restarted);
             }
@@ -433,6 +436,18 @@ mod tests {
         save_and_prune(&archive);
         assert_eq!(archive.describe_second_writer(), None);
         assert_eq!(numbers(&archive), [3]);
+    }
+
+    #[test]
+    fn an_earlier_backup_that_appears_late_shows_no_second_writer() {
+        let store = LetterStore::default();
+        let archive = started_on(&store, BackupRetention::Newest(2));
+        assert!(archive.newest(HOUR).unwrap().is_none());
+        let (number, wall_ms) = (1, clock::wall_ms() - 60_000);
+        let name = archive.names.format(BackupStamp { number, wall_ms });
+        store.0.lock().insert(name, b'i');
+        assert!(archive.newest(HOUR).unwrap().is_some());
+        assert_eq!(archive.describe_second_writer(), None);
     }
 
     #[test]

@@ -40,6 +40,8 @@ const STALL: Duration = Duration::from_secs(10);
 const OVERDUE_MARGIN: Duration = Duration::from_secs(60);
 /// Interval between warnings about a lasting failure.
 const WARN_AGAIN: Duration = Duration::from_secs(600);
+/// Longest random delay of a backup while a second writer is recorded.
+const MAX_SPREAD: Duration = Duration::from_secs(60);
 /// Chunks that may wait for the destination.
 const QUEUED_CHUNKS: usize = 2;
 
@@ -209,6 +211,11 @@ impl BackupSchedule {
         if !self.is_due() {
             self.results.lock().error = None;
             return Ok(());
+        }
+        // A clone has the same schedule, and two backups of the same second would get one name.
+        if self.archive.describe_second_writer().is_some() {
+            let longest = (self.options.every / 4).min(MAX_SPREAD);
+            runtime::sleep(longest.mul_f64(rand::random())).await;
         }
         match self.noting_wait(source::check_current(node).await) {
             Err(_) if clock::since(self.started) < STARTUP.min(self.options.every) => return Ok(()),

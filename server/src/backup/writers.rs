@@ -1,7 +1,7 @@
 //! Detects a second writer of this node's backups, such as a clone of its machine. Nothing here blocks.
 //!
-//! Backups that are there at the first listing count as this node's. After that, each name must be
-//! one that this process has written. Any other name is recorded by a *mark*: a small file, named
+//! Backups that are there at the first listing, or are dated before this process, count as this node's.
+//! Each other name must be one that this process has written. Else it is recorded by a *mark*: a small file, named
 //! after the last backup at that time. So restarts, the other writer and `restore` see it too.
 //!
 //! A mark is in force until enough backups have followed it. Until then nothing may be deleted,
@@ -24,7 +24,7 @@ const MAX_UNLISTED: usize = 20_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BackupWriter {
-    /// It was there at the first listing.
+    /// It was there at the first listing, or is dated before this process.
     Earlier,
     /// With the size, if the backup was stored.
     ThisProcess(Option<u64>),
@@ -34,6 +34,8 @@ enum BackupWriter {
 /// Who has written which backup, as of the last listing.
 #[derive(Debug, Default)]
 pub(super) struct BackupWriters {
+    /// The start of this process by the wall clock, in whole seconds as in names.
+    started_ms: u64,
     has_listed: bool,
     by_stamp: BTreeMap<BackupStamp, BackupWriter>,
     /// The marks of the destination, and `unlisted_mark`. The oldest is first.
@@ -45,6 +47,13 @@ pub(super) struct BackupWriters {
 }
 
 impl BackupWriters {
+    pub(super) fn starting_at(wall_ms: u64) -> Self {
+        Self {
+            started_ms: wall_ms - wall_ms % 1_000,
+            ..Self::default()
+        }
+    }
+
     /// Call it before the backup is stored, because a failed upload may still create it.
     pub(super) fn record_own(&mut self, stamp: BackupStamp, bytes: Option<u64>) {
         let writer = BackupWriter::ThisProcess(bytes);
@@ -60,8 +69,10 @@ impl BackupWriters {
         let is_first = !mem::replace(&mut self.has_listed, true);
         let last = files.last().map(|file| file.stamp);
         for file in files {
+            // An earlier backup can appear late: its upload was completing, or its volume was missing.
+            let is_earlier = is_first || file.stamp.wall_ms < self.started_ms;
             let is_of_other = match self.by_stamp.get(&file.stamp) {
-                None => !is_first,
+                None => !is_earlier,
                 // Two writers that begin in the same second choose the same name.
                 Some(BackupWriter::ThisProcess(Some(bytes))) => *bytes != file.bytes,
                 Some(_) => false,
@@ -69,8 +80,10 @@ impl BackupWriters {
             if is_of_other {
                 self.by_stamp.insert(file.stamp, BackupWriter::Other);
                 self.unlisted_mark = last;
-            } else if is_first {
-                self.by_stamp.insert(file.stamp, BackupWriter::Earlier);
+            } else {
+                self.by_stamp
+                    .entry(file.stamp)
+                    .or_insert(BackupWriter::Earlier);
             }
         }
         if self.by_stamp.len() > files.len() + MAX_UNLISTED {
@@ -104,10 +117,10 @@ impl BackupWriters {
     }
 
     /// Returns true if a listed backup may count as one with this node's data.
-    pub(super) fn is_own(&self, stamp: BackupStamp, keep: BackupRetention) -> bool {
+    pub(super) fn is_own(&self, stamp: BackupStamp) -> bool {
         match self.by_stamp.get(&stamp) {
-            Some(BackupWriter::ThisProcess(_)) => true,
-            Some(BackupWriter::Earlier) => self.mark_in_force(keep).is_none(),
+            // Otherwise each start would make a backup, and a few restarts would end a mark.
+            Some(BackupWriter::ThisProcess(_) | BackupWriter::Earlier) => true,
             Some(BackupWriter::Other) | None => false,
         }
     }
