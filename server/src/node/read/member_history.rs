@@ -122,7 +122,7 @@ impl HistorySource {
 
     fn serves(&self, need: HistoryNeed) -> bool {
         // A member that applies nothing trims nothing either, so it would be asked for ever.
-        let ends_too_early = self.is_behind && self.applied < need.begins_by.saturating_sub(1);
+        let ends_too_early = self.is_behind && self.applied < need.applied;
         self.first_of(need) <= need.begins_by && !ends_too_early
     }
 }
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_is_behind_comes_last_and_only_if_it_has_reached_the_gap() {
+    fn a_member_that_is_behind_comes_last_and_only_if_it_has_the_needed_revision() {
         let behind = HistorySource {
             is_behind: true,
             ..source(1, 1)
@@ -399,5 +399,7 @@ mod tests {
         let sources = [behind, source(1, 200)];
         assert_eq!(asked(&sources, HistoryNeed::before(500)), [1, 0]);
         assert_eq!(asked(&sources, HistoryNeed::before(5_000)), [1]);
+        assert_eq!(asked(&sources, HistoryNeed::between(50, 1_000)), [1, 0]);
+        assert_eq!(asked(&sources, HistoryNeed::between(50, 1_001)), [1]);
     }
 }
