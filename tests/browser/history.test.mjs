@@ -9,6 +9,7 @@ let node;
 let browser;
 let page;
 let complaints;
+let allow;
 
 const by = (testid) => page.getByTestId(testid);
 const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFor();
@@ -32,7 +33,7 @@ before(async () => {
     await put('filler', 'x'.repeat(20_000));
     return (await fetch(`${node.url}/api/keys/timed?revision=${revision}&format=json`)).status === 410;
   });
-  ({ page, complaints } = await open(browser, 'about:blank', { bypassCSP: true, allow: [/status of (404|410)/] }));
+  ({ page, complaints, allow } = await open(browser, 'about:blank', { bypassCSP: true, allow: [/status of (404|410)/] }));
 });
 
 afterEach(() => assert.deepEqual(complaints.splice(0), []));
@@ -84,4 +85,16 @@ test('a creation has replaced no value', async () => {
   await visit('created');
   assert.equal(await by('history-row').count(), 1);
   assert.equal(await by('history-replaced').filter({ hasText: 'unknown' }).count(), 0);
+});
+
+test("the node's part of a history does not pass for all while a member is busy", async () => {
+  const atDefaultLevel = /history=true&limit=\d+$/;
+  allow(/status of 503/);
+  await put('busy', 'new');
+  await page.route(atDefaultLevel, (route) => route.fulfill({ status: 503, body: 'busy' }));
+  await page.goto(`${node.url}/ui/keys?key=busy&past=open`);
+  await shows('history-failed', '503');
+  assert.equal(await by('history-row').count(), 0);
+  await page.unroute(atDefaultLevel);
+  await shows('history-end', 'History starts');
 });

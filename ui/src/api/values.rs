@@ -101,6 +101,20 @@ pub(crate) fn is_leader_gone() -> bool {
     status.is_some_and(|status| is_cut_off(&status))
 }
 
+/// Returns false if the node is known to refuse the default level, at which it asks other members.
+fn can_ask_members() -> bool {
+    let status = use_context::<Live>().and_then(|live| live.status.get_untracked());
+    status.is_none_or(|status| !status.behind && !is_cut_off(&status))
+}
+
+/// Returns whether a read has ended at the start of the serving node's history.
+fn lacks_history<T>(own: &Result<T, ApiError>, is_cut: impl FnOnce(&T) -> bool) -> bool {
+    match own {
+        Ok(value) => is_cut(value),
+        Err(why) => history_start(why).is_some(),
+    }
+}
+
 fn is_leaderless(why: &ApiError) -> bool {
     matches!(why, ApiError::TimedOut(_)) || matches!(why.status(), 429 | 503 | 504)
 }
@@ -111,13 +125,9 @@ pub(super) async fn read_history<T, Reply: Future<Output = Result<T, ApiError>>>
     read: impl Fn(&'static str) -> Reply,
     is_cut: impl FnOnce(&T) -> bool,
 ) -> Result<T, ApiError> {
-    let has_leader = !is_leader_gone();
+    let can_ask = can_ask_members();
     let own = read("&level=stale").await;
-    let lacks_history = match &own {
-        Ok(value) => is_cut(value),
-        Err(why) => history_start(why).is_some(),
-    };
-    if !lacks_history || !has_leader {
+    if !can_ask || !lacks_history(&own, is_cut) {
         return own;
     }
     match read("").await {
@@ -193,13 +203,23 @@ pub(crate) async fn history(
 ) -> Result<KeyHistory, ApiError> {
     let before = before.map_or_else(String::new, |before| format!("&before={before}"));
     let target = format!("{}&history=true&limit={limit}{before}", key_id::target(key));
-    if !is_leader_gone() {
-        match FetchRequest::get(target.clone()).json().await {
-            Err(why) if is_leaderless(&why) => {}
-            other => return other,
-        }
+    let read =
+        |level: &'static str| FetchRequest::get(format!("{target}{level}")).json::<KeyHistory>();
+    if !can_ask_members() {
+        return read("&level=stale").await;
     }
-    FetchRequest::get(target + "&level=stale").json().await
+    let why = match read("").await {
+        Err(why) if is_leaderless(&why) => why,
+        other => return other,
+    };
+    let own = read("&level=stale").await;
+
+    // The member that has the rest may only be busy, so this node's part must not pass for all.
+    let is_cut = lacks_history(&own, |it: &KeyHistory| !it.complete && !it.more);
+    if is_cut && why.code() != Some(ErrorCode::NoLeader) {
+        return Err(why);
+    }
+    own
 }
 
 /// Returns the lock's holder and fencing token; `None` if the lock is free or there is no leader.
