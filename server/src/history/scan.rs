@@ -33,6 +33,11 @@ impl ChangeCursor {
         let changes = 0;
         Self { revision, changes }
     }
+
+    /// Returns the newest revision that may have changes before this position.
+    fn newest_before(self) -> u64 {
+        self.revision.saturating_sub(u64::from(self.changes == 0))
+    }
 }
 
 /// The changes that a scan selects.
@@ -92,6 +97,8 @@ impl History {
             let mut newest = open.iter().rev();
             let is_cut = newest.try_for_each(|it| scan.set(it.set())).is_break()
                 || scan.pages(store)?.is_break();
+            // Trimming may have removed pages before the scan reached them.
+            let floor = floor.max(self.0.floor().min(scan.position.newest_before()));
             let first_open = open.first().map(|entry| entry.set().wall_time_ms);
             Ok(ScanEnd {
                 next: is_cut.then_some(scan.position),
@@ -163,8 +170,7 @@ struct ChangeScan<'a, F> {
 
 impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
     fn pages(&mut self, store: &Store) -> io::Result<ControlFlow<()>> {
-        let ChangeCursor { revision, changes } = self.position;
-        let mut newest = revision.saturating_sub(u64::from(changes == 0));
+        let mut newest = self.position.newest_before();
         let mut bytes = 0;
         let mut candidates = ScanCandidates {
             after: u64::MAX,

@@ -47,6 +47,17 @@ impl History {
         let room = Box::new(room);
         drop(self.0.disk_limit.set(DiskLimit { revisions, room }));
     }
+
+    /// Trims every change that is archived. Blocks.
+    pub fn trim_all(&self) {
+        let mut writer = self.0.writer.lock();
+        // A failure has already been logged and has disabled history.
+        drop(self.0.using(|store| {
+            self.0.close_page(store, &mut writer)?;
+            self.0.floor.fetch_max(self.0.taken(), Ordering::AcqRel);
+            self.0.trim(store, &mut writer)
+        }));
+    }
 }
 
 impl HistoryInner {

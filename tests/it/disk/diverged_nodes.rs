@@ -1,7 +1,7 @@
 //! A node whose data differs from the majority's serves none of it, and no other node stops.
 
 use conclave_tests::api::locks::hold;
-use conclave_tests::api::watch::open;
+use conclave_tests::api::watch::{open, put};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
@@ -147,6 +147,12 @@ async fn a_leader_stops_serving_once_a_majority_disagrees_and_serves_again_when_
     assert_eq!(read.text(), WRITTEN);
 }
 
+async fn assert_gone(node: &TestNode, target: &str) {
+    // This gets a new status of each member, so that none counts as unreachable.
+    node.get("/api/cluster").await.expect_status(200);
+    assert_problem(&node.get(target).await, 410, "revision_gone");
+}
+
 #[tokio::test]
 async fn no_history_is_taken_from_a_diverged_member() {
     let mut cluster = with_one_history(Cluster::builder()).await;
@@ -161,7 +167,30 @@ async fn no_history_is_taken_from_a_diverged_member() {
     damage_log(&cluster[2]);
     start_diverged(&mut cluster[2]).await;
     assert_eq!(cluster[2].status_number("oldest_revision").await, 1);
-    // This gets a new status of each member, so that none counts as unreachable.
-    cluster[0].get("/api/cluster").await.expect_status(200);
-    assert_problem(&cluster[0].get(&earlier).await, 410, "revision_gone");
+    assert_gone(&cluster[0], &earlier).await;
+
+    // A write repairs the state, and moves the wrong value into the history.
+    let repaired = put(&cluster[0], "a", "repaired").await;
+    wait_for("a history that starts over", RECOVERED_WITHIN, async || {
+        put(&cluster[0], "filler", "1").await;
+        let oldest = cluster[2].status_number("oldest_revision").await;
+        (oldest > repaired).then_some(()).ok_or(oldest.to_string())
+    })
+    .await;
+    let later = put(&cluster[0], "a", "later").await;
+    trim(&cluster[0], later).await;
+    trim(&cluster[1], later).await;
+    let later = format!("/api/keys/a?revision={later}");
+    assert_eq!(cluster[2].get(&later).await.text(), "later");
+    assert_gone(&cluster[0], &earlier).await;
+    assert_gone(&cluster[0], &later).await;
+
+    cluster[2].stop().await;
+    cluster[2].start().await;
+    wait_for("the member's history", RECOVERED_WITHIN, async || {
+        let read = cluster[0].get(&later).await.text();
+        (read == "later").then_some(()).ok_or(read)
+    })
+    .await;
+    assert_gone(&cluster[0], &earlier).await;
 }

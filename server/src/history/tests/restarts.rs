@@ -34,6 +34,22 @@ fn revisions_that_the_log_has_lost_may_come_again_with_other_changes() {
     }
 }
 
+#[test]
+fn a_history_that_was_trimmed_whole_goes_on_and_stays_trimmed() {
+    let (dir, mut world) = (HistoryDir::new(), HistoryModel::new());
+    let history = dir.open(ALL);
+    world.puts("a", 500, 100);
+    history.0.take(0, &world.entries(0));
+    history.trim_all();
+    world.puts("a", 500, 10);
+    history.0.take(0, &world.entries(0));
+    history.0.close().unwrap();
+
+    let history = dir.open(ALL);
+    assert_eq!((history.floor(), taken(&history)), (100, 110));
+    assert_answers(&world, &history, &mut Xorshift::new(1));
+}
+
 #[tokio::test]
 async fn changes_are_synced_after_their_commit_record_while_the_writer_goes_on() {
     let (dir, mut world, events) = (HistoryDir::new(), HistoryModel::new(), Events::default());

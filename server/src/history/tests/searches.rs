@@ -66,6 +66,31 @@ fn backwards(history: &History, filter: &Filter) -> Vec<Change> {
     changes
 }
 
+#[test]
+fn a_scan_that_trimming_overtakes_names_the_oldest_revision_that_it_has_read() {
+    let (mut world, history) = (HistoryModel::new(), History::in_memory(ALL));
+    // One page per revision.
+    world.puts("a", 20_000, 10);
+    history.0.take(0, &world.entries(0));
+    let query = ChangeQuery {
+        before: ChangeCursor::before(u64::MAX),
+        times: 0..=u64::MAX,
+        filter: Filter::prefixes(ChangeKind::ALL, Vec::new()),
+        client: None,
+        limit: 100,
+    };
+    let mut found = Vec::new();
+    let end = history.scan(&query, |set, _| {
+        found.push(set.revision);
+        if set.revision == 8 {
+            history.trim_all();
+        }
+    });
+    let end = end.unwrap();
+    assert_eq!(found, [10, 9, 8]);
+    assert_eq!((end.next, end.oldest), (None, 8));
+}
+
 pub(super) fn assert_searches(world: &HistoryModel, history: &History, random: &mut Xorshift) {
     let (floor, last) = (history.floor(), taken(history));
     let (events, present) = (Events::default(), state_at(world, last));

@@ -3,6 +3,7 @@
 //! A diverged node still votes and stores entries, because its log may be needed for a majority.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::Notify;
 
@@ -12,6 +13,8 @@ use crate::node::{Node, ServiceError};
 #[derive(Default)]
 pub(super) struct Divergence {
     began: Notify,
+    /// Stays true when the divergence ends.
+    has_begun: AtomicBool,
     end_streams: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -35,6 +38,15 @@ impl Node {
         }
     }
 
+    /// Refuses to pass on the history of a node that has diverged since it started. A write can
+    /// repair the state, but the history then has the wrong value.
+    pub(in crate::node) fn check_never_diverged(&self) -> Result<(), ServiceError> {
+        match self.0.health.divergence.has_begun.load(Ordering::SeqCst) {
+            true => Err(ServiceError::OwnStateDiverged(self.name().to_owned())),
+            false => Ok(()),
+        }
+    }
+
     /// Sets what ends the APIs' streams when this node diverges. Later calls are ignored.
     pub fn on_divergence(&self, end_streams: impl Fn() + Send + Sync + 'static) {
         let divergence = &self.0.health.divergence;
@@ -51,6 +63,7 @@ impl Node {
 
     pub(super) fn begin_divergence(&self) {
         let divergence = &self.0.health.divergence;
+        divergence.has_begun.store(true, Ordering::SeqCst);
         if self.0.consensus.set_diverged(true) {
             return;
         }
@@ -64,6 +77,9 @@ impl Node {
     pub(super) fn end_divergence(&self) {
         if self.0.consensus.set_diverged(false) {
             tracing::info!("no majority disagrees with this node's data: it serves again");
+            // A restart forgets the divergence, so the wrong values must not stay on the disk.
+            #[cfg(not(feature = "simulation"))]
+            self.trim_whole_history();
         }
     }
 }

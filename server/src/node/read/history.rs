@@ -122,6 +122,20 @@ impl Node {
         self.0.reads.history.history.get()?.oldest_wall_ms()
     }
 
+    /// Trims the history up to the present state, in the background.
+    pub(in crate::node) fn trim_whole_history(&self) {
+        let Some(history) = self.0.reads.history.history.get().cloned() else {
+            return;
+        };
+        let node = self.clone();
+        runtime::detach(async move {
+            let revision = node.0.consensus.published().read(|it| it.state.revision());
+            history.reached(revision).await;
+            tracing::warn!("history up to revision {revision} is deleted, because it may be wrong");
+            drop(runtime::blocking(move || history.trim_all()).await);
+        });
+    }
+
     /// Returns a key's changes, newest first, optionally only those before revision `before`, and
     /// whether the key exists.
     ///

@@ -85,6 +85,7 @@ impl Node {
         if self.suspension().is_some() {
             return Err(self.no_leader("the contacted node is suspended"));
         }
+        self.check_never_diverged()?;
         self.wait_applied(applied, APPLY_WAIT).await?;
         let answer = match question {
             HistoryQuestion::Replaced(query) => self.replaced_for_peer(query).await?,
@@ -102,7 +103,7 @@ impl Node {
         };
 
         // The verdict may have come while the history was read.
-        self.check_not_diverged()?;
+        self.check_never_diverged()?;
         let oldest = self.0.consensus.published().events().oldest();
         Ok(PeerReply::History { oldest, answer })
     }
