@@ -1,5 +1,6 @@
 """Decides from the results of a program's check whether its service should be registered."""
 
+import inspect
 import logging
 import time
 from collections.abc import Callable
@@ -21,6 +22,8 @@ class ServiceCheck:
     def __init__(self, check: Callable[[], object], timeout: float, key: str) -> None:
         if not callable(check):
             raise TypeError(f"`check` is {check!r}; it must be a function")
+        if inspect.iscoroutinefunction(check):
+            raise TypeError("`check` is an `async def`; pass an ordinary function, like `lambda: asyncio.run(check())`")
         if not timeout > 0:
             raise ValueError(f"`check_timeout` is {timeout}; it must be a number of seconds above 0")
         self._check, self._timeout, self._key = check, timeout, key
@@ -64,6 +67,10 @@ class ServiceCheck:
     def _call(self) -> str | None:
         try:
             result = self._check()
+            if inspect.iscoroutine(result):
+                result.close()  # Python would otherwise print a warning for each call.
+            if inspect.isawaitable(result):
+                return f"has returned {result!r}, which is never awaited"
             return None if result else f"has returned {result!r}"
         except Exception as error:  # noqa: BLE001 - any error of the program's check is a failure
             return f"has raised {error!r}"

@@ -160,6 +160,7 @@ class Conclave:
         With `check`, the block starts first, and the key is stored once `check()` has returned a true
         value. Another thread then calls it every second. Three failures in a row remove the key, and a
         success stores it again. An exception is a failure, and so is no result within `check_timeout`.
+        Nothing is awaited: an `async def` raises `TypeError`, and an awaitable result is a failure.
 
         With `leave_on_signal`, SIGTERM, SIGINT and SIGQUIT first remove the key for good, and then reach
         the handler that the program had set before the block. This works only in the main thread.

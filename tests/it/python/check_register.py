@@ -55,6 +55,10 @@ def broken() -> bool:
     raise OSError("refused")
 
 
+async def awaited() -> bool:
+    return True
+
+
 def value_of(key: str) -> str | None:
     record = cluster.get(key)
     return None if record is None else record.text
@@ -100,6 +104,15 @@ def check_a_hung_check_fails_and_a_later_call_counts() -> None:
         hangs.clear()
         wait_until(lambda: value_of(key))
     end.set()
+
+
+def check_an_awaitable_is_no_success() -> None:
+    assert "async def" in str(raised(TypeError, cluster.register("checks/async", "", check=awaited).__enter__))
+    check, key = ScriptedCheck(), "checks/awaitable"
+    with warnings() as log, cluster.register(key, "here", check=check, check_timeout=60):
+        check.play(awaited, awaited)
+        assert value_of(key) is None
+        assert len(log) == 1 and "never awaited" in log[0].getMessage()
 
 
 def check_wrong_options_are_refused() -> None:
