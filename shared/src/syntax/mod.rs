@@ -10,12 +10,15 @@ mod placeholders;
 mod tests;
 pub mod yaml;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use self::yaml::NodeKind;
+use self::yaml::{NodeKind, YamlNode};
 
 /// Bytes of a field's name that a message quotes.
 const QUOTED_BYTES: usize = 60;
+/// Limits the repairs of a YAML text times its length, because it is parsed again after each.
+const REPARSED_BYTES: usize = 16 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ValueFormat {
@@ -106,8 +109,8 @@ impl From<json::JsonError> for SyntaxFault {
 /// What is known of a text that parses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ParsedText {
-    /// A name that is given twice, or JSON without comments that has a trailing comma or several lines
-    /// of values.
+    /// A name that is given twice, JSON without comments that has a trailing comma or several lines of
+    /// values, or YAML that only lenient parsers read.
     pub doubt: Option<SyntaxFault>,
     /// YAML has an unquoted `{{ … }}`, which it reads as a mapping whose key is a mapping.
     pub has_template_braces: bool,
@@ -151,7 +154,7 @@ fn judge(format: ValueFormat, text: &str, compares_names: bool) -> Result<Parsed
         ValueFormat::Toml => parse_toml(text),
     };
     parse(text, compares_names).or_else(|fault| match placeholders::filled(text) {
-        // Names that differ may have got the same filling.
+        // A repeated name would be quoted with its filling.
         Some(filled) => parse(&filled, false),
         None => Err(fault),
     })
@@ -199,11 +202,30 @@ fn is_json_lines(text: &str) -> bool {
 }
 
 fn parse_yaml(text: &str, compares_names: bool) -> Result<ParsedText, SyntaxFault> {
-    let nodes = yaml::nodes(text).map_err(|error| {
+    let mut repairs_left = REPARSED_BYTES / text.len().max(1);
+    let (mut text, mut doubt) = (Cow::Borrowed(text), None);
+    loop {
+        let error = match yaml::nodes(&text) {
+            Ok(nodes) => {
+                let mut parsed = judge_yaml_keys(&text, &nodes, compares_names);
+                parsed.doubt = parsed.doubt.or(doubt);
+                return Ok(parsed);
+            }
+            Err(error) => error,
+        };
         // An error at the end of the text is reported for the line after it.
         let (at, lines) = (error.marker(), text.split('\n').count());
-        SyntaxFault::new(at.line().min(lines), at.col() + 1, &error.info())
-    })?;
+        let fault = SyntaxFault::new(at.line().min(lines), at.col() + 1, &error.info());
+        let Some(repaired) = yaml::repaired(&text, &error).filter(|_| repairs_left > 0) else {
+            return Err(fault);
+        };
+        text = Cow::Owned(repaired);
+        doubt = doubt.or(Some(fault));
+        repairs_left -= 1;
+    }
+}
+
+fn judge_yaml_keys(text: &str, nodes: &[YamlNode<'_>], compares_names: bool) -> ParsedText {
     let (mut names, mut has_template_braces) = (DuplicateFinder::default(), false);
     for key in nodes.iter().filter(|it| it.is_key) {
         let mapping = key.parent.unwrap_or_default();
@@ -212,10 +234,10 @@ fn parse_yaml(text: &str, compares_names: bool) -> Result<ParsedText, SyntaxFaul
             names.add(mapping, key.range.start, &key.text);
         }
     }
-    Ok(ParsedText {
+    ParsedText {
         doubt: names.repetition(text),
         has_template_braces,
-    })
+    }
 }
 
 fn parse_toml(text: &str) -> Result<ParsedText, SyntaxFault> {

@@ -3,10 +3,15 @@
 //! `{{ … }}` is not among them. Ansible replaces it only after parsing, and Helm's actions can stand
 //! for any part of a file.
 
-/// Returns the text with as many digits in place of each placeholder, or `None` if it has none. Digits
-/// are valid as a value and within a string in every format, and faults keep their position.
+use std::collections::BTreeMap;
+use std::iter;
+
+/// Returns the text with a number in place of each placeholder, or `None` if it has none. Digits are
+/// valid as a value and within a string in every format. Only equal placeholders get equal numbers,
+/// because they may be names. A number is as long as its placeholder if it fits, so faults keep their position.
 pub(super) fn filled(text: &str) -> Option<String> {
     let (mut filled, mut rest) = (String::with_capacity(text.len()), text);
+    let mut numbers: BTreeMap<&str, usize> = BTreeMap::new();
     while let Some(start) = rest.find(['$', '@', '<']) {
         filled.push_str(&rest[..start]);
         rest = &rest[start..];
@@ -15,15 +20,18 @@ pub(super) fn filled(text: &str) -> Option<String> {
             rest = &rest[1..];
             continue;
         };
+        let placeholder = &rest[..length];
+        let mut letters = placeholder.chars().peekable();
         // A statement of Ruby leaves no text.
         let is_statement = rest.starts_with("<%") && !rest.starts_with("<%=");
-        let mut filler = if is_statement { ' ' } else { '1' };
-        for letter in rest[..length].chars() {
-            if letter == '\n' {
-                filler = ' ';
-            }
-            filled.push(if letter == '\n' { letter } else { filler });
+        if !is_statement {
+            let width = iter::from_fn(|| letters.next_if(|it| *it != '\n')).count() - 1;
+            let unused = numbers.len();
+            let number = *numbers.entry(placeholder).or_insert(unused);
+            let digits = format!("1{number:0width$}");
+            filled.push_str(&digits);
         }
+        filled.extend(letters.map(|it| if it == '\n' { it } else { ' ' }));
         rest = &rest[length..];
     }
     filled.push_str(rest);

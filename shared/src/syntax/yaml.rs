@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, ops::Range};
 
-use granit_parser::{Event, Parser, ScalarStyle, ScanError, StructureStyle};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StructureStyle};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeKind {
@@ -117,6 +117,28 @@ fn count_child(nodes: &[YamlNode<'_>], open: &mut [(usize, usize)]) -> bool {
         *children += 1;
         nodes[*parent].kind == NodeKind::Mapping && *children % 2 == 1
     })
+}
+
+/// Repairs what the specification forbids but libyaml reads, so that the rest of the text can be judged.
+/// Returns `None` for any other error. Lines keep their numbers.
+pub(super) fn repaired(text: &str, error: &ScanError) -> Option<String> {
+    let (before, rest) = text.split_at_checked(error.marker().byte_offset()?)?;
+    match error.kind() {
+        ErrorKind::CommentNotSeparated => Some([before, " ", rest].concat()),
+        ErrorKind::PlainScalarStartsWithDashFlowIndicator => {
+            Some([before, "_", rest.strip_prefix('-')?].concat())
+        }
+        ErrorKind::TabInBlockIndentation if ends_in_brackets(before) => {
+            let earlier = before.trim_end_matches([' ', '\t']);
+            let spaces = " ".repeat(before.len() - earlier.len());
+            Some([earlier, spaces.as_str(), rest].concat())
+        }
+        _ => None,
+    }
+}
+
+fn ends_in_brackets(text: &str) -> bool {
+    nodes(text).is_err_and(|it| matches!(it.kind(), ErrorKind::UnclosedFlowCollection { .. }))
 }
 
 /// Returns a text without its byte order mark.
