@@ -71,6 +71,36 @@ async fn what_real_programs_read_is_stored_and_doubts_get_a_warning() {
 }
 
 #[tokio::test]
+async fn a_whole_merge_conflict_is_refused_unless_a_document_quotes_it() {
+    let cluster = Cluster::single().await;
+    let conflict = b"a\r\n<<<<<<< HEAD\r\nZ\xfcrich\r\n=======\r\nBern\r\n>>>>>>> b\r\n";
+    save(&cluster, "d/README.MD", conflict);
+    let warned = conclave(&cluster, "apply d app", 0).await;
+    assert!(warned.stderr.contains("README.MD`: line 2"), "{warned:?}");
+    save(&cluster, "d/application.properties", conflict);
+    save(&cluster, "d/hosts", "<<<<<<< a\n=======\nb\n>>>>>>> c");
+    let refused = conclave(&cluster, "apply d app", 65).await;
+    refused.assert_refused(&["application.properties`: line 2", "merge conflict"]);
+    refused.assert_refused(&["hosts`: line 1", "merge conflict"]);
+    refused.assert_refused(&["2 files", "--allow-invalid"]);
+    conclave(&cluster, "get app/hosts", 1).await;
+    conclave(&cluster, "apply d app --allow-invalid", 0).await;
+}
+
+#[tokio::test]
+async fn a_key_that_the_check_cannot_see_is_not_written() {
+    let cluster = Cluster::single().await;
+    executable(&cluster.folder().join("check"), "exit 0");
+    conclave(&cluster, "put app/a/b 1", 0).await;
+    save(&cluster, "d/a", "2");
+    let refused = conclave(&cluster, "apply d app --check ./check", 1).await;
+    refused.assert_refused(&["nothing was changed", "`app/a` cannot be a file"]);
+    assert_folder(&cluster, "app/", "value", &[("a/b", "1")]).await;
+    conclave(&cluster, "apply d app --prune --check ./check", 0).await;
+    assert_folder(&cluster, "app/", "value", &[("a", "2")]).await;
+}
+
+#[tokio::test]
 async fn a_check_gets_the_whole_folder_in_a_private_directory_and_can_stop_the_write() {
     let cluster = Cluster::single().await;
     let script = r#"printf %s "$1" >path; ls -ld "$1" >mode; echo noise; cd "$1"

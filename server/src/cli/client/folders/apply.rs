@@ -19,7 +19,8 @@ pub(in crate::cli::client) const HELP: &str = "\
 All changes are one revision. Equal keys are not written, and keys with a TTL or a lease are
 skipped. One transaction holds 10,000 keys or 8 MiB.
 With --prune, the command fails if another client's change leaves the folder unlike the source.
-A directory is refused if one of its changed JSON, YAML or TOML files does not parse.
+A directory is refused if one of its changed JSON, YAML or TOML files does not parse, or if
+a changed file has a merge conflict.
 
 Examples:
   conclave apply ./nginx config/nginx --check ./test-nginx
@@ -46,7 +47,7 @@ pub(in crate::cli) struct ApplyFlags {
     /// Allow an empty FOLDER, which means all keys.
     #[arg(long)]
     all: bool,
-    /// Store a directory's JSON, YAML and TOML files even if they do not parse, as with Helm's templates.
+    /// Store a directory's files even if they do not parse or have a merge conflict, as with Helm's templates.
     #[arg(long)]
     allow_invalid: bool,
     #[command(flatten)]
@@ -117,7 +118,8 @@ async fn apply(
         }
         if let Some((check, candidate)) = checked {
             let connection = &flags.plan.write.connection;
-            let checking = validation::run_check(&check, connection, cluster, folder, candidate);
+            let checking =
+                validation::run_check(&check, connection, cluster, folder, &plan, candidate);
             Box::pin(checking).await?;
         }
         let report = writing::carry_out(&flags.plan, cluster, &plan, &guards, &[folder]).await?;

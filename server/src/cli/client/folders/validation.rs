@@ -7,18 +7,20 @@ use bytes::Bytes;
 use conclave_client::Conclave;
 use conclave_shared::plan::{KeySet, Plan, PlanAction, join_by_key};
 use conclave_shared::syntax::{self, SyntaxFault, ValueFormat};
-use conclave_shared::text::decode;
+use conclave_shared::text::{TextFault, decode};
 
 use crate::cli::client::check::Check;
 use crate::cli::client::connection::ClusterFlags;
 use crate::cli::client::mirror::CandidateFiles;
-use crate::cli::client::say;
+use crate::cli::client::{key_name, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::platform::files;
 use crate::util::text::escape_controls;
 
 /// Further broken files, and further warnings, are only counted.
 const SHOWN_FILES: usize = 10;
+/// Endings of documents, which may quote a merge conflict.
+const DOCUMENTS: [&str; 7] = ["md", "markdown", "txt", "rst", "adoc", "patch", "diff"];
 
 /// Fails if a file that the plan writes does not parse. Equal files are not judged, so that a template
 /// that was stored on purpose stops no later change.
@@ -63,10 +65,8 @@ pub(super) fn check_syntax(plan: &Plan, folder: &str, directory: &Path) -> Resul
 
 /// Returns a warning, or the reason for which the file is refused.
 fn judge(name: &str, bytes: &[u8]) -> Result<Option<String>, String> {
-    let text = decode(bytes);
     let Some(format) = ValueFormat::by_name(name) else {
-        let conflict = text.ok().and_then(|text| syntax::merge_conflict(&text));
-        return Ok(conflict.map(|it| format!("line {}: {}", it.line, it.reason())));
+        return judge_conflict(name, bytes);
     };
     let describe = |fault: &SyntaxFault, verdict: &str| {
         let (line, column, word) = (fault.line, fault.column, format.word());
@@ -75,11 +75,34 @@ fn judge(name: &str, bytes: &[u8]) -> Result<Option<String>, String> {
             fault.reason()
         )
     };
-    let text = text.map_err(|error| error.to_string())?;
+    let text = decode(bytes).map_err(|error| error.to_string())?;
     let parsed = syntax::check(format, &text).map_err(|it| describe(&it, "not valid"))?;
     Ok(parsed
         .doubt
         .map(|it| describe(&it, "some programs refuse this")))
+}
+
+/// Judges a file of an unknown format. A single marker may be its content, and only gets a warning.
+fn judge_conflict(name: &str, bytes: &[u8]) -> Result<Option<String>, String> {
+    let text = match decode(bytes) {
+        Ok(text) => text,
+        // A `.properties` file is often in ISO 8859-1.
+        Err(error) if error.fault == TextFault::NotUtf8 => String::from_utf8_lossy(bytes),
+        Err(_) => return Ok(None),
+    };
+    let Some(marker) = syntax::merge_conflict(&text) else {
+        return Ok(None);
+    };
+    let problem = format!("line {}: {}", marker.line, marker.reason());
+    let mut lines = text.lines();
+    let is_whole = lines.any(|it| it.starts_with("<<<<<<< "))
+        && lines.any(|it| it == "=======")
+        && lines.any(|it| it.starts_with(">>>>>>> "));
+    let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
+    if is_whole && !DOCUMENTS.iter().any(|it| it.eq_ignore_ascii_case(ending)) {
+        return Err(problem);
+    }
+    Ok(Some(problem))
 }
 
 /// Returns the folder as the plan would leave it.
@@ -100,6 +123,7 @@ pub(super) async fn run_check(
     connection: &ClusterFlags,
     cluster: &Conclave,
     folder: &str,
+    plan: &Plan,
     candidate: KeySet,
 ) -> Result<(), ToolError> {
     let values = candidate.into_iter().filter_map(|(key, value)| {
@@ -109,6 +133,17 @@ pub(super) async fn run_check(
     let temporary = std::env::temp_dir();
     let directory = CandidateFiles::write(&temporary, &BTreeMap::from_iter(values), files::PRIVATE)
         .map_err(|error| ToolError::writing(&temporary, &error))?;
+    for entry in &plan.entries {
+        let is_written = matches!(entry.action, PlanAction::Write(_)) && entry.after.is_some();
+        let name = entry.key.strip_prefix(folder.as_bytes());
+        if is_written && !name.is_some_and(|name| directory.has(name)) {
+            let key = escape_controls(&key_name::shown(&entry.key));
+            let text = format!(
+                "nothing was changed: `{key:.200}` cannot be a file, so the check would not see it; rename it, or delete the key that it clashes with"
+            );
+            return Err(ToolError::new(Status::No, text));
+        }
+    }
     let verdict = directory.check(check, connection, cluster, None).await;
     verdict.map_err(|failure| ToolError::new(Status::No, format!("nothing was changed: {failure}")))
 }

@@ -1,5 +1,6 @@
 //! The directory that the check of `mirror` or `apply` gets. It is a copy, so a check may change it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -18,6 +19,7 @@ const PREFIX: &str = "conclave-check-";
 /// Files that only this user can read. They are deleted on drop.
 pub(in crate::cli::client) struct CandidateFiles {
     path: PathBuf,
+    names: BTreeSet<Vec<u8>>,
     _parent: WorkFolder,
 }
 
@@ -31,18 +33,29 @@ impl CandidateFiles {
         let parent = WorkFolder::create(parent, PREFIX)?;
         let path = parent.path().join("files");
         files::create_folder(&path, files::PRIVATE_FOLDER)?;
+        let mut names = BTreeSet::new();
         for (name, value) in FileNameFilter::default().usable(keys) {
-            match write_file(&path.join(platform::os_string(&name)), &value, mode) {
+            let file = path.join(platform::os_string(&name));
+            match write_file(&file, &value, mode) {
                 Err(error) if files::is_name_refused(&error) => {
                     say_skipped(&name, &error.to_string());
                 }
-                written => written?,
+                Err(error) => return Err(error),
+                Ok(()) => {
+                    names.insert(name);
+                }
             }
         }
         Ok(Self {
             path,
+            names,
             _parent: parent,
         })
+    }
+
+    /// Returns true if the key of this name has become a file.
+    pub(in crate::cli::client) fn has(&self, name: &[u8]) -> bool {
+        self.names.contains(name)
     }
 
     /// Runs the check, which can reach the cluster as this process does.

@@ -56,7 +56,24 @@ fn obstacle(name: &[u8]) -> Option<&'static str> {
 
 /// Windows reads `\` and `:` as parts of a path, and drops a final dot or space.
 fn is_special_on_windows(part: &[u8]) -> bool {
-    part.iter().any(|it| br"\:".contains(it)) || matches!(part, [.., b'.' | b' '])
+    part.iter().any(|it| br"\:".contains(it))
+        || matches!(part, [.., b'.' | b' '])
+        || is_windows_device(part)
+}
+
+/// A device's name counts in any case, and with any ending.
+fn is_windows_device(part: &[u8]) -> bool {
+    let stem = part.split(|byte| *byte == b'.').next().unwrap_or(part);
+    let stem = stem.trim_ascii_end().to_ascii_uppercase();
+    matches!(
+        stem.as_slice(),
+        b"CON"
+            | b"PRN"
+            | b"AUX"
+            | b"NUL"
+            | [b'C', b'O', b'M', b'1'..=b'9']
+            | [b'L', b'P', b'T', b'1'..=b'9']
+    )
 }
 
 /// Returns the directories above a file, the outermost first.
@@ -71,4 +88,19 @@ pub(super) fn say_skipped(name: &[u8], reason: &str) {
         "skipped `{:.200}`: {reason}",
         escape_controls(&key_name::shown(name))
     ));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_special_on_windows;
+
+    #[test]
+    fn a_device_of_windows_is_no_file() {
+        for name in ["CON", "prn", "Aux.c", "nul .tar.gz", "com1", "LPT9.txt"] {
+            assert!(is_special_on_windows(name.as_bytes()), "{name}");
+        }
+        for name in ["conf", "a.con", ".nul", "com", "com10", "lpt.1"] {
+            assert!(!is_special_on_windows(name.as_bytes()), "{name}");
+        }
+    }
 }
