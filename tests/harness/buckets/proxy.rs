@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::signing::sign;
-use super::{BucketServer, SECRET_KEY};
+use super::{ACCESS_KEY, BucketServer, SECRET_KEY};
 use crate::Request;
 use crate::wait::pass;
 
@@ -239,7 +239,13 @@ fn xml_response(status: u16, xml: &str) -> Vec<u8> {
 }
 
 fn refusal(status: u16, code: &str, head: &str) -> Vec<u8> {
-    let echo = format!("{SECRET_KEY} {}", head.replace('&', "&amp;"));
+    // A server knows a caller's secret key only if the caller has signed with it.
+    let secret = if head.contains(ACCESS_KEY) {
+        SECRET_KEY
+    } else {
+        ""
+    };
+    let echo = format!("{secret} {}", head.replace('&', "&amp;"));
     let xml = format!("<Error><Code>{code}</Code><Message>{echo}</Message></Error>");
     xml_response(status, &xml)
 }

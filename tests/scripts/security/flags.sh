@@ -48,10 +48,10 @@ start c "${c[@]}" -insecure
 ready $IP:11002
 answers 200 kept $IP:11002/api/keys/a
 
-# Without a second word, these commands name a data directory.
+# A data directory with a command's name is written as a path.
 for name in secret token; do
-  "$CONCLAVE" $name -id local >local.log 2>&1 &
+  "$CONCLAVE" ./$name -id local >local.log 2>&1 &
   pids[local]=$!
-  logs local "data in $name"
+  logs local "data in ./$name"
   stop local
 done
