@@ -37,7 +37,7 @@ fn grant() -> WriteRequest {
     })
 }
 
-async fn wait_until(condition: impl Fn() -> bool) {
+async fn wait_until(condition: impl Fn() -> bool + Sync) {
     let polls = async {
         while !condition() {
             runtime::sleep(Duration::from_millis(1)).await;
