@@ -46,6 +46,10 @@ pub const LOCK_NAME_BYTES: usize = 256;
 pub const LOCK_OWNER_BYTES: usize = 256;
 /// Maximum number of waiters per lock.
 pub const LOCK_WAITERS: usize = 1_000;
+/// Highest limit of a lock session, and so the maximum number of holders per lock.
+pub const LOCK_HOLDERS: u16 = 1_000;
+/// Maximum number of quotas.
+pub const QUOTAS: usize = 1_000;
 /// Shortest and longest TTL of a lock session, milliseconds.
 pub const LOCK_TTL_MS: std::ops::RangeInclusive<u64> = 500..=60 * 60 * 1_000;
 /// Longest time that one request waits for a lock, milliseconds.

@@ -372,9 +372,13 @@ impl<'a> MemberViews<'a> {
             return None;
         }
         let name = leader.memory.limited_by.as_ref().unwrap_or(&leader.node);
-        let problem = Statement::problem(&format!(
+        let mut problem = Statement::problem(&format!(
             "Writes that add data are refused: the memory limit of {name} is reached."
         ));
+        if let Some(folder) = &leader.memory.largest_folder {
+            let prefix = folder.prefix.escape_debug();
+            problem = problem.noting(&format!("The largest folder is `{prefix}`."));
+        }
         let step = Statement::step(&format!("Delete keys, or raise -memory-limit on {name}."));
         let verdict = HealthVerdict::new("memory-full", Tone::Danger, "Memory full", problem);
         Some(verdict.advising("Reads, deletes and lock renewals work.", step))

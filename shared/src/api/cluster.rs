@@ -159,6 +159,9 @@ pub struct MemoryStatus {
     pub limited_by: Option<String>,
     /// True while writes that add data are refused.
     pub full: bool,
+    /// While `full`: the top-level folder whose keys take the most space, once it is counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub largest_folder: Option<super::folders::FolderUsage>,
 }
 
 /// `GET /api/status`: this node's local view. No other node is contacted.
@@ -229,6 +232,15 @@ pub struct NodeStatus {
     pub format: Option<u8>,
     /// The highest data format that this node's program can write.
     pub highest_format: Option<u8>,
+    /// True if the node was started with `-keep-format`.
+    #[serde(default)]
+    pub keep_format: bool,
+    /// The coming switch of the data format. Absent once the cluster has the newest format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format_switch: Option<super::format::FormatSwitch>,
+    /// Absent if the history was never erased.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub erasure: Option<super::history::ErasureStatus>,
     /// Number of leases.
     pub leases: u64,
     /// Address of this node's etcd API, `host:port`; null without `-etcd-addr`.

@@ -40,6 +40,10 @@ pub enum ErrorScope {
     Lock,
     /// Leases, and writes under a lease.
     Lease,
+    /// Additions to a counter.
+    Counter,
+    /// Changes of quotas.
+    Quota,
     Members,
     /// Multi-master keys.
     Multi,
@@ -105,6 +109,8 @@ error_codes! {
     ChangeUnfinished = "change_unfinished", 504, retry: false, [Members];
     /// The transaction's conditions failed, and it has no `else`. `condition` is the index of the first failed one, from 0. For a rollback, `keys` names the keys that have changed.
     ConditionFailed = "condition_failed", 409, retry: false, [Transaction];
+    /// The sum does not fit a signed 64-bit number.
+    CounterOverflow = "counter_overflow", 409, retry: false, [Counter];
     /// A browser sent the request from another site.
     CrossSite = "cross_site", 403, retry: false, [Any];
     /// The listing cannot be continued. Start it again.
@@ -117,6 +123,8 @@ error_codes! {
     Draining = "draining", 503, retry: true, [Read, Write, Members, Multi];
     /// The access token does not allow the request. `detail` names the missing permission. On an open node: the caller has a public address.
     Forbidden = "forbidden", 403, retry: false, [Token];
+    /// The request needs a newer data format. `detail` names the member that holds the switch back.
+    FormatHeldBack = "format_held_back", 409, retry: false, [Write];
     /// The request id was used for a different request.
     IdempotencyKeyReused = "idempotency_key_reused", 422, retry: false, [Write];
     /// An error of the node. Its log has the details.
@@ -153,6 +161,8 @@ error_codes! {
     NoLeader = "no_leader", 503, retry: true, [Read, Write, Members];
     /// The node was removed from its cluster, and serves `stale` reads only.
     NodeRemoved = "node_removed", 503, retry: false, [Read, Write, Members, Multi];
+    /// The key's value is not a decimal 64-bit number.
+    NotANumber = "not_a_number", 409, retry: false, [Counter];
     /// This compatibility API cannot show the value.
     NotAcceptable = "not_acceptable", 406, retry: false, [Compat];
     /// `Transfer-Encoding` has another coding before `chunked`, as in `gzip, chunked`.
@@ -167,6 +177,10 @@ error_codes! {
     Overloaded = "overloaded", 429, retry: true, [Body, Read, Write, Members, Multi];
     /// A condition does not hold. `current` is the current record.
     PreconditionFailed = "precondition_failed", 412, retry: false, [Key];
+    /// The write would take a prefix above its quota. `prefix` names it. Free some space, and send the write under a new request id.
+    QuotaExceeded = "quota_exceeded", 507, retry: false, [Write];
+    /// The prefix has no quota.
+    QuotaNotFound = "quota_not_found", 404, retry: false, [Quota];
     /// The node was started with `-read-only`. Other nodes take the request.
     ReadOnly = "read_only", 403, retry: false, [Write, Members, Multi];
     /// The request id was withdrawn. Nothing under it is applied while the cluster remembers the id.
@@ -175,6 +189,8 @@ error_codes! {
     RevisionGone = "revision_gone", 410, retry: false, [History, Stream];
     /// There is no such route.
     RouteNotFound = "route_not_found", 404, retry: false, [Any];
+    /// The lock has several holders. Name the one to break with `token`.
+    SeveralHolders = "several_holders", 409, retry: false, [Lock];
     /// The node has no cluster yet, or is recovering.
     Starting = "starting", 503, retry: true, [Any];
     /// A secured node received plain HTTP from another machine. `detail` names the `https://` address.
@@ -182,7 +198,7 @@ error_codes! {
     /// The lock was granted again since. `token` is the newer token.
     TokenSuperseded = "token_superseded", 412, retry: false, [Write];
     /// The body, a value or a count is above its limit. `limit` has the limit.
-    TooLarge = "too_large", 413, retry: false, [Body, Key, Lease];
+    TooLarge = "too_large", 413, retry: false, [Body, Key, Lease, Quota];
     /// The node has reached its limit of open streams.
     TooManyStreams = "too_many_streams", 429, retry: true, [Stream];
     /// The cluster has reached its limit of voters.
@@ -279,6 +295,9 @@ pub struct Problem {
     /// The index in a transaction's `if` of the first condition that does not hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<u64>,
+    /// The prefix whose quota has refused the write. The answer to a retry may lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
 }
 
 impl Problem {
@@ -307,6 +326,7 @@ impl Problem {
             oldest_wall_time_ms: None,
             keys: None,
             condition: None,
+            prefix: None,
         }
     }
 }

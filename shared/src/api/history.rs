@@ -1,4 +1,4 @@
-//! The body of `GET /api/history`.
+//! The bodies of `GET /api/history` and `POST /api/history/erase`.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,27 @@ pub struct ChangePage {
     pub oldest: u64,
     /// Time of the oldest change that is kept, in milliseconds since 1970; null if there is none.
     pub oldest_wall_time_ms: Option<u64>,
+}
+
+/// Response to `POST /api/history/erase`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HistoryErased {
+    /// All changes before this revision are hidden. A member has deleted its older files once
+    /// `erasure.finished` in its status has reached this number.
+    pub floor: u64,
+}
+
+/// How far a node has erased the history.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ErasureStatus {
+    /// The newest floor that this node has applied.
+    pub floor: u64,
+    /// The newest floor whose older files this node has deleted; 0 if there is none.
+    pub finished: u64,
+    /// Folders of this node that a repair has set aside. They may still have erased values.
+    pub set_aside: Vec<String>,
 }
 
 /// A change, with the fields of its event in `GET /api/events?values=false`.

@@ -34,6 +34,27 @@ pub struct Envelope<S = String> {
     pub lease: Option<String>,
     /// Name of the node that received the last write from the client.
     pub origin: S,
+    /// The client label of the last write. Absent if it had none, or was made before data format 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub modified_by: Option<S>,
+    /// The leader's wall clock at the last write, in milliseconds since 1970. Absent if that write
+    /// was made before data format 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modified_ms: Option<u64>,
+}
+
+/// Response to `POST /api/keys/{key}?add=N`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct CounterResult {
+    pub key: String,
+    /// The counter's new value.
+    pub value: i64,
+    /// Revision of this write.
+    pub revision: u64,
+    pub create_revision: u64,
+    pub version: u64,
+    pub created: bool,
 }
 
 /// Response to a write of one key.

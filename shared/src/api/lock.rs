@@ -20,6 +20,10 @@ pub struct AcquireLock {
     /// If `owner` is given and is not that session's, the answer is `lock_lost`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<String>,
+    /// The most holders that this session accepts, itself included: 1, the default, to 1,000. A
+    /// session keeps the limit that it began with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u64>,
 }
 
 /// Default TTL of a lock session, milliseconds.
@@ -32,7 +36,7 @@ pub struct LockGrant {
     pub name: String,
     /// The session id, needed to renew or release the lock.
     pub session: String,
-    /// The fencing token: revision of the grant. It rises with every grant.
+    /// The fencing token. Each holder has its own, and it rises with every grant. It is not a revision.
     pub token: u64,
     /// Time until the session expires unless it is renewed.
     pub ttl_ms: u64,
@@ -57,7 +61,7 @@ pub struct LockReleased {
     pub revision: u64,
 }
 
-/// The holder of a lock.
+/// A holder of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockHolder {
@@ -68,6 +72,12 @@ pub struct LockHolder {
     pub token: u64,
     /// Time until the session expires unless it is renewed.
     pub ttl_ms: u64,
+    /// The most holders that this one accepts. Absent in an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<u64>,
+    /// How long it has held the lock. Absent in an error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_ms: Option<u64>,
 }
 
 /// A client waiting for a lock.
@@ -81,6 +91,13 @@ pub struct LockWaiter {
     pub position: u64,
     /// Time spent waiting so far.
     pub waiting_ms: u64,
+    /// The most holders that this waiter accepts, itself included.
+    #[serde(default = "default_limit")]
+    pub limit: u64,
+}
+
+const fn default_limit() -> u64 {
+    1
 }
 
 /// The state of a lock (`GET /api/locks/{name}`). A free lock has null fields and does not appear
@@ -89,11 +106,16 @@ pub struct LockWaiter {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockInfo {
     pub name: String,
+    /// The fencing token of the oldest holder.
     pub token: Option<u64>,
+    /// The oldest holder.
     pub holder: Option<LockHolder>,
-    /// How long the current holder has held the lock.
+    /// All holders, oldest first.
+    #[serde(default)]
+    pub holders: Vec<LockHolder>,
+    /// How long the oldest holder has held the lock.
     pub held_ms: Option<u64>,
-    /// Time until the holder's session expires unless it is renewed.
+    /// Time until the oldest holder's session expires unless it is renewed.
     pub ttl_ms: Option<u64>,
     /// The waiters, in queue order.
     pub next: Vec<LockWaiter>,
@@ -114,7 +136,7 @@ pub struct LockList {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockProblem {
-    /// The current holder; null if the request was a retry with the same request id.
+    /// The oldest holder; null if the request was a retry with the same request id.
     pub holder: Option<LockHolder>,
     /// The caller's queue position, starting at 1. If the caller is not queued, the position it
     /// would get.

@@ -5,6 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::api::access::SecurityMode;
 use crate::api::cluster::{DiskStatus, MemoryStatus, StateComparison};
+use crate::api::folders::FolderUsage;
 
 /// The status of node `at` in a healthy cluster that `node0` leads.
 pub(super) fn status(at: u64, voters: u64) -> NodeStatus {
@@ -166,11 +167,20 @@ fn disks_memory_and_stalled_commits_are_seen_from_a_follower() {
                 capacity_bytes: Some(100),
                 limited_by: Some("node1".to_owned()),
                 full: used_bytes >= 100,
+                largest_folder: Some(FolderUsage {
+                    prefix: "jobs/".to_owned(),
+                    keys: 1,
+                    bytes: 80,
+                }),
             };
         })
     };
     assert_eq!(memory(89).tone, Tone::Calm);
     assert_eq!(memory(90).label, "Low memory");
+    assert_eq!(
+        memory(100).findings[0].note,
+        "The largest folder is `jobs/`."
+    );
     assert_eq!(
         memory(100).advice(),
         "Delete keys, or raise -memory-limit on node1."

@@ -236,6 +236,7 @@ async fn send_call(ask: &ClaimCall) -> ClaimReply {
         // Join the queue and return at once; an event announces the grant.
         wait_ms: Some(1),
         session: ask.session.clone(),
+        limit: None,
     };
     let body = serde_json::to_string(&options).unwrap_or_default();
     let mut request = FetchRequest::new(

@@ -71,11 +71,14 @@ mod tests {
             node: "n".into(),
             token,
             ttl_ms,
+            limit: None,
+            held_ms: None,
         };
         let lock = LockInfo {
             name: "jobs".into(),
             token: Some(token),
-            holder: Some(holder),
+            holder: Some(holder.clone()),
+            holders: vec![holder],
             held_ms: Some(500),
             ttl_ms: Some(ttl_ms),
             next: Vec::new(),

@@ -73,6 +73,7 @@ mod tests {
                 capacity_bytes: Some(2 << 20),
                 limited_by: Some("node2".to_owned()),
                 full: true,
+                largest_folder: None,
             };
             memory(&own)
         };
