@@ -104,6 +104,29 @@ async fn a_retry_with_another_default_label_is_the_same_request() {
 }
 
 #[tokio::test]
+async fn a_record_names_its_last_author_without_the_history() {
+    let mut cluster = Cluster::single().await;
+    for label in ["bob", "ada"] {
+        let put = Request::put("/api/keys/a", "1").header("Conclave-Client", label);
+        cluster[0].send(&put).await;
+    }
+    let time = history(&cluster[0], "a").await["versions"][0]["wall_time_ms"].clone();
+    cluster[0]
+        .post("/api/history/erase", "")
+        .await
+        .expect_status(200);
+    cluster.restart_all().await;
+    let record = cluster[0].get("/api/keys/a?format=json").await.json();
+    let listing = cluster[0].get("/api/keys?keys=true").await.json();
+    for record in [&record, &listing["keys"][0]] {
+        assert_eq!(
+            (&record["modified_by"], &record["modified_ms"]),
+            (&json!("ada"), &time)
+        );
+    }
+}
+
+#[tokio::test]
 async fn commands_send_user_and_host() {
     let cluster = Cluster::single().await;
     let (address, long) = (cluster[0].http_address(), "ü".repeat(90));

@@ -7,7 +7,15 @@ use crate::locks::queue;
 
 #[tokio::test]
 async fn a_session_is_lost_for_a_request_that_names_another_owner() {
-    let cluster = Cluster::start().await;
+    check_owners(Cluster::start().await).await;
+}
+
+#[tokio::test]
+async fn owners_are_compared_in_format_5_too() {
+    check_owners(Cluster::builder().args(&["-keep-format"]).start().await).await;
+}
+
+async fn check_owners(cluster: Cluster) {
     let claim = json!({"owner": "holder", "ttl_ms": 60_000}).to_string();
     let grant = cluster[0].post("/api/locks/l", &claim).await.json();
     let holder = grant["session"].as_str().unwrap();
@@ -39,5 +47,8 @@ async fn a_session_is_lost_for_a_request_that_names_another_owner() {
         }
     }
     let release = format!("/api/locks/l?session={holder}");
-    cluster[2].delete(&release).await.expect_status(200);
+    for (owner, status) in [("waiter", 409), ("holder", 200)] {
+        let answer = cluster[2].delete(&format!("{release}&owner={owner}")).await;
+        answer.expect_status(status);
+    }
 }

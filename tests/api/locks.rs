@@ -80,15 +80,10 @@ async fn release(node: &TestNode, held: &Holding) -> Response {
 }
 
 #[tokio::test]
-async fn a_lock_is_granted_once_with_the_revision_of_the_grant_as_token() {
+async fn a_lock_is_granted_once_with_a_rising_token() {
     let cluster = Cluster::start().await;
     let first = take(&cluster[0], "l", "one").await;
     assert_eq!(first.name, "l");
-    let revision = cluster[0].put("/api/keys/k", "x").await.json()["revision"].clone();
-    assert!(
-        revision.as_u64() > Some(first.token),
-        "{revision} {first:?}"
-    );
     for node in cluster.nodes() {
         let body = page(node, "l").await.expect_status(200).json();
         assert_eq!(body["token"], first.token, "{body}");

@@ -39,6 +39,14 @@ any GET /api/multi
 any GET /api/requests/{id}
 any GET /api/no-such-route
 wWo DELETE /api/requests/{id}
+any GET /api/requests/{id}?owner=t
+A GET,DELETE /api/requests/{id}?owner=other
+wW POST /api/keys/a/1?add=1
+A POST /api/keys/conclave/x?add=1
+rwRW GET /api/quotas?prefix=a/
+RW GET /api/quotas
+A PUT,DELETE /api/quotas/{prefix}
+A PUT,DELETE /api/quotas?prefix=a/
 wW PUT,POST,DELETE /api/keys/{key}
 wW PUT,POST,DELETE /api/keys?key={key}
 wW PUT /{key}
@@ -132,6 +140,7 @@ A POST /api/cluster/members
 A DELETE /api/cluster/members/{name}
 A POST /api/cluster/members/{name}/promote?dry_run=true
 A POST /api/cluster/transfer
+A POST /api/history/erase
 A POST /join
 A POST /cluster/join
 A POST /cluster/leave
@@ -299,6 +308,10 @@ async fn the_trace_log_has_the_audit_lines_and_no_secret() {
     assert_eq!(lines("audit: break the lock \"a/1\""), 1);
     assert_eq!(
         lines("audit: administration: POST /api/cluster/transfer token=ops"),
+        1
+    );
+    assert_eq!(
+        lines("audit: erase the history: POST /api/history/erase token=ops"),
         1
     );
     let refused_reads = lines("audit: refused as forbidden: GET");

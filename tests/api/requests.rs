@@ -4,6 +4,7 @@
 use conclave_tests::api::requests::{assert_withdrawn, look_up, settle};
 use conclave_tests::http::assert_problem;
 use conclave_tests::load::repeats::{assert_repeated, send_every_kind, under};
+use conclave_tests::secured::secret_at;
 use conclave_tests::{Cluster, Request, TestNode};
 
 #[tokio::test]
@@ -104,6 +105,38 @@ async fn a_withdrawn_id_is_refused_for_good() {
         400,
         "invalid_argument",
     );
+}
+
+#[tokio::test]
+async fn tokens_have_their_own_ids_and_admin_names_the_owner() {
+    let cluster = Cluster::builder().nodes(2).secured().start().await;
+    let node = &cluster[cluster.followers().await[0]];
+    let secret = secret_at(&node.http_address()).expect("a secret");
+    let [shop, billing, admin] = ["shop write:", "billing write:", "ops admin"]
+        .map(|token| secret.token(&format!("create {token}")));
+    let write = async |token: &str, id: &str, key: &str| {
+        let put = Request::put(&format!("/api/keys/{key}"), "1").token(token);
+        node.send(&under(id, put)).await
+    };
+    let status = async |token: &str, method: &str, target: &str| {
+        let request = Request::new(method, &format!("/api/requests/{target}"));
+        node.send(&request.token(token)).await.json()["status"].clone()
+    };
+    write(&shop, "order", "a").await.expect_status(201);
+    assert_eq!(status(&shop, "GET", "order").await, "applied");
+    assert_eq!(status(&billing, "GET", "order").await, "unknown");
+    assert_eq!(status(&admin, "GET", "order?owner=shop").await, "applied");
+    write(&billing, "order", "b").await.expect_status(201);
+
+    assert_eq!(status(&billing, "DELETE", "next").await, "not_applied");
+    write(&shop, "next", "c").await.expect_status(201);
+    assert_eq!(
+        status(&admin, "DELETE", "last?owner=shop").await,
+        "not_applied"
+    );
+    assert_withdrawn(&write(&shop, "last", "d").await, "last");
+    write(&billing, "last", "d").await.expect_status(201);
+    cluster.assert_converged().await;
 }
 
 async fn state_hash(node: &TestNode) -> String {

@@ -42,6 +42,18 @@ tests:
       - eval_time: 15m
         expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveMemoryFull",alertstate="firing"})
         exp_samples: [{labels: '{severity="critical",job="a"}', value: 1}]
+  - name: one of two prefixes nears its quota
+    interval: 1m
+    input_series:
+      - {series: 'conclave_quota_used_bytes{job="a",instance="n",prefix="jobs/"}', values: 79x10 80x10}
+      - {series: 'conclave_quota_limit_bytes{job="a",instance="n",prefix="jobs/"}', values: 100x21}
+      - {series: 'conclave_quota_used_bytes{job="a",instance="n",prefix="closed/"}', values: 0x21}
+      - {series: 'conclave_quota_limit_bytes{job="a",instance="n",prefix="closed/"}', values: 0x21}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="ConclaveQuotaFullSoon",alertstate="firing"}'}
+      - eval_time: 20m
+        expr: sum without (alertname, alertstate) (ALERTS{alertname="ConclaveQuotaFullSoon",alertstate="firing"})
+        exp_samples: [{labels: '{severity="warning",job="a",prefix="jobs/"}', value: 1}]
   - name: a disk hangs and recovers
     interval: 1m
     input_series:

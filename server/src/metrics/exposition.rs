@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use conclave_shared::api::access::SecurityMode;
 use conclave_shared::api::cluster::DiskState;
+use conclave_shared::api::quotas::QuotaInfo;
 use conclave_shared::{NodeStatus, Role};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
@@ -29,6 +30,7 @@ pub struct ServingFigures {
     pub is_ready: bool,
     /// By the token's name.
     pub token_seconds_left: Vec<(String, u64)>,
+    pub quotas: Vec<QuotaInfo>,
 }
 
 /// Writes all families.
@@ -67,6 +69,7 @@ impl Collector for Scrape {
         self.state(&mut page)?;
         self.disk(&mut page)?;
         self.memory(&mut page)?;
+        self.quotas(&mut page)?;
         self.backups(&mut page)?;
         self.process(&mut page)
     }
@@ -335,6 +338,20 @@ impl Scrape {
         page.gauge(&MEMORY_CAPACITY, memory.and_then(|it| it.capacity_bytes))
     }
 
+    fn quotas(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
+        let quotas = || self.serving.quotas.iter();
+        page.gauges(
+            &QUOTA_LIMIT,
+            "prefix",
+            quotas().map(|it| (&*it.prefix, it.limit_bytes)),
+        )?;
+        page.gauges(
+            &QUOTA_USED,
+            "prefix",
+            quotas().map(|it| (&*it.prefix, it.used_bytes)),
+        )
+    }
+
     fn backups(&self, page: &mut FamilyWriter<'_>) -> fmt::Result {
         let backup = self.status.as_ref().and_then(|it| it.backup.as_ref());
         page.gauge(&BACKUP_AGE, backup.and_then(|it| it.age_ms).map(seconds))?;
@@ -412,6 +429,7 @@ mod tests {
         let serving = ServingFigures {
             is_ready: true,
             token_seconds_left: vec![(r#"a"b\"#.to_owned(), 9)],
+            quotas: Vec::new(),
         };
         let text = metrics.exposition(None, serving).unwrap();
         for line in [

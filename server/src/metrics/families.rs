@@ -140,6 +140,10 @@ families! {
         "Estimated memory of both key spaces and the locks on this node.";
     MEMORY_CAPACITY = Gauge "conclave_memory_capacity", "bytes",
         "Used memory from which writes that add data are refused; the smallest member's limit decides.";
+    QUOTA_LIMIT = Gauge "conclave_quota_limit", "bytes",
+        "The quota of a prefix.";
+    QUOTA_USED = Gauge "conclave_quota_used", "bytes",
+        "What the keys of a prefix count against its quota.";
     BACKUP_AGE = Gauge "conclave_backup_age", "seconds",
         "Age of this node's last scheduled backup; absent until the node has made or found one.";
     BACKUP_INTERVAL = Gauge "conclave_backup_interval", "seconds",

@@ -97,7 +97,7 @@ async fn write_up_to(node: &TestNode, index: u64) {
 async fn take_sessions(node: &TestNode, sessions: &[(u64, String)]) -> bool {
     let claim = json!({"owner": STRANGER, "ttl_ms": 600_000}).to_string();
     for (session, name) in sessions {
-        // A session is the log index of its first claim.
+        // In format 5, a session is the log index of its first claim.
         write_up_to(node, session - 1).await;
         let grant = node.post(&format!("/api/locks?name={name}"), &claim).await;
         if grant.expect_status(200).json()["session"].as_str() != Some(&session.to_string()) {
@@ -146,9 +146,13 @@ async fn check_yields_to_the_stranger(cell: &mut ClientCell) -> CellResult {
 }
 
 /// The new cluster is prepared beforehand, and then takes over the address. So the leaders meet it
-/// well before their deadline, however slow the machine is.
+/// well before their deadline, however slow the machine is. Only format 5 gives a session twice.
 pub(super) async fn empty_restart(plan: RowPlan) {
-    let mut cluster = Cluster::builder().nodes(2).prepare().await;
+    let mut cluster = Cluster::builder()
+        .nodes(2)
+        .args(&["-keep-format"])
+        .prepare()
+        .await;
     cluster.form_of(1).await;
     let mut row = without_login(plan, &cluster, &[0]).await;
     let balancer = RequestBalancer::start(cluster.addresses()).await;

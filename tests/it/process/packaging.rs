@@ -25,6 +25,11 @@ fn metrics(text: &str) -> BTreeSet<String> {
 #[tokio::test]
 async fn alert_rules_and_grafana_name_metrics_that_a_cluster_has() {
     let cluster = Cluster::start().await;
+    let quota = cluster[0]
+        .put("/api/quotas/a", r#"{"limit_bytes":1}"#)
+        .await;
+    quota.expect_status(200);
+    cluster.assert_converged().await;
     let mut served = BTreeSet::new();
     for node in 0..3 {
         let page = cluster[node].get("/metrics").await.expect_status(200);
