@@ -62,6 +62,7 @@ mod tests {
                 capacity_bytes,
                 limited_by: None,
                 full: false,
+                largest_folder: None,
             };
             is_too_large(&cluster, own)
         };

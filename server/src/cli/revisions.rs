@@ -10,10 +10,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use super::new_node::NewNode;
 use super::tool::{Status, ToolError};
 use crate::runtime::clock;
+use crate::state::{NUMBER_EPOCH_MS as EPOCH_MS, number_at};
 use crate::storage::FullState;
 
-/// 2026-01-01 in milliseconds since 1970.
-const EPOCH_MS: u64 = 1_767_225_600_000;
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 /// A clock that is further than this after the last write counts as wrong. Its revision would be
 /// above that of every later restore.
@@ -32,7 +31,9 @@ pub(super) fn first(options: &NewNode, whole: &FullState) -> Result<Option<u64>,
         // etcd's revision says nothing about the clock: `etcdutl --bump-revision` sets any.
         at(now_ms, written_ms, 0).map(|it| it.max(figures.revision + SKIPPED_ETCD_REVISIONS))
     } else {
-        at(now_ms, written_ms, figures.last.index)
+        // Sessions and tokens of format 6 began at the time too, and went on after the backup.
+        let last_used = figures.last.index.max(whole.state().last_number());
+        at(now_ms, written_ms, last_used)
     };
     revision.map(Some).map_err(|reason| {
         let text = format!(
@@ -52,15 +53,15 @@ pub(super) fn describe(first: Option<u64>) -> String {
     })
 }
 
-fn at(now_ms: u64, written_ms: u64, last_index: u64) -> Result<u64, String> {
-    let revision = now_ms.saturating_sub(EPOCH_MS).saturating_mul(1_000);
+fn at(now_ms: u64, written_ms: u64, last_used: u64) -> Result<u64, String> {
+    let revision = number_at(now_ms);
     let written = date(written_ms);
     if revision == 0 {
         Err("which is before 2026".to_owned())
     } else if now_ms.saturating_add(DAY_MS) < written_ms {
         Err(format!("but the last write was at {written}"))
-    } else if revision <= last_index {
-        Err("which is before an earlier restore of this data".to_owned())
+    } else if revision <= last_used {
+        Err("which is before an earlier restore of this data, or before its first lock".to_owned())
     } else if now_ms.saturating_sub(written_ms.max(EPOCH_MS)) > AHEAD_MS || revision >= 1 << 52 {
         Err(format!("and the last write was at {written}"))
     } else {

@@ -14,6 +14,7 @@
 //! `subscriptions` tells a watch when to read, `search` finds its changes, and `past` undoes them.
 
 mod age;
+mod erasure;
 mod filter;
 mod name_range;
 mod past;
@@ -107,6 +108,16 @@ pub trait Archive: Send + Sync {
     /// The disk fails.
     fn sync(&self) -> io::Result<()>;
 
+    /// See [`Events::hide_erased`]. Must not block.
+    fn hide_erased(&self, revision: u64);
+
+    /// Deletes all changes that [`Self::hide_erased`] has hidden. Blocks.
+    ///
+    /// # Errors
+    ///
+    /// The archive is disabled, or a file cannot be deleted.
+    fn delete_erased(&self) -> io::Result<()>;
+
     /// Disables the archive, so that the ring may evict unarchived changes.
     fn give_up(&self, reason: &str);
 }
@@ -144,6 +155,7 @@ struct EventsInner {
     max_age: OnceLock<Duration>,
     /// The last revision that is known to be older than `max_age`.
     expired: AtomicU64,
+    erased: erasure::ErasedRevisions,
     archive: OnceLock<Arc<dyn Archive>>,
     reads: Reads,
     /// Wakes the readers of all changes.
@@ -278,20 +290,20 @@ impl Events {
 
     /// Returns the newest `TAIL_BYTES` of changes, and any older ones not yet archived. Stops at a
     /// single revision larger than `TAIL_BYTES`, which a snapshot does not store; after a crash,
-    /// history may then report a gap. Leaves out the changes above the age limit.
+    /// history may then report a gap. Leaves out erased changes, and those above the age limit.
     #[must_use]
     pub fn tail(&self) -> Tail {
         // Without a working archive, only the size limit applies.
         let taken = self.taken().unwrap_or(u64::MAX);
-        let expired = self.expired();
+        let hidden = self.expired().max(self.erased());
         let ring = self.0.ring.read();
         let mut tail = Tail {
-            floor: ring.floor().max(expired),
+            floor: ring.floor().max(hidden),
             entries: Vec::new(),
         };
         let mut bytes = 0;
-        let is_young = |entry: &RingEntry| expired == 0 || entry.revision() > expired;
-        for entry in ring.iter().rev().take_while(|it| is_young(it)) {
+        let is_kept = |entry: &RingEntry| hidden == 0 || entry.revision() > hidden;
+        for entry in ring.iter().rev().take_while(|it| is_kept(it)) {
             bytes += entry.bytes();
             // Keep unarchived changes even above the limit: they are stored nowhere else.
             let is_elsewhere = entry.revision() <= taken;

@@ -208,6 +208,15 @@ impl Ring {
         }
     }
 
+    /// Removes the entries up to a revision, whether or not they are archived.
+    pub(super) fn drop_upto(&mut self, revision: u64) {
+        self.floor = self.floor.max(revision.min(self.last()));
+        let count = self.entries.partition_point(|it| it.revision <= revision);
+        for slot in self.entries.drain(..count) {
+            self.bytes -= slot.entry.bytes();
+        }
+    }
+
     pub(super) fn is_above_limits(&self) -> bool {
         // Renderings are not counted; each is at most a few times the size of its entry.
         self.entries.len() > 1 && (self.bytes > BYTES || self.entries.len() > self.most)

@@ -140,7 +140,7 @@ impl Events {
     pub(super) fn archive_after(&self, revision: u64) -> Option<(&Arc<dyn Archive>, u64)> {
         let archive = self.0.archive.get()?;
         let taken = archive.taken()?;
-        (archive.floor()..taken)
+        (archive.floor().max(self.dropped())..taken)
             .contains(&revision)
             .then_some((archive, taken))
     }

@@ -45,15 +45,15 @@ impl Events {
     /// Returns the last revision that is hidden.
     pub(super) fn trimmed(&self) -> u64 {
         let floor = self.0.trimmed.lock().at(clock::now());
-        let floor = floor.max(self.expired());
+        let floor = floor.max(self.expired()).max(self.erased());
         // The archive is ahead of the ring while the log is replayed.
         floor.min(self.0.ring.read().last())
     }
 
-    /// Returns whether the changes after a revision are in memory, whether or not they are hidden.
+    /// Returns whether the changes after a revision are in memory, trimmed or not, and not erased.
     #[must_use]
     pub fn is_in_ring(&self, after: u64) -> bool {
-        self.0.ring.read().floor() <= after
+        self.0.ring.read().floor().max(self.erased()) <= after
     }
 
     /// Checks that a new reader may have the changes after a revision.

@@ -17,6 +17,7 @@
 //! expiries between two such chains, called *ends*, and serves reads by range. No key has an entry
 //! in sled.
 
+mod erasure;
 mod flusher;
 mod index;
 mod names;
@@ -146,6 +147,8 @@ struct HistoryInner {
     /// History has every change after revision `floor`, up to and including revision `taken`.
     floor: AtomicU64,
     taken: AtomicU64,
+    /// The last erased revision. It is above `floor` until the erased pages are deleted.
+    erased: AtomicU64,
     /// Wall clock time of the oldest change; 0 if there is none.
     oldest_wall_ms: AtomicU64,
     /// The revision of the last sync in this process. Held during a sync.
@@ -202,6 +205,7 @@ impl History {
             open: RwLock::default(),
             floor: AtomicU64::new(recovered.floor),
             taken: AtomicU64::new(recovered.taken),
+            erased: AtomicU64::new(0),
             synced: Mutex::default(),
             progress: Notify::new(),
             awaited: Notify::new(),
@@ -297,7 +301,7 @@ impl History {
     /// Returns the first revision that is kept, unless history is disabled.
     #[must_use]
     pub fn oldest(&self) -> Option<u64> {
-        self.taken().map(|_| self.0.floor() + 1)
+        self.taken().map(|_| self.0.query_floor() + 1)
     }
 
     /// Returns the wall clock time of the oldest change, unless history is empty or disabled.
@@ -356,6 +360,23 @@ impl Archive for History {
         }
         let inner = self.0.clone();
         within(PATIENCE, move || inner.sync())
+    }
+
+    fn hide_erased(&self, revision: u64) {
+        self.0.erased.fetch_max(revision, Ordering::AcqRel);
+    }
+
+    fn delete_erased(&self) -> io::Result<()> {
+        // A sled that hangs still has the writer's lock.
+        if self.taken().is_none() {
+            return Err(io::Error::other("history is disabled; restart the node"));
+        }
+        let inner = self.0.clone();
+        within(PATIENCE, move || inner.delete_erased()).inspect_err(|error| {
+            if error.kind() == io::ErrorKind::TimedOut {
+                self.give_up(&error.to_string());
+            }
+        })
     }
 
     fn give_up(&self, reason: &str) {

@@ -139,7 +139,7 @@ impl History {
 
 impl HistoryInner {
     fn gone(&self) -> HistoryError {
-        let oldest = self.floor() + 1;
+        let oldest = self.query_floor() + 1;
         HistoryError::Gone { oldest }
     }
 
@@ -237,14 +237,14 @@ impl Walk<'_> {
                 // The client can continue from the last version found.
                 Err(HistoryError::TooFar { .. }) if !found.versions.is_empty() => {
                     found.more = true;
-                    found.oldest = self.inner.floor() + 1;
+                    found.oldest = self.inner.query_floor() + 1;
                     return Ok(found);
                 }
                 step => step?,
             };
             let Some(step) = step else {
                 // Versions before the floor may have been trimmed.
-                found.oldest = self.inner.floor() + 1;
+                found.oldest = self.inner.query_floor() + 1;
                 return Ok(found);
             };
             position = step.older();
@@ -258,7 +258,7 @@ impl Walk<'_> {
             if found.versions.len() >= most || (bytes > ANSWER_BYTES && !found.versions.is_empty())
             {
                 found.more = true;
-                found.oldest = self.inner.floor() + 1;
+                found.oldest = self.inner.query_floor() + 1;
                 return Ok(found);
             }
             found.versions.push(step.version);
@@ -288,7 +288,7 @@ impl Walk<'_> {
             if record.is_some() && matches!(position, VersionCursor::At(at) if at <= revision) {
                 break; // this record was already current at `revision`
             }
-            if self.inner.floor() > revision {
+            if self.inner.query_floor() > revision {
                 return Err(self.inner.gone());
             }
             let Some(step) = self.step(position, revision)? else {
@@ -298,7 +298,7 @@ impl Walk<'_> {
             position = step.older();
             record = step.previous;
         }
-        match self.inner.floor() > revision {
+        match self.inner.query_floor() > revision {
             true => Err(self.inner.gone()),
             false => Ok(record),
         }
@@ -332,7 +332,7 @@ impl Walk<'_> {
             None => 0,
         };
         // All changes between `earlier` and `at` were made in this second or a later one.
-        while at > earlier && at > self.inner.floor() {
+        while at > earlier && at > self.inner.query_floor() {
             let Some(page) = self.page_of(at)? else {
                 break;
             };
@@ -344,7 +344,7 @@ impl Walk<'_> {
             }
             at = page.first - 1;
         }
-        match found < self.inner.floor() {
+        match found < self.inner.query_floor() {
             true => Err(self.inner.gone()),
             false => Ok(found),
         }
@@ -371,7 +371,7 @@ impl Walk<'_> {
         if let Some(step) = self.step_at(at)? {
             return Ok(Some(step));
         }
-        match at <= self.inner.floor() {
+        match at <= self.inner.query_floor() {
             true => Ok(None),
             false => Err(damaged(format!("revision {at} is missing")).into()),
         }
@@ -380,7 +380,7 @@ impl Walk<'_> {
     /// Returns the key's change at a revision; `None` if the revision was trimmed or did not change
     /// the key.
     fn step_at(&mut self, revision: u64) -> Result<Option<VersionStep>, HistoryError> {
-        if revision <= self.inner.floor() || revision > self.inner.taken() {
+        if revision <= self.inner.query_floor() || revision > self.inner.taken() {
             return Ok(None);
         }
         let at = self.open.partition_point(|it| it.revision() < revision);
@@ -411,7 +411,7 @@ impl Walk<'_> {
             return Ok(None);
         };
         match stored.read(self.store)? {
-            None if revision > self.inner.floor() => {
+            None if revision > self.inner.query_floor() => {
                 Err(damaged(format!("page {} is missing", stored.first)).into())
             }
             page => Ok(page),
@@ -432,7 +432,7 @@ impl Walk<'_> {
         let ranges = [NameRange::only(key)];
         let mut upto = bound.saturating_sub(1);
         while let Some(stored) = page::at_or_below(&self.store.index, upto)? {
-            let after = after.max(self.inner.floor());
+            let after = after.max(self.inner.query_floor());
             upto = upto.min(stored.header.last);
             if upto <= after {
                 break;

@@ -82,7 +82,7 @@ impl History {
             };
             position = position.min(ChangeCursor::before(newest + 1));
         }
-        let floor = self.0.floor();
+        let floor = self.0.query_floor();
         // Read the open page first, so that a page stored concurrently cannot be missed.
         let open = self.0.open.read().clone();
         let mut scan = ChangeScan {
@@ -98,7 +98,7 @@ impl History {
             let is_cut = newest.try_for_each(|it| scan.set(it.set())).is_break()
                 || scan.pages(store)?.is_break();
             // Trimming may have removed pages before the scan reached them.
-            let floor = floor.max(self.0.floor().min(scan.position.newest_before()));
+            let floor = floor.max(self.0.query_floor().min(scan.position.newest_before()));
             let first_open = open.first().map(|entry| entry.set().wall_time_ms);
             Ok(ScanEnd {
                 next: is_cut.then_some(scan.position),

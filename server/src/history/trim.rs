@@ -100,7 +100,11 @@ impl HistoryInner {
     }
 
     /// Drops the oldest pages while they exceed a limit or precede a gap, and deletes their segments.
-    fn drop_pages(&self, store: &Store, writer: &mut PageWriter) -> io::Result<TrimBacklog> {
+    pub(super) fn drop_pages(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+    ) -> io::Result<TrimBacklog> {
         let too_old = writer.age_clock.cutoff_ms(self.limits.age);
         let disk_limit = self.disk_limit.get();
         let disk_limit = disk_limit.filter(|it| writer.kept().revisions > it.revisions);

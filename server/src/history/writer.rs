@@ -34,6 +34,8 @@ pub(super) struct PageWriter {
     pub(super) recorded_floor: u64,
     /// The floor up to which the index has no needless entries.
     pub(super) cleaned_floor: Option<u64>,
+    /// The last erased revision after which a new segment is known to begin.
+    pub(super) separated: u64,
 }
 
 impl PageWriter {
@@ -178,7 +180,12 @@ impl HistoryInner {
 
     /// Restarts history after a gap that ends at revision `floor`. Older pages are ignored from now
     /// on and trimmed later.
-    fn start_over(&self, store: &Store, writer: &mut PageWriter, floor: u64) -> io::Result<()> {
+    pub(super) fn start_over(
+        &self,
+        store: &Store,
+        writer: &mut PageWriter,
+        floor: u64,
+    ) -> io::Result<()> {
         let taken = self.taken.load(Ordering::Acquire);
         self.close_page(store, writer)?;
         store.index.insert(page::META_FLOOR, &floor.to_be_bytes())?;
@@ -209,6 +216,10 @@ impl HistoryInner {
         writer: &mut PageWriter,
         entry: &Arc<RingEntry>,
     ) -> io::Result<()> {
+        let erased = self.erased();
+        if entry.revision() > erased {
+            self.separate_erased(store, writer, erased)?;
+        }
         if entry.bytes() > page::LONGEST_SET {
             let (revision, bytes) = (entry.revision(), entry.bytes());
             tracing::warn!("revision {revision} is too large for the history ({bytes} bytes)");

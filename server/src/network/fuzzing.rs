@@ -222,6 +222,7 @@ pub(crate) mod tests {
                 origin: "node1".into(),
                 client: None,
                 guard: None,
+                caller: None,
                 op: Op::KeepClaims {
                     claims: vec![(LockName::try_from("lock").unwrap(), SessionId(4))],
                 },

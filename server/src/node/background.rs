@@ -32,6 +32,7 @@ pub struct BackgroundTasks {
     _quiet_snapshots: Task,
     _leader_contact: Task,
     _format: Task,
+    _erasure: Task,
 }
 
 impl BackgroundTasks {
@@ -50,7 +51,8 @@ impl BackgroundTasks {
             _beats: runtime::spawn(keep_beating(node.clone())),
             _renewals: runtime::spawn(node.clone().keep_renewing()),
             _leader_contact: runtime::spawn(super::watch::follow_leader_contact(node.clone())),
-            _format: runtime::spawn(node.clone().settle_format()),
+            _format: runtime::spawn(node.clone().keep_format_current()),
+            _erasure: runtime::spawn(node.clone().keep_erasing()),
             _comparisons: [
                 runtime::spawn(node.clone().keep_comparing()),
                 runtime::spawn(node.clone().keep_comparing_read_replicas()),

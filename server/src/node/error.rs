@@ -137,6 +137,11 @@ pub enum ServiceError {
          `conclave members remove {0}`"
     )]
     OwnStateDiverged(String),
+    /// Names the members. The request was not applied.
+    #[error(
+        "this request needs data format {format}, and the switch to it is held back by {members}"
+    )]
+    FormatHeldBack { format: u8, members: String },
 }
 
 impl ServiceError {
@@ -178,6 +183,7 @@ impl ServiceError {
             Self::MemberNotFound(_) => ErrorCode::MemberNotFound,
             Self::CursorExpired { .. } => ErrorCode::CursorExpired,
             Self::Diverged(_) | Self::OwnStateDiverged(_) => ErrorCode::Diverged,
+            Self::FormatHeldBack { .. } => ErrorCode::FormatHeldBack,
             Self::DiskFull => ErrorCode::DiskFull,
             Self::Internal(_) => ErrorCode::Internal,
             Self::RevisionGone { .. }

@@ -321,6 +321,7 @@ fn node_options(parts: &Components<'_>, identity: &Identity, memory: MemoryLimit
         ui_build: crate::http::UI_BUILD,
         read_only: config.read_only,
         non_voter: config.non_voter,
+        keep_format: config.keep_format,
         secret_ids: config
             .security
             .iter()
@@ -501,6 +502,7 @@ mod tests {
             is_demo: false,
             read_only: false,
             non_voter: false,
+            keep_format: false,
             metrics: Metrics::default(),
             memory: MemoryLimits::default(),
             etcd: None,

@@ -41,19 +41,18 @@ pub(super) fn encode_into<T: Serialize>(value: &T, record: &mut Vec<u8>) -> io::
 ///
 /// `InvalidData` when the bytes are damaged or of a format that this version does not know.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    Ok(decode_start(bytes)?.0)
-}
-
-/// As [`decode`], and also returns the bytes after the value.
-pub(super) fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<(T, &[u8])> {
     match bytes.split_first() {
-        Some((&FORMAT, body)) => postcard::take_from_bytes(body)
-            .map_err(|error| invalid(format!("damaged record: {error}"))),
+        Some((&FORMAT, body)) => Ok(split(body)?.0),
         Some((format, _)) => Err(UnknownFormat::error(format!(
             "record has format {format}, but this version reads only format {FORMAT}"
         ))),
         None => Err(invalid("empty record".to_owned())),
     }
+}
+
+/// Decodes the value after a record's format byte, and also returns the bytes after the value.
+pub(super) fn split<T: DeserializeOwned>(body: &[u8]) -> io::Result<(T, &[u8])> {
+    postcard::take_from_bytes(body).map_err(|error| invalid(format!("damaged record: {error}")))
 }
 
 pub(super) fn invalid(message: String) -> io::Error {

@@ -1,4 +1,4 @@
-//! Golden tests for the encoding of data format 4; `codec` tests format 3. Changing an encoding
+//! Golden tests for the encoding of data formats 4 to 6; `codec` tests format 3. Changing an encoding
 //! makes existing logs and snapshots unreadable, so add a new format number instead.
 
 use std::fmt::Debug;
@@ -11,8 +11,8 @@ use crate::events::Tail;
 use crate::raft::SnapshotMeta;
 use crate::state::{
     self, Batch, Command, Comparison, Key, KeyCondition, LeaseAccess, LeaseId, LeaseRefusal,
-    Lifetime, Op, Operand, Put, PutStep, RangeDetail, RangeQuery, Relation, RequestId, Requests,
-    SortField, Span, State, Step, StoredOutcome,
+    Lifetime, LockLimit, LockName, Op, Operand, Put, PutStep, RangeDetail, RangeQuery, Relation,
+    RequestId, Requests, SortField, Span, State, Step, StoredOutcome,
 };
 
 const ID: LeaseId = LeaseId(7);
@@ -206,4 +206,38 @@ fn a_snapshot_has_these_bytes_before_and_after_the_switch() {
         snapshot_records(vec![raise, grant(), put(), compact]),
         after.map(|record| record.replace(' ', ""))
     );
+}
+
+#[test]
+fn a_snapshot_of_format_6_has_a_plain_header_and_all_new_state() {
+    let claim = || {
+        let (lock, limit) = (LockName::try_from("l").unwrap(), LockLimit::new(2).unwrap());
+        Op::acquire(lock, "o".into(), 500, None, true, limit)
+    };
+    let quota = Op::SetQuota {
+        prefix: "/".to_owned(),
+        limit_bytes: Some(1_000),
+    };
+    let raise = Op::RaiseFormat { format: 6 };
+    let operations = [
+        raise,
+        grant(),
+        put(),
+        quota,
+        claim(),
+        claim(),
+        Op::EraseHistory,
+    ];
+    let records = snapshot_records(operations.into());
+
+    // The format, the compaction, the leases; the last number, the erasure's index and revision, the
+    // quotas; and whether the cluster is secured.
+    let ending = "06 00 01  08 07 06 01  00".replace(' ', "");
+    let header = &records[0];
+    assert!(
+        header.starts_with("06") && header.ends_with(&ending),
+        "{header}"
+    );
+    assert_eq!(records[1], "03012fe807", "the quota");
+    assert_eq!(records.len(), 5, "and a key, a lock and a lease");
 }

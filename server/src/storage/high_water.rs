@@ -35,9 +35,9 @@ impl HighWaterMarks {
         self.check_position(index, new);
         let mut granted_since = Vec::new();
         for (name, lock) in new.locks().from("") {
-            if old.locks().get(name).map(|it| it.token) != Some(lock.token) {
-                granted_since.push(lock.token);
-            }
+            let before = old.locks().get(name);
+            let is_new = |token: &u64| before.is_none_or(|it| it.holder_of_token(*token).is_none());
+            granted_since.extend(lock.holders.iter().map(|it| it.token).filter(is_new));
         }
         granted_since.sort_unstable();
         for token in granted_since {
@@ -63,7 +63,7 @@ fn raise(what: &str, mark: &mut u64, value: u64) {
 #[cfg(debug_assertions)]
 mod tests {
     use super::*;
-    use crate::state::{Claim, Lock, LockName, SessionId};
+    use crate::state::{Claim, Lock, LockLimit, LockName, SessionId};
 
     /// A state with one held lock.
     fn state(log_time_ms: u64, token: u64) -> State {
@@ -74,12 +74,9 @@ mod tests {
             ttl_ms: 1,
             deadline_ms: 1,
             since_ms: 0,
+            limit: LockLimit::ONE,
         };
-        let lock = Lock {
-            holder,
-            token,
-            waiters: Vec::new(),
-        };
+        let lock = Lock::held(holder, token);
         let mut state = State::restore(1, log_time_ms, 0);
         state.restore_lock(&LockName::try_from("a").unwrap(), lock);
         state

@@ -1,7 +1,7 @@
 //! The files and folders that a data directory may contain.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
 
 use super::directory::{DirectoryError, IDENTITY_FILE, LOCK_FILE, SEEKING_FILE};
 use super::markers::moving::MOVING_FILE;
@@ -56,6 +56,23 @@ pub fn has_node_files(path: &Path) -> bool {
     signs.iter().any(|name| path.join(name).exists())
 }
 
+/// Returns the paths of a data directory's folders that a repair has set aside, sorted. Blocks.
+pub(super) fn set_aside_folders(path: &Path) -> io::Result<Vec<String>> {
+    let mut folders = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        if is_set_aside(&entry.file_name().to_string_lossy()) {
+            folders.push(entry.path().display().to_string());
+        }
+    }
+    folders.sort();
+    Ok(folders)
+}
+
+fn is_set_aside(name: &str) -> bool {
+    SET_ASIDE.iter().any(|start| name.starts_with(start))
+}
+
 /// Refuses a directory that belongs to no node and contains files that are not Conclave's.
 pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     let io_error = |source| DirectoryError::Io {
@@ -86,7 +103,7 @@ pub(super) fn only_own_entries(path: &Path) -> Result<(), DirectoryError> {
     let is_known = |name: &str| {
         OWN_ENTRIES.contains(&name)
             || files::is_added_by_system(name.as_ref())
-            || SET_ASIDE.iter().any(|start| name.starts_with(start))
+            || is_set_aside(name)
     };
     match names.into_iter().find(|name| !is_known(name)) {
         None => Ok(()),

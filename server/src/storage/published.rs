@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use conclave_shared::limits;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -24,6 +25,8 @@ pub(super) struct PublishedData {
     pub(super) meta: SnapshotMeta,
     pub(super) totals: AppliedTotals,
     hashes: RecentHashes,
+    /// The floor of the last erasure that was passed on.
+    noted_floor: u64,
 }
 
 /// The snapshot that was last built or installed.
@@ -50,6 +53,8 @@ pub struct PublishedState {
     pub(super) live: RwLock<PublishedData>,
     /// After each batch, wakes the tasks that wait for a log index.
     pub(super) applied: Notify,
+    /// Wakes the one task that waits for an erasure.
+    erased: Notify,
     /// The change stream for watchers.
     pub(super) events: Events,
     pub(super) backups: BackupPins,
@@ -63,6 +68,7 @@ impl PublishedState {
         Self {
             live: RwLock::default(),
             applied: Notify::new(),
+            erased: Notify::new(),
             events,
             backups: BackupPins::default(),
             voters: ArcSwap::default(),
@@ -110,6 +116,23 @@ impl PublishedState {
         }
     }
 
+    /// Waits until the state's floor is above `finished`. Only one task may wait. Cancel safe.
+    pub async fn erased_above(&self, finished: u64) {
+        while self.read(|view| view.state.erased_index()) <= finished {
+            self.erased.notified().await;
+        }
+    }
+
+    /// Hides the changes that the state has erased, before any reader can see that state.
+    pub(super) fn note_erasure(&self, live: &mut PublishedData) {
+        let state = &live.view.state;
+        if state.erased_index() > live.noted_floor {
+            live.noted_floor = state.erased_index();
+            self.events.hide_erased(state.erased_revision());
+            self.erased.notify_one();
+        }
+    }
+
     /// Returns log bytes applied since the last snapshot, and that snapshot's size.
     #[must_use]
     pub fn snapshot_backlog(&self) -> (u64, u64) {
@@ -148,7 +171,8 @@ impl PublishedState {
         let state = &live.view.state;
         let records = state.len() + state.leases().len() + live.requests.len();
         let texts = state.bytes() + state.label_bytes() + state.lock_footprint();
-        texts + records as u64 * RECORD_BYTES + TAIL_BYTES as u64
+        let quotas = state.quotas().len() as u64 * (RECORD_BYTES + limits::KEY_BYTES as u64);
+        texts + quotas + records as u64 * RECORD_BYTES + TAIL_BYTES as u64
     }
 
     /// Returns the voters of the newest applied membership.

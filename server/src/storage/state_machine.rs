@@ -18,7 +18,7 @@ use super::high_water::HighWaterMarks;
 use super::published::{PublishedData, PublishedState};
 use super::snapshot_builder::{SnapshotBuilder, sync_before_snapshot};
 use super::snapshot_file::{Contents, SnapshotFile};
-use super::{DiskSpace, ExtraLog, LogStore, Snapshot, Snapshots, Wal, encoded_size};
+use super::{DiskSpace, ErasableFiles, ExtraLog, LogStore, Snapshot, Snapshots, Wal, encoded_size};
 use crate::events::{Events, TAIL_BYTES, Tail};
 use crate::metrics::Metrics;
 use crate::raft::{Entry, LogId, Member, Membership, NodeId, SnapshotMeta, TypeConfig};
@@ -111,6 +111,14 @@ impl StateMachine {
         })
     }
 
+    /// Returns the files that an erasure must clear.
+    pub(crate) fn erasable_files(&self) -> ErasableFiles {
+        ErasableFiles {
+            wal: self.wal.clone(),
+            snapshots: self.snapshots.clone(),
+        }
+    }
+
     /// Replaces the state with a snapshot's contents.
     pub(super) fn load(&mut self, meta: SnapshotMeta, contents: Contents) {
         let Contents {
@@ -132,6 +140,7 @@ impl StateMachine {
             live.view.state = state;
             live.requests = requests;
             live.record_hash(applied);
+            self.published.note_erasure(&mut live);
             self.stamp(&mut live);
         }
         self.published.applied.notify_waiters();
@@ -201,6 +210,7 @@ impl StateMachine {
                 answers.extend(responder.map(|responder| (responder, outcome)));
             }
             self.stamp(&mut live);
+            published.note_erasure(&mut live);
             live.totals.add(entries, bytes, &changes);
             published.backups.count_changes(&changes, &live.view.state);
             live.view.applied_index
@@ -316,11 +326,17 @@ fn work(entry: &Entry) -> usize {
         Op::RenewLeases { leases } => leases.len(),
         Op::RevokeLease(_) => limits::LEASE_KEYS,
         Op::Batch(batch) => batch.work(),
+        // A new quota counts all keys of its prefix.
+        Op::SetQuota { .. } => limits::RECURSIVE_DELETE_KEYS,
         Op::Put { .. }
         | Op::Delete { .. }
         | Op::AllocateNode { .. }
         | Op::SettleRequest { .. }
         | Op::AcquireLock { .. }
+        | Op::AcquireShared { .. }
+        | Op::AsOwner(_)
+        | Op::Increment { .. }
+        | Op::EraseHistory
         | Op::RenewLock { .. }
         | Op::ReleaseLock { .. }
         | Op::RaiseFormat { .. }

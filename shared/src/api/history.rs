@@ -39,6 +39,9 @@ pub struct ErasureStatus {
     pub finished: u64,
     /// Folders of this node that a repair has set aside. They may still have erased values.
     pub set_aside: Vec<String>,
+    /// Why this node cannot finish at present, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
 }
 
 /// A change, with the fields of its event in `GET /api/events?values=false`.

@@ -32,7 +32,7 @@ async fn fill(cluster: &Cluster) -> [String; 2] {
 async fn assert_kept(node: &TestNode, [early, late]: &[String; 2]) {
     assert_eq!(lease(node, early).await["keys"], json!(["/early", "early"]));
     assert_eq!(lease(node, late).await["keys"], json!(["late"]));
-    assert_format(node, 5).await;
+    assert_format(node, 6).await;
 }
 
 async fn assert_keys_end_with_their_leases(node: &TestNode, ids: &[String; 2]) {
@@ -74,7 +74,7 @@ async fn leases_survive_a_recovery_and_reach_a_new_member_in_a_snapshot() {
     fs::rename(&data, cluster.folder().join("dead")).unwrap();
     let recover = ["recover", "--data-dir", "dead", "--out", &data];
     run(cluster.folder(), &recover, 0).await;
-    assert_eq!(stored_format(&cluster[0]), 5);
+    assert_eq!(stored_format(&cluster[0]), 6);
     cluster[0].start().await;
     assert_kept(&cluster[0], &ids).await;
 
@@ -109,7 +109,7 @@ async fn leases_survive_the_backup_of_a_running_and_of_a_stopped_node() {
     for backup in ["live", "cold"] {
         let args = [&["restore", "--in", backup, "--out", &data], &member[..]].concat();
         run(&folder, &args, 0).await;
-        assert_eq!(stored_format(node), 5, "{args:?}");
+        assert_eq!(stored_format(node), 6, "{args:?}");
         node.start().await;
         assert_kept(node, &ids).await;
         assert_keys_end_with_their_leases(node, &ids).await;

@@ -7,6 +7,7 @@ mod broken_snapshots;
 mod damage;
 mod disk_full;
 mod diverged_nodes;
+mod erasure;
 mod full_disk_locks;
 mod full_disk_watches;
 mod full_followers;

@@ -10,17 +10,16 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::runtime::clock;
-use crate::state::{Change, Key, LockName, Record};
+use crate::state::{Change, Expiry, Key, Labels, LockLimit, LockName, Record, Stamps};
 
 fn record(bytes: usize) -> Arc<Record> {
-    Arc::new(Record {
-        value: vec![b'x'; bytes].into(),
-        labels: crate::state::Labels::shared("text/plain", "n"),
+    let stamps = Stamps {
         create_revision: 1,
         mod_revision: 1,
         version: 1,
-        expiry: crate::state::Expiry::Never,
-    })
+    };
+    let (value, labels) = (vec![b'x'; bytes].into(), Labels::shared("text/plain", "n"));
+    Arc::new(Record::new(value, labels, stamps, Expiry::Never))
 }
 
 fn key(text: &str) -> Key {
@@ -133,6 +132,12 @@ impl Archive for FakeArchive {
         Ok(())
     }
 
+    fn hide_erased(&self, _revision: u64) {}
+
+    fn delete_erased(&self) -> io::Result<()> {
+        unreachable!("the tests of history delete files")
+    }
+
     fn give_up(&self, _reason: &str) {
         self.given_up.store(true, Ordering::Relaxed);
     }
@@ -151,6 +156,30 @@ impl FakeArchive {
         self.taken.store(upto, Ordering::Relaxed);
         events.make_room();
     }
+}
+
+#[tokio::test]
+async fn erased_changes_reach_only_open_streams_and_only_until_they_are_dropped() {
+    let (events, archive) = (Events::default(), Arc::new(FakeArchive::default()));
+    events.attach(archive.clone());
+    events.publish(vec![set(1, 1), set(2, 1)], 3);
+    events.hide_erased(2);
+    events.publish(vec![set(4, 1)], 4);
+    archive.take(&events, 4);
+
+    assert_eq!(events.oldest(), 3);
+    assert!(events.check_not_trimmed(1).is_err() && !events.is_in_ring(1));
+    assert!(events.check_not_trimmed(2).is_ok());
+    for tail in [events.tail(), events.backup_tail()] {
+        let kept = Vec::from_iter(tail.entries.iter().map(|entry| entry.revision()));
+        assert_eq!((tail.floor, kept), (2, vec![4]));
+    }
+    let after = async |revision| events.take(revision, 100, 1 << 20).await.unwrap();
+    assert_eq!(revisions(&after(1).await), [2, 4]);
+
+    events.drop_erased(2);
+    assert!(matches!(after(1).await, EventBatch::Gone { oldest: 3 }));
+    assert_eq!(revisions(&after(2).await), [4]);
 }
 
 #[tokio::test]
@@ -341,6 +370,7 @@ fn a_form_is_made_once() {
 #[test]
 fn filters_select_by_kind_and_name() {
     let lock = Change::Lock(crate::state::ClaimChange {
+        limit: LockLimit::ONE,
         lock: LockName::try_from("a/l").unwrap(),
         kind: crate::state::LockChangeKind::Granted,
         session: crate::state::SessionId(1),

@@ -197,7 +197,10 @@ impl HistoryInner {
         let _writer = self.writer.lock();
         let indexed = self.using(|store| {
             let has_gaps = store.names.may_have_gaps.swap(false, Ordering::AcqRel);
-            let Some(after) = has_gaps.then(|| store.newest_gap(self.floor())).flatten() else {
+            let Some(after) = has_gaps
+                .then(|| store.newest_gap(self.query_floor()))
+                .flatten()
+            else {
                 return Ok(false);
             };
             match store.scan_run(after) {

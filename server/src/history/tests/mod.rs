@@ -6,6 +6,7 @@ mod age;
 mod bounds;
 mod damage;
 mod disk_limit;
+mod erasure;
 mod restarts;
 mod searches;
 mod world;

@@ -7,7 +7,10 @@ use conclave_shared::MemberAddress;
 
 use crate::events::{ChangeKind, RingEntry};
 use crate::history::Version;
-use crate::state::{Change, ChangeSet, ClaimChange, Key, LockChangeKind, LockName, Record};
+use crate::state::{
+    Change, ChangeSet, ClaimChange, Expiry, Key, Labels, LockChangeKind, LockLimit, LockName,
+    Record, Stamps,
+};
 use crate::util::testing::Xorshift;
 
 /// Every change that a state machine would have produced, from the first revision.
@@ -30,13 +33,19 @@ impl HistoryModel {
     pub(super) fn put(&mut self, key: &str, size: usize) -> Change {
         let previous = self.keys.get(key).cloned();
         let before = previous.as_deref();
-        let record = Arc::new(Record {
-            value: vec![self.revision as u8; size].into(),
-            labels: crate::state::Labels::shared("text/plain", "node0"),
+        let stamps = Stamps {
             create_revision: before.map_or(self.revision, |record| record.create_revision),
             mod_revision: self.revision,
             version: before.map_or(1, |record| record.version + 1),
-            expiry: crate::state::Expiry::Never,
+        };
+        let value = vec![self.revision as u8; size].into();
+        let record = |labels| Record::new(value, labels, stamps, Expiry::Never);
+        // A page may mix records of format 6 with older ones.
+        let record = Arc::new(if self.revision.is_multiple_of(3) {
+            record(Labels::with_author("text/plain", "node0", Some("client")))
+                .written_at(self.wall_ms)
+        } else {
+            record(Labels::shared("text/plain", "node0"))
         });
         self.keys.insert(key.to_owned(), record.clone());
         let key = Key::try_from(key).unwrap();
@@ -157,6 +166,7 @@ impl HistoryModel {
 
 fn lock() -> Change {
     Change::Lock(ClaimChange {
+        limit: LockLimit::ONE,
         lock: LockName::try_from("l").unwrap(),
         kind: LockChangeKind::Granted,
         session: crate::state::SessionId(7),

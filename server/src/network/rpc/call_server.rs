@@ -62,7 +62,11 @@ pub(in crate::network) async fn serve_calls(
             .await
             .map_err(io::Error::other)?;
         let replies = match &request {
-            PeerRequest::Write(proposal) if proposal.op.is_renewal() => renewal_replies.clone(),
+            PeerRequest::Write(proposal) | PeerRequest::WriteAs(_, proposal)
+                if proposal.op.is_renewal() =>
+            {
+                renewal_replies.clone()
+            }
             _ => replies.clone(),
         };
         let (handler, queued) = (handler.clone(), queued.clone());

@@ -1,5 +1,7 @@
 //! Purges the log as far as [`LogRetention`] allows.
 
+use std::sync::atomic::Ordering;
+
 use conclave_shared::Role;
 
 use super::log_retention::{LogReach, LogRetention};
@@ -49,9 +51,11 @@ impl LogPurger {
             slowest_follower,
             member_logs: members.iter().map(|(_, index)| *index).collect(),
             affordable_after,
+            erased: self.consensus.erased_log.load(Ordering::Relaxed),
         };
-        let upto = retention.purge_index();
-        self.consensus.set_retention_limit(far.min(upto));
+        let (upto, erased) = (retention.purge_index(), retention.erased_upto());
+        self.consensus
+            .set_retention_limit(far.min(upto).max(erased));
 
         let purged = self.requested.max(progress.purged);
         if upto <= purged {
@@ -59,7 +63,7 @@ impl LogPurger {
         }
         self.requested = upto;
         for (id, index) in members {
-            if facts.role == Role::Leader && (purged..upto).contains(&index) {
+            if facts.role == Role::Leader && (purged.max(erased)..upto).contains(&index) {
                 tracing::warn!(
                     "`{}` lacks more of the log than -history-bytes and this node's disk space allow. \
                      That member will catch up from a snapshot, and start a new history",

@@ -46,6 +46,8 @@ pub(super) struct LogRetention {
     pub(super) member_logs: Vec<u64>,
     /// The lowest index after which this node has the log, and can afford to keep it.
     pub(super) affordable_after: u64,
+    /// The log up to here must go as soon as a snapshot covers it, because it has erased values.
+    pub(super) erased: u64,
 }
 
 impl LogRetention {
@@ -70,7 +72,15 @@ impl LogRetention {
 
         // A snapshot would end a member's history. Followers keep the log too, because any of them may
         // lead when the member returns.
-        within_reach.fold(upto, u64::min)
+        upto = within_reach.fold(upto, u64::min);
+
+        // Erased values are kept for nobody.
+        upto.max(self.erased_upto())
+    }
+
+    /// Returns the part of `erased` that can be purged now.
+    pub(super) fn erased_upto(&self) -> u64 {
+        self.erased.min(self.snapshot)
     }
 }
 
@@ -111,6 +121,11 @@ impl LogReach {
 }
 
 impl Consensus {
+    /// Has the log purged up to `index` once a snapshot covers it, whichever member lacks it.
+    pub(in crate::node) fn erase_log(&self, index: u64) {
+        self.erased_log.store(index, Ordering::Relaxed);
+    }
+
     /// Stops keeping the log up to `index` for members that are behind.
     pub(super) fn set_retention_limit(&self, index: u64) {
         self.retention_limit.store(index, Ordering::Relaxed);
@@ -191,6 +206,19 @@ mod tests {
         assert_eq!(purged(&[1_100, 100], 101), 800, "beyond the limit");
         assert_eq!(purged(&[300, 100], 101), 300, "a second absent member");
         assert_eq!(purged(&[1_100, 100], 1_050), 800, "no room at all");
+    }
+
+    #[test]
+    fn an_erased_log_is_kept_for_no_member_but_needs_its_snapshot() {
+        let purged = |erased| {
+            let retention = LogRetention {
+                member_logs: vec![100],
+                erased,
+                ..usual()
+            };
+            retention.purge_index()
+        };
+        assert_eq!([0, 900, 1_200].map(purged), [100, 900, 1_000]);
     }
 
     #[test]

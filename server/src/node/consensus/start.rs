@@ -16,7 +16,9 @@ use crate::raft::{
     ClusterId, Entry, NodeId, Payload, RaftOptions, TypeConfig, fatal_reason, openraft_config,
 };
 use crate::runtime::{self, clock};
-use crate::storage::{DiskSpace, ExtraLog, PublishedState, Raft, StateMachine, SyncMonitor};
+use crate::storage::{
+    DiskSpace, ErasableFiles, ExtraLog, PublishedState, Raft, StateMachine, SyncMonitor,
+};
 
 /// What Raft needs besides its log, its state machine and its transport.
 #[derive(Debug)]
@@ -64,13 +66,15 @@ impl Consensus {
             .map_err(RaftStartError::Configuration)?;
         let published = machine.published();
         let extra_log = machine.extra_log(setup.options.extra_log_bytes);
+        let files = machine.erasable_files();
         let reader = log.get_log_reader().await;
         let handle = Arc::new(OnceLock::new());
         let network = RaftNetwork::new(transport, handle.clone());
         let built = Raft::build(setup.id, config.into(), network, log, machine).await;
         let raft = built.map_err(|error| io::Error::other(fatal_reason(&error)))?;
         outlast_lease(&setup, reader, &published).await?;
-        let consensus = handle.get_or_init(|| Self::new(raft.clone(), setup, published, extra_log));
+        let consensus =
+            handle.get_or_init(|| Self::new(raft.clone(), setup, published, extra_log, files));
         raft.run();
         Ok((consensus.clone(), raft))
     }
@@ -80,6 +84,7 @@ impl Consensus {
         setup: ConsensusSetup,
         published: Arc<PublishedState>,
         extra_log: Option<ExtraLog>,
+        erasable_files: ErasableFiles,
     ) -> Self {
         let this = Self {
             raft,
@@ -99,6 +104,8 @@ impl Consensus {
             round_trips: setup.round_trips,
             voting_modes: setup.voting_modes,
             retention_limit: Arc::default(),
+            erased_log: Arc::default(),
+            erasable_files,
             extra_log: extra_log.map(Arc::new),
             member_logs: Arc::default(),
             facts: Arc::new(ArcSwap::from_pointee(Facts::unknown())),

@@ -115,6 +115,17 @@ impl HistorySource {
         })
     }
 
+    /// Leaves out the changes up to the revision `erased`.
+    fn after_erasure(mut self, erased: u64) -> Self {
+        if self.start.revision <= erased {
+            self.start = HistoryStart {
+                revision: erased + 1,
+                wall_ms: None,
+            };
+        }
+        self
+    }
+
     /// Returns the first revision that this member has of those that matter.
     fn first_of(&self, need: HistoryNeed) -> u64 {
         self.start.revision.max(need.first)
@@ -223,7 +234,10 @@ impl Node {
 
         // Where two states differ, either may be the wrong one, even if no majority has decided.
         members.retain(|id| !self.state_differs_from(*id));
-        let source = |id| Some((id, self.0.reads.members.source(id)?));
+
+        // A status may be older than an erasure.
+        let erased = self.erased_revision();
+        let source = |id| Some((id, self.0.reads.members.source(id)?.after_erasure(erased)));
         members.into_iter().filter_map(source).collect()
     }
 
@@ -317,8 +331,10 @@ impl Node {
         applied: u64,
         question: HistoryQuestion,
     ) -> Result<Option<(u64, Bytes)>, ServiceError> {
+        // A member that has not applied an erasure would answer with erased changes.
+        let published = self.0.consensus.published();
         let request = PeerRequest::History {
-            applied,
+            applied: applied.max(published.read(|view| view.state.erased_index())),
             question: Box::new(question),
         };
         let reply = tokio::select! {
@@ -388,6 +404,14 @@ mod tests {
         let sources = [source(51, 1), source(1, 200), source(100, 1)];
         assert_eq!(asked(&sources, HistoryNeed::before(100)), [1, 0]);
         assert!(asked(&sources, HistoryNeed::before(1)).is_empty());
+    }
+
+    #[test]
+    fn no_member_is_asked_for_erased_changes() {
+        let sources = [source(1, 1).after_erasure(50)];
+        assert!(asked(&sources, HistoryNeed::between(49, 900)).is_empty());
+        assert!(asked(&sources, HistoryNeed::before(51)).is_empty());
+        assert_eq!(asked(&sources, HistoryNeed::between(50, 900)), [0]);
     }
 
     #[test]

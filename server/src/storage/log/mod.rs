@@ -5,6 +5,7 @@
 //! for the disk, and no read waits for a write.
 
 mod deletion;
+mod erasure;
 mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(super) mod fuzzing;
@@ -49,6 +50,7 @@ use writer::{FileLimits, LogWriter};
 pub struct Wal(Arc<WalInner>);
 
 struct WalInner {
+    folder: LogFolder,
     queue: Arc<LogQueue>,
     index: Arc<Mutex<EntryIndex>>,
     monitor: SyncMonitor,
@@ -93,6 +95,7 @@ impl Wal {
         let (queue, (running, has_threads)) = (Arc::<LogQueue>::default(), watch::channel(()));
         queue.state.lock().summary = writer.summary;
         let wal = Self(Arc::new(WalInner {
+            folder: folder.clone(),
             queue: queue.clone(),
             index: writer.index.clone(),
             monitor: writer.monitor.clone(),

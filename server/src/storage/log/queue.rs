@@ -35,6 +35,8 @@ struct QueuedGroup {
     records: Vec<LogRecord>,
     amount: TailAmount,
     waiters: Vec<SyncWaiter>,
+    /// A new file begins after these records.
+    ends_file: bool,
 }
 
 #[derive(Default)]
@@ -122,6 +124,19 @@ impl LogQueue {
         Ok(())
     }
 
+    /// Asks for a new file after the queued records. `waiter` learns when the attempt is over.
+    pub(super) fn end_file(&self, waiter: SyncWaiter) -> io::Result<()> {
+        let mut state = self.state.lock();
+        if state.is_closed {
+            return Err(stopped());
+        }
+        state.open.ends_file = true;
+        state.open.waiters.push(waiter);
+        drop(state);
+        self.has_work.notify_one();
+        Ok(())
+    }
+
     /// Refuses further records, and lets the thread end after the queued ones.
     pub(super) fn close(&self) {
         self.state.lock().is_closed = true;
@@ -168,6 +183,9 @@ impl LogQueue {
                 LogJob::Write(group) => {
                     *waiters = group.waiters;
                     write(writer, &group.records, metrics)?;
+                    if group.ends_file {
+                        writer.end_file()?;
+                    }
                     waiters.drain(..).for_each(|waiter| waiter(Ok(())));
                     self.state.lock().tail.written(group.amount);
                     writer.allocate()?;

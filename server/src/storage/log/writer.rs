@@ -21,7 +21,7 @@ use crate::storage::SyncMonitor;
 /// Space that a group leaves for the next mark, and for the zeros that show an allocated file.
 const SPARE_BYTES: u64 = MARK_BYTES + SECTOR_BYTES as u64;
 /// Room in the buffer before a group's records, for a state record and a mark.
-const HEADER_BYTES: usize = 256;
+pub(super) const HEADER_BYTES: usize = 256;
 /// The buffer keeps this capacity while the log is idle.
 const IDLE_BUFFER_BYTES: usize = 64 << 10;
 
@@ -161,6 +161,15 @@ impl LogWriter {
             file.write(&self.buffer[from..], offset)?;
             file.sync()
         })
+    }
+
+    /// Begins a new file, unless the disk may have no room for it.
+    pub(super) fn end_file(&mut self) -> io::Result<()> {
+        if self.has_successor || !self.folder.is_nearly_full() {
+            self.buffer.resize(HEADER_BYTES, 0);
+            self.start_file()?;
+        }
+        Ok(())
     }
 
     /// Closes the last file, and writes the buffered records to its successor.

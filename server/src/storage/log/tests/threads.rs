@@ -171,3 +171,25 @@ async fn a_snapshot_replaces_a_shorter_log_that_ends_in_a_higher_term() {
         assert_eq!(model.entries, next);
     }
 }
+
+#[tokio::test]
+async fn an_erasure_ends_with_the_last_file_that_has_an_earlier_entry() {
+    let folder = scratch();
+    let wal = log_with(&folder, 10, 100).await;
+    let first_file = folder.path().join(name_of(0));
+    assert_eq!(wal.separate_erased(5).await.unwrap(), Some(5));
+    wal.save_committed(id(1, 5)).unwrap();
+    wal.separate_erased(5).await.unwrap();
+    wal.append(entries(1, 10..12, 100), IOFlushed::noop())
+        .unwrap();
+    wal.close().await;
+
+    // The entries up to 9 share their file with the erased ones, also after a start.
+    let wal = Wal::open(folder.path(), Metrics::default()).unwrap();
+    assert_eq!(wal.separate_erased(5).await.unwrap(), Some(9));
+    wal.purge(id(1, 9)).unwrap();
+    wait_until(|| !first_file.exists()).await;
+    assert_eq!(wal.separate_erased(5).await.unwrap(), None);
+    let kept = wal.read(0, 99, usize::MAX).await.unwrap();
+    assert_eq!(kept, entries(1, 10..12, 100));
+}
