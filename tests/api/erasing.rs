@@ -20,6 +20,8 @@ async fn no_read_has_an_erased_value_and_open_streams_go_on() {
     let mut stream = EventStream::expect_open(&node.http_address(), &puts).await;
     stream.expect("hello", SOON).await;
 
+    let of_one_key = node.post("/api/history/erase", r#"{"key":"b"}"#).await;
+    assert_problem(&of_one_key, 400, "invalid_argument");
     let erase = Request::post("/api/history/erase", "").header("Idempotency-Key", "erase");
     let erased = node.send(&erase).await.expect_status(200).json();
     assert_eq!(node.status().await["erasure"]["floor"], erased["floor"]);

@@ -7,7 +7,7 @@ use conclave_shared::ErrorCode;
 use http::StatusCode;
 use tonic::{Code, Status};
 
-use crate::gateway::GatewayError;
+use crate::gateway::{GatewayError, quota_refusal};
 use crate::node::ServiceError;
 use crate::state::{InvalidBatch, LeaseRefusal, Rejection};
 
@@ -219,6 +219,10 @@ pub(super) fn rejected(rejection: Rejection) -> Status {
         Rejection::KeyNotFound => invalid("key not found"),
         Rejection::Lease(refusal) => lease_refused(refusal),
         Rejection::BatchTooLarge(limit) => own(Code::InvalidArgument, limit),
+        // With etcd's text for a full database, clients would look for an alarm and compact.
+        Rejection::QuotaExceeded { quota } => {
+            own(Code::ResourceExhausted, quota_refusal(quota.as_ref()))
+        }
         Rejection::Compacted => known(
             Code::OutOfRange,
             "mvcc: required revision has been compacted",

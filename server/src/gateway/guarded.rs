@@ -12,6 +12,7 @@ use crate::multi::{Multi, MultiWrite};
 use crate::node::{Node, ReadOptions, ServiceError};
 use crate::runtime::clock;
 use crate::security::VerifiedToken;
+use crate::state::RequestId;
 
 impl Gateway {
     /// Returns a clone that carries the caller of one request to a secured node.
@@ -29,6 +30,23 @@ impl Gateway {
 
     pub(crate) fn token(&self) -> Option<&VerifiedToken> {
         self.caller()?.token.as_deref()
+    }
+
+    /// Returns the name that the caller's request ids and leases belong to.
+    pub(super) fn token_name(&self) -> Option<&str> {
+        Some(&self.token()?.claims.name)
+    }
+
+    /// Returns a request id of the caller, or of `owner`. Another token's id needs `admin`.
+    pub(super) fn owned_id(
+        &self,
+        id: RequestId,
+        owner: Option<&str>,
+    ) -> Result<RequestId, GatewayError> {
+        if owner.is_some() && owner != self.token_name() {
+            self.authorize(Need::Admin)?;
+        }
+        Ok(id.of_caller(owner.or(self.token_name())))
     }
 
     /// Sets the label for this clone's writes that have neither a token nor a label of their own.

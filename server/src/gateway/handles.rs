@@ -24,8 +24,8 @@ use crate::node::{
     Answer, JoinOutcome, JoinRequest, Node, ReadOptions, ServiceError, StateView, WriteRequest,
 };
 use crate::state::{
-    Batch, BatchOutcome, Change, ChangeSet, Key, LockName, Op, Record, Rejection, RequestId,
-    SettledRequest, Span, State,
+    Batch, BatchOutcome, Change, ChangeSet, Key, LockLimit, LockName, Op, Record, Rejection, Span,
+    State,
 };
 
 type ReadResult<T> = Result<Answer<T>, ServiceError>;
@@ -56,13 +56,6 @@ impl StatusView {
 
     pub(crate) async fn etcd_members(&self) -> Vec<(MemberAddress, Option<String>)> {
         self.0.etcd_members().await
-    }
-
-    pub(crate) async fn request_outcome(
-        &self,
-        id: &RequestId,
-    ) -> ReadResult<Option<SettledRequest>> {
-        self.0.request_outcome(id).await
     }
 }
 
@@ -95,6 +88,10 @@ impl DataReader {
 
     pub(crate) fn oldest_revision(&self) -> u64 {
         self.0.oldest_revision(self.1)
+    }
+
+    pub(crate) fn erased_revision(&self) -> u64 {
+        self.0.erased_revision()
     }
 
     pub(crate) async fn get(
@@ -252,12 +249,16 @@ pub(crate) struct LockAccess {
 }
 
 impl LockAccess {
-    pub(crate) async fn hold(self, owner: Arc<str>) -> Result<Hold, HoldError> {
-        self.node.hold(self.lock, owner).await
+    pub(crate) async fn hold(self, owner: Arc<str>, limit: LockLimit) -> Result<Hold, HoldError> {
+        self.node.hold(self.lock, owner, limit).await
     }
 
-    pub(crate) async fn hold_once_led(self, owner: Arc<str>) -> Result<Hold, HoldError> {
-        self.node.hold_once_led(self.lock, owner).await
+    pub(crate) async fn hold_once_led(
+        self,
+        owner: Arc<str>,
+        limit: LockLimit,
+    ) -> Result<Hold, HoldError> {
+        self.node.hold_once_led(self.lock, owner, limit).await
     }
 }
 

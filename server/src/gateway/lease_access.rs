@@ -114,7 +114,8 @@ impl Gateway {
         let acts = self.acts_as_owner(node, id, OwnerlessUse::AllKeys).await?;
         let is_without_user = match (acts, &request.request_id) {
             (None, Some(request_id)) => {
-                let first = node.request_outcome(request_id).await?.value;
+                let request_id = request_id.clone().of_caller(self.token_name());
+                let first = node.request_outcome(&request_id).await?.value;
                 first.is_some_and(|it| it.is_for(&revocation(None), request.guard.as_ref()))
             }
             _ => acts == Some(true),

@@ -11,6 +11,7 @@ mod handles;
 mod lease_access;
 mod need;
 mod operations;
+mod quotas;
 mod readiness;
 mod suspension;
 mod tokens_in_use;
@@ -34,6 +35,7 @@ pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
 pub(crate) use handles::DataReader;
 pub(crate) use need::{Need, ReadNeed};
+pub(crate) use quotas::{quota_info, quota_refusal};
 pub(crate) use readiness::HealthCheck;
 
 const START_POLL_INTERVAL: Duration = Duration::from_millis(10);

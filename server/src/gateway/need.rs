@@ -204,6 +204,9 @@ impl<'a> PermissionCheck<'a> {
             Effect::BreakLock(lock) => {
                 self.audited(format!("break the lock {lock:?}"), Permission::Lock(lock))
             }
+            Effect::SetQuota => self.audited("change a quota".to_owned(), Permission::Admin),
+            Effect::EraseHistory => self.audited("erase the history".to_owned(), Permission::Admin),
+            Effect::NeedFormat(_) => Ok(()),
             Effect::RenewForClients | Effect::ChangeCluster | Effect::Delete(Deletion::Expired) => {
                 self.need(Need::Admin)
             }

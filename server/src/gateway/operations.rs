@@ -10,7 +10,7 @@ use conclave_shared::api::cluster::MemberPlan;
 use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
 use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
-use crate::node::locks::{ClaimRequest, NamedOwner};
+use crate::node::locks::ClaimRequest;
 use crate::node::read::backup::Backup;
 use crate::node::read::member_history::HistoryScope;
 use crate::node::watch::{Watch, WatchRequest};
@@ -18,9 +18,7 @@ use crate::node::{
     Answer, ChangeRequest, JoinOutcome, ReadOptions, RevisionList, Routing, ServiceError,
     WriteRequest,
 };
-use crate::state::{
-    LeaseAccess, LeaseId, LockName, Op, Outcome, Rejection, RequestId, SettledRequest,
-};
+use crate::state::{LeaseAccess, LeaseId, LockName, Op, Outcome, RequestId, SettledRequest};
 
 /// Pause between attempts to reach a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -83,8 +81,8 @@ impl Gateway {
         Ok(node.try_out(request).await?)
     }
 
-    /// Checks a write's permissions, adds the token name to its client label and its lease, and
-    /// applies it.
+    /// Checks a write's permissions, adds the token name to its request id, its client label and its
+    /// lease, and applies it.
     #[warn(clippy::wildcard_enum_match_arm)]
     pub(crate) async fn write(
         &self,
@@ -92,12 +90,11 @@ impl Gateway {
         revisions: Option<RevisionList>,
     ) -> Result<Answer<Outcome>, GatewayError> {
         let node = self.node_for_write(Need::Request(&request)).await?;
+        request.caller = self.token_name().map(Arc::from);
         request.client = self.client_label(request.client);
         let mut is_split = false;
         match &mut request.op {
-            Op::GrantLease { owner, .. } => {
-                *owner = self.token().map(|it| it.claims.name.as_str().into())
-            }
+            Op::GrantLease { owner, .. } => owner.clone_from(&request.caller),
             &mut Op::RevokeLease(LeaseAccess { id, .. }) => {
                 request.op = Box::pin(self.lease_revocation(&node, id, &request)).await?;
             }
@@ -116,7 +113,12 @@ impl Gateway {
             | Op::Tick
             | Op::RaiseFormat { .. }
             | Op::RenewLeases { .. }
-            | Op::Compact { .. } => {}
+            | Op::Compact { .. }
+            | Op::AcquireShared { .. }
+            | Op::AsOwner(_)
+            | Op::Increment { .. }
+            | Op::SetQuota { .. }
+            | Op::EraseHistory => {}
         }
         let mut answer = node.write_if(request, revisions).await?;
         if is_split {
@@ -143,36 +145,40 @@ impl Gateway {
         Ok(self.renew_for_caller(&node, id).await?)
     }
 
-    /// Returns the outcome of a request, or withdraws the request if it has none.
+    /// Returns the outcome of a request of the caller, or of `owner`.
+    pub(crate) async fn request_outcome(
+        &self,
+        id: &RequestId,
+        owner: Option<&str>,
+    ) -> Result<Answer<Option<SettledRequest>>, GatewayError> {
+        let node = self.node(Need::Status)?;
+        Ok(node
+            .request_outcome(&self.owned_id(id.clone(), owner)?)
+            .await?)
+    }
+
+    /// As [`Self::request_outcome`], but withdraws a request that has no outcome.
     pub(crate) async fn settle(
         &self,
         id: RequestId,
+        owner: Option<&str>,
         routing: Routing,
     ) -> Result<Answer<SettledRequest>, GatewayError> {
         let node = self.node_for_write(Need::AnyWrite).await?;
-        Ok(node.settle(id, routing).await?)
-    }
-
-    /// Returns the refusal of a request that names another owner than its session has.
-    pub(crate) async fn check_owner(
-        &self,
-        named: &NamedOwner,
-        routing: Routing,
-    ) -> Result<Option<Answer<Rejection>>, GatewayError> {
-        let node = self.node_for_write(Need::Lock(&named.lock)).await?;
-        Ok(node.check_owner(named, routing).await?)
+        Ok(node.settle(self.owned_id(id, owner)?, routing).await?)
     }
 
     /// Requests a lock. `frame` has the request's id, client label and guard.
     pub(crate) async fn acquire(
         &self,
         claim: ClaimRequest,
-        frame: WriteRequest,
+        mut frame: WriteRequest,
     ) -> Result<Answer<Outcome>, GatewayError> {
         if let Some(guard) = &frame.guard {
             self.authorize(Need::Lock(&guard.lock))?;
         }
         let node = self.node_for_write(Need::Lock(&claim.lock)).await?;
+        frame.caller = self.token_name().map(Arc::from);
         let answer = node.acquire(claim, frame).await?;
         // The node may have been suspended during the wait. The claim then ends with its TTL.
         suspension::check(&node, Need::AnyData)?;

@@ -17,7 +17,7 @@ use crate::gateway::GatewayError;
 use crate::metrics::ACCESS_REFUSALS;
 use crate::node::{AnswerMeta, ServiceError};
 use crate::serving::RequestRefusal;
-use crate::state::RequestId;
+use crate::state::{Quota, RequestId};
 
 /// Default retry delay.
 const RETRY_AFTER_MS: u64 = 1_000;
@@ -45,6 +45,7 @@ struct ErrorFields {
     oldest_wall_time_ms: Option<u64>,
     keys: Option<Vec<String>>,
     condition: Option<u64>,
+    prefix: Option<String>,
     applied: Option<Applied>,
     allow: Option<HeaderValue>,
     meta: Option<AnswerMeta>,
@@ -100,6 +101,15 @@ impl Failure {
     /// Adds the index of the transaction's condition that does not hold.
     pub(crate) fn with_condition(mut self, index: u64) -> Self {
         self.more().condition = Some(index);
+        self
+    }
+
+    /// Adds the prefix and the limit of the quota that has refused a write.
+    pub(crate) fn with_quota(mut self, quota: Option<Quota>) -> Self {
+        if let Some(quota) = quota {
+            self.more().prefix = Some(quota.prefix.to_string());
+            self.more().limit = Some(quota.limit_bytes);
+        }
         self
     }
 
@@ -283,6 +293,7 @@ impl IntoResponse for Failure {
             oldest_wall_time_ms: more.oldest_wall_time_ms,
             keys: more.keys,
             condition: more.condition,
+            prefix: more.prefix,
             applied: more.applied.unwrap_or(self.code.applied()),
             ..Problem::new(
                 self.code,

@@ -18,6 +18,7 @@ use serde::Serialize;
 use super::error::Failure;
 use super::headers;
 use super::request::conditions;
+use crate::gateway::quota_refusal;
 use crate::node::{Answer, AnswerMeta, ServiceError};
 use crate::state::{HolderInfo, Key, Outcome, Record, Rejection, SessionId, Stamps};
 
@@ -61,6 +62,8 @@ pub(crate) fn envelope_ref<'a>(
         ttl_ms: record.ttl_ms(now_ms),
         lease: record.lease().map(|id| id.to_string()),
         origin: record.origin().into(),
+        modified_by: record.modified_by().map(Cow::from),
+        modified_ms: record.modified_ms(),
     }
 }
 
@@ -80,6 +83,8 @@ pub(crate) fn envelope(key: &Key, record: &Record, now_ms: u64) -> Envelope {
         ttl_ms: shown.ttl_ms,
         lease: shown.lease,
         origin: record.origin().to_string(),
+        modified_by: shown.modified_by.map(Cow::into_owned),
+        modified_ms: shown.modified_ms,
     }
 }
 
@@ -235,63 +240,61 @@ pub(crate) fn unexpected(outcome: &Outcome) -> Failure {
         Outcome::LeasesRenewed { .. } => "leases renewed",
         Outcome::LeaseRevoked { .. } => "lease revoked",
         Outcome::Batch(_) => "batch",
+        Outcome::Incremented { .. } => "incremented",
+        Outcome::QuotaChanged => "quota changed",
+        Outcome::HistoryErased { .. } => "history erased",
     };
     Failure::internal(&format_args!(
         "outcome `{kind}` does not match the request's operation"
     ))
 }
 
+#[expect(clippy::too_many_lines, reason = "one arm for each variant")]
 pub(crate) fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) -> Failure {
-    match rejection {
-        Rejection::KeyNotFound => key_not_found(subject, meta),
+    let failure = match rejection {
+        Rejection::KeyNotFound => return key_not_found(subject, meta),
         Rejection::PreconditionFailed { current } => {
-            precondition_failed(subject, current.as_ref(), meta)
+            return precondition_failed(subject, current.as_ref(), meta);
         }
         Rejection::TooManyKeys { keys } => {
             let most = limits::RECURSIVE_DELETE_KEYS;
             let detail = format!("{keys} keys start with `{subject}`, above the limit of {most}");
-            Failure::too_large(detail, most)
-                .with_count(keys)
-                .with_meta(meta)
+            Failure::too_large(detail, most).with_count(keys)
         }
         Rejection::ResultsTooLong { bytes } => {
             let most = limits::TXN_RESULT_BYTES;
             let detail = format!(
                 "the transaction would return {bytes} bytes of values, above the limit of {most}"
             );
-            Failure::too_large(detail, most).with_meta(meta)
+            Failure::too_large(detail, most)
         }
         Rejection::KeyReused => {
             let detail = "this request id was used before, for a different request";
-            Failure::new(ErrorCode::IdempotencyKeyReused, detail).with_meta(meta)
+            Failure::new(ErrorCode::IdempotencyKeyReused, detail)
         }
         Rejection::Withdrawn => {
             let detail = "this request id was withdrawn; no request with this id will be applied";
-            Failure::new(ErrorCode::RequestWithdrawn, detail).with_meta(meta)
+            Failure::new(ErrorCode::RequestWithdrawn, detail)
         }
         Rejection::ConditionFailed { at } => {
             let detail = format!("condition {} of the transaction does not hold", at + 1);
-            Failure::new(ErrorCode::ConditionFailed, detail)
-                .with_condition(at)
-                .with_meta(meta)
+            Failure::new(ErrorCode::ConditionFailed, detail).with_condition(at)
         }
         Rejection::TokenSuperseded { token } => {
             let detail = format!("the lock has been granted again; the current token is {token}");
-            Failure::new(ErrorCode::TokenSuperseded, detail)
-                .with_token(Some(token))
-                .with_meta(meta)
+            Failure::new(ErrorCode::TokenSuperseded, detail).with_token(Some(token))
         }
         Rejection::LockNotHeld => {
             let detail = "the lock named in `Conclave-Lock` is not held with that token";
-            Failure::new(ErrorCode::LockNotHeld, detail).with_meta(meta)
+            Failure::new(ErrorCode::LockNotHeld, detail)
         }
         Rejection::LockHeld { holder, position } => {
-            lock_held(&subject.shown(), holder.as_ref(), (None, position), meta)
+            return lock_held(&subject.shown(), holder.as_ref(), (None, position), meta);
         }
         Rejection::LockQueueFull => {
             let most = limits::LOCK_WAITERS;
             let detail = format!("{most} clients are already waiting for the lock `{subject}`");
-            Failure::new(ErrorCode::Overloaded, detail).with_meta(meta)
+            Failure::new(ErrorCode::Overloaded, detail)
         }
         Rejection::LockLost { token } => {
             let detail = match token {
@@ -300,19 +303,48 @@ pub(crate) fn rejected(subject: &Key, rejection: Rejection, meta: AnswerMeta) ->
                 ),
                 None => format!("this session on the lock `{subject}` has ended; the lock is free"),
             };
-            Failure::new(ErrorCode::LockLost, detail)
-                .with_token(token)
-                .with_meta(meta)
+            Failure::new(ErrorCode::LockLost, detail).with_token(token)
         }
-        Rejection::Lease(refusal) => Failure::from(ServiceError::from(refusal)).with_meta(meta),
-        // `node::write` converts the first into `NotCaughtUp`. Only the etcd API gets the others.
+        Rejection::SeveralHolders { holders } => {
+            let detail = format!(
+                "the lock `{subject}` has {holders} holders; name the one to break by its token"
+            );
+            Failure::new(ErrorCode::SeveralHolders, detail).with_count(holders)
+        }
+        Rejection::Lease(refusal) => Failure::from(ServiceError::from(refusal)),
+        Rejection::NotANumber => {
+            let detail = format!("the value of `{subject}` is not a decimal 64-bit number");
+            Failure::new(ErrorCode::NotANumber, detail)
+        }
+        Rejection::Overflow => {
+            let detail =
+                format!("the new value of `{subject}` would not fit a signed 64-bit number");
+            Failure::new(ErrorCode::CounterOverflow, detail)
+        }
+        Rejection::QuotaExceeded { quota } => {
+            Failure::new(ErrorCode::QuotaExceeded, quota_refusal(quota.as_ref())).with_quota(quota)
+        }
+        Rejection::QuotaNotFound => {
+            let detail = format!("the prefix `{subject}` has no quota");
+            Failure::new(ErrorCode::QuotaNotFound, detail)
+        }
+        Rejection::TooManyQuotas => {
+            let most = limits::QUOTAS;
+            Failure::too_large(
+                format!("the cluster has reached its limit of {most} quotas"),
+                most,
+            )
+        }
+        // `node::write` converts the first and prevents the second. Only the etcd API gets the others.
         Rejection::Forgotten { .. }
+        | Rejection::FormatTooOld
         | Rejection::BatchTooLarge(_)
         | Rejection::Compacted
         | Rejection::FutureRevision => {
-            Failure::internal(&format_args!("unhandled rejection: {rejection:?}"))
+            return Failure::internal(&format_args!("unhandled rejection: {rejection:?}"));
         }
-    }
+    };
+    failure.with_meta(meta)
 }
 
 /// Returns the error for a held lock, with the caller's queue position.
@@ -342,14 +374,15 @@ pub(crate) fn lock_held(
         .with_meta(meta)
 }
 
-/// Returns the wire representation of a lock's holder.
-pub(crate) fn held_by(holder: &HolderInfo) -> LockHolder {
+fn held_by(holder: &HolderInfo) -> LockHolder {
     LockHolder {
         owner: holder.owner.to_string(),
         session: holder.session.to_string(),
         node: holder.node.to_string(),
         token: holder.token,
         ttl_ms: holder.ttl_ms,
+        limit: None,
+        held_ms: None,
     }
 }
 
@@ -420,14 +453,13 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn record(value: &[u8], content_type: &str) -> Record {
-        Record {
-            value: value.into(),
-            labels: crate::state::Labels::shared(content_type, "node1"),
+        let labels = crate::state::Labels::with_author(content_type, "node1", Some("ada"));
+        let stamps = Stamps {
             create_revision: 5,
             mod_revision: 7,
             version: 2,
-            expiry: crate::state::Expiry::Never,
-        }
+        };
+        Record::new(value.into(), labels, stamps, crate::state::Expiry::Never).written_at(9)
     }
 
     #[test]

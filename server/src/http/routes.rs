@@ -6,12 +6,12 @@
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Backup, History, Key, Lease, Listing, Lock, Members, Multi, Read, Snapshot, Stream,
-    Transaction, Write,
+    Backup, Counter, History, Key, Lease, Listing, Lock, Members, Multi, Quota, Read, Snapshot,
+    Stream, Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, folders, keys, lease, listing, lock, metrics, multi, requests,
-    timeline, txn,
+    cluster, compat, events, folders, history, keys, lease, listing, lock, metrics, multi, quotas,
+    requests, timeline, txn,
 };
 use serde_json::Value;
 
@@ -31,7 +31,9 @@ const ANY: Media = Media::Other("*/*");
 pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
     let groups = [
         key_routes(),
+        request_routes(),
         folder_routes(),
+        quota_routes(),
         lease_routes(),
         lock_routes(),
         multi_master_routes(),
@@ -72,8 +74,12 @@ fn key_routes() -> Vec<RouteRow> {
         writing_a_key(post("/api/keys/{*key}", api::keys::put).about(
             Keys,
             Needs::Write,
-            "Write a key, as PUT does",
-        )),
+            "Write a key, as PUT does; with ?add=N, add to a counter",
+        ))
+        .takes(&[p::ADD])
+        .returns(200, json::<keys::CounterResult>())
+        .returns(201, json::<keys::CounterResult>())
+        .errors(&[Counter]),
         delete("/api/keys/{*key}", api::keys::delete)
             .about(Keys, Needs::Write, "Delete a key or a prefix")
             .or_by_query()
@@ -102,10 +108,25 @@ fn key_routes() -> Vec<RouteRow> {
         get("/api/history", api::changes::changes)
             .about(Events, Needs::Varying, "List earlier changes, newest first")
             .takes(&[p::READ, p::HISTORY, p::LIMIT])
-            .returns(200, json::<conclave_shared::api::history::ChangePage>())
+            .returns(200, json::<history::ChangePage>())
             .errors(&[Read]),
+        post("/api/history/erase", api::erase::erase)
+            .about(
+                Events,
+                Needs::Admin,
+                "Erase the history of all keys and locks",
+            )
+            .takes(&[p::WRITE])
+            .returns(200, json::<history::HistoryErased>())
+            .errors(&[Write]),
+    ]
+}
+
+fn request_routes() -> Vec<RouteRow> {
+    vec![
         get("/api/requests/{id}", api::requests::look_up)
             .about(Requests, Needs::Status, "Look up the outcome of a write")
+            .takes(&[p::REQUEST_OWNER])
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Read]),
         delete("/api/requests/{id}", api::requests::settle)
@@ -114,7 +135,7 @@ fn key_routes() -> Vec<RouteRow> {
                 Needs::Write,
                 "Withdraw a write unless it was applied",
             )
-            .takes(&[p::ROUTING])
+            .takes(&[p::ROUTING, p::REQUEST_OWNER])
             .returns(200, json::<requests::RequestOutcome>())
             .errors(&[Write]),
     ]
@@ -138,6 +159,29 @@ fn folder_routes() -> Vec<RouteRow> {
             .takes(&[p::READ, p::PREFIX, p::LIMIT])
             .returns(200, json::<folders::Usage>())
             .errors(&[Read]),
+    ]
+}
+
+fn quota_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/quotas", api::quotas::list)
+            .about(Keys, Needs::Read, "List the quotas that concern a prefix")
+            .takes(&[p::READ, p::PREFIX])
+            .returns(200, json::<quotas::QuotaList>())
+            .errors(&[Read]),
+        put("/api/quotas/{*prefix}", api::quotas::set)
+            .about(Keys, Needs::Admin, "Set the quota of a prefix")
+            .or_by_query()
+            .takes(&[p::WRITE])
+            .body(json::<quotas::SetQuota>())
+            .returns(200, json::<quotas::QuotaChanged>())
+            .errors(&[Write, Quota]),
+        delete("/api/quotas/{*prefix}", api::quotas::remove)
+            .about(Keys, Needs::Admin, "Remove the quota of a prefix")
+            .or_by_query()
+            .takes(&[p::WRITE])
+            .returns(200, json::<quotas::QuotaChanged>())
+            .errors(&[Write, Quota]),
     ]
 }
 
@@ -178,7 +222,7 @@ fn lock_routes() -> Vec<RouteRow> {
             Needs::Varying,
             "List held locks",
         ))
-        .takes(&[p::LOCK_NAME, p::PREFIX, p::START, p::LIMIT])
+        .takes(&[p::LOCK_NAME, p::PREFIX, p::START])
         .returns(200, json::<lock::LockList>()),
         reading_a_lock(get("/api/locks/{name}", api::locks::read).about(
             Locks,

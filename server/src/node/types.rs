@@ -54,6 +54,8 @@ pub struct WriteRequest {
     pub op: Op,
     /// The client-supplied id (`Idempotency-Key`). If absent, the node generates an id.
     pub request_id: Option<RequestId>,
+    /// The name of the token that the request id belongs to. The gateway sets it.
+    pub caller: Option<Arc<str>>,
     /// The client's label (`Conclave-Client`), at most 64 bytes.
     pub client: Option<Arc<str>>,
     /// The lock that must be held for the write to be applied (`Conclave-Lock`).
@@ -81,6 +83,7 @@ impl WriteRequest {
         Self {
             op,
             request_id: None,
+            caller: None,
             client: None,
             guard: None,
             routing: Routing::Forward,

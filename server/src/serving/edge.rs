@@ -120,6 +120,7 @@ impl Edge {
         let serving = ServingFigures {
             is_ready: checks.iter().all(|check| check.failure.is_none()),
             token_seconds_left: self.token_seconds_left(),
+            quotas: self.quotas(),
         };
         self.metrics().exposition(self.status().ok(), serving)
     }

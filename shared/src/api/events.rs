@@ -38,7 +38,7 @@ pub struct KeyChange<S = String> {
     pub temporary: bool,
 }
 
-/// `lock`: a lock's holder or queue changed.
+/// `lock`: a lock's holders or queue changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockChange {
@@ -171,7 +171,7 @@ pub struct SnapshotKey<S = String> {
     pub record: Envelope<S>,
 }
 
-/// `lock` after a `reset`: one lock of the current state.
+/// `lock` after a `reset`: one holder of a lock in the current state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct SnapshotLock {

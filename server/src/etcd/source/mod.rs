@@ -23,7 +23,9 @@ use super::messages::keys::{KeyValue, RangeRequest, RangeResponse};
 use super::messages::leases::{LeaseLeasesResponse, LeaseRequest, LeaseResponse};
 use super::steps::CONTENT_TYPE;
 use crate::runtime::clock;
-use crate::state::{Expiry, HIGHEST_FORMAT, Key, Labels, Lease, LeaseId, LeaseKind, Record, State};
+use crate::state::{
+    CLUSTER_FORMAT, Expiry, Key, Labels, Lease, LeaseId, LeaseKind, Record, Stamps, State,
+};
 use members::SourceMembers;
 
 pub(crate) use channel::EtcdEndpoint;
@@ -129,7 +131,7 @@ impl EtcdCopy {
             return Err(EtcdReadError::Unfit(text));
         }
         let mut state = State::restore(revision, 0, clock::wall_ms());
-        state.restore_format(HIGHEST_FORMAT, revision);
+        state.restore_format(CLUSTER_FORMAT, revision);
         Ok(Self {
             state,
             lease_ids: BTreeSet::new(),
@@ -268,13 +270,12 @@ fn record(pair: &KeyValue) -> Result<(Key, Arc<Record>), EtcdReadError> {
         }
         id => Expiry::Lease(LeaseId(id.cast_unsigned())),
     };
-    let record = Record {
-        value: pair.value[..].into(),
-        labels: Labels::shared(CONTENT_TYPE, ORIGIN),
+    let stamps = Stamps {
         create_revision: pair.create_revision,
         mod_revision: pair.mod_revision,
         version: pair.version,
-        expiry,
     };
+    let labels = Labels::shared(CONTENT_TYPE, ORIGIN);
+    let record = Record::new(pair.value[..].into(), labels, stamps, expiry);
     Ok((key, Arc::new(record)))
 }

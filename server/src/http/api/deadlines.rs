@@ -40,7 +40,7 @@ impl DeadlineClock {
 
     /// Returns the lifetime with which a put ends when `record` does; `None` if its TTL has ended.
     pub(super) fn lifetime(self, record: &Record) -> Option<Lifetime> {
-        match record.expiry {
+        match record.expiry() {
             Expiry::Never => Some(Lifetime::Forever),
             Expiry::Lease(id) => Some(Lifetime::Lease(id)),
             Expiry::At(deadline_ms) => {
@@ -51,5 +51,5 @@ impl DeadlineClock {
 }
 
 pub(super) const fn has_ttl(record: &Record) -> bool {
-    matches!(record.expiry, Expiry::At(_))
+    matches!(record.expiry(), Expiry::At(_))
 }

@@ -21,7 +21,7 @@ use crate::node::watch::heartbeat::HEARTBEAT;
 use crate::node::watch::{StatePart, WatchEvent, WatchRequest};
 use crate::serving::Edge;
 use crate::state::{
-    Change, ChangeSet, ClaimChange, Expiry, Key, Lock, LockChangeKind, LockName, Record,
+    Change, ChangeSet, ClaimChange, Expiry, Holder, Key, Lock, LockChangeKind, LockName, Record,
 };
 
 /// Maximum number of prefixes per stream.
@@ -249,11 +249,13 @@ fn write_state(out: &mut BytesMut, part: &StatePart, show: ListDetail) {
         sse::event(out, ChangeKind::Put.as_str(), None, &data);
     }
     for (name, lock) in &part.locks {
-        let data = events::SnapshotLock {
-            event: held_lock(name, lock),
-            snapshot: true,
-        };
-        sse::event(out, ChangeKind::Lock.as_str(), None, &data);
+        for holder in &lock.holders {
+            let data = events::SnapshotLock {
+                event: held_lock(name, lock, holder),
+                snapshot: true,
+            };
+            sse::event(out, ChangeKind::Lock.as_str(), None, &data);
+        }
     }
 }
 
@@ -276,7 +278,7 @@ pub(super) fn key_event<'a, S: From<&'a str> + From<Cow<'a, str>>>(
         temporary: record
             .into_iter()
             .chain(previous)
-            .all(|it| it.expiry != Expiry::Never),
+            .all(|it| it.expiry() != Expiry::Never),
     }
 }
 
@@ -316,16 +318,16 @@ pub(super) fn lock_event(change: &ClaimChange, set: &ChangeSet) -> events::LockC
     }
 }
 
-fn held_lock(name: &LockName, lock: &Lock) -> events::LockChange {
+fn held_lock(name: &LockName, lock: &Lock, holder: &Holder) -> events::LockChange {
     events::LockChange {
         lock: name.to_string(),
         change: "granted".to_owned(),
-        session: lock.holder.session.to_string(),
-        owner: lock.holder.owner.to_string(),
-        node: lock.holder.node.to_string(),
-        token: Some(lock.token),
+        session: holder.claim.session.to_string(),
+        owner: holder.claim.owner.to_string(),
+        node: holder.claim.node.to_string(),
+        token: Some(holder.token),
         waiters: lock.waiters.len() as u64,
-        revision: lock.token,
+        revision: holder.revision,
         wall_time_ms: None,
         client: None,
     }

@@ -11,7 +11,7 @@ use futures::stream;
 use http::request::Parts;
 use tokio::sync::{mpsc, oneshot};
 
-use super::locks::checked_owner;
+use super::locks::{checked_limit, checked_owner};
 use crate::gateway::Need;
 use crate::http::error::Failure;
 use crate::http::request::extract;
@@ -22,7 +22,7 @@ use crate::node::ServiceError;
 use crate::node::locks::{ClaimState, Hold, HoldError};
 use crate::serving::browser::cross_site;
 use crate::serving::{ConnectionFlags, Edge};
-use crate::state::{HolderInfo, Key, LockName, Outcome};
+use crate::state::{HolderInfo, Key, LockLimit, LockName, Outcome};
 
 /// How long bytes to the holder of a lock may stay unacknowledged.
 const DEAD_CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -44,6 +44,7 @@ pub(super) async fn hold(
 ) -> Result<Response, Failure> {
     cross_site::check_claim(edge, &request.headers)?;
     let owner = params.take("owner")?;
+    let limit = checked_limit(params.take_number("limit")?)?;
     params.finish()?;
     let label = extract::client_label(&request.headers)?;
     let label = edge.given_label(label.map(Arc::from));
@@ -57,7 +58,7 @@ pub(super) async fn hold(
         return Err(ServiceError::Removed.into());
     }
     let patience = WaitPolicy::of(&request.headers);
-    let open = open(edge.clone(), patience, name, owner);
+    let open = open(edge.clone(), patience, name, owner, limit);
     patience.answer(edge.clone(), open).await
 }
 
@@ -67,16 +68,17 @@ async fn open(
     patience: WaitPolicy,
     name: LockName,
     owner: Arc<str>,
+    limit: LockLimit,
 ) -> Result<Response, Failure> {
     // Each arm calls `draining` before the claim, so that a suspension during that write counts.
     let (draining, hold) = match patience {
         WaitPolicy::Short => {
             let lock = edge.lock(&name, patience.limit(&edge)).await?;
-            (edge.draining(), lock.hold(owner).await)
+            (edge.draining(), lock.hold(owner, limit).await)
         }
         WaitPolicy::Long => {
             let lock = edge.lock_once_led(&name).await?;
-            (edge.draining(), lock.hold_once_led(owner).await)
+            (edge.draining(), lock.hold_once_led(owner, limit).await)
         }
     };
     let hold = hold.map_err(|error| match error {

@@ -7,7 +7,8 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use conclave_shared::api::lock::DEFAULT_TTL_MS;
 use conclave_shared::{
-    AcquireLock, LockGrant, LockInfo, LockList, LockReleased, LockWaiter, RenewLock, limits,
+    AcquireLock, LockGrant, LockHolder, LockInfo, LockList, LockReleased, LockWaiter, RenewLock,
+    limits,
 };
 use http::header::ACCEPT;
 use http::request::Parts;
@@ -21,12 +22,12 @@ use crate::http::request::body;
 use crate::http::request::extract::{self, WriteFrame};
 use crate::http::request::params::{Params, decode_path, number};
 use crate::http::waiting;
-use crate::node::locks::{ClaimRequest, NamedOwner};
-use crate::node::{Answer, Routing, WriteRequest};
+use crate::node::locks::ClaimRequest;
+use crate::node::{Answer, WriteRequest};
 use crate::serving::Edge;
 use crate::serving::browser::origin::is_from_a_browser;
 use crate::state::{
-    Guard, Key, Lock, LockName, Op, Outcome, Rejection, Release, SessionId, StateView,
+    Guard, Holder, Lock, LockLimit, LockName, Op, Outcome, Rejection, Release, SessionId, StateView,
 };
 
 const LOCKS: &str = "/api/locks/";
@@ -83,6 +84,7 @@ pub(crate) async fn read(State(edge): State<Edge>, request: Request) -> Result<R
             name: name.to_string(),
             token: None,
             holder: None,
+            holders: Vec::new(),
             held_ms: None,
             ttl_ms: None,
             next: Vec::new(),
@@ -145,20 +147,31 @@ fn page(view: &StateView, prefix: &str, start: &str, limit: usize) -> LockList {
 }
 
 fn info(name: &LockName, lock: &Lock, now_ms: u64) -> LockInfo {
-    let holder = lock.held_by(now_ms);
+    let holder = |Holder { claim, token, .. }: &Holder| LockHolder {
+        owner: claim.owner.to_string(),
+        session: claim.session.to_string(),
+        node: claim.node.to_string(),
+        token: *token,
+        ttl_ms: claim.deadline_ms.saturating_sub(now_ms),
+        limit: Some(claim.limit.get().into()),
+        held_ms: Some(now_ms.saturating_sub(claim.since_ms)),
+    };
     let waiter = |(at, claim): (usize, &crate::state::Claim)| LockWaiter {
         owner: claim.owner.to_string(),
         session: claim.session.to_string(),
         node: claim.node.to_string(),
         position: at as u64 + 1,
         waiting_ms: now_ms.saturating_sub(claim.since_ms),
+        limit: claim.limit.get().into(),
     };
+    let oldest = holder(lock.oldest());
     LockInfo {
         name: name.to_string(),
-        token: Some(lock.token),
-        held_ms: Some(now_ms.saturating_sub(lock.holder.since_ms)),
-        ttl_ms: Some(holder.ttl_ms),
-        holder: Some(render::held_by(&holder)),
+        token: Some(oldest.token),
+        held_ms: oldest.held_ms,
+        ttl_ms: Some(oldest.ttl_ms),
+        holder: Some(oldest),
+        holders: lock.holders.iter().map(holder).collect(),
         next: lock.waiters.iter().enumerate().map(waiter).collect(),
     }
 }
@@ -179,16 +192,6 @@ pub(crate) async fn acquire(
     let mut request = frame.request(Op::Tick);
     request.client = edge.given_label(request.client);
     let claim = claim(lock.clone(), &input, request.client.as_deref())?;
-    if let Some(session) = claim.session {
-        check_owner(
-            &edge,
-            &lock,
-            session,
-            input.owner.as_deref(),
-            request.routing,
-        )
-        .await?;
-    }
     drop(input);
     // A stopping node ends waiting requests. Their sessions stay queued until the TTL expires.
     let answer = edge.acquire(claim, request).await?;
@@ -218,7 +221,9 @@ fn claim(
         lock,
         owner: checked_owner(owner)?,
         ttl_ms,
+        limit: checked_limit(input.limit)?,
         session: input.session.as_deref().map(session).transpose()?,
+        names_owner: input.owner.is_some(),
         wait: Duration::from_millis(wait_ms),
     })
 }
@@ -236,29 +241,20 @@ pub(super) fn checked_owner(owner: Option<&str>) -> Result<Arc<str>, Failure> {
     }
 }
 
-/// Fails with `lock_lost` if the body names an owner, and the session has another. A default owner is
-/// not compared, because it changes with the token and the client's label.
-async fn check_owner(
-    edge: &Edge,
-    lock: &LockName,
-    session: SessionId,
-    owner: Option<&str>,
-    routing: Routing,
-) -> Result<(), Failure> {
+pub(super) fn checked_limit(limit: Option<u64>) -> Result<LockLimit, Failure> {
+    let (limit, most) = (limit.unwrap_or(1), limits::LOCK_HOLDERS);
+    LockLimit::new(limit).ok_or_else(|| {
+        Failure::invalid(format!("`limit` is {limit}; expected 1 to {most} holders"))
+    })
+}
+
+/// Makes the operation fail with `lock_lost` if the request names an owner, and the session has another.
+/// A default owner is not compared, because it changes with the token and the client's label.
+fn naming_owner(op: Op, owner: Option<&str>) -> Result<Op, Failure> {
     if owner.is_none() {
-        return Ok(());
+        return Ok(op);
     }
-    let named = NamedOwner {
-        lock: lock.clone(),
-        session,
-        owner: checked_owner(owner)?,
-    };
-    match Box::pin(edge.check_owner(&named, routing)).await? {
-        Some(Answer { value, meta }) => {
-            Err(render::rejected(&Key::bound(lock.as_bytes()), value, meta))
-        }
-        None => Ok(()),
-    }
+    Ok(op.naming_owner(checked_owner(owner)?))
 }
 
 /// Responds with the grant, or with an error that names the holder.
@@ -300,23 +296,16 @@ pub(crate) async fn renew(State(edge): State<Edge>, request: Request) -> Result<
     edge.refuse_early(Need::Lock(&lock))?;
     let input: RenewLock = body::read_json(&edge, &headers, body).await?;
     let session = session(&input.session)?;
-    let request = frame.request(Op::RenewLock {
+    let op = Op::RenewLock {
         lock: lock.clone(),
         session,
-    });
-    check_owner(
-        &edge,
-        &lock,
-        session,
-        input.owner.as_deref(),
-        request.routing,
-    )
-    .await?;
+    };
+    let request = frame.request(naming_owner(op, input.owner.as_deref())?);
     let answer = edge.write(request, None).await?;
     granted(&lock, answer)
 }
 
-/// `DELETE /api/locks/{name}?session=&token=`, or `?force=true&token=`.
+/// `DELETE /api/locks/{name}?session=&token=&owner=`, or `?force=true&token=`.
 pub(crate) async fn release(
     State(edge): State<Edge>,
     request: Request,
@@ -329,7 +318,11 @@ pub(crate) async fn release(
     let by_session = by_session.transpose()?;
     let token = params.take_number("token")?;
     let force = params.is_on("force")?;
+    let owner = params.take("owner")?;
     params.finish()?;
+    if owner.is_some() && by_session.is_none() {
+        return Err(Failure::invalid("`owner` needs `session`"));
+    }
     let by = match (by_session, token, force) {
         (None, _, true) => Release::Break,
         (None, None, false) => {
@@ -348,6 +341,7 @@ pub(crate) async fn release(
         lock: lock.clone(),
         by,
     };
+    let op = naming_owner(op, owner.as_deref())?;
     let answer = match token.filter(|_| force) {
         Some(token) => {
             break_grant(
@@ -373,7 +367,8 @@ pub(crate) async fn release(
     render::json_with_meta(StatusCode::OK, &released, &meta)
 }
 
-/// Breaks a lock only while `grant` holds it. The grant becomes the request's guard.
+/// Ends the claim of the holder of `grant`. The grant becomes the request's guard, which every data
+/// format can express.
 async fn break_grant(
     edge: &Edge,
     mut request: WriteRequest,

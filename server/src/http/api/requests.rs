@@ -10,6 +10,7 @@ use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::{Params, decode_path};
 use crate::node::ServiceError;
+use crate::security::TOKEN_NAME_BYTES;
 use crate::serving::Edge;
 use crate::state::{RequestId, SettledRequest, StoredOutcome};
 
@@ -21,7 +22,8 @@ pub(crate) async fn look_up(
     request: Request,
 ) -> Result<Response, Failure> {
     let id = id(request.uri().path())?;
-    let answer = edge.status_view()?.request_outcome(&id).await?;
+    let owner = owner(&mut Params::parse(request.uri().query())?)?;
+    let answer = edge.request_outcome(&id, owner.as_deref()).await?;
     let body = match &answer.value {
         Some(settled) => render(settled),
         None => RequestOutcome {
@@ -42,15 +44,29 @@ pub(crate) async fn settle(
     let uri = request.uri();
     let mut params = Params::parse(uri.query())?;
     let routing = extract::routing(&mut params)?;
+    let owner = owner(&mut params)?;
     params.finish()?;
     let id = id(uri.path())?;
-    let answer = edge.settle(id, routing).await?;
+    let answer = edge.settle(id, owner.as_deref(), routing).await?;
     render::json_with_meta(StatusCode::OK, &render(&answer.value), &answer.meta)
 }
 
 fn id(path: &str) -> Result<RequestId, Failure> {
     let text = decode_path(path.strip_prefix(REQUESTS).unwrap_or_default())?;
     extract::request_id(&text)
+}
+
+/// Consumes `owner`, the name of the token that has sent the request.
+fn owner(params: &mut Params<'_>) -> Result<Option<String>, Failure> {
+    let Some(owner) = params.take("owner")? else {
+        return Ok(None);
+    };
+    if !(1..=TOKEN_NAME_BYTES).contains(&owner.len()) {
+        return Err(Failure::invalid(format!(
+            "`owner` must be the name of a token: 1 to {TOKEN_NAME_BYTES} bytes"
+        )));
+    }
+    Ok(Some(owner.into_owned()))
 }
 
 fn render(request: &SettledRequest) -> RequestOutcome {
@@ -69,19 +85,31 @@ fn render(request: &SettledRequest) -> RequestOutcome {
         StoredOutcome::Deleted { revision } | StoredOutcome::Batch { revision } => {
             (200, Some(revision), None)
         }
-        StoredOutcome::NodeAllocated { .. } => (200, None, None),
-        StoredOutcome::KeyNotFound => (404, None, None),
+        StoredOutcome::Incremented { version, .. } => {
+            let status = if version == 1 { 201 } else { 200 };
+            (status, Some(request.index), None)
+        }
+        StoredOutcome::NodeAllocated { .. }
+        | StoredOutcome::QuotaChanged
+        | StoredOutcome::HistoryErased { .. } => (200, None, None),
+        StoredOutcome::QuotaExceeded => (507, None, None),
+        StoredOutcome::KeyNotFound | StoredOutcome::QuotaNotFound => (404, None, None),
         StoredOutcome::PreconditionFailed => (412, None, None),
         StoredOutcome::TooManyKeys { keys } => (413, None, Some(keys)),
-        StoredOutcome::ResultsTooLong { .. } => (413, None, None),
+        StoredOutcome::ResultsTooLong { .. } | StoredOutcome::TooManyQuotas => (413, None, None),
         StoredOutcome::Transaction { revision, .. } | StoredOutcome::LockReleased { revision } => {
             (200, Some(revision), None)
         }
-        StoredOutcome::LockGranted { token, .. } => (200, Some(token), None),
         // Queueing counts as applied. The response was 423 unless the lock was granted during the
         // wait.
-        StoredOutcome::LockQueued { session, .. } => (200, Some(session.0), None),
-        StoredOutcome::ConditionFailed { .. } | StoredOutcome::LockLost { .. } => (409, None, None),
+        StoredOutcome::LockGranted { .. } | StoredOutcome::LockQueued { .. } => {
+            (200, Some(request.index), None)
+        }
+        StoredOutcome::ConditionFailed { .. }
+        | StoredOutcome::LockLost { .. }
+        | StoredOutcome::SeveralHolders { .. }
+        | StoredOutcome::NotANumber
+        | StoredOutcome::Overflow => (409, None, None),
         StoredOutcome::TokenSuperseded { .. } => (412, None, None),
         StoredOutcome::LockHeld { .. } | StoredOutcome::LockNotHeld => (423, None, None),
         StoredOutcome::LockQueueFull => (429, None, None),

@@ -102,7 +102,7 @@ async fn first_lifetime(
     key: &Key,
     id: &RequestId,
 ) -> Result<Option<Lifetime>, Failure> {
-    let Answer { value, mut meta } = edge.status_view()?.request_outcome(id).await?;
+    let Answer { value, mut meta } = edge.request_outcome(id, None).await?;
     let rejection = match value.map(|first| first.settled) {
         Some(StoredOutcome::Put(stamps)) => {
             let Some(entry) = node.changes_at(stamps.mod_revision).await? else {
@@ -118,6 +118,7 @@ async fn first_lifetime(
         Some(StoredOutcome::PreconditionFailed) => Rejection::PreconditionFailed { current: None },
         Some(StoredOutcome::TokenSuperseded { token }) => Rejection::TokenSuperseded { token },
         Some(StoredOutcome::LockNotHeld) => Rejection::LockNotHeld,
+        Some(StoredOutcome::QuotaExceeded) => Rejection::QuotaExceeded { quota: None },
         _ => return Ok(None),
     };
     (meta.request_id, meta.replayed) = (Some(id.clone()), true);

@@ -359,6 +359,7 @@ impl WriteFrame {
         WriteRequest {
             op,
             request_id: self.request_id.clone(),
+            caller: None,
             client: self.client.clone(),
             guard: self.guard.clone(),
             routing: self.routing,

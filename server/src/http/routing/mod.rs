@@ -2,6 +2,7 @@
 
 pub(super) mod openapi;
 pub(super) mod parameters;
+mod response_headers;
 mod router;
 mod row;
 mod typos;

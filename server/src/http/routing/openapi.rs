@@ -11,6 +11,7 @@ use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 use super::parameters::{self, Parameter, ParameterType};
+use super::response_headers;
 use super::row::{Media, Needs, RouteRow};
 use crate::http::render::BINARY;
 
@@ -179,9 +180,9 @@ impl DocumentBuilder {
     fn success(&mut self, row: &RouteRow, status: u16, media: &[Media]) -> Value {
         let has = |scope| row.scopes.contains(&scope);
         let headers = if has(ErrorScope::Read) || has(ErrorScope::Write) {
-            parameters::FRESHNESS
+            response_headers::FRESHNESS
         } else if has(ErrorScope::Multi) {
-            parameters::MULTI_VALUES
+            response_headers::MULTI_VALUES
         } else {
             &[]
         };
@@ -306,6 +307,7 @@ fn described(parameter: &Parameter) -> Value {
         ParameterType::Text => json!({"type": "string"}),
         ParameterType::Texts => json!({"type": "array", "items": {"type": "string"}}),
         ParameterType::Number => json!({"type": "integer", "minimum": 0}),
+        ParameterType::Integer => json!({"type": "integer", "format": "int64"}),
         ParameterType::PageSize => json!({
             "type": "integer", "minimum": 1, "maximum": limits::PAGE_ENTRIES,
         }),

@@ -1,6 +1,8 @@
 //! Descriptions of query parameters and headers for `/openapi.json`, grouped for the route table.
 
-use ParameterType::{Duration, Level, Number, OneOf, PageSize, Switch, SwitchOn, Text, Texts};
+use ParameterType::{
+    Duration, Integer, Level, Number, OneOf, PageSize, Switch, SwitchOn, Text, Texts,
+};
 
 /// A query parameter or a header.
 #[derive(Debug)]
@@ -18,6 +20,8 @@ pub(super) enum ParameterType {
     /// A repeatable string.
     Texts,
     Number,
+    /// A number that may be negative.
+    Integer,
     PageSize,
     Switch,
     /// A switch that generated clients should send as `true`.
@@ -36,7 +40,11 @@ const fn query(name: &'static str, kind: ParameterType, description: &'static st
     }
 }
 
-const fn header(name: &'static str, kind: ParameterType, description: &'static str) -> Parameter {
+pub(super) const fn header(
+    name: &'static str,
+    kind: ParameterType,
+    description: &'static str,
+) -> Parameter {
     Parameter {
         location: "header",
         ..query(name, kind, description)
@@ -192,6 +200,18 @@ pub(crate) const KEY_PUT: &[Parameter] = &[
     ),
 ];
 
+pub(crate) const ADD: &[Parameter] = &[query(
+    "add",
+    Integer,
+    "Add this to the key's decimal value. An absent key counts as 0. Takes no body, condition or lease.",
+)];
+
+pub(crate) const REQUEST_OWNER: &[Parameter] = &[query(
+    "owner",
+    Text,
+    "Name of the token that has sent the request. Another name than the caller's needs `admin`.",
+)];
+
 pub(crate) const LEASE_START: &[Parameter] = &[query(
     "start",
     Text,
@@ -346,6 +366,11 @@ pub(crate) const LOCK_HOLD: &[Parameter] = &[
         Text,
         "Name of the holder, when the connection takes the lock.",
     ),
+    query(
+        "limit",
+        PageSize,
+        "When the connection takes the lock: the most holders, 1 by default. In a listing: locks per page, 100 by default.",
+    ),
     header("Conclave-Client", Text, "The default for `owner`."),
 ];
 
@@ -357,9 +382,14 @@ pub(crate) const LOCK_RELEASE: &[Parameter] = &[
     ),
     query("token", Number, "The fencing token of the grant."),
     query(
+        "owner",
+        Text,
+        "With `session`: refuse unless the session has this owner.",
+    ),
+    query(
         "force",
         Switch,
-        "Break the lock. With `token`, only while that grant holds it.",
+        "Break the lock. With `token`, only the claim of that holder. Several holders need `token`.",
     ),
 ];
 
@@ -436,62 +466,3 @@ pub(crate) const READY: &[Parameter] = &[query(
     Level,
     "With `stale`, the node is ready without a quorum.",
 )];
-
-/// Response headers of reads and writes of the replicated state.
-pub(super) const FRESHNESS: &[Parameter] = &[
-    header(
-        "Conclave-Revision",
-        Number,
-        "Revision of the state that the answer reflects.",
-    ),
-    header(
-        "Conclave-Consistency",
-        Level,
-        "The read level that was applied.",
-    ),
-    header(
-        "Conclave-Last-Contact",
-        Number,
-        "Upper bound on the age of the state, in milliseconds.",
-    ),
-    header(
-        "Conclave-Served-By",
-        Text,
-        "Name of the node whose state was used.",
-    ),
-    header(
-        "Conclave-Leader",
-        Text,
-        "Name of the leader, if one is known.",
-    ),
-    header(
-        "Conclave-Request-Id",
-        Text,
-        "Id of a write, for `/api/requests/{id}`.",
-    ),
-    header(
-        "Conclave-Replayed",
-        Switch,
-        "The write was a retry, and this is the original outcome.",
-    ),
-    header("ETag", Text, "Revision of the key, in quotes."),
-];
-
-/// Response headers of multi-master keys.
-pub(super) const MULTI_VALUES: &[Parameter] = &[
-    header(
-        "Conclave-Context",
-        Text,
-        "Identifies the values in this response. Send it with a write to replace them.",
-    ),
-    header(
-        "Conclave-Values",
-        Number,
-        "Number of different values of the key.",
-    ),
-    header(
-        "Conclave-Peers",
-        Text,
-        "`1/2`: this node is up to date with 1 of the 2 other members.",
-    ),
-];

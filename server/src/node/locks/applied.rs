@@ -9,7 +9,7 @@ use super::{ClaimState, RenewedClaim};
 use crate::events::EventBatch;
 use crate::node::Node;
 use crate::runtime;
-use crate::state::{Change, ClaimChange, LockChangeKind, LockName, SessionId, StateView};
+use crate::state::{Change, ClaimChange, Holder, LockChangeKind, LockName, SessionId, StateView};
 
 /// Maximum number and total size of the changes that `follow_claims` reads at once.
 const TAKE: usize = 256;
@@ -63,14 +63,14 @@ pub(super) fn claim_state_in(
     lock: &LockName,
     session: SessionId,
 ) -> Option<ClaimState> {
-    match view.state.locks().get(lock) {
-        Some(lock) if lock.holder.session == session => {
-            Some(ClaimState::Holds { token: lock.token })
-        }
-        Some(lock) if lock.position(session).is_some() => Some(ClaimState::Waiting),
-        // The session id is the index of the log entry that created the claim.
-        _ => (view.applied_index >= session.0).then_some(ClaimState::Lost),
+    let lock = view.state.locks().get(lock);
+    if let Some(&Holder { token, .. }) = lock.and_then(|it| it.holder(session)) {
+        return Some(ClaimState::Holds { token });
     }
+    if lock.is_some_and(|it| it.position(session).is_some()) {
+        return Some(ClaimState::Waiting);
+    }
+    (!view.is_older_than(session)).then_some(ClaimState::Lost)
 }
 
 /// Tracks the state of the claims that this node renews. Runs until it is dropped.

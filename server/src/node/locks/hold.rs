@@ -11,7 +11,7 @@ use tracing::{Instrument as _, Span};
 use super::{AGAIN, ClaimState, RenewalGuard};
 use crate::node::{Answer, Node, ServiceError, WriteRequest};
 use crate::runtime::{self, clock};
-use crate::state::{LockName, Op, Outcome, Rejection, Release, RequestId, SessionId};
+use crate::state::{LockLimit, LockName, Op, Outcome, Rejection, Release, RequestId, SessionId};
 
 /// TTL of a claim that lives as long as its connection, milliseconds.
 const CONNECTION_TTL_MS: u64 = 10_000;
@@ -44,8 +44,13 @@ impl Node {
     /// # Errors
     ///
     /// As [`Self::write`], and the log's rejection.
-    pub async fn hold(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, HoldError> {
-        self.claim(lock, owner, NoLeaderPolicy::Fail).await
+    pub async fn hold(
+        &self,
+        lock: LockName,
+        owner: Arc<str>,
+        limit: LockLimit,
+    ) -> Result<Hold, HoldError> {
+        self.claim(lock, owner, limit, NoLeaderPolicy::Fail).await
     }
 
     /// As [`Self::hold`], but retries until a leader accepts the claim. Retries never create a
@@ -54,8 +59,14 @@ impl Node {
     /// # Errors
     ///
     /// As [`Self::hold`], but neither `NoLeader` nor `OutcomeUnknown`.
-    pub async fn hold_once_led(&self, lock: LockName, owner: Arc<str>) -> Result<Hold, HoldError> {
-        self.claim(lock, owner, NoLeaderPolicy::TryAgain).await
+    pub async fn hold_once_led(
+        &self,
+        lock: LockName,
+        owner: Arc<str>,
+        limit: LockLimit,
+    ) -> Result<Hold, HoldError> {
+        self.claim(lock, owner, limit, NoLeaderPolicy::TryAgain)
+            .await
     }
 
     /// Waits until every [`Hold`] is dropped, and its release has ended. Cancel safe.
@@ -68,6 +79,7 @@ impl Node {
         &self,
         lock: LockName,
         owner: Arc<str>,
+        limit: LockLimit,
         without_leader: NoLeaderPolicy,
     ) -> Result<Hold, HoldError> {
         let (claimed, hold) = oneshot::channel();
@@ -80,7 +92,9 @@ impl Node {
             let held = loop {
                 // Only the first attempt is in the request's span, which would grow with each one.
                 let span = std::mem::replace(&mut span, Span::none());
-                let attempt = node.claim_to_hold(&lock, &owner, &id).instrument(span);
+                let attempt = node
+                    .claim_to_hold(&lock, &owner, limit, &id)
+                    .instrument(span);
                 let error = match attempt.await {
                     Ok(Some(hold)) => break Ok(hold),
                     Ok(None) => {
@@ -114,16 +128,18 @@ impl Node {
         &self,
         lock: &LockName,
         owner: &Arc<str>,
+        limit: LockLimit,
         id: &RequestId,
     ) -> Result<Option<Hold>, HoldError> {
         let mut began = clock::now();
-        let op = Op::AcquireLock {
-            lock: lock.clone(),
-            owner: owner.clone(),
-            ttl_ms: CONNECTION_TTL_MS,
-            session: None,
-            queue: true,
-        };
+        let op = Op::acquire(
+            lock.clone(),
+            owner.clone(),
+            CONNECTION_TTL_MS,
+            None,
+            true,
+            limit,
+        );
         let request = WriteRequest {
             request_id: Some(id.clone()),
             ..WriteRequest::own(op)

@@ -30,7 +30,7 @@ use tokio::sync::{Notify, watch};
 use super::{Answer, AnswerMeta, Node, ServiceError, WriteRequest};
 use crate::metrics::RequestedWait;
 use crate::runtime::{self, clock};
-use crate::state::{LockName, Op, Outcome, SessionId};
+use crate::state::{LockLimit, LockName, Op, Outcome, SessionId};
 
 pub(super) use applied::follow_claims;
 pub use hold::{Hold, HoldError};
@@ -139,8 +139,12 @@ pub struct ClaimRequest {
     pub lock: LockName,
     pub owner: Arc<str>,
     pub ttl_ms: u64,
+    /// The most holders that a new claim accepts. An existing claim keeps its limit.
+    pub limit: LockLimit,
     /// The session of an existing claim to resume, keeping its queue position or fencing token.
     pub session: Option<SessionId>,
+    /// The client has named the owner, so `session` must be that owner's.
+    pub names_owner: bool,
     /// How long to wait in the queue; zero never queues.
     pub wait: Duration,
 }
@@ -162,13 +166,18 @@ impl Node {
     ) -> Result<Answer<Outcome>, ServiceError> {
         let began = clock::now();
         let (lock, ttl) = (claim.lock, Duration::from_millis(claim.ttl_ms));
-        let op = Op::AcquireLock {
-            lock: lock.clone(),
-            owner: claim.owner,
-            ttl_ms: claim.ttl_ms,
-            session: claim.session,
-            queue: !claim.wait.is_zero(),
-        };
+        let (owner, queue) = (claim.owner, !claim.wait.is_zero());
+        let mut op = Op::acquire(
+            lock.clone(),
+            owner.clone(),
+            claim.ttl_ms,
+            claim.session,
+            queue,
+            claim.limit,
+        );
+        if claim.names_owner {
+            op = op.naming_owner(owner);
+        }
         let mut answer = self.write(WriteRequest { op, ..frame }).await?;
         let (mut confirmed, mut is_fresh) = (began, !answer.meta.replayed);
         loop {

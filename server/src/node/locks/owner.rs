@@ -1,9 +1,10 @@
-//! Refuses a request that names another owner than its session has.
+//! Refuses a request that names another owner than its session has, before the switch to format 6.
+//! From then on `apply` compares the owners.
 //!
-//! A session's id is the log index of its claim, so a cluster that restarts empty gives the same ids
-//! to other clients. The log does not compare owners. So the node does, before it proposes.
+//! In format 5 a session's id is the log index of its claim, so a cluster that restarts empty gives the
+//! same ids to other clients. Its log does not compare owners. So the node does, before it proposes.
 //!
-//! A session's owner never changes. Any state that has applied the session's index can therefore
+//! A session's owner never changes. Any state that has applied the session's claim can therefore
 //! decide, however old it is.
 
 use std::sync::Arc;
@@ -12,8 +13,10 @@ use conclave_shared::ReadLevel;
 use serde::{Deserialize, Serialize};
 
 use crate::node::consensus::Leader;
-use crate::node::{Answer, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError};
-use crate::state::{LockName, Rejection, SessionId, StateView};
+use crate::node::{
+    Answer, Node, PeerReply, PeerRequest, ReadOptions, Routing, ServiceError, WriteRequest,
+};
+use crate::state::{LockName, Op, Outcome, Rejection, SHARING_FORMAT, SessionId, StateView};
 
 /// A session, and the owner that a request names for it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -27,33 +30,49 @@ impl NamedOwner {
     /// Returns `None` if the request may be proposed.
     fn rejection(&self, view: &StateView) -> Option<Rejection> {
         let lock = view.state.locks().get(&self.lock);
-        let token = lock.map(|it| it.token);
+        let token = lock.map(|it| it.oldest().token);
 
         // Another client could get this id before the request reaches the log.
-        if view.applied_index < self.session.0 {
+        if view.is_older_than(self.session) {
             return Some(Rejection::LockLost { token });
         }
 
         // The log refuses a session that has ended.
-        let lock = lock?;
-        let mut claims = std::iter::once(&lock.holder).chain(&lock.waiters);
-        let claim = claims.find(|it| it.session == self.session)?;
+        let claim = lock?.claim(self.session)?;
         (claim.owner != self.owner).then_some(Rejection::LockLost { token })
     }
 }
 
 impl Node {
-    /// Returns the answer for a request that must not be proposed.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::view`]. Cancel safe.
-    pub async fn check_owner(
+    /// Takes the owner out of a request, unless this node has applied format 6. Returns the answer for
+    /// a request that must not be proposed. Cancel safe.
+    pub(in crate::node) async fn check_owner_before_switch(
+        &self,
+        request: &mut WriteRequest,
+    ) -> Result<Option<Answer<Outcome>>, ServiceError> {
+        let named = match &request.op {
+            Op::AsOwner(it) if self.format() < SHARING_FORMAT => NamedOwner {
+                lock: it.lock.clone(),
+                session: it.session,
+                owner: it.owner.clone(),
+            },
+            _ => return Ok(None),
+        };
+        request.op = request.op.without_owner().into_owned();
+        // Boxed, so that the rare case does not enlarge the future of every write.
+        let refusal = Box::pin(self.check_owner(&named, request.routing)).await?;
+        Ok(refusal.map(|Answer { value, meta }| Answer {
+            value: Outcome::Rejected(value),
+            meta,
+        }))
+    }
+
+    async fn check_owner(
         &self,
         named: &NamedOwner,
         routing: Routing,
     ) -> Result<Option<Answer<Rejection>>, ServiceError> {
-        // A follower can answer a claim just before it applies it.
+        // A follower can answer a claim just before it applies it. In format 5, the session is its index.
         let round_trip = self.0.options.raft.round_trip;
         drop(self.wait_applied(named.session.0, round_trip).await);
         let published = self.0.consensus.published();

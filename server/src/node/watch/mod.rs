@@ -296,7 +296,9 @@ impl Watch {
 
     /// Returns the next part of the state, or `Synced` after the last.
     fn tell_state(&mut self, mut cursor: Box<StateCursor>, began: Instant) -> WatchEvent {
-        if clock::since(began) > STATE_LIMIT {
+        // The frozen state may have a value that was overwritten and then erased.
+        let is_erased = cursor.view.state.revision() < self.events.erased();
+        if is_erased || clock::since(began) > STATE_LIMIT {
             return self.lag(self.events.oldest());
         }
         let Some(part) = cursor.next_part(&self.request.filter) else {

@@ -6,7 +6,7 @@ use super::batch_size::SMALL_BYTES;
 use crate::events::{ChangeKind, Filter};
 use crate::state::{Key, Lock, LockName, Record, StateView};
 
-/// Maximum keys or locks in one part, and the keys that are looked at for it.
+/// A part ends at this many keys or holders, or when this many keys were looked at for it.
 const PART_ENTRIES: usize = 64;
 const WALKED_KEYS: usize = 1_024;
 
@@ -63,12 +63,14 @@ impl StateCursor {
             return Some(part);
         }
         let from = self.locks_from.take()?;
+        let mut holders = 0;
         for (name, lock) in state.locks().from(&from) {
-            if part.locks.len() == PART_ENTRIES {
+            if holders >= PART_ENTRIES {
                 self.locks_from = Some(name.to_string());
                 break;
             }
             if filter.has_name(name.as_bytes()) {
+                holders += lock.holders.len();
                 part.locks.push((name.clone(), lock.clone()));
             }
         }

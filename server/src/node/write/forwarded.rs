@@ -25,6 +25,8 @@ impl Node {
         delay: ReceiptDelay,
         memory: Option<MemoryPermit>,
     ) -> Result<Answer<Outcome>, ServiceError> {
+        self.require_format_for(&proposal.op).await?;
+
         // A leader of 0.8.0 does not check the format of a forwarded write.
         self.check_format_for(&proposal.op)?;
         let permit = self.admit_write(&proposal.op, memory).await?;
@@ -57,7 +59,7 @@ impl Node {
     ) -> Result<Answer<Outcome>, ServiceError> {
         let began = clock::now();
         let request_id = proposal.request_id.clone();
-        let request = PeerRequest::Write(proposal);
+        let request = self.write_request(leader.id, proposal);
         match self.call_leader(leader.id, request).await {
             Ok(Ok(PeerReply::Written(mut answer))) => {
                 permit.committed();

@@ -18,7 +18,7 @@ use crate::node::consensus::Facts;
 use crate::node::{Node, ServiceError};
 use crate::raft::NodeId;
 use crate::runtime;
-use crate::state::{Addition, Command, Effect};
+use crate::state::{Addition, Command, Effect, Quota};
 
 /// Room above the capacity for new locks and leases, so that a job that deletes keys can take its lock.
 /// Locks and leases may each take this much however large the keys are: multi-master keys from a
@@ -181,18 +181,28 @@ impl Node {
             .map_err(|error| ServiceError::Internal(error.to_string()))
     }
 
+    /// Returns the quotas of this node's state. Unlike the memory limit, `apply` enforces them.
+    #[must_use]
+    pub fn quotas(&self) -> Vec<Quota> {
+        let state = self.0.consensus.published().read(|view| view.state.clone());
+        state.quotas().iter().collect()
+    }
+
     pub(in crate::node) fn memory_status(&self, facts: &Facts) -> MemoryStatus {
         let (smallest, used_bytes) = (self.smallest_limit(facts), self.used_memory());
+        let full = smallest.is_some_and(|(_, limit)| used_bytes >= limit.capacity);
+        let largest_folder = || self.0.writes.largest_folder.lock().folder.clone();
         MemoryStatus {
             limit_bytes: self.0.options.memory.own.map(|limit| limit.bytes),
             used_bytes,
             capacity_bytes: smallest.map(|(_, limit)| limit.capacity),
             limited_by: smallest.map(|(id, _)| facts.name_of(id)),
-            full: smallest.is_some_and(|(_, limit)| used_bytes >= limit.capacity),
+            full,
+            largest_folder: full.then(largest_folder).flatten(),
         }
     }
 
-    /// Logs when the state begins or ceases to fill the capacity.
+    /// Logs when the state begins or ceases to fill the capacity, and finds out what fills it.
     pub(in crate::node) fn report_memory(&self, facts: &Facts, was_full: &mut bool) {
         let checked = self.check_capacity(facts, 0, 0);
         match (&checked, *was_full) {
@@ -201,5 +211,8 @@ impl Node {
             _ => {}
         }
         *was_full = checked.is_err();
+        if *was_full {
+            self.count_folders();
+        }
     }
 }

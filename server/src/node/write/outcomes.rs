@@ -6,7 +6,8 @@ use crate::node::{Answer, Node, ReadOptions, Routing, ServiceError, WriteRequest
 use crate::state::{Op, Outcome, RequestId, SettledRequest};
 
 impl Node {
-    /// Looks up a request's outcome with a `consistent` read.
+    /// Looks up a request's outcome with a `consistent` read. An id without a token's name matches
+    /// that of any token.
     ///
     /// `None` means that the request may still be in flight or that its outcome has expired;
     /// [`Self::settle`] gives a final answer.
@@ -39,7 +40,11 @@ impl Node {
     ) -> Result<Answer<SettledRequest>, ServiceError> {
         let request = WriteRequest {
             routing,
-            ..WriteRequest::own(Op::SettleRequest { id })
+            // The leader adds the name again, if the cluster's format has room for it.
+            caller: id.caller().map(Into::into),
+            ..WriteRequest::own(Op::SettleRequest {
+                id: id.of_caller(None),
+            })
         };
         let Answer { value, meta } = self.write(request).await?;
         match value {

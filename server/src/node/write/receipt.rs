@@ -57,12 +57,7 @@ pub(super) fn sample_of(index: u64) -> CommitSample {
     CommitSample {
         index,
         at: clock::now(),
-        // The simulation's wall clock is the real one, on which no run may depend.
-        wall_ms: if cfg!(feature = "simulation") {
-            0
-        } else {
-            clock::wall_ms()
-        },
+        wall_ms: clock::wall_ms(),
     }
 }
 

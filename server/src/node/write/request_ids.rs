@@ -1,9 +1,10 @@
-//! Request ids for writes whose client has sent none.
+//! Makes request ids for writes whose client has sent none, and ties ids to their token.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::node::{Node, Proposal};
 use crate::runtime;
-use crate::state::RequestId;
+use crate::state::{Op, RequestId, SHARING_FORMAT};
 
 /// Generates request ids from a random per-process part and a counter.
 #[derive(Debug)]
@@ -12,6 +13,23 @@ pub(super) struct RequestIds {
     next: AtomicU64,
     /// On a secured node, ids end in a random number, so that no client can withdraw another client's request.
     is_unguessable: bool,
+}
+
+impl Node {
+    /// Adds the token's name to a proposal's id, and to the id that it withdraws. The leader does so,
+    /// because a follower may not have applied the switch to format 6 yet.
+    pub(super) fn with_callers_ids(&self, mut proposal: Proposal) -> Proposal {
+        // An older format has no room for the name. The id then matches every caller.
+        if let Some(name) = proposal.caller.as_deref()
+            && self.format() >= SHARING_FORMAT
+        {
+            proposal.request_id = proposal.request_id.of_caller(Some(name));
+            if let Op::SettleRequest { id } = &mut proposal.op {
+                *id = id.clone().of_caller(Some(name));
+            }
+        }
+        proposal
+    }
 }
 
 impl RequestIds {

@@ -102,7 +102,7 @@ impl Node {
         // A retry counts as another request if the key has changed since its first attempt. The
         // operation of that attempt gets the first outcome.
         if answer.value == Outcome::Rejected(Rejection::KeyReused)
-            && let Some(id) = &request.request_id
+            && let Some(id) = &answer.meta.request_id
             && let Some(first) = self.request_outcome(id).await?.value
             && let Some(op) = revisions
                 .picks()

@@ -31,7 +31,7 @@ pub(super) async fn refuse_emptying(
     let at = (Span::of_prefix(prefix), to);
     let is_key_left = match node.read_past(view.clone(), at, longest_lived).await? {
         None => false,
-        Some(record) if record.expiry == Expiry::Never => true,
+        Some(record) if record.expiry() == Expiry::Never => true,
         Some(record) => {
             let clock = DeadlineClock::of_revision(node, &view.state, to).await?;
             clock.lifetime(&record).is_some()
@@ -52,7 +52,7 @@ fn longest_lived(keys: &PastKeys<'_>) -> Option<Arc<Record>> {
     let (mut longest, mut latest_ms) = (None, 0);
     for (_, handle) in keys.keys_from(&[]).filter(|(key, _)| !is_reserved(key)) {
         let record = keys.record(handle)?;
-        match record.expiry {
+        match record.expiry() {
             Expiry::Never => return Some(record),
             Expiry::At(deadline_ms) if deadline_ms > latest_ms => {
                 (longest, latest_ms) = (Some(record), deadline_ms);

@@ -209,7 +209,7 @@ impl RollbackCall {
         else {
             return Ok(None);
         };
-        let Answer { value, mut meta } = self.edge.status_view()?.request_outcome(id).await?;
+        let Answer { value, mut meta } = self.edge.request_outcome(id, None).await?;
         meta.request_id = Some(id.clone());
         Ok(value.map(|value| Answer { value, meta }))
     }
@@ -245,6 +245,7 @@ impl RollbackCall {
             }
             StoredOutcome::TokenSuperseded { token } => Rejection::TokenSuperseded { token },
             StoredOutcome::LockNotHeld => Rejection::LockNotHeld,
+            StoredOutcome::QuotaExceeded => Rejection::QuotaExceeded { quota: None },
             StoredOutcome::Withdrawn => Rejection::Withdrawn,
             _ => Rejection::KeyReused,
         };

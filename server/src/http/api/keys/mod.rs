@@ -1,5 +1,6 @@
 //! One key: `/api/keys/{key}`.
 
+mod counter;
 mod read;
 mod write;
 

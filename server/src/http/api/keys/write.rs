@@ -7,6 +7,7 @@ use conclave_shared::{ReadLevel, WriteResult, limits};
 use http::StatusCode;
 use http::request::Parts;
 
+use super::counter;
 use crate::gateway::{Need, ReadNeed};
 use crate::http::api::{KEYS, restore};
 use crate::http::error::Failure;
@@ -21,15 +22,20 @@ use crate::state::{Key, Op, Outcome, Put, TextKey, listing};
 
 /// `PUT|POST /api/keys/{key}`.
 pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Response, Failure> {
-    let (Parts { uri, headers, .. }, body) = request.into_parts();
+    let (head, body) = request.into_parts();
+    let (uri, headers) = (&head.uri, &head.headers);
     let mut params = Params::parse(uri.query())?;
     let key = extract::native_key(uri.path(), KEYS, &mut params)?.ok_or_else(extract::no_key)?;
+    if params.has("add") {
+        // Boxed, so that it does not enlarge the future of every put.
+        return Box::pin(counter::add(&edge, key, (&head, body), params)).await;
+    }
     let return_previous = params.is_on("prev")?;
     // Validate before waiting for the body. A form may add parameters, which are checked later.
-    let frame = WriteFrame::parse(&headers, &mut params)?;
+    let frame = WriteFrame::parse(headers, &mut params)?;
     if let Some(revision) = params.take("restore")? {
-        extract::no_ttl(&headers)?;
-        let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
+        extract::no_ttl(headers)?;
+        let (condition, revisions) = conditions::of_write(headers, &mut params)?;
         params.finish()?;
         edge.authorize(Need::Write(key.leading_text()))?;
         let version = (&key, number("restore", &revision)?);
@@ -45,16 +51,12 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         // Boxed, so that the rare case does not enlarge the future of every put.
         return Box::pin(restore::restore(&edge, version, id.as_ref(), write)).await;
     }
-    let text = extract::text_for("a put", &key)?;
-    if text.len() > limits::KEY_BYTES {
-        TextKey::try_from(text)?;
-    }
-    edge.refuse_early(Need::Write(text))?;
-    let (body, _share) = body::read(&edge, &headers, body).await?;
-    let submitted = form::submitted(&headers, body, &mut params)?;
-    let ttl_ms = extract::ttl(&headers, &mut params)?;
+    check_writable(&edge, "a put", &key)?;
+    let (body, _share) = body::read(&edge, headers, body).await?;
+    let submitted = form::submitted(headers, body, &mut params)?;
+    let ttl_ms = extract::ttl(headers, &mut params)?;
     let lifetime = extract::ttl_or_lease(ttl_ms, params.take("lease")?.as_deref())?;
-    let (condition, revisions) = conditions::of_write(&headers, &mut params)?;
+    let (condition, revisions) = conditions::of_write(headers, &mut params)?;
     params.finish()?;
     let put = Put {
         key: key.clone(),
@@ -68,6 +70,15 @@ pub(crate) async fn put(State(edge): State<Edge>, request: Request) -> Result<Re
         return_previous,
     };
     write_put(&edge, &frame, &key, op, revisions).await
+}
+
+/// Refuses a key that `request` may not create, before the body is read.
+pub(super) fn check_writable(edge: &Edge, request: &str, key: &Key) -> Result<(), Failure> {
+    let text = extract::text_for(request, key)?;
+    if text.len() > limits::KEY_BYTES {
+        TextKey::try_from(text)?;
+    }
+    Ok(edge.refuse_early(Need::Write(text))?)
 }
 
 async fn write_put(

@@ -343,7 +343,10 @@ async fn view(
             cursor.revision
         )));
     }
-    if let Some(pinned) = edge.pins().find(cursor.revision, clock::now()) {
+    // An older view may have a value that was overwritten and then erased.
+    if cursor.revision >= node.erased_revision()
+        && let Some(pinned) = edge.pins().find(cursor.revision, clock::now())
+    {
         return Ok(pinned);
     }
     // The view is not pinned here, for example because another node issued the cursor. The listing
