@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use conclave_shared::MemberAddress;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::locks::Claim;
-use super::{Key, LockName, Record, SessionId};
+use super::{Key, LockLimit, LockName, Record, SessionId};
 
 /// A change to a key, a lock or the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ impl Change {
 }
 
 /// A change to one claim on a lock.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClaimChange {
     pub lock: LockName,
     pub kind: LockChangeKind,
@@ -91,6 +91,67 @@ pub struct ClaimChange {
     pub token: Option<u64>,
     /// Number of waiters after the change.
     pub waiters: u64,
+    pub limit: LockLimit,
+}
+
+/// A [`ClaimChange`] as it is stored and sent.
+#[derive(Serialize, Deserialize)]
+struct ClaimChangeForm {
+    lock: LockName,
+    kind: LockChangeKind,
+    session: SessionId,
+    owner: Arc<str>,
+    node: Arc<str>,
+    grant: GrantForm,
+    waiters: u64,
+}
+
+/// The first two variants have the limit 1, and the encoding of the token before format 6.
+#[derive(Serialize, Deserialize)]
+enum GrantForm {
+    Waiter,
+    Holder(u64),
+    Format6(Option<u64>, LockLimit),
+}
+
+impl Serialize for ClaimChange {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let form = ClaimChangeForm {
+            lock: self.lock.clone(),
+            kind: self.kind,
+            session: self.session,
+            owner: self.owner.clone(),
+            node: self.node.clone(),
+            grant: match (self.token, self.limit) {
+                (None, LockLimit::ONE) => GrantForm::Waiter,
+                (Some(token), LockLimit::ONE) => GrantForm::Holder(token),
+                (token, limit) => GrantForm::Format6(token, limit),
+            },
+            waiters: self.waiters,
+        };
+        form.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ClaimChange {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let form = ClaimChangeForm::deserialize(deserializer)?;
+        let (token, limit) = match form.grant {
+            GrantForm::Waiter => (None, LockLimit::ONE),
+            GrantForm::Holder(token) => (Some(token), LockLimit::ONE),
+            GrantForm::Format6(token, limit) => (token, limit),
+        };
+        Ok(Self {
+            lock: form.lock,
+            kind: form.kind,
+            session: form.session,
+            owner: form.owner,
+            node: form.node,
+            token,
+            waiters: form.waiters,
+            limit,
+        })
+    }
 }
 
 /// How a claim on a lock changed.
@@ -126,6 +187,7 @@ impl ClaimChange {
             node: claim.node.clone(),
             token,
             waiters: waiters as u64,
+            limit: claim.limit,
         }
     }
 }
@@ -203,7 +265,8 @@ impl ChangeSet {
         // Never below the encoded size, which a snapshot limits. Numbers and lengths take 48 bytes at most.
         let overhead = |node: &str| 64.max(48 + node.len());
         let record = |record: &Record| {
-            overhead(record.origin()) + record.value.len() + record.content_type().len()
+            let labels = record.content_type().len() + record.author_bytes();
+            overhead(record.origin()) + record.value.len() + labels
         };
         let change = |change: &Change| match change {
             Change::Put {

@@ -16,68 +16,9 @@ use conclave_shared::limits;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-use super::{Batch, Key, LeaseAccess, LeaseId, TxnCommand, texts};
-
-/// Identifies one write across retries: 1 to 64 visible ASCII characters.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct RequestId(SmolStr);
-
-impl RequestId {
-    /// Returns `None` unless `text` has 1 to 64 visible ASCII characters.
-    #[must_use]
-    pub fn new(text: &str) -> Option<Self> {
-        let fits = (1..=limits::REQUEST_ID_BYTES).contains(&text.len());
-        (fits && text.bytes().all(|b| b.is_ascii_graphic())).then(|| Self(text.into()))
-    }
-
-    /// Builds an id from two numbers in base 36. The id is stored inline while `second` is below
-    /// 36^9.
-    #[must_use]
-    pub fn of(first: u64, second: u64) -> Self {
-        let mut text = [0; 2 * DIGITS + 1];
-        let mut start = text.len();
-        let mut push = |byte| {
-            start -= 1;
-            text[start] = byte;
-        };
-        push_digits(second, 1, &mut push);
-        push(b'-');
-        push_digits(first, DIGITS, &mut push);
-        let text = text[start..].iter().map(|byte| char::from(*byte));
-        Self(text.collect())
-    }
-
-    /// Returns the id as text.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-/// Maximum number of digits of a `u64` in base 36.
-const DIGITS: usize = 13;
-
-/// Pushes the digits of a number in base 36, least significant first.
-fn push_digits(number: u64, least: usize, push: &mut impl FnMut(u8)) {
-    let (mut rest, mut pushed) = (number, 0);
-    while rest > 0 || pushed < least {
-        push(b"0123456789abcdefghijklmnopqrstuvwxyz"[(rest % 36) as usize]);
-        rest /= 36;
-        pushed += 1;
-    }
-}
-
-impl fmt::Debug for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Debug::fmt(&*self.0, f)
-    }
-}
-
-impl fmt::Display for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+use super::{
+    Batch, Key, LeaseAccess, LeaseId, LockLimit, OwnerRequest, RequestId, TxnCommand, texts,
+};
 
 /// The name of a lock: UTF-8, 1 to 256 bytes.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -136,8 +77,8 @@ impl fmt::Display for LockName {
     }
 }
 
-/// The id of a claim, which is one client's hold on a lock or position in its queue. The id is the
-/// log index of the entry that made the claim, so it is never reused.
+/// The id of a claim, which is one client's hold on a lock or position in its queue. It is never
+/// reused, and from format 6 on it is no revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
@@ -206,12 +147,18 @@ impl From<Option<u64>> for Lifetime {
     }
 }
 
+impl Lifetime {
+    pub(super) const fn lease(self) -> Option<LeaseId> {
+        match self {
+            Self::Lease(id) => Some(id),
+            Self::Forever | Self::Ttl(_) => None,
+        }
+    }
+}
+
 impl Put {
     pub(super) const fn lease(&self) -> Option<LeaseId> {
-        match self.lifetime {
-            Lifetime::Lease(id) => Some(id),
-            Lifetime::Forever | Lifetime::Ttl(_) => None,
-        }
+        self.lifetime.lease()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -299,6 +246,32 @@ pub enum Op {
     Compact {
         revision: u64,
     },
+    /// Makes a new claim with a limit above 1. See [`Self::acquire`].
+    AcquireShared {
+        lock: LockName,
+        owner: Arc<str>,
+        ttl_ms: u64,
+        queue: bool,
+        limit: LockLimit,
+    },
+    /// See [`Self::naming_owner`].
+    AsOwner(OwnerRequest),
+    /// Adds to a key's decimal number. An absent key counts as 0, and only that one gets the content
+    /// type and the lifetime.
+    Increment {
+        key: Key,
+        by: i64,
+        #[serde(deserialize_with = "texts::decode")]
+        content_type: ContentType,
+        lifetime: Lifetime,
+    },
+    /// Sets the quota of a prefix, or removes it if there is no limit.
+    SetQuota {
+        prefix: String,
+        limit_bytes: Option<u64>,
+    },
+    /// Raises the floor below which every node hides and deletes its history.
+    EraseHistory,
 }
 
 /// Selects the claim to release.
@@ -310,8 +283,10 @@ pub enum Release {
         session: Option<SessionId>,
         token: Option<u64>,
     },
-    /// The current holder's claim, regardless of session.
+    /// The claim of the only holder, regardless of session.
     Break,
+    /// By force, the claim that holds under this token.
+    BreakHolder { token: u64 },
 }
 
 impl Op {
@@ -322,11 +297,14 @@ impl Op {
             Self::Put { put, condition, .. } => put.bytes() + condition.bytes(),
             Self::PutMany { puts } => puts.iter().map(Put::bytes).sum(),
             Self::Delete { key, condition, .. } => key.len() + condition.bytes(),
-            Self::DeletePrefix { prefix } => prefix.len(),
+            Self::DeletePrefix { prefix } | Self::SetQuota { prefix, .. } => prefix.len(),
+            Self::Increment { key, .. } => key.len(),
             Self::AllocateNode { name } => name.len(),
             Self::SettleRequest { id } => id.as_str().len(),
             Self::Transaction(transaction) => transaction.bytes(),
-            Self::AcquireLock { lock, owner, .. } => lock.len() + owner.len(),
+            Self::AcquireLock { lock, owner, .. }
+            | Self::AcquireShared { lock, owner, .. }
+            | Self::AsOwner(OwnerRequest { lock, owner, .. }) => lock.len() + owner.len(),
             Self::RenewLock { lock, .. } | Self::ReleaseLock { lock, .. } => lock.len(),
             Self::KeepClaims { claims } => claims.iter().map(|(lock, _)| lock.len() + 1).sum(),
             Self::RenewLeases { leases } => leases.len(),
@@ -335,7 +313,8 @@ impl Op {
             | Self::RaiseFormat { .. }
             | Self::GrantLease { .. }
             | Self::RevokeLease(_)
-            | Self::Compact { .. } => 0,
+            | Self::Compact { .. }
+            | Self::EraseHistory => 0,
         }
     }
 }
@@ -346,7 +325,8 @@ pub struct Command {
     /// Log time of the proposal, in milliseconds. Log time is the cluster's clock for all
     /// deadlines: each leader continues from the last applied log time, using its monotonic clock.
     pub log_time_ms: u64,
-    /// The leader's wall clock, milliseconds since 1970. For display and retention only.
+    /// The leader's wall clock, milliseconds since 1970. For display, for retention, and for
+    /// the first session of format 6.
     pub wall_time_ms: u64,
     pub request_id: RequestId,
     /// An index that was committed when the origin node received the write. Used to refuse a possible
@@ -373,7 +353,9 @@ impl fmt::Display for Command {
             Op::AllocateNode { name } => write!(f, "allocate an id for `{name}`"),
             Op::SettleRequest { id } => write!(f, "settle request `{id}`"),
             Op::Transaction(_) => f.write_str("transaction"),
-            Op::AcquireLock { lock, .. } => write!(f, "acquire lock `{lock}`"),
+            Op::AcquireLock { lock, .. } | Op::AcquireShared { lock, .. } => {
+                write!(f, "acquire lock `{lock}`")
+            }
             Op::RenewLock { lock, .. } => write!(f, "renew lock `{lock}`"),
             Op::KeepClaims { claims } => write!(f, "keep {} claims", claims.len()),
             Op::ReleaseLock { lock, .. } => write!(f, "release lock `{lock}`"),
@@ -384,6 +366,10 @@ impl fmt::Display for Command {
             Op::RevokeLease(access) => write!(f, "revoke lease {}", access.id),
             Op::Batch(_) => f.write_str("batch"),
             Op::Compact { revision } => write!(f, "compact to revision {revision}"),
+            Op::AsOwner(request) => write!(f, "renew or release lock `{}`", request.lock),
+            Op::Increment { key, by, .. } => write!(f, "add {by} to `{key}`"),
+            Op::SetQuota { prefix, .. } => write!(f, "change the quota of `{prefix}`"),
+            Op::EraseHistory => f.write_str("erase the history"),
         }
     }
 }
@@ -431,26 +417,5 @@ mod tests {
             return_previous: false,
         };
         assert_eq!((put.bytes(), delete.bytes()), (5_004, 5_003));
-    }
-
-    #[test]
-    fn request_ids_are_visible_ascii() {
-        assert!(RequestId::new("6f1c-7").is_some());
-        for bad in ["", "a b", "é", "\n", &"x".repeat(65)] {
-            assert!(RequestId::new(bad).is_none(), "{bad:?}");
-        }
-    }
-
-    #[test]
-    fn ids_of_two_numbers_differ_where_the_numbers_do() {
-        assert_eq!(RequestId::of(0, 0).as_str(), "0000000000000-0");
-        assert_eq!(RequestId::of(36, 71).as_str(), "0000000000010-1z");
-        let longest = RequestId::of(u64::MAX, u64::MAX);
-        assert_eq!(longest.as_str(), "3w5e11264sgsf-3w5e11264sgsf");
-        assert!(
-            !RequestId::of(u64::MAX, 36_u64.pow(9) - 1)
-                .0
-                .is_heap_allocated()
-        );
     }
 }

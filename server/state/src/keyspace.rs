@@ -1,4 +1,4 @@
-//! Keys and their records, with incrementally maintained size, digest and deadlines.
+//! Keys and their records, with incrementally maintained size, digest, deadlines and use of quotas.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -6,7 +6,9 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Expiry, Key, KeyCondition, Labels, LeaseId, Lifetime, Put, Record, Span};
+use super::{
+    Expiry, Key, KeyCondition, Labels, LeaseId, Lifetime, Put, Quotas, Record, Span, Stamps,
+};
 
 /// Estimated memory of a key's entry in the index of leases, bytes.
 const LEASED_KEY_BYTES: u64 = 64;
@@ -35,17 +37,22 @@ pub(super) struct KeySpace {
     leased: OrdSet<(LeaseId, Key)>,
     leased_counts: OrdMap<LeaseId, usize>,
     bytes: u64,
-    /// Size of all content types and origins, which a snapshot repeats for each key.
+    /// Size of all content types, origins and authors, which a snapshot repeats for each key.
     pub(super) label_bytes: u64,
+    pub(super) quotas: Quotas,
     footprint: u64,
     hash: u64,
 }
 
-/// The revision, time and origin that a write stores in its records.
+/// The revision, times, origin and author that a write stores in its records.
 pub(super) struct WriteStamp<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
     pub(super) origin: &'a Arc<str>,
+    /// `None` before format 6.
+    pub(super) author: Option<&'a str>,
+    /// 0 before format 6.
+    pub(super) wall_time_ms: u64,
 }
 
 impl KeySpace {
@@ -90,11 +97,12 @@ impl KeySpace {
     }
 
     fn count(&mut self, key: &Key, slot: &HashedRecord) {
+        self.quotas.count(key, &slot.record);
         self.bytes += size(key, &slot.record);
         self.label_bytes += label_size(&slot.record);
         self.footprint += record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_add(slot.digest);
-        match slot.record.expiry {
+        match slot.record.expiry() {
             Expiry::Never => {}
             Expiry::At(at) => drop(self.deadlines.insert((at, key.clone()))),
             Expiry::Lease(id) => {
@@ -105,11 +113,12 @@ impl KeySpace {
     }
 
     fn forget(&mut self, key: &Key, slot: &HashedRecord) {
+        self.quotas.forget(key, &slot.record);
         self.bytes -= size(key, &slot.record);
         self.label_bytes -= label_size(&slot.record);
         self.footprint -= record_footprint(key, &slot.record);
         self.hash = self.hash.wrapping_sub(slot.digest);
-        match slot.record.expiry {
+        match slot.record.expiry() {
             Expiry::Never => {}
             Expiry::At(at) => drop(self.deadlines.remove(&(at, key.clone()))),
             Expiry::Lease(id) => {
@@ -224,22 +233,22 @@ pub(super) fn holds(condition: &KeyCondition, current: Option<&Record>) -> bool 
 }
 
 fn next_record(context: &WriteStamp<'_>, put: &Put, current: Option<&Arc<Record>>) -> Record {
-    Record {
-        value: put.value[..].into(),
-        labels: Labels::shared(&put.content_type, context.origin),
+    let labels = Labels::with_author(&put.content_type, context.origin, context.author);
+    let stamps = Stamps {
         create_revision: current.map_or(context.index, |old| old.create_revision),
         mod_revision: context.index,
         version: current.map_or(1, |old| old.version + 1),
-        expiry: match put.lifetime {
-            Lifetime::Forever => Expiry::Never,
-            Lifetime::Ttl(ttl_ms) => Expiry::At(context.now_ms.saturating_add(ttl_ms)),
-            Lifetime::Lease(id) => Expiry::Lease(id),
-        },
-    }
+    };
+    let expiry = match put.lifetime {
+        Lifetime::Forever => Expiry::Never,
+        Lifetime::Ttl(ttl_ms) => Expiry::At(context.now_ms.saturating_add(ttl_ms)),
+        Lifetime::Lease(id) => Expiry::Lease(id),
+    };
+    Record::new(put.value[..].into(), labels, stamps, expiry).written_at(context.wall_time_ms)
 }
 
 fn label_size(record: &Record) -> u64 {
-    (record.content_type().len() + record.origin().len()) as u64
+    (record.content_type().len() + record.origin().len() + record.author_bytes()) as u64
 }
 
 fn size(key: &Key, record: &Record) -> u64 {
@@ -253,7 +262,7 @@ fn hash(key: &Key, record: &Record) -> u64 {
         record.create_revision,
         record.mod_revision,
         record.version,
-        match record.expiry {
+        match record.expiry() {
             Expiry::Never | Expiry::Lease(_) => 0,
             Expiry::At(at) => at.wrapping_add(1),
         },
@@ -268,9 +277,14 @@ fn hash(key: &Key, record: &Record) -> u64 {
         &stamps,
         &record.value,
     ];
-    parts
+    let digest = parts
         .into_iter()
         .fold(record.lease().map_or(0, |id| id.0), |seed, part| {
             xxh3_64_with_seed(part, seed)
-        })
+        });
+    let Some((author, modified_ms)) = record.authorship() else {
+        return digest;
+    };
+    let digest = xxh3_64_with_seed(&modified_ms.to_le_bytes(), digest);
+    author.map_or(digest, |name| xxh3_64_with_seed(name.as_bytes(), digest))
 }

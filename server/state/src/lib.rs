@@ -10,15 +10,19 @@ mod change;
 mod command;
 mod effects;
 mod format;
+mod interner;
 mod key;
 mod keyspace;
 mod leases;
 pub mod listing;
 mod locks;
 mod machine;
+mod numbers;
 mod outcome;
+mod quotas;
 mod range;
 mod record;
+mod request_id;
 mod requests;
 mod shared_queue;
 mod source;
@@ -34,19 +38,23 @@ pub use batch::{
 };
 pub use change::{Change, ChangeSet, ClaimChange, KeyChange, LockChangeKind};
 pub use command::{
-    Command, ContentType, Guard, KeyCondition, Lifetime, LockName, Op, Put, Release, RequestId,
-    SessionId,
+    Command, ContentType, Guard, KeyCondition, Lifetime, LockName, Op, Put, Release, SessionId,
 };
 pub use effects::{Addition, Deletion, Effect};
-pub use format::{BINARY_FORMAT, CLUSTER_FORMAT, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT};
+pub use format::{
+    BINARY_FORMAT, CLUSTER_FORMAT, FIRST_FORMAT, HIGHEST_FORMAT, LEASE_FORMAT, SHARING_FORMAT,
+};
 pub use key::{InvalidKey, Key, TextKey, leading_text};
 pub use keyspace::{footprint, record_footprint};
 pub use leases::{Lease, LeaseAccess, LeaseId, LeaseKind, LeaseRefusal, Leases};
-pub use locks::{Claim, HolderInfo, Lock, Locks};
+pub use locks::{Claim, Holder, HolderInfo, Lock, LockLimit, Locks, OwnerAction, OwnerRequest};
 pub use machine::{CLAIM_BYTES, LEASE_BYTES, State};
+pub use numbers::{NUMBER_EPOCH_MS, number_at};
 pub use outcome::{Outcome, Rejection};
+pub use quotas::{QUOTA_KEY_BYTES, Quota, Quotas, quota_bytes};
 pub use range::{Allowance, RangeDetail, RangeQuery, RangeResult, SortField};
 pub use record::{Expiry, Labels, Record, Stamps};
+pub use request_id::RequestId;
 pub use requests::{Requests, SettledRequest};
 pub use source::KeySource;
 pub use span::Span;

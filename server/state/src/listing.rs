@@ -130,14 +130,18 @@ mod tests {
     fn state(keys: &[&str]) -> State {
         let mut state = State::restore(1, 0, 0);
         for key in keys {
-            let record = Record {
-                value: (*b"0123456789").into(),
-                labels: crate::Labels::shared("text/plain", "n"),
+            let stamps = crate::Stamps {
                 create_revision: 1,
                 mod_revision: 1,
                 version: 1,
-                expiry: crate::Expiry::Never,
             };
+            let labels = crate::Labels::shared("text/plain", "n");
+            let record = Record::new(
+                (*b"0123456789").into(),
+                labels,
+                stamps,
+                crate::Expiry::Never,
+            );
             state.restore_key(&Key::try_from(*key).unwrap(), Arc::new(record));
         }
         state

@@ -7,8 +7,8 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{
-    BatchLimit, BatchOutcome, HolderInfo, LeaseId, LeaseRefusal, LockName, Record, SessionId,
-    SettledRequest, Stamps, TxnResult,
+    BatchLimit, BatchOutcome, HolderInfo, LeaseId, LeaseRefusal, LockName, Quota, Record,
+    SessionId, SettledRequest, Stamps, TxnResult,
 };
 
 /// The result of a command, identical on every replica.
@@ -67,7 +67,7 @@ pub enum Outcome {
         session: SessionId,
         /// Queue position, from 1.
         position: u64,
-        /// The lock's holder; `None` in a replayed outcome.
+        /// The lock's oldest holder; `None` in a replayed outcome.
         holder: Option<HolderInfo>,
     },
     /// The lock was released, or a waiter left the queue.
@@ -96,6 +96,17 @@ pub enum Outcome {
         keys: u64,
     },
     Batch(BatchOutcome),
+    /// A counter has this value, at revision `stamps.mod_revision`.
+    Incremented {
+        value: i64,
+        stamps: Stamps,
+    },
+    /// A quota was set or removed.
+    QuotaChanged,
+    /// All changes before the log index `floor` are hidden.
+    HistoryErased {
+        floor: u64,
+    },
 }
 
 /// Decodes a replayed outcome. Nesting is refused, because it could overflow the stack.
@@ -147,7 +158,7 @@ pub enum Rejection {
     },
     /// The lock has the maximum number of waiters.
     LockQueueFull,
-    /// The claim no longer exists. `token` is the current holder's fencing token, if the lock is
+    /// The claim no longer exists. `token` is the oldest holder's fencing token, if the lock is
     /// held.
     LockLost {
         token: Option<u64>,
@@ -168,6 +179,24 @@ pub enum Rejection {
     Compacted,
     /// The revision is above the cluster's.
     FutureRevision,
+    /// A break names no token, and the lock has several holders.
+    SeveralHolders {
+        holders: u64,
+    },
+    /// The counter's value is no decimal 64-bit number.
+    NotANumber,
+    /// The counter's new value would not be a signed 64-bit number.
+    Overflow,
+    /// The command would grow a prefix beyond its quota. `quota` is `None` in a replayed outcome.
+    QuotaExceeded {
+        quota: Option<Quota>,
+    },
+    /// The quota to remove does not exist.
+    QuotaNotFound,
+    /// The cluster has the maximum number of quotas.
+    TooManyQuotas,
+    /// The command needs a later data format than the state has.
+    FormatTooOld,
 }
 
 #[cfg(test)]

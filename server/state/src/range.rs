@@ -90,7 +90,7 @@ impl Allowance {
         let texts = key.len() + record.content_type().len() + record.origin().len();
         let left = self
             .bytes
-            .checked_sub(RECORD_BYTES + texts + record.value.len());
+            .checked_sub(RECORD_BYTES + texts + record.author_bytes() + record.value.len());
         self.bytes = left.ok_or(BatchLimit::Returned)?;
         Ok(())
     }
@@ -244,11 +244,7 @@ impl RangeQuery {
 
     fn shown(&self, record: &Arc<Record>) -> Arc<Record> {
         match self.detail {
-            RangeDetail::Keys => Arc::new(Record {
-                value: Box::default(),
-                labels: record.labels.clone(),
-                ..**record
-            }),
+            RangeDetail::Keys => Arc::new(record.without_value()),
             RangeDetail::Records | RangeDetail::Count => Arc::clone(record),
         }
     }

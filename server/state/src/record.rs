@@ -9,15 +9,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_shared::plan::PlanRecord;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{ContentType, LeaseId, texts};
+use super::interner::Interner;
+use super::{ContentType, LeaseId, Lifetime, texts};
 
-/// Number of labels cached per thread.
-const CACHED_LABELS: usize = 256;
+/// Bytes in which a record keeps the wall time of its write. They last for two million years.
+const TIME_BYTES: usize = 7;
+/// Most bytes that the tags, lengths and time of an author add to a record's encoding.
+const AUTHOR_FRAMING_BYTES: usize = 12;
 
 thread_local! {
-    static LABELS: RefCell<[Option<Arc<Labels>>; CACHED_LABELS]> = const { RefCell::new([const { None }; CACHED_LABELS]) };
+    static LABELS: RefCell<Interner<Labels>> = const { RefCell::new(Interner::new()) };
 }
 
 /// A key's value and metadata.
@@ -31,35 +34,55 @@ pub struct Record {
     pub mod_revision: u64,
     /// Number of writes to the key, starting at 1 when it is created.
     pub version: u64,
-    pub expiry: Expiry,
+    /// The [`Expiry`] is kept in two parts, so that the time fits where it would have padding.
+    expiry_kind: ExpiryKind,
+    expiry_number: u64,
+    /// Little-endian; 0 if the time is unknown.
+    modified_ms: [u8; TIME_BYTES],
 }
 
-/// A record's content type and origin. Many records share one such pair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ExpiryKind {
+    Never,
+    At,
+    Lease,
+}
+
+/// A record's content type, origin and author. Many records share one such set.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Labels {
     content_type: ContentType,
     origin: Arc<str>,
+    author: Option<Arc<str>>,
 }
 
 impl Labels {
-    /// Returns the pair, from a per-thread cache if possible.
+    /// Returns labels without an author.
     #[must_use]
     pub fn shared(content_type: &str, origin: &str) -> Arc<Self> {
-        let hash = xxh3_64_with_seed(origin.as_bytes(), xxh3_64(content_type.as_bytes()));
-        LABELS.with_borrow_mut(|cache| match &mut cache[hash as usize % CACHED_LABELS] {
-            Some(known) if *known.content_type == *content_type && *known.origin == *origin => {
-                known.clone()
-            }
-            slot => Arc::clone(slot.insert(Arc::new(Self {
-                content_type: texts::shared(content_type),
-                origin: texts::shared(origin),
-            }))),
-        })
+        Self::with_author(content_type, origin, None)
+    }
+
+    /// Returns the labels, from a per-thread table if possible.
+    #[must_use]
+    pub fn with_author(content_type: &str, origin: &str, author: Option<&str>) -> Arc<Self> {
+        let texts = [content_type, origin].into_iter().chain(author);
+        let hash = texts.fold(0, |seed, text| xxh3_64_with_seed(text.as_bytes(), seed));
+        let is_equal = |known: &Self| {
+            *known.content_type == *content_type
+                && *known.origin == *origin
+                && known.author.as_deref() == author
+        };
+        let make = || Self {
+            content_type: texts::shared(content_type),
+            origin: texts::shared(origin),
+            author: author.map(texts::shared),
+        };
+        LABELS.with_borrow_mut(|all| all.share(hash, is_equal, make))
     }
 }
 
-/// When a key ends. The first two variants have the encoding of an `Option`, which this field was
-/// in format 3.
+/// When a key ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expiry {
     Never,
@@ -80,6 +103,99 @@ pub struct Stamps {
 }
 
 impl Record {
+    /// Returns a record without the time of its write.
+    #[must_use]
+    pub const fn new(
+        value: Box<[u8]>,
+        labels: Arc<Labels>,
+        stamps: Stamps,
+        expiry: Expiry,
+    ) -> Self {
+        let (expiry_kind, expiry_number) = match expiry {
+            Expiry::Never => (ExpiryKind::Never, 0),
+            Expiry::At(at) => (ExpiryKind::At, at),
+            Expiry::Lease(id) => (ExpiryKind::Lease, id.0),
+        };
+        Self {
+            value,
+            labels,
+            create_revision: stamps.create_revision,
+            mod_revision: stamps.mod_revision,
+            version: stamps.version,
+            expiry_kind,
+            expiry_number,
+            modified_ms: [0; TIME_BYTES],
+        }
+    }
+
+    /// Sets the time of the write, in milliseconds since 1970. 0 stands for an unknown time.
+    #[must_use]
+    pub fn written_at(mut self, wall_time_ms: u64) -> Self {
+        let latest = (1 << (8 * TIME_BYTES)) - 1;
+        let bytes = wall_time_ms.min(latest).to_le_bytes();
+        self.modified_ms.copy_from_slice(&bytes[..TIME_BYTES]);
+        self
+    }
+
+    /// Returns a copy with an empty value.
+    #[must_use]
+    pub fn without_value(&self) -> Self {
+        Self {
+            value: Box::default(),
+            labels: self.labels.clone(),
+            ..*self
+        }
+    }
+
+    /// Returns when the key ends.
+    #[must_use]
+    pub const fn expiry(&self) -> Expiry {
+        match self.expiry_kind {
+            ExpiryKind::Never => Expiry::Never,
+            ExpiryKind::At => Expiry::At(self.expiry_number),
+            ExpiryKind::Lease => Expiry::Lease(LeaseId(self.expiry_number)),
+        }
+    }
+
+    /// Returns the lifetime with which a write at log time `now_ms` keeps the key's end.
+    pub(super) const fn lifetime(&self, now_ms: u64) -> Lifetime {
+        match self.expiry() {
+            Expiry::Never => Lifetime::Forever,
+            Expiry::At(at) => Lifetime::Ttl(at.saturating_sub(now_ms)),
+            Expiry::Lease(id) => Lifetime::Lease(id),
+        }
+    }
+
+    /// Returns the client label of the last write; `None` if it had none, or came before format 6.
+    #[must_use]
+    pub fn modified_by(&self) -> Option<&str> {
+        self.labels.author.as_deref()
+    }
+
+    /// Returns the wall time of the last write, in milliseconds since 1970; `None` if that write
+    /// came before format 6.
+    #[must_use]
+    pub fn modified_ms(&self) -> Option<u64> {
+        let mut bytes = [0; 8];
+        bytes[..TIME_BYTES].copy_from_slice(&self.modified_ms);
+        Some(u64::from_le_bytes(bytes)).filter(|time| *time > 0)
+    }
+
+    /// Returns the client label and the time of the last write, unless both are unknown.
+    pub(super) fn authorship(&self) -> Option<(Option<&str>, u64)> {
+        match (self.modified_by(), self.modified_ms()) {
+            (None, None) => None,
+            (author, time) => Some((author, time.unwrap_or(0))),
+        }
+    }
+
+    /// Returns an upper bound on what the author and the time add to the record's encoding.
+    pub(super) fn author_bytes(&self) -> usize {
+        self.authorship().map_or(0, |(author, _)| {
+            AUTHOR_FRAMING_BYTES + author.map_or(0, str::len)
+        })
+    }
+
     /// Returns the value without copying it. The result keeps the record in memory.
     #[must_use]
     pub fn shared_value(self: &Arc<Self>) -> Bytes {
@@ -112,7 +228,7 @@ impl Record {
     /// TTL.
     #[must_use]
     pub const fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
-        match self.expiry {
+        match self.expiry() {
             Expiry::At(at) => Some(at.saturating_sub(now_ms)),
             Expiry::Never | Expiry::Lease(_) => None,
         }
@@ -121,7 +237,7 @@ impl Record {
     /// Returns the lease that the key ends with.
     #[must_use]
     pub const fn lease(&self) -> Option<LeaseId> {
-        match self.expiry {
+        match self.expiry() {
             Expiry::Lease(id) => Some(id),
             Expiry::Never | Expiry::At(_) => None,
         }
@@ -134,7 +250,7 @@ impl PlanRecord for Record {
     }
 
     fn is_temporary(&self) -> bool {
-        self.expiry != Expiry::Never
+        self.expiry() != Expiry::Never
     }
 }
 
@@ -156,7 +272,23 @@ struct RecordForm<'a> {
     mod_revision: u64,
     version: u64,
     origin: &'a str,
-    expiry: Expiry,
+    #[serde(borrow)]
+    end: RecordEnd<'a>,
+}
+
+/// The last field of a stored record. The first three variants are an [`Expiry`], as before format 6.
+/// The first two have the encoding of an `Option`, which this field was in format 3.
+#[derive(Serialize, Deserialize)]
+enum RecordEnd<'a> {
+    Never,
+    At(u64),
+    Lease(LeaseId),
+    Format6 {
+        expiry: Expiry,
+        #[serde(borrow)]
+        modified_by: Option<&'a str>,
+        modified_ms: u64,
+    },
 }
 
 /// serde would write a slice byte by byte.
@@ -173,7 +305,16 @@ impl Serialize for Record {
             mod_revision: self.mod_revision,
             version: self.version,
             origin: self.origin(),
-            expiry: self.expiry,
+            end: match (self.authorship(), self.expiry()) {
+                (None, Expiry::Never) => RecordEnd::Never,
+                (None, Expiry::At(at)) => RecordEnd::At(at),
+                (None, Expiry::Lease(id)) => RecordEnd::Lease(id),
+                (Some((modified_by, modified_ms)), expiry) => RecordEnd::Format6 {
+                    expiry,
+                    modified_by,
+                    modified_ms,
+                },
+            },
         };
         form.serialize(serializer)
     }
@@ -182,20 +323,30 @@ impl Serialize for Record {
 impl<'de> Deserialize<'de> for Record {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let form = RecordForm::deserialize(deserializer)?;
-        Ok(Self {
-            value: form.value.into(),
-            labels: Labels::shared(form.content_type, form.origin),
+        let (expiry, author, modified_ms) = match form.end {
+            RecordEnd::Never => (Expiry::Never, None, 0),
+            RecordEnd::At(at) => (Expiry::At(at), None, 0),
+            RecordEnd::Lease(id) => (Expiry::Lease(id), None, 0),
+            RecordEnd::Format6 {
+                expiry,
+                modified_by,
+                modified_ms,
+            } => (expiry, modified_by, modified_ms),
+        };
+        let labels = Labels::with_author(form.content_type, form.origin, author);
+        let stamps = Stamps {
             create_revision: form.create_revision,
             mod_revision: form.mod_revision,
             version: form.version,
-            expiry: form.expiry,
-        })
+        };
+        Ok(Self::new(form.value.into(), labels, stamps, expiry).written_at(modified_ms))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::interner::INTERNED_VALUES;
 
     #[test]
     fn a_record_and_its_reference_counts_fit_in_80_bytes() {
@@ -206,8 +357,8 @@ mod tests {
     fn equal_labels_are_shared_and_others_keep_their_texts() {
         let first = Labels::shared("text/plain", "n1");
         assert!(Arc::ptr_eq(&first, &Labels::shared("text/plain", "n1")));
-        // More pairs than cache slots.
-        for number in 0..4 * CACHED_LABELS {
+        // More pairs than the table holds.
+        for number in 0..2 * INTERNED_VALUES {
             let (content_type, origin) = ((number / 32).to_string(), (number % 32).to_string());
             let labels = Labels::shared(&content_type, &origin);
             assert_eq!(*labels.content_type, *content_type);

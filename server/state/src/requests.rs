@@ -69,12 +69,12 @@ impl Requests {
     pub(super) fn refuse(&self, command: &Command) -> Option<Outcome> {
         match self.get(&command.request_id) {
             Some(known) if known.settled == StoredOutcome::Withdrawn => {
-                Some(known.settled.replay())
+                Some(known.settled.replay(known.index))
             }
             Some(known)
                 if known.fingerprint == fingerprint(&command.op, command.guard.as_ref()) =>
             {
-                Some(known.settled.replay())
+                Some(known.settled.replay(known.index))
             }
             Some(_) => Some(Outcome::Rejected(Rejection::KeyReused)),
             None if command.taken_at < self.forgotten => {
@@ -89,11 +89,7 @@ impl Requests {
     /// Stores an applied command's outcome under its request id.
     pub(super) fn keep(&mut self, index: u64, log_time_ms: u64, command: &Command, new: &Outcome) {
         // These commands are safe to repeat and need no entry.
-        let is_repeatable = matches!(
-            command.op,
-            Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::RenewLeases { .. } | Op::Tick
-        );
-        if is_repeatable {
+        if command.op.is_renewal() || matches!(command.op, Op::Tick) {
             return;
         }
         if let Some(settled) = StoredOutcome::of(new) {
@@ -162,14 +158,16 @@ impl Requests {
 }
 
 impl Requests {
-    /// Returns an id's outcome; `None` if the id is unknown or was evicted.
+    /// Returns an id's outcome; `None` if the id is unknown or was evicted. Ids of different tokens
+    /// never meet. An id without a name meets every name, and then the oldest outcome counts.
     #[must_use]
     pub fn get(&self, id: &RequestId) -> Option<&SettledRequest> {
-        let entry = |number: u32| &self.entries[offset(self.first, number)];
-        let found = self
-            .index
-            .find(id_hash(id), |number| entry(*number).id == *id)?;
-        Some(entry(*found))
+        let candidates = self.index.iter_hash(id_hash(id));
+        let offsets = candidates.map(|number| offset(self.first, *number));
+        let oldest = offsets
+            .filter(|at| self.entries[*at].id.matches(id))
+            .min()?;
+        Some(&self.entries[oldest])
     }
 
     /// Returns the ids from the oldest to the newest.
@@ -239,13 +237,14 @@ fn size(entry: &SettledRequest) -> u64 {
     ENTRY_BYTES + entry.id.as_str().len() as u64
 }
 
-/// Digest of a request's stored encoding, which never changes for a given operation.
+/// Digest of a request's stored encoding, which never changes for a given operation. A named owner is
+/// left out, because only the attempts after the switch to format 6 have one.
 fn fingerprint(op: &Op, guard: Option<&super::Guard>) -> u64 {
     /// Room for the encoding of a put, beside its key, value and content type.
     const FRAMING_BYTES: usize = 64;
     let buffer = Vec::with_capacity(op.bytes() + FRAMING_BYTES);
     // Serialisation cannot fail: the operation was already encoded in its log entry.
-    xxh3_64(&postcard::to_io(&(op, guard), buffer).unwrap_or_default())
+    xxh3_64(&postcard::to_io(&(&*op.without_owner(), guard), buffer).unwrap_or_default())
 }
 
 fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
@@ -256,7 +255,9 @@ fn hash(entry: &SettledRequest, id_hash: u64) -> u64 {
     }
     // What is left of the buffer is enough for any outcome.
     let written = postcard::to_slice(&entry.settled, &mut bytes[3 * 8..]).map_or(0, |s| s.len());
-    xxh3_64_with_seed(&bytes[..3 * 8 + written], id_hash)
+    let digest = xxh3_64_with_seed(&bytes[..3 * 8 + written], id_hash);
+    let caller = entry.id.caller();
+    caller.map_or(digest, |name| xxh3_64_with_seed(name.as_bytes(), digest))
 }
 
 #[cfg(test)]

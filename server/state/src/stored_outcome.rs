@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::{BatchOutcome, LeaseId, LeaseRefusal, Outcome, Rejection, SessionId, Stamps};
 
 /// The outcome of a request's first attempt, as stored for retries. It never includes a key's
-/// value.
+/// value, except the number that an increment has returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StoredOutcome {
     Put(Stamps),
@@ -75,6 +75,24 @@ pub enum StoredOutcome {
     Batch {
         revision: u64,
     },
+    /// The revision is the log index of the request.
+    Incremented {
+        value: i64,
+        create_revision: u64,
+        version: u64,
+    },
+    QuotaChanged,
+    HistoryErased {
+        floor: u64,
+    },
+    SeveralHolders {
+        holders: u64,
+    },
+    QuotaExceeded,
+    NotANumber,
+    Overflow,
+    QuotaNotFound,
+    TooManyQuotas,
 }
 
 impl StoredOutcome {
@@ -111,6 +129,13 @@ impl StoredOutcome {
             Outcome::LeaseGranted { id, ttl_ms } => Self::LeaseGranted { id, ttl_ms },
             Outcome::LeaseRevoked { revision, keys } => Self::LeaseRevoked { revision, keys },
             Outcome::Batch(BatchOutcome { revision, .. }) => Self::Batch { revision },
+            Outcome::Incremented { value, stamps } => Self::Incremented {
+                value,
+                create_revision: stamps.create_revision,
+                version: stamps.version,
+            },
+            Outcome::QuotaChanged => Self::QuotaChanged,
+            Outcome::HistoryErased { floor } => Self::HistoryErased { floor },
             Outcome::Rejected(ref rejection) => return Self::of_rejection(rejection),
             Outcome::ClaimsKept { .. }
             | Outcome::LeasesRenewed { .. }
@@ -134,81 +159,110 @@ impl StoredOutcome {
             Rejection::TokenSuperseded { token } => Self::TokenSuperseded { token },
             Rejection::LockNotHeld => Self::LockNotHeld,
             Rejection::Lease(refusal) => Self::LeaseRefused(refusal),
+            Rejection::SeveralHolders { holders } => Self::SeveralHolders { holders },
+            Rejection::QuotaExceeded { .. } => Self::QuotaExceeded,
+            Rejection::NotANumber => Self::NotANumber,
+            Rejection::Overflow => Self::Overflow,
+            Rejection::QuotaNotFound => Self::QuotaNotFound,
+            Rejection::TooManyQuotas => Self::TooManyQuotas,
             Rejection::KeyReused
             | Rejection::Withdrawn
             | Rejection::Forgotten { .. }
             | Rejection::BatchTooLarge(_)
             | Rejection::Compacted
-            | Rejection::FutureRevision => return None,
+            | Rejection::FutureRevision
+            | Rejection::FormatTooOld => return None,
         })
     }
 
-    /// Returns the outcome that a repeated request gets.
-    pub(super) fn replay(self) -> Outcome {
-        let outcome = match self {
-            Self::Put(stamps) => Outcome::Put {
+    /// Returns the outcome that a repeated request gets. `index` is that of its first attempt.
+    pub(super) fn replay(self, index: u64) -> Outcome {
+        if self == Self::Withdrawn {
+            return Outcome::Rejected(Rejection::Withdrawn);
+        }
+        let first = self.first_outcome(index).unwrap_or_else(Outcome::Rejected);
+        Outcome::Replayed(Box::new(first))
+    }
+
+    #[expect(clippy::too_many_lines, reason = "one arm for each variant")]
+    fn first_outcome(self, index: u64) -> Result<Outcome, Rejection> {
+        match self {
+            Self::Put(stamps) => Ok(Outcome::Put {
                 stamps,
                 previous: None,
-            },
-            Self::PutMany { revision, keys } => Outcome::PutMany { revision, keys },
-            Self::Deleted { revision } => Outcome::Deleted {
+            }),
+            Self::PutMany { revision, keys } => Ok(Outcome::PutMany { revision, keys }),
+            Self::Deleted { revision } => Ok(Outcome::Deleted {
                 revision,
                 previous: None,
-            },
-            Self::DeletedPrefix { revision, keys } => Outcome::DeletedPrefix { revision, keys },
-            Self::NodeAllocated { id } => Outcome::NodeAllocated { id },
-            Self::KeyNotFound => Outcome::Rejected(Rejection::KeyNotFound),
-            Self::PreconditionFailed => {
-                Outcome::Rejected(Rejection::PreconditionFailed { current: None })
-            }
-            Self::TooManyKeys { keys } => Outcome::Rejected(Rejection::TooManyKeys { keys }),
-            Self::ResultsTooLong { bytes } => {
-                Outcome::Rejected(Rejection::ResultsTooLong { bytes })
-            }
-            Self::Withdrawn => return Outcome::Rejected(Rejection::Withdrawn),
+            }),
+            Self::DeletedPrefix { revision, keys } => Ok(Outcome::DeletedPrefix { revision, keys }),
+            Self::NodeAllocated { id } => Ok(Outcome::NodeAllocated { id }),
             Self::Transaction {
                 succeeded,
                 revision,
-            } => Outcome::Transaction {
+            } => Ok(Outcome::Transaction {
                 succeeded,
                 revision,
                 results: Vec::new(),
-            },
-            Self::ConditionFailed { at } => Outcome::Rejected(Rejection::ConditionFailed { at }),
+            }),
             Self::LockGranted {
                 session,
                 token,
                 ttl_ms,
-            } => Outcome::LockGranted {
+            } => Ok(Outcome::LockGranted {
                 session,
                 token,
                 ttl_ms,
-            },
-            Self::LockQueued { session, position } => Outcome::LockQueued {
+            }),
+            Self::LockQueued { session, position } => Ok(Outcome::LockQueued {
                 session,
                 position,
                 holder: None,
-            },
-            Self::LockHeld { position } => Outcome::Rejected(Rejection::LockHeld {
-                holder: None,
-                position,
             }),
-            Self::LockQueueFull => Outcome::Rejected(Rejection::LockQueueFull),
-            Self::LockReleased { revision } => Outcome::LockReleased { revision },
-            Self::LockLost { token } => Outcome::Rejected(Rejection::LockLost { token }),
-            Self::TokenSuperseded { token } => {
-                Outcome::Rejected(Rejection::TokenSuperseded { token })
-            }
-            Self::LockNotHeld => Outcome::Rejected(Rejection::LockNotHeld),
-            Self::LeaseGranted { id, ttl_ms } => Outcome::LeaseGranted { id, ttl_ms },
-            Self::LeaseRevoked { revision, keys } => Outcome::LeaseRevoked { revision, keys },
-            Self::LeaseRefused(refusal) => Outcome::Rejected(Rejection::Lease(refusal)),
-            Self::Batch { revision } => Outcome::Batch(BatchOutcome {
+            Self::LockReleased { revision } => Ok(Outcome::LockReleased { revision }),
+            Self::LeaseGranted { id, ttl_ms } => Ok(Outcome::LeaseGranted { id, ttl_ms }),
+            Self::LeaseRevoked { revision, keys } => Ok(Outcome::LeaseRevoked { revision, keys }),
+            Self::Batch { revision } => Ok(Outcome::Batch(BatchOutcome {
                 previous_revision: revision,
                 revision,
                 results: Vec::new(),
+            })),
+            Self::Incremented {
+                value,
+                create_revision,
+                version,
+            } => Ok(Outcome::Incremented {
+                value,
+                stamps: Stamps {
+                    create_revision,
+                    mod_revision: index,
+                    version,
+                },
             }),
-        };
-        Outcome::Replayed(Box::new(outcome))
+            Self::QuotaChanged => Ok(Outcome::QuotaChanged),
+            Self::HistoryErased { floor } => Ok(Outcome::HistoryErased { floor }),
+            Self::KeyNotFound => Err(Rejection::KeyNotFound),
+            Self::PreconditionFailed => Err(Rejection::PreconditionFailed { current: None }),
+            Self::TooManyKeys { keys } => Err(Rejection::TooManyKeys { keys }),
+            Self::ResultsTooLong { bytes } => Err(Rejection::ResultsTooLong { bytes }),
+            Self::Withdrawn => Err(Rejection::Withdrawn),
+            Self::ConditionFailed { at } => Err(Rejection::ConditionFailed { at }),
+            Self::LockHeld { position } => Err(Rejection::LockHeld {
+                holder: None,
+                position,
+            }),
+            Self::LockQueueFull => Err(Rejection::LockQueueFull),
+            Self::LockLost { token } => Err(Rejection::LockLost { token }),
+            Self::TokenSuperseded { token } => Err(Rejection::TokenSuperseded { token }),
+            Self::LockNotHeld => Err(Rejection::LockNotHeld),
+            Self::LeaseRefused(refusal) => Err(Rejection::Lease(refusal)),
+            Self::SeveralHolders { holders } => Err(Rejection::SeveralHolders { holders }),
+            Self::QuotaExceeded => Err(Rejection::QuotaExceeded { quota: None }),
+            Self::NotANumber => Err(Rejection::NotANumber),
+            Self::Overflow => Err(Rejection::Overflow),
+            Self::QuotaNotFound => Err(Rejection::QuotaNotFound),
+            Self::TooManyQuotas => Err(Rejection::TooManyQuotas),
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! A read-only view of the state at one revision.
 
-use super::State;
+use super::{SessionId, State};
 
 /// One revision of the key space, with the log index it was taken at. Cloning takes constant time.
 /// Later writes copy the parts that they change, so a clone is unaffected.
@@ -36,6 +36,13 @@ impl StateView {
             applied_term: self.applied_term,
             log_time_ms: self.state.log_time_ms(),
         }
+    }
+
+    /// Returns true if the entry that made the session, if any did, comes after this view. No session
+    /// is below the index of its entry, and from format 6 on none is above the state's last number.
+    #[must_use]
+    pub const fn is_older_than(&self, session: SessionId) -> bool {
+        self.applied_index < session.0 && self.state.last_number() < session.0
     }
 
     /// Returns the digest of the whole replicated state; equal on nodes that have applied the same

@@ -1,8 +1,10 @@
 //! What an operation can read, write and add, in any state and in any of its branches.
 //!
-//! Permissions, the memory limit and the protection of revocations decide by these effects, and
-//! never walk an [`Op`]. A new operation does not compile until it names its effects here. A new
-//! effect does not compile until [`Effect::addition`] and the gateway's permissions decide about it.
+//! Permissions, the memory limit, the protection of revocations and the switch to a new data format
+//! decide by these effects, and never walk an [`Op`].
+//!
+//! A new operation does not compile until it names its effects here. A new effect does not compile
+//! until [`Effect::addition`] and the gateway's permissions decide about it.
 
 #![warn(clippy::wildcard_enum_match_arm)]
 
@@ -10,7 +12,8 @@
 mod tests;
 
 use super::{
-    Batch, Key, LeaseId, LockName, Op, Put, Release, Span, Step, TxnCommand, TxnCondition, TxnOp,
+    Batch, FIRST_FORMAT, Key, LeaseId, LockName, Op, OwnerAction, OwnerRequest, Put, Release,
+    SHARING_FORMAT, Span, Step, TxnCommand, TxnCondition, TxnOp,
 };
 
 /// One thing that an operation can do. Only `Put` and `Delete` change keys. Both can also read
@@ -30,7 +33,7 @@ pub enum Effect<'a> {
     Claim(&'a LockName),
     RenewClaim(&'a LockName),
     ReleaseClaim(&'a LockName),
-    /// Ends the holder's claim without naming its session.
+    /// Ends a holder's claim without naming its session.
     BreakLock(&'a LockName),
     GrantLease,
     /// Renews the claims or leases that a node has gathered from its clients.
@@ -39,6 +42,12 @@ pub enum Effect<'a> {
     Compact,
     /// Allocates a member's id, or raises the data format.
     ChangeCluster,
+    /// Sets or removes a quota.
+    SetQuota,
+    EraseHistory,
+    /// The operation must not be logged before the cluster has this data format. Only formats that
+    /// a running cluster may lack are named.
+    NeedFormat(u8),
 }
 
 /// What an [`Effect::Delete`] removes.
@@ -67,6 +76,13 @@ impl<'a> Effect<'a> {
         Self::Put { key, lease }
     }
 
+    const fn format(self) -> Option<u8> {
+        if let Self::NeedFormat(format) = self {
+            return Some(format);
+        }
+        None
+    }
+
     /// Returns `None` if the effect never increases the [footprint](super::State::footprint).
     #[must_use]
     pub const fn addition(self) -> Option<Addition> {
@@ -84,7 +100,10 @@ impl<'a> Effect<'a> {
             | Self::RenewForClients
             | Self::SettleRequest
             | Self::Compact
-            | Self::ChangeCluster => None,
+            | Self::ChangeCluster
+            | Self::SetQuota
+            | Self::EraseHistory
+            | Self::NeedFormat(_) => None,
         }
     }
 }
@@ -94,6 +113,7 @@ impl Op {
     pub fn effects(&self) -> impl Iterator<Item = Effect<'_>> {
         // Each arm fills one of these sources, so that all operations share one type of iterator.
         let (mut one, mut many, mut transaction, mut batch) = (None, &[][..], None, None);
+        let mut of_format_6 = None;
         match self {
             Self::Put { put, .. } => one = Some(Effect::of_put(put)),
             Self::PutMany { puts } => many = puts.as_slice(),
@@ -106,6 +126,7 @@ impl Op {
             Self::ReleaseLock { lock, by } => match by {
                 Release::Claim { .. } => one = Some(Effect::ReleaseClaim(lock)),
                 Release::Break => one = Some(Effect::BreakLock(lock)),
+                Release::BreakHolder { .. } => of_format_6 = Some(Effect::BreakLock(lock)),
             },
             Self::GrantLease { .. } => one = Some(Effect::GrantLease),
             Self::RevokeLease(access) => one = Some(Effect::Delete(Deletion::Lease(access.id))),
@@ -118,8 +139,18 @@ impl Op {
             Self::AllocateNode { .. } | Self::RaiseFormat { .. } => {
                 one = Some(Effect::ChangeCluster);
             }
+            Self::AcquireShared { lock, .. } => of_format_6 = Some(Effect::Claim(lock)),
+            Self::AsOwner(request) => of_format_6 = Some(request.effect()),
+            Self::Increment { key, lifetime, .. } => {
+                let lease = lifetime.lease();
+                of_format_6 = Some(Effect::Put { key, lease });
+            }
+            Self::SetQuota { .. } => of_format_6 = Some(Effect::SetQuota),
+            Self::EraseHistory => of_format_6 = Some(Effect::EraseHistory),
         }
-        one.into_iter()
+        one.or(of_format_6)
+            .into_iter()
+            .chain(of_format_6.map(|_| Effect::NeedFormat(SHARING_FORMAT)))
             .chain(many.iter().map(Effect::of_put))
             .chain(transaction.into_iter().flat_map(TxnCommand::effects))
             .chain(batch.into_iter().flat_map(Batch::effects))
@@ -129,8 +160,15 @@ impl Op {
     #[must_use]
     pub fn is_renewal(&self) -> bool {
         let renews = |it: Effect<'_>| matches!(it, Effect::RenewClaim(_) | Effect::RenewForClients);
-        let mut effects = self.effects();
+        let mut effects = self.effects().filter(|it| it.format().is_none());
         effects.next().is_some_and(renews) && effects.all(renews)
+    }
+
+    /// Returns the highest format of any [`Effect::NeedFormat`], or else the first format.
+    #[must_use]
+    pub fn required_format(&self) -> u8 {
+        let formats = self.effects().filter_map(Effect::format);
+        formats.fold(FIRST_FORMAT, u8::max)
     }
 
     /// Returns true if the operation can write a key that starts with `prefix`.
@@ -138,6 +176,16 @@ impl Op {
     pub fn may_put_below(&self, prefix: &str) -> bool {
         self.effects()
             .any(|effect| matches!(effect, Effect::Put { key, .. } if key.starts_with(prefix)))
+    }
+}
+
+impl OwnerRequest {
+    const fn effect(&self) -> Effect<'_> {
+        match self.action {
+            OwnerAction::Renew => Effect::RenewClaim(&self.lock),
+            OwnerAction::Reacquire { .. } => Effect::Claim(&self.lock),
+            OwnerAction::Release { .. } => Effect::ReleaseClaim(&self.lock),
+        }
     }
 }
 

@@ -326,7 +326,7 @@ impl RandomOps {
 
     fn op(&mut self, state: &State) -> Op {
         let lock = lock(&self.prefix());
-        let holder = state.locks().get(&lock).map(|it| it.holder.session);
+        let holder = state.locks().get(&lock).map(|it| it.oldest().claim.session);
         let session = holder.unwrap_or(SessionId(0));
         match self.below(21) {
             0..=2 => put(self.put()),
@@ -374,7 +374,7 @@ fn includes(deletion: Deletion<'_>, state: &State, key: &Key, now_ms: u64) -> bo
         Deletion::Prefix(prefix) => key.starts_with(prefix),
         Deletion::Span(span) => span.contains(key),
         Deletion::Lease(id) => record.lease() == Some(id),
-        Deletion::Expired => match record.expiry {
+        Deletion::Expired => match record.expiry() {
             Expiry::Never => false,
             Expiry::At(deadline_ms) => deadline_ms <= now_ms,
             Expiry::Lease(id) => state.leases().get(id).unwrap().deadline_ms <= now_ms,

@@ -1,11 +1,15 @@
 //! The lock table: holders, waiters and deadlines.
 //!
-//! Locks are granted in request order. A claim is a session that holds or waits for one lock. Every
-//! claim expires unless it is renewed. The fencing token is the log index of the grant, so tokens
-//! strictly increase per lock and never decrease across locks (Kleppmann, "How to do distributed
-//! locking", 2016; Chubby §2.4 calls it a sequencer).
+//! A claim is a session that holds or waits for one lock. It expires unless it is renewed. The first
+//! waiter is granted when the number of holders is below its own limit, and below the limit of every
+//! holder. Nobody passes the first waiter.
+//!
+//! Each holder has its own fencing token. Tokens strictly increase per lock and never decrease across
+//! locks (Kleppmann, "How to do distributed locking", 2016; Chubby §2.4 calls it a sequencer).
 
+mod encoding;
 mod lock;
+mod ops;
 #[cfg(test)]
 mod tests;
 
@@ -13,12 +17,12 @@ use std::sync::Arc;
 
 use conclave_shared::limits;
 use imbl::{OrdMap, OrdSet};
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::change::{Change, ClaimChange, LockChangeKind};
-use super::{Guard, LockName, Outcome, Rejection, Release, SessionId};
+use super::{Guard, LockName, Outcome, Rejection, Release, SessionId, numbers};
 
-pub use lock::{Claim, HolderInfo, Lock};
+pub use lock::{Claim, Holder, HolderInfo, Lock, LockLimit};
+pub use ops::{OwnerAction, OwnerRequest};
 
 /// All locks that are held.
 #[derive(Debug, Clone, Default)]
@@ -36,34 +40,37 @@ struct ClaimIndex {
 }
 
 impl ClaimIndex {
-    /// Indexes a claim. Only a holder's claim has a token.
-    fn enter(&mut self, name: &LockName, claim: &Claim, token: Option<u64>) {
-        self.hash = self.hash.wrapping_add(hash(name, claim, token));
+    /// Indexes a claim. `grant` is a holder's token and revision.
+    fn enter(&mut self, name: &LockName, claim: &Claim, grant: Option<(u64, u64)>) {
+        self.hash = self.hash.wrapping_add(encoding::hash(name, claim, grant));
         self.deadlines
             .insert((claim.deadline_ms, name.clone(), claim.session));
     }
 
-    fn strike(&mut self, name: &LockName, claim: &Claim, token: Option<u64>) {
-        self.hash = self.hash.wrapping_sub(hash(name, claim, token));
+    fn strike(&mut self, name: &LockName, claim: &Claim, grant: Option<(u64, u64)>) {
+        self.hash = self.hash.wrapping_sub(encoding::hash(name, claim, grant));
         self.deadlines
             .remove(&(claim.deadline_ms, name.clone(), claim.session));
     }
 }
 
-/// The log index and log time of the command being applied, and the list that collects its changes.
+/// The log index and the times of the command being applied, and the list that collects its changes.
 pub(super) struct LockContext<'a> {
     pub(super) index: u64,
     pub(super) now_ms: u64,
+    pub(super) wall_time_ms: u64,
+    /// The last session or token; `None` before format 6.
+    pub(super) last_number: Option<&'a mut u64>,
     pub(super) changes: &'a mut Vec<Change>,
 }
 
-/// A request to acquire a lock.
+/// A request for a new claim.
 pub(super) struct ClaimOptions<'a> {
     pub(super) owner: &'a Arc<str>,
     pub(super) node: &'a Arc<str>,
     pub(super) ttl_ms: u64,
-    pub(super) session: Option<SessionId>,
     pub(super) queue: bool,
+    pub(super) limit: LockLimit,
 }
 
 impl Locks {
@@ -73,10 +80,20 @@ impl Locks {
         name: &LockName,
         options: &ClaimOptions<'_>,
     ) -> Outcome {
-        if let Some(session) = options.session {
-            return self.reacquire(moment, name, session, options.ttl_ms);
+        let blocking = self.get(name).filter(|lock| !admits(lock, options.limit));
+        if let Some(lock) = blocking {
+            if !options.queue {
+                return Outcome::Rejected(Rejection::LockHeld {
+                    holder: Some(lock.held_by(moment.now_ms)),
+                    position: lock.waiters.len() as u64 + 1,
+                });
+            }
+            if lock.waiters.len() >= limits::LOCK_WAITERS {
+                return Outcome::Rejected(Rejection::LockQueueFull);
+            }
         }
-        let session = SessionId(moment.index);
+        let must_wait = blocking.is_some();
+        let session = SessionId(moment.next_number());
         let claim = Claim {
             session,
             owner: options.owner.clone(),
@@ -84,124 +101,67 @@ impl Locks {
             ttl_ms: options.ttl_ms,
             deadline_ms: moment.now_ms + options.ttl_ms,
             since_ms: moment.now_ms,
+            limit: options.limit,
         };
-        let Some(lock) = self.locks.get_mut(name) else {
-            let token = moment.fencing_token();
-            moment.note(name, LockChangeKind::Granted, &claim, Some(token), 0);
-            self.restore(
-                name,
-                Lock {
-                    holder: claim,
-                    token,
-                    waiters: Vec::new(),
-                },
-            );
-            return granted(session, token, options.ttl_ms);
-        };
-        let (holder, position) = (lock.held_by(moment.now_ms), lock.waiters.len() as u64 + 1);
-        if !options.queue {
-            return Outcome::Rejected(Rejection::LockHeld {
-                holder: Some(holder),
-                position,
-            });
+        let lock = self.locks.entry(name.clone()).or_insert_with(new_lock);
+        if must_wait {
+            let waiters = lock.waiters.len() + 1;
+            moment.note(name, LockChangeKind::Queued, &claim, None, waiters);
+            self.ledger.enter(name, &claim, None);
+            lock.waiters.push(claim);
+        } else {
+            moment.grant(&mut self.ledger, (name, lock), claim);
         }
-        if lock.waiters.len() >= limits::LOCK_WAITERS {
-            return Outcome::Rejected(Rejection::LockQueueFull);
-        }
-        let waiters = lock.waiters.len() + 1;
-        moment.note(name, LockChangeKind::Queued, &claim, None, waiters);
-        self.ledger.enter(name, &claim, None);
-        lock.waiters.push(claim);
-        Outcome::LockQueued {
-            session,
-            position,
-            holder: Some(holder),
-        }
+        claim_status(Some(lock), session, moment.now_ms)
     }
 
-    /// Renews the claim of `session`: a holder keeps its token, a waiter its queue position.
-    fn reacquire(
-        &mut self,
-        moment: &LockContext<'_>,
-        name: &LockName,
-        session: SessionId,
-        ttl_ms: u64,
-    ) -> Outcome {
-        self.restart(name, session, moment.now_ms, Some(ttl_ms));
-        self.claim_status(name, session, moment.now_ms)
-    }
-
+    /// Renews the claim of `session`, with a new TTL if there is one. A holder keeps its token, and
+    /// a waiter its queue position.
     pub(super) fn renew(
         &mut self,
-        moment: &LockContext<'_>,
+        now_ms: u64,
         name: &LockName,
         session: SessionId,
+        ttl_ms: Option<u64>,
     ) -> Outcome {
-        self.restart(name, session, moment.now_ms, None);
-        self.claim_status(name, session, moment.now_ms)
+        self.restart(name, session, now_ms, ttl_ms);
+        claim_status(self.get(name), session, now_ms)
     }
 
     /// Renews claims, and returns those that no longer exist.
-    pub(super) fn keep(
-        &mut self,
-        moment: &LockContext<'_>,
-        claims: &[(LockName, SessionId)],
-    ) -> Outcome {
+    pub(super) fn keep(&mut self, now_ms: u64, claims: &[(LockName, SessionId)]) -> Outcome {
         let mut lost = Vec::new();
         for (name, session) in claims {
-            if !self.restart(name, *session, moment.now_ms, None) {
+            if self.restart(name, *session, now_ms, None).is_none() {
                 lost.push((name.clone(), *session));
             }
         }
         Outcome::ClaimsKept { lost }
     }
 
-    fn claim_status(&self, name: &LockName, session: SessionId, now_ms: u64) -> Outcome {
-        let lock = self.locks.get(name);
-        match lock {
-            Some(lock) if lock.holder.session == session => granted(
-                session,
-                lock.token,
-                lock.holder.deadline_ms.saturating_sub(now_ms),
-            ),
-            Some(lock) => match lock.position(session) {
-                Some(position) => Outcome::LockQueued {
-                    session,
-                    position,
-                    holder: Some(lock.held_by(now_ms)),
-                },
-                None => lost(Some(lock)),
-            },
-            None => lost(None),
-        }
-    }
-
-    /// Resets a claim's TTL. Returns false if there is no such claim.
+    /// Resets a claim's TTL. Returns `None` if there is no such claim.
     fn restart(
         &mut self,
         name: &LockName,
         session: SessionId,
         now_ms: u64,
         ttl_ms: Option<u64>,
-    ) -> bool {
+    ) -> Option<()> {
         // Check before `get_mut`, which may copy the lock.
-        let exists =
-            |lock: &Lock| lock.holder.session == session || lock.queue_index(session).is_some();
-        if !self.locks.get(name).is_some_and(exists) {
-            return false;
-        }
-        let Some(lock) = self.locks.get_mut(name) else {
-            return false;
+        self.get(name)?.claim(session)?;
+        let lock = self.locks.get_mut(name)?;
+        let (claim, grant) = if let Some(index) = lock.holder_index(session) {
+            let holder = &mut lock.holders[index];
+            (&mut holder.claim, Some((holder.token, holder.revision)))
+        } else {
+            let index = lock.queue_index(session)?;
+            (&mut lock.waiters[index], None)
         };
-        let token = (lock.holder.session == session).then_some(lock.token);
-        let Some(claim) = lock.claim_mut(session) else {
-            return false;
-        };
-        self.ledger.strike(name, claim, token);
+        self.ledger.strike(name, claim, grant);
         claim.ttl_ms = ttl_ms.unwrap_or(claim.ttl_ms);
         claim.deadline_ms = claim.deadline_ms.max(now_ms + claim.ttl_ms);
-        self.ledger.enter(name, claim, token);
-        true
+        self.ledger.enter(name, claim, grant);
+        Some(())
     }
 
     pub(super) fn release(
@@ -210,34 +170,32 @@ impl Locks {
         name: &LockName,
         by: &Release,
     ) -> Outcome {
-        let Some(lock) = self.locks.get(name) else {
-            return lost(None);
+        let Some(lock) = self.get(name) else {
+            return Outcome::Rejected(lost(None));
         };
-        match by {
-            Release::Break => {
-                self.end_holder(moment, name, LockChangeKind::Broken);
-            }
+        let (claim, kind) = match *by {
             Release::Claim { session, token } => {
-                let is_holder = session.is_none_or(|session| session == lock.holder.session)
-                    && token.is_none_or(|token| token == lock.token)
-                    && (session.is_some() || token.is_some());
-                if is_holder {
-                    self.end_holder(moment, name, LockChangeKind::Released);
-                } else {
-                    let waits = session.filter(|s| token.is_none() && lock.position(*s).is_some());
-                    let Some(session) = waits else {
-                        return lost(Some(lock));
-                    };
-                    self.end_waiter(moment, name, session);
-                }
+                (selected(lock, session, token), LockChangeKind::Released)
             }
-        }
+            Release::BreakHolder { token } => {
+                (selected(lock, None, Some(token)), LockChangeKind::Broken)
+            }
+            Release::Break if lock.holders.len() > 1 => {
+                let holders = lock.holders.len() as u64;
+                return Outcome::Rejected(Rejection::SeveralHolders { holders });
+            }
+            Release::Break => (Some(&lock.oldest().claim), LockChangeKind::Broken),
+        };
+        let Some(session) = claim.map(|claim| claim.session) else {
+            return Outcome::Rejected(lost(Some(lock)));
+        };
+        self.end_claim(moment, name, session, kind);
         Outcome::LockReleased {
             revision: moment.index,
         }
     }
 
-    /// Removes up to `most` expired claims, and returns their number.
+    /// Removes expired claims until about `most` are counted, and returns that count.
     pub(super) fn expire(&mut self, moment: &mut LockContext<'_>, most: usize) -> usize {
         let mut ended = 0;
         while ended < most {
@@ -249,104 +207,83 @@ impl Locks {
             let Some((_, name, session)) = due.cloned() else {
                 break;
             };
-            let holds = self
-                .locks
-                .get(&name)
-                .is_some_and(|lock| lock.holder.session == session);
-            if holds {
-                self.end_holder(moment, &name, LockChangeKind::Expired);
-            } else {
-                self.end_waiter(moment, &name, session);
-            }
+            let before = moment.changes.len();
+            self.end_claim(moment, &name, session, LockChangeKind::Expired);
             ended += 1;
+
+            // One end can grant a whole queue, and the changes of a tick must fit one record. So
+            // from format 6 on, each change counts that goes beyond a plain handover.
+            if moment.last_number.is_some() {
+                ended += (moment.changes.len() - before).saturating_sub(2);
+            }
         }
         ended
     }
 
-    /// Ends the holder's claim and grants the lock to the first unexpired waiter.
-    fn end_holder(&mut self, moment: &mut LockContext<'_>, name: &LockName, kind: LockChangeKind) {
+    /// Ends a claim, and grants the lock to those who can hold it now. `kind` is for a holder.
+    fn end_claim(
+        &mut self,
+        moment: &mut LockContext<'_>,
+        name: &LockName,
+        session: SessionId,
+        kind: LockChangeKind,
+    ) {
         let Some(lock) = self.locks.get_mut(name) else {
             return;
         };
-        self.ledger.strike(name, &lock.holder, Some(lock.token));
-        moment.note(
-            name,
-            kind,
-            &lock.holder,
-            Some(lock.token),
-            lock.waiters.len(),
-        );
-        let over = lock
-            .waiters
-            .iter()
-            .take_while(|waiter| waiter.deadline_ms <= moment.now_ms)
-            .count();
-        let mut left = lock.waiters.len();
-        for waiter in lock.waiters.drain(..over) {
-            left -= 1;
-            self.ledger.strike(name, &waiter, None);
-            moment.note(name, LockChangeKind::Left, &waiter, None, left);
+        if let Some(index) = lock.holder_index(session) {
+            let holder = lock.holders.remove(index);
+            let (claim, token) = (&holder.claim, holder.token);
+            self.ledger
+                .strike(name, claim, Some((token, holder.revision)));
+            moment.note(name, kind, claim, Some(token), lock.waiters.len());
+        } else if let Some(index) = lock.queue_index(session) {
+            moment.drop_waiter(&mut self.ledger, (name, lock), index);
         }
-        if lock.waiters.is_empty() {
+        moment.grant_waiters(&mut self.ledger, (name, lock));
+        if lock.holders.is_empty() {
             self.locks.remove(name);
-            return;
-        }
-        let mut next = lock.waiters.remove(0);
-        self.ledger.strike(name, &next, None);
-        next.deadline_ms = moment.now_ms + next.ttl_ms;
-        next.since_ms = moment.now_ms;
-        let token = moment.fencing_token();
-        let left = lock.waiters.len();
-        self.ledger.enter(name, &next, Some(token));
-        moment.note(name, LockChangeKind::Granted, &next, Some(token), left);
-        lock.holder = next;
-        lock.token = token;
-    }
-
-    fn end_waiter(&mut self, moment: &mut LockContext<'_>, name: &LockName, session: SessionId) {
-        let Some(lock) = self.locks.get_mut(name) else {
-            return;
-        };
-        if let Some(index) = lock.queue_index(session) {
-            let claim = lock.waiters.remove(index);
-            self.ledger.strike(name, &claim, None);
-            moment.note(name, LockChangeKind::Left, &claim, None, lock.waiters.len());
         }
     }
 
     /// Drops all waiters, and gives every holder a new session and token. Deadlines stay.
     pub(super) fn supersede_all(&mut self, moment: &mut LockContext<'_>) {
-        for (name, lock) in &std::mem::take(self).locks {
-            for (left, waiter) in (0..lock.waiters.len()).rev().zip(&lock.waiters) {
+        for (name, old) in &std::mem::take(self).locks {
+            for (left, waiter) in (0..old.waiters.len()).rev().zip(&old.waiters) {
                 moment.note(name, LockChangeKind::Left, waiter, None, left);
             }
-            let (token, kind) = (moment.index, LockChangeKind::Broken);
-            moment.note(name, kind, &lock.holder, Some(lock.token), 0);
-            let holder = Claim {
-                session: SessionId(moment.index),
-                ..lock.holder.clone()
-            };
-            moment.note(name, LockChangeKind::Granted, &holder, Some(token), 0);
-            let waiters = Vec::new();
-            self.restore(
-                name,
-                Lock {
-                    holder,
-                    token,
-                    waiters,
-                },
-            );
+            for Holder { claim, token, .. } in &old.holders {
+                moment.note(name, LockChangeKind::Broken, claim, Some(*token), 0);
+            }
+            let mut lock = new_lock();
+            for holder in &old.holders {
+                let claim = Claim {
+                    session: SessionId(moment.next_number()),
+                    ..holder.claim.clone()
+                };
+                moment.grant(&mut self.ledger, (name, &mut lock), claim);
+            }
+            self.locks.insert(name.clone(), lock);
         }
     }
 
     /// Returns a rejection unless the guard's lock is held under its token.
     pub(super) fn refuse(&self, guard: &Guard) -> Option<Rejection> {
-        match self.locks.get(&guard.lock) {
-            Some(lock) if lock.token == guard.token => None,
-            Some(lock) if lock.token > guard.token => {
-                Some(Rejection::TokenSuperseded { token: lock.token })
-            }
-            Some(_) | None => Some(Rejection::LockNotHeld),
+        let holders = self.get(&guard.lock).map_or(&[][..], |it| &it.holders);
+        let older = holders.partition_point(|holder| holder.token < guard.token);
+        match holders.get(older) {
+            Some(holder) if holder.token == guard.token => None,
+            Some(newer) => Some(Rejection::TokenSuperseded { token: newer.token }),
+            None => Some(Rejection::LockNotHeld),
+        }
+    }
+
+    /// Returns a rejection unless the request's session exists, and has the request's owner.
+    pub(super) fn refuse_owner(&self, request: &OwnerRequest) -> Option<Rejection> {
+        let lock = self.get(&request.lock);
+        match lock.and_then(|lock| lock.claim(request.session)) {
+            Some(claim) if claim.owner == request.owner => None,
+            Some(_) | None => Some(lost(lock)),
         }
     }
 }
@@ -396,7 +333,10 @@ impl Locks {
 
     /// Restores one lock from a snapshot.
     pub fn restore(&mut self, name: &LockName, lock: Lock) {
-        self.ledger.enter(name, &lock.holder, Some(lock.token));
+        for holder in &lock.holders {
+            let grant = (holder.token, holder.revision);
+            self.ledger.enter(name, &holder.claim, Some(grant));
+        }
         for waiter in &lock.waiters {
             self.ledger.enter(name, waiter, None);
         }
@@ -405,6 +345,60 @@ impl Locks {
 }
 
 impl LockContext<'_> {
+    /// Grants the lock to its first waiters, as far as the limits allow.
+    fn grant_waiters(&mut self, ledger: &mut ClaimIndex, (name, lock): (&LockName, &mut Lock)) {
+        // Every holder's limit binds those who come later.
+        let mut limit = lock.limit();
+        while limit.has_room(&lock.holders)
+            && let Some(first) = lock.waiters.first()
+        {
+            // A waiter that has expired gets no grant, and blocks nobody.
+            if first.deadline_ms <= self.now_ms {
+                self.drop_waiter(ledger, (name, lock), 0);
+                continue;
+            }
+
+            // Nobody passes the first waiter, so a writer cannot starve behind readers.
+            if !first.limit.has_room(&lock.holders) {
+                return;
+            }
+            let mut next = lock.waiters.remove(0);
+            ledger.strike(name, &next, None);
+            next.deadline_ms = self.now_ms + next.ttl_ms;
+            next.since_ms = self.now_ms;
+            limit = limit.min(next.limit);
+            self.grant(ledger, (name, lock), next);
+        }
+    }
+
+    fn grant(
+        &mut self,
+        ledger: &mut ClaimIndex,
+        (name, lock): (&LockName, &mut Lock),
+        claim: Claim,
+    ) {
+        let (token, revision) = (self.next_number(), self.index);
+        let waiters = lock.waiters.len();
+        ledger.enter(name, &claim, Some((token, revision)));
+        self.note(name, LockChangeKind::Granted, &claim, Some(token), waiters);
+        lock.holders.push(Holder {
+            claim,
+            token,
+            revision,
+        });
+    }
+
+    fn drop_waiter(
+        &mut self,
+        ledger: &mut ClaimIndex,
+        (name, lock): (&LockName, &mut Lock),
+        index: usize,
+    ) {
+        let claim = lock.waiters.remove(index);
+        ledger.strike(name, &claim, None);
+        self.note(name, LockChangeKind::Left, &claim, None, lock.waiters.len());
+    }
+
     fn note(
         &mut self,
         lock: &LockName,
@@ -417,10 +411,57 @@ impl LockContext<'_> {
         self.changes.push(Change::Lock(change));
     }
 
-    /// Returns the fencing token of a grant: its log index (invariant 18). A counter per lock would
-    /// begin again, because a free lock is deleted.
-    const fn fencing_token(&self) -> u64 {
-        self.index
+    /// Returns a new session or fencing token (invariant 18). A counter per lock would begin again,
+    /// because a free lock is deleted.
+    fn next_number(&mut self) -> u64 {
+        let Some(last) = self.last_number.as_deref_mut() else {
+            return self.index;
+        };
+        *last = numbers::next(*last, self.index, self.wall_time_ms);
+        *last
+    }
+}
+
+/// Returns a lock that is about to get its first holder. Most locks never have a second.
+fn new_lock() -> Lock {
+    Lock {
+        holders: Vec::with_capacity(1),
+        waiters: Vec::new(),
+    }
+}
+
+/// Returns true if a new claim with this limit is granted at once.
+fn admits(lock: &Lock, limit: LockLimit) -> bool {
+    // Nobody passes the first waiter.
+    if !lock.waiters.is_empty() {
+        return false;
+    }
+    limit.min(lock.limit()).has_room(&lock.holders)
+}
+
+/// Returns the claim that matches every given field. A waiter has no token.
+fn selected(lock: &Lock, session: Option<SessionId>, token: Option<u64>) -> Option<&Claim> {
+    let Some(token) = token else {
+        return lock.claim(session?);
+    };
+    let claim = &lock.holder_of_token(token)?.claim;
+    session
+        .is_none_or(|it| it == claim.session)
+        .then_some(claim)
+}
+
+fn claim_status(lock: Option<&Lock>, session: SessionId, now_ms: u64) -> Outcome {
+    if let Some(holder) = lock.and_then(|lock| lock.holder(session)) {
+        let ttl_ms = holder.claim.deadline_ms.saturating_sub(now_ms);
+        return granted(session, holder.token, ttl_ms);
+    }
+    match lock.and_then(|lock| lock.position(session)) {
+        Some(position) => Outcome::LockQueued {
+            session,
+            position,
+            holder: lock.map(|lock| lock.held_by(now_ms)),
+        },
+        None => Outcome::Rejected(lost(lock)),
     }
 }
 
@@ -432,13 +473,8 @@ fn granted(session: SessionId, token: u64, ttl_ms: u64) -> Outcome {
     }
 }
 
-fn lost(lock: Option<&Lock>) -> Outcome {
-    Outcome::Rejected(Rejection::LockLost {
-        token: lock.map(|lock| lock.token),
-    })
-}
-
-fn hash(name: &LockName, claim: &Claim, token: Option<u64>) -> u64 {
-    // Serialising a claim cannot fail.
-    xxh3_64(&postcard::to_allocvec(&(name, claim, token)).unwrap_or_default())
+fn lost(lock: Option<&Lock>) -> Rejection {
+    Rejection::LockLost {
+        token: lock.map(|lock| lock.oldest().token),
+    }
 }

@@ -23,6 +23,8 @@ impl LockMachine {
         let mut moment = LockContext {
             index: self.index,
             now_ms,
+            wall_time_ms: 0,
+            last_number: None,
             changes: &mut self.changes,
         };
         act(&mut self.locks, &mut moment)
@@ -33,12 +35,17 @@ impl LockMachine {
     }
 
     fn ask(&mut self, now_ms: u64, owner: &str, session: Option<u64>, queue: bool) -> Outcome {
+        if let Some(session) = session.map(SessionId) {
+            return self.at(now_ms, |locks, _| {
+                locks.renew(now_ms, &name(), session, Some(1_000))
+            });
+        }
         let options = ClaimOptions {
             owner: &owner.into(),
             node: &"n".into(),
             ttl_ms: 1_000,
-            session: session.map(SessionId),
             queue,
+            limit: LockLimit::ONE,
         };
         self.at(now_ms, |locks, moment| {
             locks.acquire(moment, &name(), &options)
@@ -59,7 +66,7 @@ impl LockMachine {
 
     fn holder(&self) -> Option<(String, u64)> {
         let lock = self.locks.get("l")?;
-        Some((lock.holder.owner.to_string(), lock.token))
+        Some((lock.oldest().claim.owner.to_string(), lock.oldest().token))
     }
 
     fn kinds(&mut self) -> Vec<LockChangeKind> {
@@ -137,11 +144,14 @@ fn a_claim_ends_unless_it_is_renewed_and_the_next_gets_a_whole_ttl() {
     machine.acquire(100, "b", true);
     assert_eq!(machine.expire(999), 0);
     let renewed = machine.at(900, |locks, moment| {
-        locks.renew(moment, &name(), SessionId(1))
+        locks.renew(moment.now_ms, &name(), SessionId(1), None)
     });
     assert_eq!(renewed, granted(SessionId(1), 1, 1_000));
     machine.at(1_000, |locks, moment| {
-        locks.keep(moment, &[(name(), SessionId(2)), (name(), SessionId(77))])
+        locks.keep(
+            moment.now_ms,
+            &[(name(), SessionId(2)), (name(), SessionId(77))],
+        )
     });
     assert_eq!(machine.expire(1_899), 0);
     assert_eq!(machine.expire(1_900), 1, "the claim of `a` has expired");
@@ -149,7 +159,7 @@ fn a_claim_ends_unless_it_is_renewed_and_the_next_gets_a_whole_ttl() {
     assert_eq!(machine.holder(), Some(("b".to_owned(), token)));
     assert_eq!(machine.locks.next_deadline_ms(), Some(2_900));
     let late = machine.at(1_901, |locks, moment| {
-        locks.renew(moment, &name(), SessionId(1))
+        locks.renew(moment.now_ms, &name(), SessionId(1), None)
     });
     assert_eq!(
         late,
@@ -206,7 +216,7 @@ fn a_stale_release_changes_nothing_and_a_break_asks_nobody() {
     let mut machine = LockMachine::new();
     assert_eq!(machine.release(Some(1), None), lost(None));
     machine.acquire(0, "a", true);
-    let token = machine.locks.get("l").unwrap().token;
+    let token = machine.locks.get("l").unwrap().oldest().token;
     assert_eq!(machine.release(None, Some(token - 1)), lost(Some(token)));
     assert_eq!(machine.release(None, None), lost(Some(token)));
     machine.kinds();

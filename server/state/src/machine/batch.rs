@@ -8,9 +8,9 @@ use conclave_shared::limits;
 use super::ApplyContext;
 use crate::batch::PathStep;
 use crate::{
-    Allowance, BINARY_FORMAT, Batch, BatchLimit, BatchOutcome, Comparison, Expiry, Key, Lifetime,
-    Op, Operand, Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span,
-    State, StepResult,
+    Allowance, BINARY_FORMAT, Batch, BatchLimit, BatchOutcome, Comparison, Key, Op, Operand,
+    Outcome, PutStep, RangeQuery, RangeResult, Record, Rejection, Relation, Span, State,
+    StepResult,
 };
 
 impl From<BatchLimit> for Rejection {
@@ -26,11 +26,6 @@ impl State {
             Ok(path) => path,
             Err(limit) => return Outcome::Rejected(limit.into()),
         };
-        // Each step checks before it changes anything, so only a longer path needs a way back. The
-        // clone makes its writes copy tree nodes.
-        let operations = path.iter().filter(|it| !matches!(it, PathStep::Chose(_)));
-        let saved = (operations.count() > 1).then(|| self.keys.clone());
-        let before = step.changes.len();
         let mut deletes = if self.format() < BINARY_FORMAT {
             limits::RECURSIVE_DELETE_KEYS
         } else {
@@ -54,23 +49,22 @@ impl State {
         match results.collect() {
             Ok(results) => Outcome::Batch(BatchOutcome {
                 previous_revision: self.revision,
-                revision: match step.changes.len() > before {
-                    true => step.index,
-                    false => self.revision,
+                revision: if step.changes.is_empty() {
+                    self.revision
+                } else {
+                    step.index
                 },
                 results,
             }),
             Err(rejection) => {
-                if let Some(keys) = saved {
-                    self.keys = keys;
-                }
-                step.changes.truncate(before);
+                self.undo(step);
                 Outcome::Rejected(rejection)
             }
         }
     }
 
-    /// Returns true if a transaction has more than `count` entries, or a batch may delete more keys.
+    /// Returns true if a transaction has more than `count` entries, a batch may delete more keys, or
+    /// a quota must count more.
     #[must_use]
     #[warn(clippy::wildcard_enum_match_arm)]
     pub fn has_more_work(&self, op: &Op, count: usize) -> bool {
@@ -80,6 +74,7 @@ impl State {
                 let mut deleted = batch.deletes().flat_map(|span| self.span(span));
                 batch.entries() > count || deleted.nth(count).is_some()
             }
+            Op::SetQuota { prefix, .. } => self.with_prefix(prefix).nth(count).is_some(),
             Op::Put { .. }
             | Op::PutMany { .. }
             | Op::Delete { .. }
@@ -95,7 +90,11 @@ impl State {
             | Op::GrantLease { .. }
             | Op::RenewLeases { .. }
             | Op::RevokeLease(_)
-            | Op::Compact { .. } => false,
+            | Op::Compact { .. }
+            | Op::AcquireShared { .. }
+            | Op::AsOwner(_)
+            | Op::Increment { .. }
+            | Op::EraseHistory => false,
         }
     }
 
@@ -159,11 +158,7 @@ impl State {
                 put.content_type = current.content_type().clone();
             }
             if wanted.keeps_lease {
-                put.lifetime = match current.expiry {
-                    Expiry::Never => Lifetime::Forever,
-                    Expiry::At(at) => Lifetime::Ttl(at.saturating_sub(self.log_time_ms)),
-                    Expiry::Lease(id) => Lifetime::Lease(id),
-                };
+                put.lifetime = current.lifetime(self.log_time_ms);
             }
         }
         self.check_leases([&put].into_iter())?;

@@ -1,7 +1,11 @@
 //! The replicated state and what each command does to it.
 
 mod batch;
+mod counter;
 mod leases;
+mod locks;
+mod quotas;
+mod reads;
 mod restore;
 #[cfg(test)]
 mod tests;
@@ -10,22 +14,17 @@ mod transaction;
 use std::sync::Arc;
 
 use conclave_shared::{MemberAddress, limits};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::change::Change;
 use super::keyspace::{KeySpace, WriteStamp, holds};
-use super::locks::{ClaimOptions, LockContext, Locks};
 use super::{
-    Command, FIRST_FORMAT, Guard, Key, KeyCondition, Leases, Op, Outcome, Put, Record, Rejection,
-    Span,
+    Command, Key, KeyCondition, Leases, LockLimit, Locks, Op, Outcome, Put, Record, Rejection,
+    SHARING_FORMAT,
 };
 
-/// Estimated memory of a lock's holder or waiter with the longest names, bytes.
-pub const CLAIM_BYTES: u64 = 1 << 10;
-/// Estimated memory of a lease without its keys, bytes.
-pub const LEASE_BYTES: u64 = 256;
+pub use reads::{CLAIM_BYTES, LEASE_BYTES};
 
-/// Keys, leases and locks at one revision.
+/// Keys, leases, locks and quotas at one revision.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     revision: u64,
@@ -38,6 +37,9 @@ pub struct State {
     raised_format: Option<u8>,
     /// The revision of the last compaction; 0 if there was none.
     compacted: u64,
+    last_number: u64,
+    erased_index: u64,
+    erased_revision: u64,
 }
 
 /// The command being applied, and the list that collects its changes.
@@ -47,6 +49,12 @@ struct ApplyContext<'a> {
     changes: &'a mut Vec<Change>,
 }
 
+impl ApplyContext<'_> {
+    const fn entry(&mut self) -> (u64, &mut Vec<Change>) {
+        (self.index, self.changes)
+    }
+}
+
 impl State {
     /// Updates the state's log time and wall time from a command.
     pub(super) fn advance(&mut self, command: &Command) {
@@ -54,24 +62,27 @@ impl State {
         self.wall_time_ms = command.wall_time_ms;
     }
 
-    /// Executes a command that is not a duplicate, and records its changes.
+    /// Executes a command that is not a duplicate, and records its changes in an empty list.
     pub(super) fn execute(
         &mut self,
         index: u64,
         command: &Command,
         changes: &mut Vec<Change>,
     ) -> Outcome {
-        if let Some(refused) = command.guard.as_ref().and_then(|guard| self.refuse(guard)) {
+        debug_assert!(changes.is_empty(), "a refusal takes back the whole list");
+        if let Some(refused) = self.refuse(command) {
             return Outcome::Rejected(refused);
         }
-        let before = changes.len();
         let step = &mut ApplyContext {
             index,
             command,
             changes,
         };
-        let outcome = self.carry_out(step);
-        if step.changes.len() > before {
+        let outcome = self.carry_out(step, &command.op);
+        if let Err(rejection) = self.enforce_quotas(step) {
+            return Outcome::Rejected(rejection);
+        }
+        if !step.changes.is_empty() {
             debug_assert!(index >= self.revision, "invariant 7: the revision fell");
             debug_assert!(
                 !matches!(outcome, Outcome::Rejected(_)),
@@ -82,9 +93,10 @@ impl State {
         outcome
     }
 
-    fn carry_out(&mut self, step: &mut ApplyContext<'_>) -> Outcome {
-        let command = step.command;
-        match &command.op {
+    #[expect(clippy::too_many_lines, reason = "one arm for each operation")]
+    fn carry_out(&mut self, step: &mut ApplyContext<'_>, op: &Op) -> Outcome {
+        let now_ms = self.log_time_ms;
+        match op {
             Op::Put {
                 put,
                 condition,
@@ -100,6 +112,14 @@ impl State {
                 Some(rejection) => Outcome::Rejected(rejection),
                 None => self.delete_prefix_outcome(step, prefix),
             },
+            Op::Increment {
+                key,
+                by,
+                content_type,
+                lifetime,
+            } => self
+                .increment(step, (key, *by), content_type, *lifetime)
+                .unwrap_or_else(Outcome::Rejected),
             Op::AllocateNode { .. } => Outcome::NodeAllocated { id: step.index },
             // Handled by the request table.
             Op::SettleRequest { .. } => Outcome::Nothing,
@@ -110,26 +130,23 @@ impl State {
                 ttl_ms,
                 session,
                 queue,
-            } => {
-                let wanted = ClaimOptions {
-                    owner,
-                    node: &command.origin,
-                    ttl_ms: *ttl_ms,
-                    session: *session,
-                    queue: *queue,
-                };
-                self.locks
-                    .acquire(&mut moment(self.log_time_ms, step), lock, &wanted)
-            }
-            Op::RenewLock { lock, session } => {
-                self.locks
-                    .renew(&moment(self.log_time_ms, step), lock, *session)
-            }
-            Op::KeepClaims { claims } => self.locks.keep(&moment(self.log_time_ms, step), claims),
+            } => match *session {
+                Some(session) => self.locks.renew(now_ms, lock, session, Some(*ttl_ms)),
+                None => self.claim(step, (lock, LockLimit::ONE), (owner, *ttl_ms), *queue),
+            },
+            Op::AcquireShared {
+                lock,
+                owner,
+                ttl_ms,
+                queue,
+                limit,
+            } => self.claim(step, (lock, *limit), (owner, *ttl_ms), *queue),
+            Op::RenewLock { lock, session } => self.locks.renew(now_ms, lock, *session, None),
+            Op::KeepClaims { claims } => self.locks.keep(now_ms, claims),
             Op::ReleaseLock { lock, by } => {
-                self.locks
-                    .release(&mut moment(self.log_time_ms, step), lock, by)
+                self.with_locks(step.entry(), |locks, at| locks.release(at, lock, by))
             }
+            Op::AsOwner(request) => self.act_as_owner(step, request),
             Op::Tick => self.tick(step),
             Op::RaiseFormat { format } => {
                 self.raise_format(*format);
@@ -142,7 +159,26 @@ impl State {
             Op::RevokeLease(access) => self.revoke_lease(step, access),
             Op::Batch(batch) => self.apply_batch(step, batch),
             Op::Compact { revision } => self.compact(*revision),
+            Op::SetQuota {
+                prefix,
+                limit_bytes,
+            } => self.change_quota(prefix, *limit_bytes),
+            Op::EraseHistory => {
+                (self.erased_index, self.erased_revision) = (step.index, self.revision);
+                Outcome::HistoryErased { floor: step.index }
+            }
         }
+    }
+
+    /// Takes back all changes of a command that has changed nothing but keys.
+    fn undo(&mut self, step: &mut ApplyContext<'_>) {
+        for change in step.changes.iter().rev().filter_map(Change::of_key) {
+            self.keys.remove(change.key);
+            if let Some(previous) = change.previous {
+                self.keys.insert(change.key, previous.clone());
+            }
+        }
+        step.changes.clear();
     }
 
     fn raise_format(&mut self, format: u8) {
@@ -220,10 +256,17 @@ impl State {
         step: &mut ApplyContext<'_>,
         put: &Put,
     ) -> (Arc<Record>, Option<Arc<Record>>) {
+        let (author, wall_time_ms) = if self.format() >= SHARING_FORMAT {
+            (step.command.client.as_deref(), step.command.wall_time_ms)
+        } else {
+            (None, 0)
+        };
         let context = WriteStamp {
             index: step.index,
             now_ms: self.log_time_ms,
             origin: &step.command.origin,
+            author,
+            wall_time_ms,
         };
         let (record, previous) = self.keys.put(&context, put);
         step.changes.push(Change::Put {
@@ -296,7 +339,7 @@ impl State {
     fn tick(&mut self, step: &mut ApplyContext<'_>) -> Outcome {
         let most = limits::EXPIRIES_PER_TICK;
         let now_ms = self.log_time_ms;
-        let mut ended = self.locks.expire(&mut moment(now_ms, step), most);
+        let mut ended = self.with_locks(step.entry(), |locks, at| locks.expire(at, most));
         ended += self.expire_leases(step, most.saturating_sub(ended));
         while ended < most {
             let Some(key) = self.keys.due(now_ms) else {
@@ -312,150 +355,12 @@ impl State {
         }
     }
 
-    fn refuse(&self, guard: &Guard) -> Option<Rejection> {
-        self.locks.refuse(guard)
-    }
-}
-
-fn moment<'a>(now_ms: u64, step: &'a mut ApplyContext<'_>) -> LockContext<'a> {
-    LockContext {
-        index: step.index,
-        now_ms,
-        changes: step.changes,
-    }
-}
-
-impl State {
-    /// Returns the log index of the last change.
-    #[must_use]
-    pub const fn revision(&self) -> u64 {
-        self.revision
-    }
-
-    /// Returns the newest log time applied, milliseconds.
-    #[must_use]
-    pub const fn log_time_ms(&self) -> u64 {
-        self.log_time_ms
-    }
-
-    /// Returns the wall time of the last command, milliseconds since 1970.
-    #[must_use]
-    pub const fn wall_time_ms(&self) -> u64 {
-        self.wall_time_ms
-    }
-
-    /// Returns the number of keys.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.keys.len()
-    }
-
-    /// Returns true when there is no key.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Returns the total size of all keys and values, in bytes.
-    #[must_use]
-    pub const fn bytes(&self) -> u64 {
-        self.keys.bytes()
-    }
-
-    /// Returns the total size of the keys' content types and origins, in bytes.
-    #[must_use]
-    pub const fn label_bytes(&self) -> u64 {
-        self.keys.label_bytes
-    }
-
-    /// Estimates the memory that keys, leases and locks take, in bytes.
-    #[must_use]
-    pub fn footprint(&self) -> u64 {
-        self.keys.footprint() + self.lease_footprint() + self.lock_footprint()
-    }
-
-    /// Returns the leases' part of [`Self::footprint`], without their keys.
-    #[must_use]
-    pub fn lease_footprint(&self) -> u64 {
-        self.leases.len() as u64 * LEASE_BYTES
-    }
-
-    /// Returns the locks' part of [`Self::footprint`].
-    #[must_use]
-    pub fn lock_footprint(&self) -> u64 {
-        self.locks.claims() as u64 * CLAIM_BYTES
-    }
-
-    /// Returns a digest of all keys, records, leases, locks and claims, kept incrementally: the wrapping
-    /// sum of one XXH3 hash for each, so that it does not depend on the order of the writes.
-    #[must_use]
-    pub fn hash(&self) -> u64 {
-        // 0 in the first format, whose digest must stay as it is.
-        let numbers = self
-            .raised_format
-            .map_or(0, |format| xxh3_64_with_seed(&[format], self.compacted));
-        let parts = [self.keys.hash(), self.locks.hash(), self.leases.hash()];
-        parts.into_iter().fold(numbers, u64::wrapping_add)
-    }
-
-    /// Returns the cluster's data format.
-    #[must_use]
-    pub fn format(&self) -> u8 {
-        self.raised_format.unwrap_or(FIRST_FORMAT)
-    }
-
-    /// Returns the revision of the last compaction; 0 if there was none.
-    #[must_use]
-    pub const fn compacted(&self) -> u64 {
-        self.compacted
-    }
-
-    /// Returns the keys of a span, in byte order.
-    pub fn span<'a>(
-        &'a self,
-        span: &Span,
-    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> + use<'a> {
-        self.keys.span(span)
-    }
-
-    /// Returns a key's record.
-    #[must_use]
-    pub fn get(&self, key: &(impl AsRef<[u8]> + ?Sized)) -> Option<&Arc<Record>> {
-        self.keys.get(key.as_ref())
-    }
-
-    /// Returns the keys from `start` on, in byte order.
-    pub fn from<'a>(
-        &'a self,
-        start: &'a (impl AsRef<[u8]> + ?Sized),
-    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
-        self.keys.from(start.as_ref())
-    }
-
-    /// Returns the keys that start with `prefix`, in byte order.
-    pub fn with_prefix<'a>(
-        &'a self,
-        prefix: &'a str,
-    ) -> impl Iterator<Item = (&'a Key, &'a Arc<Record>)> {
-        self.from(prefix)
-            .take_while(move |(key, _)| key.starts_with(prefix))
-    }
-
-    /// Returns the locks.
-    #[must_use]
-    pub const fn locks(&self) -> &Locks {
-        &self.locks
-    }
-
-    /// Returns the earliest deadline of any key, lease or claim, in log time; `None` if nothing has a TTL.
-    #[must_use]
-    pub fn next_deadline_ms(&self) -> Option<u64> {
-        let all = [
-            self.keys.next_deadline_ms(),
-            self.leases.next_deadline_ms(),
-            self.locks.next_deadline_ms(),
-        ];
-        all.into_iter().flatten().min()
+    fn refuse(&self, command: &Command) -> Option<Rejection> {
+        // An older format could not store what the command does.
+        if self.format() < SHARING_FORMAT && self.format() < command.op.required_format() {
+            return Some(Rejection::FormatTooOld);
+        }
+        self.locks.refuse(command.guard.as_ref()?)
     }
 }
 

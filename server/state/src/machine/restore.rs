@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::locks::LockContext;
-use crate::{Change, Key, Lease, LeaseId, Lock, LockName, Record, State};
+use crate::{Change, Key, Lease, LeaseId, Lock, LockName, Locks, Record, State};
 
 impl State {
     /// Returns an empty state with a snapshot's revision, log time and wall time.
@@ -23,11 +22,7 @@ impl State {
     pub fn continue_at(&mut self, revision: u64) -> Vec<Change> {
         let mut changes = Vec::new();
         self.revision = revision;
-        self.locks.supersede_all(&mut LockContext {
-            index: revision,
-            now_ms: self.log_time_ms,
-            changes: &mut changes,
-        });
+        self.with_locks((revision, &mut changes), Locks::supersede_all);
         changes
     }
 
@@ -53,6 +48,16 @@ impl State {
     /// Restores one lease from a snapshot.
     pub fn restore_lease(&mut self, id: LeaseId, lease: Lease) {
         self.leases.insert(id, lease);
+    }
+
+    /// Restores [`Self::last_number`] from a snapshot.
+    pub const fn restore_last_number(&mut self, number: u64) {
+        self.last_number = number;
+    }
+
+    /// Restores [`Self::erased_index`] and [`Self::erased_revision`] from a snapshot.
+    pub const fn restore_erasure(&mut self, index: u64, revision: u64) {
+        (self.erased_index, self.erased_revision) = (index, revision);
     }
 
     /// Restores the data format and the revision of the last compaction from a snapshot.

@@ -5,7 +5,7 @@ mod old_formats;
 use bytes::Bytes;
 
 use super::*;
-use crate::{LockName, RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
+use crate::{Guard, LockName, RequestId, TxnCommand, TxnCondition, TxnOp, TxnResult};
 
 fn key(text: &str) -> Key {
     Key::try_from(text).unwrap()

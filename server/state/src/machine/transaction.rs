@@ -97,7 +97,7 @@ impl State {
             TxnCondition::Lock { lock, token } => self
                 .locks
                 .get(lock)
-                .is_some_and(|lock| lock.token == *token),
+                .is_some_and(|lock| lock.holder_of_token(*token).is_some()),
         }
     }
 
