@@ -18,7 +18,7 @@ async fn owners_are_compared_in_format_5_too() {
 async fn check_owners(cluster: Cluster) {
     let claim = json!({"owner": "holder", "ttl_ms": 60_000}).to_string();
     let grant = cluster[0].post("/api/locks/l", &claim).await.json();
-    let holder = grant["session"].as_str().unwrap();
+    let holder = grant["session"].as_str().expect("a session");
     let waiter = queue(&cluster[1], "l", "waiter", 1).await;
     for node in cluster.nodes() {
         for (session, owner, status) in [

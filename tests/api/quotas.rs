@@ -1,10 +1,10 @@
-//! Quotas on both ports, and their metrics.
+//! Quotas on both ports, their metrics, and the folder that fills the memory.
 
-use conclave_tests::api::metrics::scrape;
+use conclave_tests::api::metrics::{SOON, scrape};
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::http::assert_problem;
-use conclave_tests::{Cluster, Request, TestNode};
+use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -125,4 +125,27 @@ async fn a_prefix_lists_the_quotas_around_and_below_it() {
     ] {
         assert_problem(&node.put(target, body).await, 400, "invalid_argument");
     }
+}
+
+#[tokio::test]
+async fn the_status_names_the_largest_folder_once_the_memory_is_full() {
+    let cluster = Cluster::builder()
+        .nodes(1)
+        .args(&["-memory-limit", "64MiB"])
+        .start()
+        .await;
+    let (node, value) = (&cluster[0], "x".repeat(1 << 20));
+    node.put("/api/keys/app/a", &value).await.expect_status(201);
+    assert!(node.status().await["memory"]["largest_folder"].is_null());
+    for number in 0..16 {
+        node.put(&format!("/api/keys/jobs/data/{number}"), &value)
+            .await;
+    }
+    wait_for("the largest folder", SOON, async || {
+        let memory = node.status().await["memory"].clone();
+        (memory["largest_folder"]["prefix"] == "jobs/")
+            .then_some(())
+            .ok_or(memory.to_string())
+    })
+    .await;
 }

@@ -7,7 +7,7 @@ use super::{JsonSlice, PlanValue};
 use crate::limits;
 
 /// The fields of an entry in an export of Conclave, etcd or Consul.
-pub const EXPORT_FIELDS: [&str; 13] = [
+pub const EXPORT_FIELDS: [&str; 15] = [
     "key",
     "key_base64",
     "value",
@@ -21,6 +21,8 @@ pub const EXPORT_FIELDS: [&str; 13] = [
     "create_revision",
     "mod_revision",
     "version",
+    "modified_by",
+    "modified_ms",
 ];
 /// The fields that only Conclave writes.
 pub const OWN_FIELDS: [&str; 5] = [

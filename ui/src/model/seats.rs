@@ -106,7 +106,7 @@ pub(crate) mod tests {
 
     /// Builds the status of `node0` in a cluster of that many voters.
     pub(crate) fn status(role: Role, voters: u64) -> NodeStatus {
-        let leads = role == Role::Leader;
+        let (leads, hash) = (role == Role::Leader, "0".repeat(16));
         NodeStatus {
             node: "node0".to_owned(),
             id: 1,
@@ -124,10 +124,7 @@ pub(crate) mod tests {
             oldest_revision: 0,
             oldest_wall_time_ms: None,
             oldest_outcome: None,
-            state_hash: StateHash {
-                revision: 41,
-                hash: "0".repeat(16),
-            },
+            state_hash: StateHash { revision: 41, hash },
             quorum_ack_age_ms: leads.then_some(80),
             commit_stalled_ms: None,
             backup: None,
