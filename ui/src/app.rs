@@ -9,10 +9,10 @@ use wasm_bindgen::JsCast;
 
 use crate::{
     api::{Claims, Health, Live, Login, plans::Plans},
-    browser::{base, spawn_apart},
+    browser::{base, ignore_second_clicks, spawn_apart},
     model::address::Screen,
     pages::page,
-    parts::{Toasts, UnsavedDrafts},
+    parts::{Toasts, UnsavedDrafts, follow_hidden_values},
     shell::{Shell, show_crashes},
 };
 
@@ -36,6 +36,8 @@ pub fn mount() {
 #[component]
 fn App() -> impl IntoView {
     Login::of_tab().follow_other_tabs();
+    follow_hidden_values();
+    ignore_second_clicks();
     let live = Live::start();
     Claims::start(live);
     Health::start(live);

@@ -14,7 +14,7 @@ use super::{
     Login,
     transfer::{Deadline, upload_ms},
 };
-use crate::browser::node_url;
+use crate::browser::{allow_second_click, node_url};
 use crate::model::{
     access::{BrowserToken, is_private},
     failure::ApiError,
@@ -168,11 +168,15 @@ impl FetchRequest {
     /// If there is no response, or its status is not 2xx.
     pub(crate) fn send(self) -> PendingReply {
         Box::pin(async move {
-            let answer = self.exchange().await?;
-            match answer.status {
-                200..=299 => Ok(answer),
-                _ => Err(answer.refusal()),
+            let is_write = self.method != Method::GET;
+            let result = match self.exchange().await {
+                Ok(answer) if !matches!(answer.status, 200..=299) => Err(answer.refusal()),
+                other => other,
+            };
+            if is_write && result.is_err() {
+                allow_second_click();
             }
+            result
         })
     }
 

@@ -2,19 +2,13 @@
 
 use std::{any::Any, marker::PhantomData, ops::Deref, pin::Pin, rc::Rc, sync::Arc};
 
-use conclave_shared::ErrorCode;
 use futures::future::{AbortHandle, abortable};
 use leptos::prelude::*;
 
-use super::{Live, Login, keys::stream_revision, transfer};
+use super::{Health, Live, Login, keys::stream_revision, transfer};
 use crate::{
     browser::{TaskScope, monotonic_ms, pause, until_visible},
-    model::{
-        failure::{ApiError, UserMessage},
-        key_id,
-        news::LiveEvent,
-        schedule::ReadSchedule,
-    },
+    model::{failure::ApiError, key_id, load::LoadState, news::LiveEvent, schedule::ReadSchedule},
 };
 
 /// The usual interval for data whose changes make no events, milliseconds.
@@ -124,6 +118,7 @@ pub(crate) struct Loader {
     failure: RwSignal<Option<ApiError>>,
     scope: TaskScope,
     live: Live,
+    is_stale: Memo<bool>,
 }
 
 struct LoaderState {
@@ -159,6 +154,7 @@ impl Loader {
             failure: RwSignal::new(None),
             scope: TaskScope::current(),
             live: Live::from_context(),
+            is_stale: Health::from_context().is_stale,
         };
         let subject = Memo::new(move |_| subject.get());
         Effect::new(move || {
@@ -289,23 +285,9 @@ impl Loader {
         self.has_data() && self.state.try_with_value(is_late) == Some(true)
     }
 
-    /// Says why the data is missing or not current.
-    pub(crate) fn problem(self) -> Option<UserMessage> {
-        match self.failure() {
-            Some(why) if why.code() == Some(ErrorCode::RevisionGone) => {
-                let message = why.message().prefixed("This point is not in the history: ");
-                Some(message.suffixed("."))
-            }
-            Some(why) => Some(why.message()),
-            None => self.is_late().then(|| "Loading newer data…".into()),
-        }
-    }
-
-    /// As [`Self::problem`], with a warning about the data that is shown. Empty while that is current.
-    pub(crate) fn note(self) -> UserMessage {
-        match self.problem() {
-            Some(why) if self.has_data() => why.prefixed("This may be out of date. "),
-            why => why.unwrap_or_default(),
-        }
+    /// What the page knows about the data. The caller adds [`LoadState::or_empty`].
+    pub(crate) fn state(self) -> LoadState {
+        let state = LoadState::of(self.has_data(), self.failure().as_ref());
+        state.or_old(self.is_stale.get() || self.is_late())
     }
 }

@@ -12,6 +12,7 @@ pub mod keys;
 pub mod lab;
 pub mod leases;
 pub mod live;
+pub mod load;
 pub mod locks;
 pub mod member;
 pub mod metrics;

@@ -27,7 +27,7 @@ pub(crate) fn Button(
     /// The reason why the button is disabled, which may be empty; `None` while it is enabled.
     #[prop(optional, into)]
     off: Option<Signal<Option<String>>>,
-    /// The button is also disabled while the node cannot write.
+    /// The button is also disabled while the node cannot write, and ignores a second click.
     #[prop(optional)]
     writes: bool,
 ) -> impl IntoView {
@@ -38,6 +38,7 @@ pub(crate) fn Button(
             type=if on_click.is_some() { "button" } else { "submit" }
             class=class
             data-testid=testid
+            data-writes=writes
             aria-label=move || Some(name?.get())
             aria-pressed=move || Some(aria(pressed?.get()))
             hidden=move || hidden.is_some_and(|hidden| hidden.get())

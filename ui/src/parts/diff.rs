@@ -3,7 +3,7 @@
 use conclave_shared::plan::PlanValue;
 use leptos::{either::Either, prelude::*};
 
-use super::{Line, SecretSwitch, SecretsShown};
+use super::{Line, SecretSwitch, SecretsShown, hides_all_values, secret_shown};
 use crate::model::{
     text::count,
     value::{
@@ -34,10 +34,12 @@ pub(crate) fn ValueDiff(
     let title = sides().find_map(|it| kubernetes::title(&it.bytes));
     let is_all_secret = use_context::<SecretValues>().is_some();
     let has_secret = is_all_secret || sides().any(|it| is_secret(&id, &it.bytes));
-    let is_shown = use_context::<SecretsShown>().map_or_else(RwSignal::default, |it| it.0);
+    let is_shown = use_context::<SecretsShown>().map_or_else(secret_shown, |it| it.0);
+    let has_switch = move || has_secret || hides_all_values();
     let body = move || {
         let (old, new) = (old.as_ref(), new.as_ref());
-        let ValueComparison { notes, old, new } = if has_secret && !is_shown.get() {
+        let is_all_secret = is_all_secret || hides_all_values();
+        let ValueComparison { notes, old, new } = if has_switch() && !is_shown.get() {
             ValueComparison::masked((!is_all_secret).then_some(id.as_str()), old, new)
         } else {
             ValueComparison::of(old, new)
@@ -50,7 +52,7 @@ pub(crate) fn ValueDiff(
     };
     view! {
         <Line class="diff-note" testid="diff-object" text=title.unwrap_or_default() />
-        {has_secret.then(|| view! { <SecretSwitch is_shown /> }.into_any())}
+        {move || has_switch().then(|| view! { <SecretSwitch is_shown /> }.into_any())}
         {body}
     }
     .into_any()

@@ -1,32 +1,50 @@
-//! Says that data is being loaded, could not be loaded, or is out of date.
+//! Says that data is being loaded, could not be loaded, is out of date, or is empty.
 
 use leptos::prelude::*;
 
-use super::{Button, Line, ProblemBox};
-use crate::api::Loader;
+use super::{Button, Line, MessageLine, ProblemBox};
+use crate::{api::Health, model::load::LoadState};
 
-/// One message for all `loaders`. The first one decides whether the data is still being loaded.
+/// The one view of a [`LoadState`]. It stands beside the data, and shows nothing while that is current.
 #[component]
 pub(crate) fn LoadStatus(
-    loaders: Vec<Loader>,
-    #[prop(default = "problem")] testid: &'static str,
+    #[prop(into)] state: Signal<LoadState>,
+    /// The sentence for [`LoadState::Empty`].
+    #[prop(optional, into)]
+    empty: Option<Signal<String>>,
+    #[prop(optional, into)] retry: Option<Callback<()>>,
+    /// The test id of a failure's message.
+    #[prop(default = "problem")]
+    testid: &'static str,
 ) -> impl IntoView {
-    let (first, all) = (loaders[0], StoredValue::new(loaders));
-    let failed = move || {
-        all.get_value()
-            .into_iter()
-            .find(|it| it.failure().is_some())
-    };
-    let is_loading = move || !first.has_data() && first.failure().is_none();
-    let is_late = move || failed().is_none() && all.get_value().into_iter().any(Loader::is_late);
-    let refetch = move || all.get_value().into_iter().for_each(Loader::refetch);
-    view! {
-        <Line class="waiting" text=move || if is_loading() { "Loading…" } else { "" } />
-        <ProblemBox testid text=move || failed().map(Loader::note).unwrap_or_default() retry=refetch />
-        <p class="hint" data-testid="load-late" hidden=move || !is_late()>
-            "This is out of date. Large data, and data on a slow connection, is updated less often. "
-            <Button class="link-button" label="Update now" on_click=refetch />
-        </p>
+    let (state, is_stale) = (
+        Memo::new(move |_| state.get()),
+        Health::from_context().is_stale,
+    );
+    let shown = move || {
+        match (state.get(), is_stale.get()) {
+        (LoadState::Current, _) => ().into_any(),
+        (LoadState::Loading, _) => {
+            view! { <Line class="waiting" testid="load-waiting" text="Loading…" /> }.into_any()
+        }
+        (LoadState::Empty, _) => {
+            let text = move || empty.map(|it| it.get()).unwrap_or_default();
+            view! { <Line class="quiet" testid="load-empty" text /> }.into_any()
+        }
+        (LoadState::Old(why), false) if why.is_empty() => view! {
+            <p class="hint" data-testid="load-late">
+                "This is out of date. Large data, and data on a slow connection, is updated less often. "
+                {retry.map(|on_click| view! { <Button class="link-button" label="Update now" on_click /> })}
+            </p>
+        }
+        .into_any(),
+        // The trouble panel tells an outage, so each list only notes what it means there.
+        (state, true) => view! { <MessageLine class="hint" testid text=state.note() /> }.into_any(),
+        (state, false) => {
+            let retry = retry.filter(|_| !matches!(state, LoadState::Refused(_)));
+            view! { <ProblemBox testid text=state.note() nostrip:retry=retry /> }.into_any()
+        }
     }
-    .into_any()
+    };
+    shown.into_any()
 }

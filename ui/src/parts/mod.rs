@@ -38,7 +38,10 @@ pub(crate) use plan_preview::PlanPreview;
 pub(crate) use prose::Prose;
 pub(crate) use rows::Rows;
 pub(crate) use search::{KeySearch, MatchText};
-pub(crate) use secret::{SecretGate, SecretSwitch, SecretsShown};
+pub(crate) use secret::{
+    SecretGate, SecretSwitch, SecretsShown, follow_hidden_values, hide_all_values,
+    hides_all_values, secret_shown, unless_hidden,
+};
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;
 pub(crate) use text::{Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, Title};

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 
-use super::{Name, Span};
+use super::{Name, Span, unless_hidden};
 use crate::{
     api::{Live, LiveResource, Loader, multi, search::SearchRequest},
     browser::pause,
@@ -123,7 +123,7 @@ pub(crate) fn MatchText(
         <span class="match-text">
             {is_narrow.then(|| view! { <Name text=label /> })}
             <Name text=name />
-            <Span class="cut mono" testid="match-excerpt" text=excerpt />
+            <Span class="cut mono" testid="match-excerpt" text=move || unless_hidden(excerpt.clone()) />
         </span>
     }
     .into_any()

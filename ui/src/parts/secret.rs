@@ -1,11 +1,73 @@
-//! Keeps a Secret's data out of the document until the user asks for it.
+//! Keeps secrets out of the document until the user asks for them, and all values on a shared screen.
 
 use leptos::prelude::*;
 
 use super::{Button, Span, coloured};
-use crate::model::value::syntax::ValueFormat;
+use crate::{
+    browser::{listen, store, stored},
+    model::value::{secret, syntax::ValueFormat},
+};
 
 const HIDDEN: &str = "Secrets are hidden.";
+/// Local storage key of the switch "Hide all values".
+const VALUES: &str = "conclave.values";
+
+thread_local! {
+    // Not a context, so that tasks and plain functions can ask too.
+    static HIDES_ALL: ArcRwSignal<bool> = ArcRwSignal::new(is_hiding_stored());
+}
+
+fn is_hiding_stored() -> bool {
+    stored(VALUES).as_deref() == Some("hidden")
+}
+
+fn set_hiding(is_on: bool) {
+    let switch = HIDES_ALL.with(Clone::clone);
+    if switch.get_untracked() != is_on {
+        switch.set(is_on);
+    }
+}
+
+/// Returns whether the switch "Hide all values" is on, with reactive tracking.
+pub(crate) fn hides_all_values() -> bool {
+    HIDES_ALL.with(Get::get)
+}
+
+/// Sets that switch for all tabs of this node, now and for later visits.
+pub(crate) fn hide_all_values(is_on: bool) {
+    store(VALUES, if is_on { "hidden" } else { "shown" });
+    set_hiding(is_on);
+}
+
+/// Follows the switch of the other tabs; called once, by the app.
+pub(crate) fn follow_hidden_values() {
+    listen(
+        &window(),
+        "storage",
+        Box::new(|_| set_hiding(is_hiding_stored())),
+    );
+}
+
+/// Returns a line of a value, or a mask while all values are hidden, with reactive tracking.
+pub(crate) fn unless_hidden(line: String) -> String {
+    if hides_all_values() {
+        secret::hidden(line.as_bytes())
+    } else {
+        line
+    }
+}
+
+/// Creates the state of a [`SecretSwitch`]. What it shows is hidden again when "Hide all values" changes.
+pub(crate) fn secret_shown() -> RwSignal<bool> {
+    let is_shown = RwSignal::new(false);
+    Effect::new(move |earlier: Option<()>| {
+        hides_all_values();
+        if earlier.is_some() {
+            is_shown.set(false);
+        }
+    });
+    is_shown
+}
 
 /// The one switch of a key's pane. In this context, every diff follows it.
 #[derive(Clone, Copy)]
@@ -19,11 +81,24 @@ pub(crate) fn SecretSwitch(
     #[prop(default = HIDDEN)]
     hint: &'static str,
 ) -> impl IntoView {
-    let word = move |words: [&'static str; 2]| move || words[usize::from(is_shown.get())];
+    let label = move || {
+        let verb = if is_shown.get() { "Hide" } else { "Show" };
+        let noun = if hides_all_values() {
+            "value"
+        } else {
+            "secret"
+        };
+        format!("{verb} {noun}")
+    };
+    let text = move || match (is_shown.get(), hides_all_values()) {
+        (true, _) => "",
+        (false, true) => "All values are hidden.",
+        (false, false) => hint,
+    };
     view! {
         <div class="toolbar">
-            <Button testid="secret-switch" label=word(["Show secret", "Hide secret"]) on_click=move || is_shown.set(!is_shown.get_untracked()) />
-            <Span class="hint" text=word([hint, ""]) />
+            <Button testid="secret-switch" label on_click=move || is_shown.set(!is_shown.get_untracked()) />
+            <Span class="hint" text />
         </div>
     }
     .into_any()

@@ -15,7 +15,7 @@ use crate::{
         access::BrowserToken,
         address::{Address, Screen},
     },
-    parts::{Icon, Span, ViewState, aria, href},
+    parts::{Icon, Span, ViewState, aria, hide_all_values, hides_all_values, href},
 };
 
 /// Screens in the phone's bottom bar; the rest are under "More".
@@ -98,6 +98,16 @@ fn Tools(layers: Overlays) -> impl IntoView {
         <div class="rail-tools">
             {opener(Overlay::Palette, "search", "Find…", palette_keys().to_owned(), "open-palette")}
             {opener(Overlay::Shortcuts, "keyboard", "Shortcuts", "?".to_owned(), "open-shortcuts")}
+            <button
+                type="button"
+                class="rail-item"
+                data-testid="hide-values"
+                aria-pressed=|| aria(hides_all_values())
+                on:click=|_| hide_all_values(!hides_all_values())
+            >
+                <Icon name="hidden" />
+                <span class="rail-word">"Hide all values"</span>
+            </button>
             <button
                 type="button"
                 class="rail-item"
