@@ -12,6 +12,7 @@ pub mod majority;
 pub mod memory_limit;
 pub mod plan;
 pub mod read_level;
+pub mod secrets;
 pub mod sse;
 #[cfg(feature = "syntax")]
 pub mod syntax;

@@ -231,7 +231,7 @@ fn judge_yaml_keys(text: &str, nodes: &[YamlNode<'_>], compares_names: bool) -> 
         let mapping = key.parent.unwrap_or_default();
         has_template_braces |= key.kind == NodeKind::Mapping && nodes[mapping].is_flow;
         if compares_names && key.kind == NodeKind::Scalar && key.text != "<<" {
-            names.add(mapping, key.range.start, &key.text);
+            names.add(mapping, key.start, &key.text);
         }
     }
     ParsedText {

@@ -1,6 +1,6 @@
 //! Reads YAML, and so JSON too, into a flat list of nodes that know their place in the text.
 
-use std::{borrow::Cow, ops::Range};
+use std::borrow::Cow;
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StructureStyle};
 
@@ -20,16 +20,12 @@ pub struct YamlNode<'a> {
     pub kind: NodeKind,
     /// A scalar's text, without quotes and escapes.
     pub text: Cow<'a, str>,
-    /// Its bytes in the source, without a tag or an anchor.
-    pub range: Range<usize>,
+    /// Its first byte in the source, after a tag or an anchor.
+    pub start: usize,
     /// `None` for the root of a document.
     pub parent: Option<usize>,
-    /// The index after its last descendant.
-    pub after: usize,
-    /// The anchor that it defines, or that an alias refers to; 0 for none.
-    pub anchor: usize,
     pub is_key: bool,
-    /// It is a list or a mapping in brackets.
+    /// It is a mapping in braces.
     pub is_flow: bool,
 }
 
@@ -42,56 +38,30 @@ pub fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
     let mut nodes: Vec<YamlNode<'_>> = Vec::new();
     // The open collections, each with the number of its children so far.
     let mut open: Vec<(usize, usize)> = Vec::new();
-    let mut end = 0;
     for parsed in Parser::new_from_str(text) {
         let (event, span) = parsed?;
-        let mut range = span.byte_range().unwrap_or(end..end);
         let (mut decoded, mut is_flow) = (Cow::Borrowed(""), false);
-        let collection = match event {
-            Event::SequenceStart { .. } => NodeKind::List,
-            _ => NodeKind::Mapping,
-        };
-        let (kind, anchor) = match event {
+        let kind = match event {
             Event::Scalar {
                 style: ScalarStyle::Plain { implicit: true, .. },
-                anchor_id,
                 ..
-            } => {
-                range = end..end;
-                (NodeKind::Omitted, anchor_id)
-            }
-            Event::Scalar {
-                value, anchor_id, ..
-            } => {
+            } => NodeKind::Omitted,
+            Event::Scalar { value, .. } => {
                 decoded = value;
-                (NodeKind::Scalar, anchor_id)
+                NodeKind::Scalar
             }
-            Event::Alias { anchor_id, .. } => (NodeKind::Alias, anchor_id),
-            Event::SequenceStart {
-                style, anchor_id, ..
-            }
-            | Event::MappingStart {
-                style, anchor_id, ..
-            } => {
+            Event::Alias { .. } => NodeKind::Alias,
+            Event::SequenceStart { .. } => NodeKind::List,
+            Event::MappingStart { style, .. } => {
                 is_flow = style == StructureStyle::Flow;
-                range.end = range.start;
-                (collection, anchor_id)
+                NodeKind::Mapping
             }
             Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
-                if let Some((at, _)) = open.pop() {
-                    if nodes[at].is_flow && matches!(text.get(range.clone()), Some("]" | "}")) {
-                        end = range.end;
-                    }
-                    (nodes[at].range.end, nodes[at].after) = (end, nodes.len());
-                }
+                open.pop();
                 continue;
             }
             _ => continue,
         };
-        // A block scalar's span includes the white space up to the next token.
-        let written = text.get(range.clone()).unwrap_or_default();
-        range.end = range.start + written.trim_ascii_end().len();
-        end = end.max(range.end);
         let is_key = count_child(&nodes, &mut open);
         let (parent, at) = (open.last().map(|it| it.0), nodes.len());
         if matches!(kind, NodeKind::List | NodeKind::Mapping) {
@@ -100,10 +70,8 @@ pub fn nodes(text: &str) -> Result<Vec<YamlNode<'_>>, ScanError> {
         nodes.push(YamlNode {
             kind,
             text: decoded,
-            range,
+            start: span.byte_range().unwrap_or_default().start,
             parent,
-            after: at + 1,
-            anchor,
             is_key,
             is_flow,
         });
