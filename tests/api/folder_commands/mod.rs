@@ -5,6 +5,7 @@ mod comparing;
 mod ids;
 mod names;
 mod parts;
+mod secrets;
 mod writing;
 
 use std::fs;

@@ -16,7 +16,8 @@ use crate::cli::tool::{Status, ToolError};
 
 pub(in crate::cli::client) const HELP: &str = "\
 Keys are compared by their bytes and content types. Lines with - are those of FOLDER, at --from if
-that is given. A terminal gets colours, unless NO_COLOR is set.
+that is given. A terminal gets colours, unless NO_COLOR is set. Passwords, tokens and private keys
+are shown as (hidden), and changed ones as (hidden, new value).
 
 Examples:
   conclave diff config/app --from 10m
@@ -44,9 +45,12 @@ pub(in crate::cli) struct DiffFlags {
     /// Compare with a directory or a file: show what conclave apply --prune would change.
     #[arg(long)]
     source: Option<PathBuf>,
-    /// Print one JSON object per key, with the values before and after.
+    /// Print one JSON object per key, with the exact values before and after, secrets included.
     #[arg(long)]
     json: bool,
+    /// Do not hide passwords, tokens and private keys.
+    #[arg(long)]
+    show_secrets: bool,
     #[command(flatten)]
     reading: SourceFlags,
     #[command(flatten)]
@@ -55,6 +59,7 @@ pub(in crate::cli) struct DiffFlags {
 
 pub(in crate::cli::client) async fn run(flags: DiffFlags) -> CommandResult {
     let mut printer = DiffPrinter::new(flags.json);
+    printer.shows_secrets = flags.show_secrets;
     match Box::pin(compare(&flags, &mut printer)).await {
         // A script must be able to tell an error from a difference.
         Err(error) if error.status == Status::No => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use conclave_shared::plan::{Difference, PlanValue};
+use conclave_shared::secrets::{HIDDEN, HIDDEN_NEW, is_secret, masked_texts};
 use serde_json::{Value, json};
 use similar::udiff::UnifiedHunkHeader;
 use similar::{DiffTag, TextDiff};
@@ -19,6 +20,9 @@ use crate::util::text::escape_controls;
 /// Time for finding the shortest diff of one value. After it, the diff is longer but still correct.
 const SEARCH_TIME: Duration = Duration::from_millis(500);
 const CONTEXT_LINES: usize = 3;
+/// Has no line numbers, because a mask may stand for several lines. So `patch` cannot store a mask.
+const MASKED_HUNK_HEADER: &str = "@@ secrets are hidden; --show-secrets shows them @@";
+const HIDDEN_DIFFERENCE: &str = "only a hidden part differs; --show-secrets shows it";
 
 const PLAIN: u8 = 0;
 const BOLD: u8 = 1;
@@ -35,6 +39,7 @@ pub(super) struct DiffPrinter {
     /// Where the two sides come from, such as `revision 7`.
     pub(super) labels: [String; 2],
     pub(super) has_differences: bool,
+    pub(super) shows_secrets: bool,
     is_json: bool,
     is_terminal: bool,
     has_colours: bool,
@@ -48,6 +53,7 @@ impl DiffPrinter {
         Self {
             labels: Default::default(),
             has_differences: false,
+            shows_secrets: false,
             is_json,
             is_terminal,
             has_colours: is_terminal
@@ -76,18 +82,23 @@ impl DiffPrinter {
         match (as_text(old), as_text(new)) {
             _ if old == new => {}
             (Some(old), Some(new)) => {
+                let masked = (!self.shows_secrets).then(|| masked(sides)).flatten();
                 for ((mark, side), label) in ["---", "+++"].iter().zip(sides).zip(&self.labels) {
                     let file = side.map_or("/dev/null".to_owned(), |(key, _)| name(key));
                     out += &self.line(BOLD, &format!("{mark} {file}\t({label})"));
                 }
-                out += &self.hunks(old, new);
+                out += &match masked {
+                    Some([old, new]) if old == new => self.line(PLAIN, HIDDEN_DIFFERENCE),
+                    Some([old, new]) => self.hunks(&old, &new, Some(MASKED_HUNK_HEADER)),
+                    None => self.hunks(old, new, None),
+                };
             }
             _ => out += &format!("binary value: {} -> {} bytes\n", old.len(), new.len()),
         }
         print(out.as_bytes())
     }
 
-    fn hunks(&self, old: &str, new: &str) -> String {
+    fn hunks(&self, old: &str, new: &str, header: Option<&str>) -> String {
         // Only LF ends a line, as for `patch`. A CR is part of its line.
         let [old, new] = [old, new].map(|text| Vec::from_iter(text.split_inclusive('\n')));
         let diff = TextDiff::configure()
@@ -95,7 +106,8 @@ impl DiffPrinter {
             .diff_slices(&old, &new);
         let mut out = String::new();
         for hunk in diff.grouped_ops(CONTEXT_LINES) {
-            out += &self.line(CYAN, &UnifiedHunkHeader::new(&hunk).to_string());
+            let numbers = UnifiedHunkHeader::new(&hunk).to_string();
+            out += &self.line(CYAN, header.unwrap_or(&numbers));
             for operation in hunk {
                 let (tag, old_range, new_range) = operation.as_tag_tuple();
                 if tag == DiffTag::Equal {
@@ -126,6 +138,22 @@ impl DiffPrinter {
             format!("{text}\n")
         }
     }
+}
+
+/// Returns both values without their secrets; `None` if they have none.
+fn masked(sides: KeySides<'_>) -> Option<[String; 2]> {
+    let keys = sides.map(|side| String::from_utf8_lossy(side.map_or(&[], |it| &it.0)));
+    let [old, new] = sides.map(|side| side.map_or(&[][..], |it| &it.1.bytes));
+    let named = [(&*keys[0], old), (&*keys[1], new)];
+    if !named.iter().any(|(key, value)| is_secret(key, value)) {
+        return None;
+    }
+    let whole = |value: &[u8], mask: &str| match value {
+        [] => String::new(),
+        _ => format!("{mask}\n"),
+    };
+    let new_mask = if old.is_empty() { HIDDEN } else { HIDDEN_NEW };
+    masked_texts(named).or_else(|| Some([whole(old, HIDDEN), whole(new, new_mask)]))
 }
 
 /// Describes the differences that the lines of a diff do not show, or hardly show.
