@@ -108,8 +108,12 @@ test('Locks lists the locks and elections of etcd in the order of their queues',
   await inspect(page, 'etcd-locks');
   await call(node, 'DELETE', '/api/leases/11');
   await shows(page, 'etcd-queue', /^jobLock\s*Holder\s*job\/a/);
+  await shows(page, 'etcd-release', 'revoke');
   await page.getByRole('link', { name: 'Open lease' }).first().click();
   await shows(page, 'lease-hex', '000000000000000a');
+  await by('lease-revoke').click();
+  await shows(page, 'revoke-locks', /^job, stuck, /);
+  await by('cancel').click();
   assert.deepEqual(complaints, []);
 });
 

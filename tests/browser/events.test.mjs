@@ -107,11 +107,15 @@ test('the log follows its end, stops when the reader scrolls up, and is paused, 
   await page.getByTestId('events-menu').click();
   await page.getByTestId('events-clear').click();
   await page.waitForFunction(() => document.querySelectorAll('[data-testid="event-row"]').length === 0);
+  await page.getByTestId('load-empty').filter({ hasText: 'The list is cleared' }).waitFor();
+  assert.equal(await page.getByTestId('events-kept').textContent(), '');
   const keys = (await exported(page)).filter(({ type }) => type === 'put').map(({ key }) => key);
   assert.deepEqual(keys, Array.from({ length: 70 }, (_, n) => `follow/${n}`));
   await put('follow/after');
   await newest(page, 'follow/after');
   assert.equal(await rows(page).count(), 1);
+  await page.getByTestId('events-unclear').click();
+  await rows(page).nth(1).waitFor();
   assert.deepEqual(complaints, []);
   await close();
 });

@@ -145,7 +145,7 @@ test('job 7: the holder of a stuck lock is found and released by force', async (
   await press(page.getByTestId('confirm'));
   await shows(page, 'force-result', 'held by next');
   const { token } = await cluster.api('GET', '/api/locks/import');
-  await shows(page, 'force-result', `Token ${token.toLocaleString('en')} is current`);
+  await shows(page, 'force-result', `Token ${token} is current`);
   assert.equal(await page.getByTestId('force-name').isVisible(), false, 'the question is gone');
 });
 

@@ -100,15 +100,45 @@ test('a probe counts the key up and reads every cell at once', async () => {
   await answered(page);
   await says(cell(page, leader, 'consistent'), /no such key/);
   for (const counter of ['1', '2']) {
-    await page.getByTestId('lab-write').click();
+    // A second click in the same place would be ignored, and a key press does not wait for the button.
+    await page.locator('[data-testid=lab-write]:enabled').waitFor();
+    await page.getByTestId('lab-write').press('Enter');
     await says(page.getByTestId('lab-said'), new RegExp(`Wrote ${counter} as revision`));
     await answered(page);
     for (const id of cluster.ids) await says(cell(page, id, 'consistent').getByTestId('lab-value'), new RegExp(`^${counter}$`));
   }
   const stored = await fetch(`${cluster.node(leader).url}/api/keys/lab/probe?level=consistent`);
   assert.equal(await stored.text(), '2');
+  await page.getByTestId('lab-key').fill('app/one');
+  await page.keyboard.press('Enter');
+  await says(page.getByTestId('lab-said'), /^$/);
   assert.deepEqual(complaints.filter((text) => !/status of 404/.test(text)), []);
   await close();
+});
+
+test('a button that has written ignores a second click', async (t) => {
+  await cluster.api('PUT', '/api/keys/lab/probe', '10');
+  const { page, close } = await screen(leader, 'lab/probe');
+  t.after(close);
+  await page.locator('[data-testid=lab-write]:enabled').waitFor();
+  const { x, y } = await page.getByTestId('lab-write').boundingBox();
+  // The page's clock stands still, so that the second click is soon after the first on any machine.
+  await page.evaluate(() => {
+    const now = performance.now();
+    performance.now = () => now;
+    globalThis.clicks = 0;
+    document.addEventListener('click', () => (globalThis.clicks += 1));
+  });
+  const writes = [];
+  page.on('request', (request) => request.url().includes('cas=') && writes.push(request.url()));
+  await page.mouse.click(x + 10, y + 10);
+  await says(page.getByTestId('lab-said'), /^Wrote 11 /);
+  await page.locator('[data-testid=lab-write]:enabled').waitFor();
+  await page.mouse.click(x + 11, y + 10);
+  assert.equal(await page.evaluate(() => globalThis.clicks), 1);
+  await page.mouse.click(x + 40, y + 10);
+  await says(page.getByTestId('lab-said'), /^Wrote 12 /);
+  assert.equal(writes.length, 2);
 });
 
 test('no other key than the probe is written, and no probe that is not a counter', async () => {

@@ -104,6 +104,20 @@ test('leases come in pages, and one is found by its hexadecimal id', async () =>
   assert.deepEqual(complaints, []);
 });
 
+test('a lease is found by a part of the name of its key', async () => {
+  await call(node, 'PUT', `${at('services/db/primary')}&lease=77`, 'up');
+  await call(node, 'PUT', at('services/db/port'), '5432');
+  await visit('leases');
+  await by('lease-find').fill('nowhere');
+  await shows('load-empty', 'No key under a lease');
+  await by('lease-find').fill('db');
+  await shows('lease-found', 'services/db/primary');
+  await by('lease-found').getByRole('link', { name: 'Open lease' }).click();
+  await by('lease-detail').getByRole('heading', { name: '77' }).waitFor();
+  await call(node, 'DELETE', '/api/keys/services/?recursive=true');
+  assert.deepEqual(complaints, []);
+});
+
 test('a key with a leading slash is created, browsed, found and deleted apart from its twin', async () => {
   const key = '/registry/pods/default/a';
   await call(node, 'PUT', at(key.slice(1)), 'twin');

@@ -79,7 +79,7 @@ test('a lock is shown with its holder, its token and the time left, and its toke
   await row(page, 'shown/1').getByText('1 waiting').waitFor();
   const { holder } = await lock('shown/1');
   const cells = await row(page, 'shown/1').locator('> *').allTextContents();
-  assert.deepEqual(cells, ['shown/1', 'job-7', '1 waiting', 'just now', 'within 1 min', held.token.toLocaleString('en'), '']);
+  assert.deepEqual(cells, ['shown/1', 'job-7', '1 waiting', 'just now', 'within 1 min', String(held.token), '']);
   assert.equal(await row(page, 'shown/1').getAttribute('data-token'), String(held.token));
 
   // Only the details count the seconds.
@@ -265,6 +265,9 @@ test('a lock is broken with its name typed, and the answer has the old and the n
   const { token } = await claim('force', 'victim');
   await queue('force', 'heir');
   const { page, complaints, close } = await locksPage('?lock=force');
+  await page.getByTestId('lock-waiter').waitFor();
+  const [button, waiter] = await Promise.all(['lock-force', 'lock-waiter'].map((id) => page.getByTestId(id).boundingBox()));
+  assert.ok(button.y < waiter.y, 'a long queue does not hide the button');
   await page.getByTestId('lock-force').click();
   const dialog = page.getByTestId('dialog').filter({ visible: true });
   assert.match(await dialog.textContent(), /victim is not notified.*Only the fencing token protects/);
@@ -274,7 +277,8 @@ test('a lock is broken with its name typed, and the answer has the old and the n
   assert.ok(await page.getByTestId('confirm').isDisabled());
   assert.equal((await lock('force')).token, token);
   await page.getByTestId('force-name').fill('force');
-  await page.getByTestId('confirm').click();
+  // The second click lands on whatever has taken the button's place.
+  await page.getByTestId('confirm').dblclick({ delay: 50 });
   const result = page.getByTestId('force-result');
   await page.waitForFunction((e) => /is now invalid/.test(e.textContent), await result.elementHandle());
   const now = await lock('force');
@@ -341,6 +345,23 @@ test('the dialog offers the open lock, says what is wrong with a name, and gives
   await page.keyboard.press('Enter');
   await mine(page, 'typed', 'held').waitFor();
   await page.locator('[data-testid="lock-new"]:focus').waitFor();
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
+test('a name with a space at its end is not taken for the lock without it, and the filter follows typing', async () => {
+  await claim('deploy', 'somebody');
+  await claim('unrelated', 'somebody');
+  const { page, complaints, close } = await locksPage();
+  await page.getByTestId('lock-new').click();
+  await page.getByTestId('lock-name').fill('deploy ');
+  await page.getByTestId('lock-name-warning').filter({ hasText: 'a different lock' }).waitFor();
+  await page.getByTestId('lock-take').click();
+  await mine(page, 'deploy ', 'held').filter({ hasText: 'You hold deploy␣ with' }).waitFor();
+  await row(page, 'unrelated').waitFor();
+  await page.getByTestId('locks-prefix').fill('dep');
+  await row(page, 'unrelated').waitFor({ state: 'detached' });
+  await row(page, 'deploy').waitFor();
   assert.deepEqual(complaints, []);
   await close();
 });

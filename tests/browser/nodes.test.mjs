@@ -149,9 +149,24 @@ test('the details of a node have its facts', async () => {
   await close();
 });
 
+test('j and the arrow keys move through the members, and the palette finds "Add a node"', async (t) => {
+  const { page, close } = await screen(leader);
+  t.after(close);
+  for (const [key, id] of [['j', 'node0'], ['ArrowDown', 'node1'], ['ArrowUp', 'node0']]) {
+    await page.keyboard.press(key);
+    await row(page, id).locator('[data-testid=node-open]:focus').waitFor();
+  }
+  await page.getByTestId('nav-locks').click();
+  await page.keyboard.press('Control+k');
+  await page.getByTestId('palette-input').fill('add node');
+  await page.getByTestId('command').filter({ hasText: 'Add a node' }).click();
+  await page.getByTestId('join-command').waitFor();
+});
+
 test('on a telephone, the details of a node come into sight', async (t) => {
   const { page, close } = await screen(leader, { viewport: { width: 390, height: 500 } });
   t.after(close);
+  await page.getByTestId('node-name').filter({ hasText: leader }).waitFor();
   await row(page, 'node2').getByTestId('node-open').click();
   const heading = page.getByTestId('node-member');
   await eventually('they are in sight', () => heading.evaluate((it) => {
@@ -193,6 +208,7 @@ test('a dead node keeps its row and its last figures, and blanks nobody', async 
     await has(row(page, dead), 'data-role', 'unreachable');
     await row(page, dead).getByTestId('node-open').click();
     await says(page.getByTestId('node-detail'), /These facts are \d.* old\./);
+    assert.equal(await page.getByTestId('member-hand').count(), 0);
     assert.equal(await page.getByTestId('node-row').count(), 3);
     for (const id of [leader, followers[1]]) await has(row(page, id), 'data-reachable', 'true');
 
@@ -338,7 +354,7 @@ test('a voter is removed by its name, and another directory takes its place', as
   await page.getByTestId('member-name').fill(gone.slice(0, -1));
   assert.equal(await confirm.isDisabled(), true, 'half a name is none');
   await page.getByTestId('member-name').fill(gone);
-  await confirm.click();
+  await page.keyboard.press('Enter');
   await says(page.getByTestId('toast').last(), new RegExp(`${gone} was removed: 2 of 2 voters`));
   await eventually('it is no member', async () => (await cluster.status(leader)).members.length === 2, SEEN_WITHIN_MS);
   await row(page, gone).waitFor({ state: 'detached' });
@@ -348,6 +364,7 @@ test('a voter is removed by its name, and another directory takes its place', as
   await cluster.kill(gone);
   await page.getByTestId('member-add').click();
   await says(page.getByTestId('join-progress'), /^Waiting for the node/);
+  await says(page.getByTestId('join-command'), / node3$/);
   const ports = { http: cluster.node(gone).port, raft: await freePort() };
   second = makeNode(gone, ports, ['-join', `localhost:${cluster.node(leader).port}`]);
   await second.start();

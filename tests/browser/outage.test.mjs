@@ -6,7 +6,7 @@ import { after, before } from 'node:test';
 import { FAULTS, inspect, launch, open, readBar } from './browser.mjs';
 import { startCluster } from './cluster.mjs';
 import { fill, shows, siteOf } from './jobs.mjs';
-import { startNode } from './node.mjs';
+import { call, startNode } from './node.mjs';
 import { freePort } from './ports.mjs';
 import { test } from './test.mjs';
 
@@ -91,6 +91,12 @@ test('one node down, then the majority, then the node that serves the page', asy
     advice: new RegExp(`^Start ${one} or ${other}\\. One is enough\\.$`),
   });
   await isLoudest(page);
+  await shows(page, 'recent-problem', 'This may be out of date');
+  await page.getByTestId('figures').click();
+  await shows(page, 'activity-problem', 'This may be out of date');
+  assert.equal(await page.getByTestId('load-empty').count(), 0);
+  await page.setViewportSize({ width: 1280, height: 800 });
+  assert.ok((await page.locator('#ov-activity').boundingBox()).height < 30, 'the heading is one line');
   await shows(page, 'connection', /^Data is \d+ (s|min) old$/);
   await page.getByText('Details', { exact: true }).click();
   await shows(page, 'bar-details', new RegExp(`${leader} reaches 1 of 3 voters.*${one} is unreachable: `, 's'));
@@ -114,6 +120,39 @@ test('one node down, then the majority, then the node that serves the page', asy
   await shows(page, 'go-on', `Continue on ${next}`);
   await drawn(page, { [next]: 'leader', [leader]: 'unreachable' });
   await cluster.start(leader);
+});
+
+test('the node that serves the page dies, and one more', async (t) => {
+  const [leader, one, other] = await roles();
+  const page = await siteAt(t, cluster.node(one).url).visit('nodes');
+  const adding = await siteAt(t, cluster.node(other).url).visit('nodes?add=true');
+  await shows(page, 'node-applied', 'Up to date');
+  await Promise.all([cluster.kill(one), cluster.kill(leader)]);
+  try {
+    await shows(page, 'bar-text', `${one} is unreachable, and ${other} has no majority`);
+    await shows(page, 'go-on', `Continue on ${other}`);
+    assert.deepEqual(await page.getByTestId('node-applied').allTextContents(), Array(3).fill('Lag unknown'));
+    await shows(adding, 'join-obstacle', 'No node can join');
+  } finally {
+    await Promise.all([cluster.start(one), cluster.start(leader)]);
+  }
+});
+
+test('a page that was opened before the other members joined leads to one of them', async (t) => {
+  const first = await startNode('node0');
+  t.after(first.stop);
+  await call(first, 'PUT', '/api/keys/flag', 'on');
+  const page = await siteAt(t, first.url).visit('lab?key=flag');
+  await shows(page, 'lab-behind', 'newest');
+  const second = await startNode('node1', ['-non-voter', '-join', `localhost:${first.port}`]);
+  t.after(second.stop);
+  await shows(page, 'lab-later', 'Reload');
+  assert.equal(await page.getByTestId('lab-indirect').textContent(), '');
+  await page.getByTestId('nav-nodes').click();
+  await page.locator('[data-testid=node-row][data-node=node1][data-reachable=true]').waitFor();
+  await first.kill();
+  await shows(page, 'go-on', 'Continue on node1');
+  assert.equal(await page.getByTestId('go-on').getAttribute('href'), `${second.url}/ui/nodes`);
 });
 
 test('a leader that is cut off, and then removed', async (t) => {
@@ -141,6 +180,7 @@ test('a leader that is cut off, and then removed', async (t) => {
   });
   await shows(page, 'go-on', `Continue on ${next}`);
   assert.equal(await page.getByText(/no response/i).count(), 0);
+  assert.doesNotMatch(await page.getByTestId('rate').textContent(), /voters/);
 });
 
 test('"Add a node" passes the settings on, and the verdict names a node that lacks them', async (t) => {

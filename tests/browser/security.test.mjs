@@ -138,6 +138,8 @@ test('the log-in screen says why a token is refused, and a revocation keeps an u
   await page.getByTestId('value-editor').fill('unsaved');
   conclave('token', 'revoke', 'leaked', '-at', `localhost:${nodes[0].port}`, '-secret', secret);
   await shows(page, 'login-reason', 'token leaked was revoked');
+  assert.equal(await page.locator('main').textContent(), '', 'no value and no name stays behind the log-in screen');
+  assert.equal(await page.getByTestId('value-editor').count(), 0);
   await page.keyboard.press('Escape');
   await page.keyboard.press('Escape');
   await inspect(page, 'security-login');
@@ -146,6 +148,41 @@ test('the log-in screen says why a token is refused, and a revocation keeps an u
   await shows(page, 'login-reason', 'token brief expired');
   await logIn(page, admin);
   await save(page, 'draft', 'unsaved');
+});
+
+test('"Log out" asks once before it drops a draft', async (t) => {
+  await api('PUT', '/api/keys/leaving', 'old');
+  const { page } = await visit(t, `${https(nodes[0])}/ui/keys?key=leaving`);
+  const questions = [];
+  page.on('dialog', (dialog) => {
+    questions.push(dialog.type());
+    return dialog.accept();
+  });
+  await logIn(page, admin);
+  await page.getByTestId('value-editor').fill('unsaved');
+  await page.waitForFunction(() => document.title.startsWith('●'));
+  await page.getByTestId('log-out').click();
+  await shows(page, 'dialog', /drop these drafts.*leaving/);
+  await page.getByTestId('cancel').click();
+  assert.equal(await page.getByTestId('value-editor').inputValue(), 'unsaved');
+  await page.getByTestId('log-out').click();
+  await Promise.all([page.waitForEvent('load'), page.getByTestId('confirm').click()]);
+  await shows(page, 'login', 'You are logged out');
+  await logIn(page, admin);
+  await eventually('the stored value', async () => (await page.getByTestId('value-editor').inputValue()) === 'old');
+  assert.deepEqual(questions, []);
+});
+
+test('what a token may not read is called refused, and not empty', async (t) => {
+  const origin = https(nodes[0]);
+  const { page } = await visit(t, `${origin}/ui/events?prefix=pay/&types=put`, storing(origin, token('part', 'read:prod/')));
+  await shows(page, 'problem', 'needs a token with read:pay/');
+  assert.equal(await page.getByTestId('load-empty').count(), 0);
+  await page.goto(`${origin}/ui/locks?lock=pay/run`);
+  await shows(page, 'lock-problem', 'Not allowed');
+  assert.doesNotMatch(await page.getByTestId('lock-queue').textContent(), /Loading/);
+  await shows(page, 'token-limit', 'prod/');
+  await page.getByText('There may be some that this token cannot see').waitFor();
 });
 
 test('a token for one folder searches without a refusal', async (t) => {

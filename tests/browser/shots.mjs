@@ -15,10 +15,15 @@ const SCREENS = {
   nodes: 'nodes',
   member: 'nodes?node=node0',
   keys: 'keys?key=config/prod/payments/application.yaml',
+  secret: 'keys?key=config/prod/payments/app.env',
+  conflict: 'keys?key=config/prod/payments/pool.yaml',
   folder: 'keys?folder=config/prod/payments/',
   history: 'keys?folder=config/prod/&tab=history',
   locks: 'locks',
+  lock: 'locks?lock=nightly-import',
   leases: 'leases',
+  'lease-search': 'leases?lease=worker',
+  'add-node': 'nodes?add=true',
   events: 'events',
   lab: 'lab?key=features/new-checkout',
   metrics: 'metrics',
@@ -31,10 +36,15 @@ const IN_MANUAL = {
   lab: ['cut-off', 'read-levels.png'],
   nodes: ['degraded', 'nodes.png'],
 };
-const STATES = ['empty', 'healthy', 'cut-off', 'degraded', 'outage'];
+/** `hidden` has the switch "Hide all values" on. In `lost`, the page's own node has died during the outage. */
+const STATES = ['empty', 'healthy', 'hidden', 'cut-off', 'degraded', 'outage', 'lost'];
+/** The screens that are taken in some states only, and the states that have some screens only. */
+const STATES_OF = { secret: ['healthy', 'hidden'], conflict: ['healthy'], lock: ['healthy'], 'lease-search': ['healthy'], 'add-node': ['healthy', 'outage'] };
+const SCREENS_OF = { hidden: ['keys', 'secret', 'folder', 'events', 'lab'], lost: ['overview', 'nodes', 'locks', 'events'] };
 const THEMES = ['light', 'dark'];
 const DESK = { width: 1440, height: 900 };
 const TELEPHONE = { width: 390, height: 844 };
+const CONFLICTING = '/config/prod/payments/pool.yaml';
 const LOCK_TTL_MS = 3_600_000;
 /** For a page to hear of its cluster: a heartbeat comes every two seconds. */
 const HEARD_MS = 2_500;
@@ -70,7 +80,7 @@ payments:
     - wallets
 `;
 const PAYMENTS = {
-  'app.env': 'PORT=8080\nREGION=eu-west-1\nTZ=UTC\n',
+  'app.env': 'PORT=8080\nREGION=eu-west-1\nDB_PASS=only-an-example\nTZ=UTC\n',
   'application.yaml': APPLICATION_YAML,
   'canary-percent': '10',
   'circuit-breaker-thresholds.json': '{ "failureRate": 0.25, "window": "30s", "halfOpenCalls": 5 }',
@@ -96,12 +106,14 @@ function namesOf(screen, state) {
     const [shownState, name] = IN_MANUAL[screen] ?? [];
     return state === shownState ? [{ theme: 'light', size: DESK, name }] : [];
   }
+  if (STATES_OF[screen]?.includes(state) === false || SCREENS_OF[state]?.includes(screen) === false) return [];
   const all = THEMES.map((theme) => ({ theme, size: DESK, name: `${screen}-${state}-${theme}.png` }));
   for (const theme of THEMES) all.push({ theme, size: TELEPHONE, name: `${screen}-${state}-${theme}-390.png` });
   return all.filter(({ name }) => words.length === 0 || words.some((word) => name.includes(word)));
 }
 
-const wanted = (state) => Object.keys(SCREENS).some((screen) => namesOf(screen, state).length > 0);
+const screensOf = (state) => Object.keys(SCREENS).filter((screen) => namesOf(screen, state).length > 0);
+const wanted = (state) => screensOf(state).length > 0;
 
 /** Changes keys as the client of that name. */
 async function send(node, client, method, path, body) {
@@ -170,32 +182,63 @@ async function change(node) {
   }
 }
 
+/** Saves a draft after a colleague has changed the same line. */
+async function makeConflict(page, node) {
+  await page.getByTestId('value-editor').fill('pool: 50\ntimeout: 30\nretries: 5\n');
+  await send(node, 'grace', 'PUT', CONFLICTING, 'pool: 20\ntimeout: 90\nretries: 3\n');
+  await page.getByTestId('value-changed').waitFor();
+  await page.getByTestId('key-save').click();
+  await page.getByTestId('value-compare').waitFor();
+}
+
+async function openScreen(browser, node, screen, state) {
+  if (screen === 'conflict') await send(node, 'terraform', 'PUT', CONFLICTING, 'pool: 5\ntimeout: 30\nretries: 3\n');
+  const { page, close } = await open(browser, `${node.url}/ui/${SCREENS[screen]}`, { viewport: DESK, allow: FAULTS });
+  await live(page);
+  await page.evaluate(() => document.fonts.ready);
+  if (state === 'hidden') await page.getByTestId('hide-values').click();
+  if (screen === 'events' && ['healthy', 'hidden'].includes(state)) await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
+  if (screen === 'keys' && state === 'healthy') await page.getByTestId('value-editor').fill(`${APPLICATION_YAML}\nserver:\n  max-connections: 4096\n`);
+  if (screen === 'history' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'hotfix' }).last().click();
+  if (screen === 'conflict') await makeConflict(page, node);
+  if (screen === 'overview' && state === 'outage') await page.getByTestId('figures').click();
+  await page.mouse.move(0, 0);
+  return { page, close };
+}
+
+async function takePictures({ page, close }, screen, state) {
+  for (const { theme, size, name } of namesOf(screen, state)) {
+    await page.emulateMedia({ colorScheme: theme });
+    await page.setViewportSize(size);
+    await pause(DRAWN_MS);
+    await page.screenshot({ path: join(folder, name), animations: 'disabled' });
+    console.log(join(folder, name));
+  }
+  await close();
+}
+
 /** Takes the pictures of all screens of one node in one state. */
 async function takeState(browser, node, state) {
-  for (const [screen, path] of Object.entries(SCREENS)) {
-    const names = namesOf(screen, state);
-    if (names.length === 0) continue;
-    const { page, close } = await open(browser, `${node.url}/ui/${path}`, { viewport: DESK, allow: FAULTS });
-    await live(page);
-    await page.evaluate(() => document.fonts.ready);
-    if (screen === 'events' && state === 'healthy') await page.getByTestId('event-row').filter({ hasText: 'payments' }).last().getByRole('button').click();
-    if (screen === 'keys' && state === 'healthy') await page.getByTestId('value-editor').fill(`${APPLICATION_YAML}\nserver:\n  max-connections: 4096\n`);
-    if (screen === 'history' && state === 'healthy') await page.getByTestId('folder-point').filter({ hasText: 'hotfix' }).last().click();
-    await page.mouse.move(0, 0);
+  for (const screen of screensOf(state)) {
+    const opened = await openScreen(browser, node, screen, state);
     if (isForReadme && screen === 'overview') {
       await traffic(node);
       await change(node);
     }
     await pause(HEARD_MS);
-    for (const { theme, size, name } of names) {
-      await page.emulateMedia({ colorScheme: theme });
-      await page.setViewportSize(size);
-      await pause(DRAWN_MS);
-      await page.screenshot({ path: join(folder, name), animations: 'disabled' });
-      console.log(join(folder, name));
-    }
-    await close();
+    await takePictures(opened, screen, state);
   }
+}
+
+/** Kills a node under its open pages, while another one is down. Then starts it again. */
+async function takeLost(browser, cluster, node) {
+  const screens = screensOf('lost');
+  const pages = await Promise.all(screens.map((screen) => openScreen(browser, node, screen, 'lost')));
+  await pause(HEARD_MS);
+  await cluster.kill(node.id);
+  await pause(NOTICED_MS);
+  for (const [at, opened] of pages.entries()) await takePictures(opened, screens[at], 'lost');
+  await cluster.start(node.id);
 }
 
 async function takeEmpty(browser) {
@@ -217,6 +260,7 @@ async function takeCluster(browser) {
     const shown = cluster.nodes.find(({ id }) => id !== leader);
     const hasLost = async () => (await cluster.status(shown.id)).leader === null;
     if (wanted('healthy')) await takeState(browser, shown, 'healthy');
+    if (wanted('hidden')) await takeState(browser, shown, 'hidden');
     if (wanted('cut-off')) {
       cluster.cut(shown.id);
       await eventually('it has lost its leader', hasLost);
@@ -233,6 +277,7 @@ async function takeCluster(browser) {
       await pause(NOTICED_MS);
       await takeState(browser, shown, 'degraded');
     }
+    if (wanted('lost')) await takeLost(browser, cluster, shown);
     if (wanted('outage')) {
       await cluster.kill(others[1]);
       await eventually('it has lost its leader', hasLost);

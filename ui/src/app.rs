@@ -36,6 +36,7 @@ pub fn mount() {
 #[component]
 fn App() -> impl IntoView {
     Login::of_tab().follow_other_tabs();
+    Login::of_tab().skip_second_question();
     follow_hidden_values();
     ignore_second_clicks();
     let live = Live::start();

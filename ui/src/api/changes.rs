@@ -5,13 +5,14 @@ use std::sync::Arc;
 use conclave_shared::api::history::ChangePage;
 use leptos::prelude::*;
 
-use super::{Live, Login, http::FetchRequest, values::read_history};
+use super::{Health, Live, Login, http::FetchRequest, values::read_history};
 use crate::{
     browser::{TaskScope, after, iso_time, pause, until_visible},
     model::{
         address::escape,
         events::{filter::RowFilter, log::ChangeLog, row::EventRow},
         failure::ApiError,
+        load::LoadState,
         news::{Interest, LiveEvent},
         schedule::RETRY_MS,
     },
@@ -32,6 +33,7 @@ pub(crate) struct ChangeFeed {
     pub(crate) failure: RwSignal<Option<ApiError>>,
     pub(crate) is_loading: RwSignal<bool>,
     filter: Signal<RowFilter>,
+    is_stale: Memo<bool>,
     /// Ends the requests for an earlier filter.
     requests: StoredValue<Option<TaskScope>>,
 }
@@ -46,6 +48,7 @@ impl ChangeFeed {
             failure: RwSignal::new(None),
             is_loading: RwSignal::new(false),
             filter,
+            is_stale: Health::from_context().is_stale,
             requests: StoredValue::new(None),
         };
         let is_due = StoredValue::new(false);
@@ -75,6 +78,24 @@ impl ChangeFeed {
             }
         });
         feed
+    }
+
+    /// What the page knows about the changes, of which a view may have none to show.
+    pub(crate) fn state(self, is_empty: bool) -> LoadState {
+        let interest = self.filter.with(RowFilter::interest);
+        // The node is asked only for what the token allows, so it refuses nothing.
+        match Login::of_tab()
+            .read(|token| token.refusal_of(&interest))
+            .flatten()
+        {
+            Some(why) if is_empty => LoadState::Refused(why.into()),
+            _ => LoadState::of(
+                self.log.read().covered.is_some(),
+                self.failure.read().as_ref(),
+            )
+            .or_old(self.is_stale.get())
+            .or_empty(is_empty),
+        }
     }
 
     /// Loads the next older revisions, if there are any and they fit.

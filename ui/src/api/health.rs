@@ -75,10 +75,7 @@ impl Health {
             is_electing,
             age_ms: Memo::new(move |_| Some(live.now.get().saturating_sub(times.get().1?))),
             alternative: Memo::new(move |_| {
-                let member = with_view(live, probes, |view| {
-                    let other = view.alternative()?;
-                    other.members.iter().find(|it| it.id == other.id).cloned()
-                });
+                let member = with_view(live, probes, |view| view.way_out().cloned());
                 member.filter(|it| probes.can_link(&it.node))
             }),
             other_leader: Memo::new(move |_| {

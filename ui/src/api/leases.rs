@@ -1,13 +1,14 @@
 //! Requests for leases. Reads use the serving node's local state, so they need no leader.
 
 use conclave_shared::{
-    ErrorCode,
+    ErrorCode, KeyPage,
     api::lease::{LeaseInfo, LeaseList},
 };
 use gloo_net::http::Method;
+use leptos::prelude::GetUntracked;
 
-use super::{http::FetchRequest, write::ApiWrite};
-use crate::model::{address::escape, failure::ApiError};
+use super::{Login, http::FetchRequest, keys::read_current, write::ApiWrite};
+use crate::model::{access::ListedNames, address::escape, failure::ApiError, key_id};
 
 const READ_MS: u32 = 3_000;
 
@@ -29,6 +30,38 @@ pub(crate) async fn lease(id: &str) -> Result<Option<LeaseInfo>, ApiError> {
         Err(why) if why.code() == Some(ErrorCode::LeaseGone) => Ok(None),
         read => read.map(Some),
     }
+}
+
+/// The keys under leases that a search has found.
+#[derive(Default)]
+pub(crate) struct LeasedKeys {
+    /// The id of each key, and that of its lease.
+    pub(crate) keys: Vec<(String, String)>,
+    /// More keys may match.
+    pub(crate) is_cut: bool,
+}
+
+/// Finds keys under leases that have `text` in their names, with one request for each prefix of the token.
+pub(crate) async fn find_keys(text: &str) -> Result<LeasedKeys, ApiError> {
+    const LISTED: usize = 100;
+    let token = Login::of_tab().token.get_untracked();
+    let prefixes = token.map_or_else(|| vec![String::new()], |it| it.prefixes(ListedNames::Keys));
+    let target = format!(
+        "/api/keys?stale&keys=true&limit=1000&contains={}",
+        escape(text)
+    );
+    let mut found = LeasedKeys::default();
+    for prefix in prefixes {
+        let page: KeyPage = read_current(&target, &prefix).await?.json()?;
+        let leased = page
+            .keys
+            .iter()
+            .filter_map(|it| Some((key_id::of_record(it), it.lease.clone()?)));
+        found.keys.extend(leased);
+        found.is_cut |= page.next_start.is_some() || found.keys.len() > LISTED;
+        found.keys.truncate(LISTED);
+    }
+    Ok(found)
 }
 
 /// Ends a lease, which deletes its keys, unless their number is no longer `key_count`.

@@ -15,6 +15,8 @@ use crate::{
 
 /// Local storage key of the token.
 const KEPT: &str = "conclave.token";
+/// Local storage key of a mark that lasts from a log-out to the next log-in.
+const LOGGED_OUT: &str = "conclave.logged-out";
 
 thread_local! {
     // Not a context, because detached tasks send requests too.
@@ -22,6 +24,7 @@ thread_local! {
         token: RwSignal::new(None),
         prompt: RwSignal::new(None),
         is_checking: RwSignal::new(false),
+        drops_drafts: StoredValue::new(false),
         narrowings: RwSignal::new(0),
     };
 }
@@ -31,9 +34,12 @@ thread_local! {
 pub(crate) struct Login {
     /// The last token that the node accepted; `None` on an open node.
     pub(crate) token: RwSignal<Option<BrowserToken>>,
-    /// `Some` while the log-in screen is shown, with the reason if there is one. Requests pause meanwhile.
+    /// `Some` while the log-in screen is shown, with the reason if there is one. Requests pause meanwhile,
+    /// and the page has no data.
     pub(crate) prompt: RwSignal<Option<UserMessage>>,
     is_checking: RwSignal<bool>,
+    /// The user has agreed that a log-out drops the drafts of this tab.
+    drops_drafts: StoredValue<bool>,
     /// How often the token was replaced by one that may read less.
     pub(crate) narrowings: RwSignal<u32>,
 }
@@ -60,6 +66,23 @@ impl Login {
             _ => {}
         };
         listen(&window(), "storage", Box::new(changed));
+    }
+
+    /// Keeps the browser from asking about drafts that the user has given up. Called once, before
+    /// the editors listen.
+    pub(crate) fn skip_second_question(self) {
+        let skip = move |event: web_sys::Event| {
+            if self.drops_drafts.get_value() {
+                event.stop_immediate_propagation();
+            }
+        };
+        listen(&window(), "beforeunload", Box::new(skip));
+    }
+
+    /// As [`Self::log_out`], after the user has agreed to lose the drafts.
+    pub(crate) fn log_out_dropping_drafts(self) {
+        self.drops_drafts.set_value(true);
+        self.log_out();
     }
 
     /// Returns true while the log-in screen is shown, without reactive tracking.
@@ -108,6 +131,7 @@ impl Login {
     pub(crate) async fn log_in(self, pasted: &str) -> Result<(), UserMessage> {
         let token = BrowserToken::parse(pasted)?;
         verify(Some(&token)).await.map_err(|why| why.message())?;
+        forget(LOGGED_OUT);
         store(KEPT, &token.text);
         self.accept(Some(token));
         Ok(())
@@ -125,10 +149,24 @@ impl Login {
 
     /// Deletes the stored token. The reload releases the tab's locks and drops all data it has read.
     pub(crate) fn log_out(self) {
+        store(LOGGED_OUT, "yes");
         forget(KEPT);
-        // The user can cancel the reload to keep an unsaved edit.
+        // In another tab, the user can cancel the reload to keep an unsaved edit.
         self.prompt.set(Some(UserMessage::default()));
         drop(window().location().reload());
+    }
+
+    /// Returns true if the last thing that this browser did with a token was to log out.
+    pub(crate) fn has_logged_out() -> bool {
+        stored(LOGGED_OUT).is_some()
+    }
+
+    /// Follows the sentence that a list is empty, if the token allows only a part of `prefix`.
+    pub(crate) fn unseen_note(self, names: ListedNames, prefix: &str) -> &'static str {
+        match self.read(|token| token.may_list(names, prefix)) {
+            Some(false) => " There may be some that this token cannot see.",
+            _ => "",
+        }
     }
 
     /// Reads from the token with reactive tracking; `None` on an open node.

@@ -34,7 +34,7 @@ pub(super) async fn probe(address: Option<&str>) -> Probe {
             Err(ApiError::Unreachable(_) | ApiError::TimedOut(_))
         ),
         status: answer.and_then(|it| it.json()).ok().map(Arc::new),
-        at_ms: 0,
+        ..Probe::default()
     }
 }
 

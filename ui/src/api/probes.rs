@@ -50,14 +50,17 @@ impl Probes {
 
     /// Returns whether a link to a member's own address would work in this browser.
     pub(crate) fn can_link(self, node: &str) -> bool {
+        let all = self.all.read();
+        let probe = all.get(node);
         // The members do not answer the page of a removed node, so their addresses cannot be tried.
-        let is_untried = self
+        let is_removed = self
             .live
             .status
             .get()
             .is_some_and(|it| it.role == Role::Removed);
-        let is_reached = |probe: &Probe| probe.was_reached && probe.status().is_some();
-        self.all.read().get(node).is_some_and(is_reached)
+        // The policy forbids a request to a later member, but not a link.
+        let is_untried = is_removed || probe.is_some_and(|it| it.is_blocked);
+        probe.is_some_and(|it| it.was_reached && it.status().is_some())
             || (is_untried && !self.is_balanced.get_value())
     }
 
@@ -123,7 +126,10 @@ impl Probes {
             let probe = if self.may_ask(&member.http) {
                 members::probe(Some(&member.http)).await
             } else {
-                Probe::default()
+                Probe {
+                    is_blocked: true,
+                    ..Probe::default()
+                }
             };
             record(probe, &serving);
             return false;

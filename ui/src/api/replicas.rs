@@ -8,7 +8,7 @@ use super::http::{FetchRequest, HttpReply};
 use crate::model::{
     address::escape,
     failure::ApiError,
-    lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS, cell::short},
+    lab::{ANSWER_LIMIT_MS, Cell, LabRead, REACH_LIMIT_MS},
     value::secret::is_secret,
 };
 
@@ -101,9 +101,9 @@ fn value(key: &str, answer: &HttpReply) -> LabRead {
     LabRead {
         value: is_there.then(|| {
             if is_secret(key, &answer.body) {
-                "(hidden)".to_owned()
+                "(hidden)".into()
             } else {
-                short(&answer.body)
+                String::from_utf8_lossy(&answer.body).into()
             }
         }),
         created: answer.number("conclave-create-revision"),

@@ -4,7 +4,7 @@ use conclave_shared::Role;
 use leptos::prelude::*;
 
 use super::{Health, Live};
-use crate::model::topology::Topology;
+use crate::model::{live::trouble::is_lost, seats::NodeRole, topology::Topology};
 
 /// Records each heartbeat, until the current owner is cleaned up.
 pub(crate) fn follow_topology() -> RwSignal<Topology> {
@@ -34,6 +34,16 @@ pub(crate) fn follow_topology() -> RwSignal<Topology> {
             topology
                 .write()
                 .observe_probes(&status.node, &leader, (*cluster).clone(), &probes);
+        } else if is_lost(live.connection.get(), live.refused.get()) {
+            let is_dead = health.verdict.get().is_some_and(|it| it.kind == "lost");
+            let serving = if is_dead {
+                NodeRole::Unreachable
+            } else {
+                NodeRole::Unknown
+            };
+            topology
+                .write()
+                .observe_loss(serving, &health.probes.all.read());
         }
     });
     topology

@@ -184,6 +184,14 @@ impl BrowserToken {
         Interest { prefixes, types }
     }
 
+    /// Returns why the token may see none of the keys and locks that a subscription asks for.
+    #[must_use]
+    pub fn refusal_of(&self, interest: &Interest) -> Option<String> {
+        let is_refused = self.narrow(interest).types == ["member"] && interest.types != ["member"];
+        let prefix = interest.prefixes.first().map_or("", String::as_str);
+        is_refused.then(|| lack_of(Permission::Read(prefix)))
+    }
+
     /// The prefixes that are both allowed and requested. No requested prefix means all.
     fn overlap(&self, names: ListedNames, requested: &[String]) -> Vec<String> {
         let mut both = Vec::new();
@@ -306,5 +314,23 @@ mod tests {
         ] {
             assert!(!is_private(origin), "{origin}");
         }
+    }
+
+    #[test]
+    fn events_that_the_token_may_not_see_are_refused_and_not_absent() {
+        let refusal = |allow, prefix: &str, types: &str| {
+            let [prefixes, types] =
+                [prefix, types].map(|it| it.split_whitespace().map(str::to_owned).collect());
+            token(allow).refusal_of(&Interest { prefixes, types })
+        };
+        assert!(
+            refusal("status", "", "")
+                .unwrap()
+                .contains("read access to all keys")
+        );
+        assert!(refusal("read:a/", "b/", "").unwrap().contains("read:b/"));
+        assert!(refusal("lock:", "", "put").is_some());
+        assert_eq!(refusal("status", "", "member"), None);
+        assert_eq!(refusal("read:a/", "", ""), None);
     }
 }

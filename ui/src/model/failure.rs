@@ -224,15 +224,15 @@ impl std::error::Error for ApiError {}
 
 /// Formats an error response: its meaning for the user, the node's reason, and what to do.
 fn refusal(problem: &Problem, outcome: &str) -> UserMessage {
-    let reason = &problem.detail;
+    let reason = with_quotes(&problem.detail);
     let Some(meaning) = meaning(problem.code) else {
-        return reason.as_str().into();
+        return reason.into();
     };
     // These reasons tell the user what to change.
     let mut message = if matches!(problem.code.status(), 401 | 403 | 412 | 413) {
         format!("{meaning}: {}.", reason.trim_end_matches('.')).into()
     } else {
-        UserMessage::with_detail(meaning, reason).suffixed(outcome)
+        UserMessage::with_detail(meaning, &reason).suffixed(outcome)
     };
     if let Some(ms) = problem.retry_after_ms {
         let seconds = ms.div_ceil(1_000).max(1);
@@ -244,6 +244,22 @@ fn refusal(problem: &Problem, outcome: &str) -> UserMessage {
         message = message.suffixed(&format!(" Request ID: {id}."));
     }
     message
+}
+
+/// The node puts names between backticks, for a terminal. A text with an odd one stays as it is.
+fn with_quotes(text: &str) -> String {
+    if !text.matches('`').count().is_multiple_of(2) {
+        return text.to_owned();
+    }
+    let mut quotes = ['“', '”'].into_iter().cycle();
+    let shown = |letter| {
+        if letter == '`' {
+            quotes.next()
+        } else {
+            Some(letter)
+        }
+    };
+    text.chars().filter_map(shown).collect()
 }
 
 /// Returns whether the code is a general refusal, not specific to the request.
@@ -409,5 +425,15 @@ pub(crate) mod tests {
                 Some(" (<html>Bad gateway)".into())
             )
         );
+    }
+
+    #[test]
+    fn a_refusal_has_quotes_for_backticks() {
+        let said = |detail: &str| {
+            let problem = Problem::new(ErrorCode::Forbidden, "title", detail.to_owned());
+            refusal(&problem, "").to_string()
+        };
+        assert_eq!(said("`a` lacks `b`"), "Not allowed: “a” lacks “b”.");
+        assert_eq!(said("`a`b` is"), "Not allowed: `a`b` is.");
     }
 }

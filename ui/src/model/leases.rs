@@ -13,10 +13,14 @@ pub fn hexadecimal(id: &str) -> String {
 }
 
 /// Reads a decimal or hexadecimal id, and returns it in decimal. Digits alone are decimal, unless
-/// they start with a zero, as etcdctl's padded ids do.
+/// they start with a zero, as etcdctl's padded ids do. A short word such as `db` is no id.
 #[must_use]
 pub fn parse_id(text: &str) -> Option<String> {
+    const SHORTEST_WORD: usize = 16;
     let text = text.trim();
+    if text.len() < SHORTEST_WORD && !text.contains(|it: char| it.is_ascii_digit()) {
+        return None;
+    }
     let decimal = text.parse::<u64>().ok().filter(|_| !text.starts_with('0'));
     let id = decimal.or_else(|| {
         let digits = text.strip_prefix("0x").unwrap_or(text);
@@ -66,7 +70,7 @@ mod tests {
 
     #[test]
     fn other_texts_are_no_ids() {
-        for text in ["", "0", "lease", "../status", "18446744073709551616"] {
+        for text in ["", "0", "lease", "db", "../status", "18446744073709551616"] {
             assert_eq!(parse_id(text), None, "{text}");
         }
     }

@@ -41,6 +41,26 @@ pub fn age(millis: u64) -> String {
     }
 }
 
+/// Writes the length of a finished outage to the nearest unit, of which it has at least two: `111 s`, `3 min`.
+#[must_use]
+pub fn length(millis: u64) -> String {
+    let fits = |unit: &u64| millis >= 2 * unit || (*unit == SECOND_MS && millis >= SECOND_MS);
+    match UNITS_MS.into_iter().find(fits) {
+        Some(unit) => in_unit(millis + unit / 2, unit),
+        None => age(millis),
+    }
+}
+
+/// Joins names: `n1`, `n1 and n2`, `n1, n2 and n3`.
+#[must_use]
+pub fn listed(names: &[&str]) -> String {
+    match names {
+        [] => String::new(),
+        [one] => (*one).to_owned(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+    }
+}
+
 /// Writes a duration that somebody chose, such as a TTL, in the largest unit that loses nothing:
 /// `90 s`, `2 min`, `36 h`.
 #[must_use]
@@ -219,6 +239,14 @@ mod tests {
         assert_eq!(
             above_limit(4 << 20, 1 << 20, true),
             "the value is at least 4 MiB, the limit is 1 MiB"
+        );
+    }
+
+    #[test]
+    fn the_length_of_an_outage_is_not_halved() {
+        assert_eq!(
+            [500, 1_900, 111_000, 179_000, 119 * MINUTE_MS].map(length),
+            ["0.5 s", "2 s", "111 s", "3 min", "119 min"]
         );
     }
 }

@@ -6,6 +6,7 @@
 //! durations.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use conclave_shared::{
     ClusterStatus, NodeStatus,
@@ -17,6 +18,7 @@ use conclave_shared::{
 use crate::model::member::{MemberView, view_of};
 use crate::model::nodes::Probe;
 use crate::model::order::sort;
+use crate::model::seats::{NodeRole, own_seat};
 
 /// Commit index samples kept, one per heartbeat: two minutes.
 const SAMPLES: usize = 120;
@@ -115,6 +117,27 @@ impl Topology {
         }
     }
 
+    /// Records that the page has lost its stream, and has found no leader. Only what a member tells
+    /// this browser still holds. `serving` is the state of the page's own node.
+    pub fn observe_loss(&mut self, serving: NodeRole, probes: &BTreeMap<String, Probe>) {
+        for view in &mut self.nodes {
+            let probe = probes.get(&view.node);
+            (view.lag, view.behind_ms) = (None, 0);
+            view.seat = match probe.map(|it| (it, it.status())) {
+                Some((probe, Some(status))) => {
+                    view.status = Some((Arc::clone(status), probe.at_ms));
+                    view.last_contact = Some(probe.at_ms);
+                    own_seat(status)
+                }
+                _ if view.serving => serving,
+                Some((probe, None)) if probe.was_reached => NodeRole::Unreachable,
+                _ if view.seat == NodeRole::Unreachable => NodeRole::Unreachable,
+                // The member's address may be reachable only from inside the cluster.
+                _ => NodeRole::Unknown,
+            };
+        }
+    }
+
     /// Takes the start of the leader's tenure from the node's timeline, unless it is already known.
     pub fn learn(&mut self, changes: &[ClusterChange]) {
         let Some(tenure) = self.tenure.as_mut().filter(|tenure| tenure.at_least) else {
@@ -204,8 +227,8 @@ pub(crate) mod tests {
     use conclave_shared::api::cluster::{MemberState, QuorumStatus};
 
     use super::*;
-    use crate::model::nodes::timeline::tests::leader_since;
-    use crate::model::seats::{NodeRole, tests::status};
+    use crate::model::nodes::{probe::tests::answered, timeline::tests::leader_since};
+    use crate::model::seats::tests::status;
 
     /// Builds the cluster status that `node0` reports as leader.
     pub(crate) fn cluster(status: &NodeStatus) -> ClusterStatus {
@@ -448,6 +471,23 @@ pub(crate) mod tests {
         assert_eq!(
             (tenure.since, tenure.at_least, tenure.term),
             (4_000, false, 9)
+        );
+    }
+
+    #[test]
+    fn without_its_node_the_page_calls_nobody_up_to_date() {
+        let mut topology = Topology::default();
+        observe(&mut topology, &at(1_000, 41));
+        let probes = BTreeMap::from([("node2".to_owned(), answered("node2", Role::Candidate))]);
+        topology.observe_loss(NodeRole::Unreachable, &probes);
+        let row = |it: &MemberView| format!("{}: {}", it.seat.word(), it.lag_text());
+        assert_eq!(
+            Vec::from_iter(topology.nodes.iter().map(row)),
+            [
+                "Unreachable: Lag unknown",
+                "Unknown: Lag unknown",
+                "Candidate: Lag unknown"
+            ]
         );
     }
 }

@@ -23,14 +23,15 @@ pub(crate) fn start() {
     keys::start();
 }
 
-/// Shows a screen if the token allows any of it. The first log-in rebuilds the screen; later ones
-/// keep it, with its open forms, unless the new token may read less.
+/// Shows a screen if the token allows any of it. The log-in screen takes its place, so that no
+/// value stays in the document. A token that may read less rebuilds it.
 pub(crate) fn page(screen: Screen) -> AnyView {
     ViewState::provide(Some(screen));
     let refusal = Memo::new(move |_| Login::of_tab().read(|token| access::refusal(screen, token)));
     let live = Live::from_context();
     let has_no_data =
         Memo::new(move |_| live.diagnosis.read().is_some() && live.status.read().is_none());
+    let is_logged_out = Memo::new(|_| Login::of_tab().prompt.read().is_some());
     let content = move || match screen {
         Screen::Overview => overview::OverviewPage().into_any(),
         Screen::Nodes => nodes::NodesPage().into_any(),
@@ -43,6 +44,9 @@ pub(crate) fn page(screen: Screen) -> AnyView {
     };
     let guarded = move || {
         Login::of_tab().narrowings.track();
+        if is_logged_out.get() {
+            return ().into_any();
+        }
         if has_no_data.get() {
             return no_data(screen);
         }

@@ -39,22 +39,16 @@ pub(crate) fn Field(
     .into_any()
 }
 
-/// A search field beside a screen's title. Enter writes its text to a parameter of the URL.
+/// A search field beside a screen's title. Enter, or a pause in typing, writes its text to a parameter of the URL.
 #[component]
 pub(crate) fn SearchBox(
     param: &'static str,
     testid: &'static str,
     label: &'static str,
     placeholder: &'static str,
-    /// A pause in typing does the same as Enter.
-    #[prop(optional)]
-    follows_typing: bool,
 ) -> impl IntoView {
     let route = ViewState::from_context();
-    let (text, typed) = (
-        route.param(param),
-        follows_typing.then(|| route.field(param)),
-    );
+    let typed = route.field(param);
     view! {
         <label class="search lk-search">
             <Icon name="search" />
@@ -65,10 +59,8 @@ pub(crate) fn SearchBox(
                 placeholder=placeholder
                 autocomplete="off"
                 spellcheck="false"
-                prop:value=move || typed.map_or_else(|| text.get().unwrap_or_default(), |it| it.get())
-                on:input=move |event| {
-                    typed.inspect(|it| it.set(event_target_value(&event)));
-                }
+                prop:value=move || typed.get()
+                on:input=move |event| typed.set(event_target_value(&event))
                 on:change=move |event| route.set(param, &event_target_value(&event))
             />
         </label>

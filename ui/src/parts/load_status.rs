@@ -41,7 +41,6 @@ pub(crate) fn LoadStatus(
         // The trouble panel tells an outage, so each list only notes what it means there.
         (state, true) => view! { <MessageLine class="hint" testid text=state.note() /> }.into_any(),
         (state, false) => {
-            let retry = retry.filter(|_| !matches!(state, LoadState::Refused(_)));
             view! { <ProblemBox testid text=state.note() nostrip:retry=retry /> }.into_any()
         }
     }

@@ -132,7 +132,7 @@ pub(crate) fn ToastList() -> impl IntoView {
         } = toast.get();
         let undo = undo.map(|undo| {
             let run = move || undo();
-            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=run /> }
+            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" writes=true on_click=run /> }
         });
         view! {
             <div class="toast" data-testid="toast">

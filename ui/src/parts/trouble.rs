@@ -189,7 +189,7 @@ struct ProbedMember {
     node: String,
     http: String,
     is_reached: bool,
-    /// It has answered at its own address, not only through a load balancer.
+    /// Its own address may work in this browser, not only a load balancer.
     has_link: bool,
     summary: String,
 }
@@ -212,11 +212,8 @@ fn OtherMembers() -> impl IntoView {
                 node: node.clone(),
                 http: member.http.clone(),
                 is_reached: probe.status().is_some(),
-                has_link: probe.status().is_some() && probes.can_link(node),
-                summary: match probes.may_ask(&member.http) || probe.status().is_some() {
-                    true => probe.summary(),
-                    false => "not checked: it joined after this page was loaded".to_owned(),
-                },
+                has_link: probes.can_link(node),
+                summary: probe.summary(),
             })
         };
         probes.all.read().iter().filter_map(probed).collect()

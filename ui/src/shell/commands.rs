@@ -16,7 +16,7 @@ use crate::{
         key_id,
         search::{KeyMatch, begins_words},
     },
-    parts::{EditorFocus, ViewState, toast},
+    parts::{EditorFocus, ViewState, hide_all_values, hides_all_values, toast},
 };
 
 /// Selector for the screen's buttons that also appear in the palette.
@@ -45,6 +45,7 @@ enum PaletteAction {
     Press,
     Shortcuts,
     TurnKeys(bool),
+    HideValues(bool),
 }
 
 impl PaletteItem {
@@ -92,6 +93,7 @@ impl PaletteItem {
             }
             PaletteAction::Shortcuts => layers.open(Some(Overlay::Shortcuts)),
             PaletteAction::TurnKeys(is_on) => layers.turn_keys(is_on),
+            PaletteAction::HideValues(is_on) => hide_all_values(is_on),
         }
     }
 }
@@ -143,6 +145,19 @@ fn commands(layers: Overlays) -> Vec<PaletteItem> {
             go,
         ));
     }
+    let add = PaletteAction::Go(Address::of(Screen::Nodes).with("add", Some("true")));
+    all.push(PaletteItem::new("Add a node", "plus", add));
+    let hides = hides_all_values();
+    let word = if hides {
+        "Stop hiding all values"
+    } else {
+        "Hide all values"
+    };
+    all.push(PaletteItem::new(
+        word,
+        "hidden",
+        PaletteAction::HideValues(!hides),
+    ));
     all.push(PaletteItem::new(
         "Copy a link to this view",
         "link",

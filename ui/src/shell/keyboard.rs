@@ -18,6 +18,7 @@ use crate::{
 const PENDING_MS: f64 = 1_500.0;
 /// Selector for a screen's search field.
 const SEARCH: &str = "main [data-search], main input[type=search]";
+const FOCUSED_ROW: &str = "main [data-row]:focus";
 
 /// The letter to press after `g` to open a screen.
 pub(super) const fn letter(screen: Screen) -> &'static str {
@@ -66,6 +67,8 @@ pub(super) fn listen_to_keys(layers: Overlays) {
             "/" => focus(SEARCH),
             "j" => step(1),
             "k" => step(-1),
+            "ArrowDown" if found(FOCUSED_ROW).is_some() => step(1),
+            "ArrowUp" if found(FOCUSED_ROW).is_some() => step(-1),
             _ => false,
         };
         if is_done {

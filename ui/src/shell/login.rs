@@ -1,12 +1,12 @@
-//! The log-in screen. It covers the page instead of replacing it, so unsaved edits survive.
+//! The log-in screen, and the question before a log-out.
 
 use leptos::{html, prelude::*};
 
-use super::BrandMark;
+use super::{BrandMark, overlays::Overlays};
 use crate::{
     api::{Login, http::page_origin},
     model::access::is_private,
-    parts::{Button, Command, Field, Line, MessageLine},
+    parts::{Button, Command, Dialog, Field, Line, MessageLine, Name, UnsavedDrafts},
 };
 
 #[component]
@@ -28,6 +28,11 @@ pub(super) fn LoginScreen() -> impl IntoView {
         }
         .into_any(),
     };
+    let title = if Login::has_logged_out() {
+        "You are logged out"
+    } else {
+        "Log in to Conclave"
+    };
     // A second Esc closes a dialog even if `cancel` is prevented. Key presses must not reach the
     // shortcuts of the covered page.
     view! {
@@ -42,7 +47,7 @@ pub(super) fn LoginScreen() -> impl IntoView {
         >
             <div class="dialog-body">
                 <BrandMark />
-                <h1 id="login-title">"Log in to Conclave"</h1>
+                <h1 id="login-title">{title}</h1>
                 <Line text=format!("The node at {host} is secured and needs a token.") />
                 {body}
             </div>
@@ -68,9 +73,8 @@ fn LoginForm() -> impl IntoView {
         }
     };
     let kept = move || {
-        login
-            .name()
-            .map_or("", |_| "Unsaved edits are kept while this tab stays open.")
+        let name = login.name().filter(|_| !Login::has_logged_out());
+        name.map_or("", |_| "Unsaved edits are kept while this tab stays open.")
     };
     view! {
         <form on:submit=submit>
@@ -103,4 +107,26 @@ fn LoginForm() -> impl IntoView {
             </p>
         </div>
     }
+}
+
+/// Names the drafts that a log-out drops.
+#[component]
+pub(super) fn LogOutQuestion(layers: Overlays) -> impl IntoView {
+    let (drafts, close) = (UnsavedDrafts::from_context(), move || layers.open(None));
+    let names = drafts.list.get_untracked().into_iter();
+    let names = names
+        .map(|it| view! { <li class="mono"><Name text=it.name /></li> }.into_any())
+        .collect_view();
+    let log_out = || Login::of_tab().log_out_dropping_drafts();
+    view! {
+        <Dialog label="Log out" on_close=close>
+            <h2>"Log out, and drop these drafts?"</h2>
+            <ul>{names}</ul>
+            <div class="dialog-actions">
+                <Button label="Cancel" testid="cancel" on_click=close />
+                <Button class="danger-button" label="Drop drafts and log out" testid="confirm" on_click=log_out />
+            </div>
+        </Dialog>
+    }
+    .into_any()
 }

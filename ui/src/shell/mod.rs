@@ -33,7 +33,15 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
     keyboard::listen_to_keys(layers);
     let screen = Memo::new(move |_| route.address.read().screen);
     follow_screen(screen);
-    let has_panel = Memo::new(move |_| !screen.get().places_trouble_panel());
+    // Behind the log-in screen, the document has no value, and no name of a key, draft or lock.
+    let is_logged_in = Memo::new(|_| Login::of_tab().prompt.read().is_none());
+    let has_panel = Memo::new(move |_| is_logged_in.get() && !screen.get().places_trouble_panel());
+    let overlay = move || match layers.shown.get().filter(|_| is_logged_in.get()) {
+        Some(Overlay::Palette) => view! { <palette::Palette layers scope /> }.into_any(),
+        Some(Overlay::Shortcuts) => view! { <shortcuts::Shortcuts layers /> }.into_any(),
+        Some(Overlay::LogOut) => view! { <login::LogOutQuestion layers /> }.into_any(),
+        None => ().into_any(),
+    };
     view! {
         <a class="skip" href="#main" rel="external">"Skip to content"</a>
         <header class="top">
@@ -50,22 +58,16 @@ pub(crate) fn Shell(children: Children) -> impl IntoView {
                     <notices::Securing />
                     {move || has_panel.get().then(TroublePanel)}
                     <announcer::Announcer />
-                    <notices::Notices />
+                    {move || is_logged_in.get().then(notices::Notices)}
                 </div>
                 <main id="main" tabindex="-1">{children()}</main>
             </div>
         </div>
-        <Show when=move || layers.shown.get() == Some(Overlay::Palette)>
-            <palette::Palette layers scope />
+        {overlay}
+        <Show when=move || is_logged_in.get() fallback=login::LoginScreen>
+            <PlanPreview />
+            <ToastList />
         </Show>
-        <Show when=move || layers.shown.get() == Some(Overlay::Shortcuts)>
-            <shortcuts::Shortcuts layers />
-        </Show>
-        <PlanPreview />
-        <Show when=|| Login::of_tab().prompt.read().is_some()>
-            <login::LoginScreen />
-        </Show>
-        <ToastList />
     }
 }
 

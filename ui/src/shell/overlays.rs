@@ -14,6 +14,8 @@ pub(super) const THEMES: [&str; 3] = ["system", "light", "dark"];
 pub(super) enum Overlay {
     Palette,
     Shortcuts,
+    /// The question before a log-out drops the drafts.
+    LogOut,
 }
 
 /// The shell's state. Cheap to copy.

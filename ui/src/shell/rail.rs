@@ -15,7 +15,7 @@ use crate::{
         access::BrowserToken,
         address::{Address, Screen},
     },
-    parts::{Icon, Span, ViewState, aria, hide_all_values, hides_all_values, href},
+    parts::{Icon, Span, UnsavedDrafts, ViewState, aria, hide_all_values, hides_all_values, href},
 };
 
 /// Screens in the phone's bottom bar; the rest are under "More".
@@ -86,6 +86,14 @@ fn Tools(layers: Overlays) -> impl IntoView {
             </button>
         }
     };
+    let drafts = UnsavedDrafts::from_context();
+    let log_out = move |_| {
+        if drafts.is_any() {
+            layers.open(Some(Overlay::LogOut));
+        } else {
+            login.log_out();
+        }
+    };
     let next_theme = move |event: MouseEvent| {
         // Keep the sheet open, so that the next choice is one click away.
         event.stop_propagation();
@@ -124,7 +132,7 @@ fn Tools(layers: Overlays) -> impl IntoView {
                     class="rail-item"
                     data-testid="log-out"
                     title=move || login.read(BrowserToken::summary)
-                    on:click=move |_| login.log_out()
+                    on:click=log_out
                 >
                     <Icon name="person" />
                     <Span

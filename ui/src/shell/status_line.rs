@@ -72,7 +72,7 @@ pub(super) fn StatusLine(screen: Memo<Screen>) -> impl IntoView {
                 </div>
             </dl>
             <p class="served" hidden=is_unknown>
-                "Served by "
+                <span class="served-by">"Served by "</span>
                 <Name testid="node-name" text=of(|it| it.node.clone()) />
                 <Span class="badge" testid="read-only" text=limit />
             </p>

@@ -12,7 +12,7 @@ pub struct RowFilter {
     /// Prefix of key and lock names.
     pub prefix: String,
     pub kinds: Vec<String>,
-    /// Part of the text in the column "By".
+    /// Part of the text in the column "By", in any case of ASCII letters.
     pub by: String,
     /// First and last time, milliseconds since 1970.
     pub from_ms: Option<u64>,
@@ -48,18 +48,26 @@ impl RowFilter {
     pub fn client(&self) -> &str {
         if [UNNAMED, EXPIRY, HELD_BY]
             .iter()
-            .any(|words| words.contains(&self.by))
+            .any(|words| self.is_in(words))
         {
             return "";
         }
-        let owner = (0..HELD_BY.len()).find_map(|at| self.by.strip_prefix(&HELD_BY[at..]));
+        let owner = (0..HELD_BY.len()).find_map(|at| {
+            let (start, owner) = self.by.split_at_checked(HELD_BY.len() - at)?;
+            start.eq_ignore_ascii_case(&HELD_BY[at..]).then_some(owner)
+        });
         owner.unwrap_or(&self.by)
+    }
+
+    fn is_in(&self, text: &str) -> bool {
+        text.to_ascii_lowercase()
+            .contains(&self.by.to_ascii_lowercase())
     }
 
     /// Returns whether an event meets the condition `by`.
     #[must_use]
     pub fn is_by(&self, event: &LiveEvent) -> bool {
-        self.by.is_empty() || made_by(event).contains(&self.by)
+        self.by.is_empty() || self.is_in(&made_by(event))
     }
 
     /// Returns whether an event passes the filter at time `now_ms`. Gaps always pass.
@@ -92,13 +100,15 @@ mod tests {
         };
         let mut event = put(1, "a");
         assert!(!by("unnamed").matches(&event, 0));
+        assert!(by("DEPLOY").matches(&event, 0));
         if let LiveEvent::Key(_, change) = &mut event {
             change.client = None;
         }
         assert!(by("unnamed").matches(&event, 0));
         for (text, sent) in [
             ("unnamed", ""),
-            ("TTL", ""),
+            ("ttl", ""),
+            ("held by Job", "Job"),
             ("Held by job", "job"),
             ("curl at", "curl at"),
         ] {

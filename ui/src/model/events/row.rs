@@ -264,7 +264,7 @@ fn forced(change: &LockChange) -> String {
 fn lock_words(change: &LockChange) -> String {
     let mut words = forced(change);
     if let Some(token) = change.token {
-        words += &format!("token {}, ", grouped(token));
+        words += &format!("token {token}, ");
     }
     if change.waiters > 0 {
         words += &format!("{} waiting", grouped(change.waiters));

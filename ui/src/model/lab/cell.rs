@@ -1,5 +1,7 @@
 //! One cell of the grid: what one member answered at one level.
 
+use std::sync::Arc;
+
 use conclave_shared::{ErrorCode, ReadLevel};
 
 use crate::model::{
@@ -10,6 +12,8 @@ use crate::model::{
 
 /// Characters of a value that a cell shows.
 const SHORT: usize = 24;
+/// Bytes that a cell shows before the place where the values differ.
+const BEFORE_DIFFERENCE: usize = 8;
 
 /// Describes a read level's guarantee.
 #[must_use]
@@ -30,8 +34,8 @@ pub const fn guarantee(level: ReadLevel) -> &'static str {
 /// The result of a successful read, including "no such key".
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct LabRead {
-    /// The value's beginning; none when there is no such key.
-    pub value: Option<String>,
+    /// The value as text, or a mask for a secret; none when there is no such key.
+    pub value: Option<Arc<str>>,
     /// Revision of the key's last write; none when there is no such key.
     pub revision: Option<u64>,
     /// Revision at which the key was created.
@@ -158,18 +162,16 @@ impl LabRead {
     }
 }
 
-/// Returns the start of a value as one line of text; invalid UTF-8 is replaced.
+/// Returns a part of a value as one line. It includes the byte `common`, where the values begin to differ.
 #[must_use]
-pub fn short(value: &[u8]) -> String {
-    let text = String::from_utf8_lossy(value);
-    let mut short: String = text
+pub fn short(value: &str, common: usize) -> String {
+    let start = value.floor_char_boundary(common.saturating_sub(BEFORE_DIFFERENCE));
+    let mut letters = value[start..]
         .chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .take(SHORT)
-        .collect();
-    if text.chars().count() > SHORT {
-        short.push('…');
-    }
+        .map(|it| if it.is_control() { ' ' } else { it });
+    let mut short = String::from(if start > 0 { "…" } else { "" });
+    short.extend(letters.by_ref().take(SHORT));
+    short.extend(letters.next().map(|_| '…'));
     short
 }
 
@@ -179,7 +181,7 @@ pub(super) mod tests {
 
     pub(in crate::model::lab) fn read(revision: u64, version: u64, value: &str) -> LabRead {
         LabRead {
-            value: Some(value.to_owned()),
+            value: Some(value.into()),
             revision: Some(revision),
             version: Some(version),
             state: revision,
@@ -252,7 +254,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_long_value_is_cut_and_lines_are_one() {
-        assert_eq!(short(b"a\nb"), "a b");
-        assert_eq!(short("ü".repeat(30).as_bytes()).chars().count(), SHORT + 1);
+        assert_eq!(short("a\nb", 0), "a b");
+        assert_eq!(short(&"ü".repeat(30), 0).chars().count(), SHORT + 1);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use conclave_shared::ErrorCode;
 
 use super::cell::{Cell, LabRead};
+use crate::model::text::listed;
 
 /// Indexes into `MemberReads::cells`.
 const STALE: usize = 0;
@@ -47,6 +48,29 @@ pub fn confirmed(lines: &[MemberReads]) -> Option<&LabRead> {
         .flat_map(|line| &line.cells[DEFAULT..])
         .filter_map(Cell::read)
         .max_by_key(|read| read.state)
+}
+
+/// Returns the number of bytes with which all values begin, if some of them differ; else 0.
+#[must_use]
+pub fn common_start(lines: &[MemberReads]) -> usize {
+    let reads = lines
+        .iter()
+        .flat_map(|line| &line.cells)
+        .filter_map(Cell::read);
+    let mut values = reads.filter_map(|read| read.value.as_deref());
+    let first = values.next().unwrap_or_default();
+    let shared = |other: &str| {
+        first
+            .bytes()
+            .zip(other.bytes())
+            .take_while(|(a, b)| a == b)
+            .count()
+    };
+    values
+        .filter(|other| *other != first)
+        .map(shared)
+        .min()
+        .unwrap_or(0)
 }
 
 /// Summarizes the responses, with one sentence for each kind of them; `None` while some are missing.
@@ -115,7 +139,7 @@ impl ReadPattern {
     }
 
     fn sentence(self, nodes: &[&str]) -> String {
-        let (names, s) = (and(nodes), if nodes.len() == 1 { "s" } else { "" });
+        let (names, s) = (listed(nodes), if nodes.len() == 1 { "s" } else { "" });
         match self {
             Self::CutOffAndOld => format!(
                 "{names} return{s} an old value for stale reads, and refuse{s} the other levels."
@@ -134,19 +158,10 @@ impl ReadPattern {
     }
 }
 
-/// Joins names: `n1`, `n1 and n2`, `n1, n2 and n3`.
-fn and(names: &[&str]) -> String {
-    match names {
-        [] => String::new(),
-        [one] => (*one).to_owned(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::lab::cell::tests::read;
+    use crate::model::lab::cell::{short, tests::read};
 
     fn line(node: &str, cells: [Cell; 3]) -> MemberReads {
         MemberReads {
@@ -207,5 +222,18 @@ mod tests {
             verdict(&lines[3..]).unwrap(),
             "n4 answers only stale reads, whose value may be outdated. This browser cannot reach n5."
         );
+    }
+
+    #[test]
+    fn values_that_differ_late_are_shown_where_they_differ() {
+        let texts =
+            ["5", "50"].map(|pool| format!("host: db-1.internal\npört: 5432\npool: {pool}\n"));
+        let cell = |at: usize| Cell::Read(Box::new(read(at as u64, 1, &texts[at])));
+        let start = common_start(&[line("n1", [cell(0), cell(1), refused()])]);
+        assert_eq!(
+            texts.each_ref().map(|it| short(it, start)),
+            ["… pool: 5 ", "… pool: 50 "]
+        );
+        assert_eq!(common_start(&[line("n1", [cell(1), cell(1), cell(1)])]), 0);
     }
 }

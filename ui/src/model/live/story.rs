@@ -5,7 +5,9 @@
 
 use conclave_shared::{
     ClusterStatus, MemberStatus,
-    verdict::{HealthVerdict, ProblemKind, Statement, StatementKind, append_sentence},
+    verdict::{
+        HealthVerdict, ProblemKind, Statement, StatementKind, UNREACHABLE_AFTER_MS, append_sentence,
+    },
 };
 
 use crate::model::text::age;
@@ -44,7 +46,7 @@ impl TroubleStory {
             .find(|it| it.kind == StatementKind::LostMajority);
         let worst = lost_majority.or_else(|| problems.next());
         story.sort_findings(verdict, worst);
-        story.sort_steps(&verdict.steps);
+        let further = story.sort_steps(&verdict.steps);
         // Recovery stops a node, and one without a disk would lose its copy of the data.
         let mut statuses = members.iter().flat_map(|it| &it.status);
         story.offers_recovery &= statuses.any(|it| it.disk.is_some());
@@ -58,12 +60,15 @@ impl TroubleStory {
         if !matches!(verdict.kind, "cut-off" | "electing" | "removed") {
             story.details.extend_from_slice(&verdict.details);
         }
+        story.details.extend(further);
         story
     }
 
     fn sort_findings(&mut self, verdict: &HealthVerdict, worst: Option<&Statement>) {
         // An outage's effect matters more than what still works.
+        let limiting = limiting_problem(verdict).filter(|it| Some(*it) != worst);
         let (before, after) = match verdict.kind {
+            _ if limiting.is_some() => ("", ""),
             "degraded" => (verdict.works.as_str(), ""),
             _ => ("", verdict.works.as_str()),
         };
@@ -77,6 +82,11 @@ impl TroubleStory {
                     self.headline.pop();
                     append_sentence(&mut self.consequence, &finding.note);
                 }
+                _ if Some(finding) == limiting => {
+                    let mut told = finding.whole();
+                    append_sentence(&mut told, &verdict.works);
+                    self.others.push(told);
+                }
                 _ if is_problem(finding) => self.others.push(finding.whole()),
                 _ => {}
             }
@@ -84,8 +94,9 @@ impl TroubleStory {
         append_sentence(&mut self.consequence, after);
     }
 
-    fn sort_steps(&mut self, steps: &[Statement]) {
-        let mut further = String::new();
+    /// Returns the steps for the further problems, each as a line of the details.
+    fn sort_steps(&mut self, steps: &[Statement]) -> Vec<String> {
+        let (mut further, mut reason) = (Vec::new(), String::new());
         for step in steps {
             self.offers_recovery |= matches!(
                 step.kind,
@@ -94,6 +105,10 @@ impl TroubleStory {
             match step.kind {
                 StatementKind::Detail => self.details.push(step.whole()),
                 StatementKind::IfRunning => self.if_running = format!("Then {}", step.text),
+                // The reason for a further step stays with that step.
+                StatementKind::Background if !self.step.is_empty() && !self.others.is_empty() => {
+                    reason = format!("{} ", step.text);
+                }
                 StatementKind::Background => append_sentence(&mut self.step_note, &step.text),
                 _ if self.step.is_empty() => {
                     self.step = step.sentence();
@@ -101,12 +116,14 @@ impl TroubleStory {
                 }
                 _ if self.others.is_empty() => append_sentence(&mut self.step_note, &step.whole()),
                 // With several problems, the rest has the steps for the others.
-                _ => append_sentence(&mut further, &step.whole()),
+                _ => further.push(format!(
+                    "Further step: {}{}",
+                    std::mem::take(&mut reason),
+                    step.whole()
+                )),
             }
         }
-        if !further.is_empty() {
-            self.details.push(format!("Further steps: {further}"));
-        }
+        further
     }
 
     /// `count` says how many voters the node reaches.
@@ -138,7 +155,9 @@ impl TroubleStory {
         let acks = progress
             .filter(|it| it.is_of(&member.address))
             .map(|it| it.last_ack_ms);
-        if let Some(silent_ms) = acks.chain([member.last_heard_ms]).flatten().min() {
+        let ages = acks.chain([member.last_heard_ms]).flatten();
+        // A recent contact contradicts the headline, so it comes from an outdated report.
+        if let Some(silent_ms) = ages.filter(|ms| *ms > UNREACHABLE_AFTER_MS).min() {
             let (node, age) = (&member.address.node, age(silent_ms));
             self.headline = format!("{role}{node} has been unreachable for {age}");
         }
@@ -153,6 +172,23 @@ impl TroubleStory {
         };
         note.trim_end().clone_into(&mut self.step_note);
     }
+}
+
+/// Returns the problem of which a working cluster's verdict says what still works, if it is about one.
+fn limiting_problem(verdict: &HealthVerdict) -> Option<&Statement> {
+    let of = |kind| {
+        let mut findings = verdict.findings.iter();
+        findings.find(|it| matches!(it.kind, StatementKind::Members(own, _) if own == kind))
+    };
+    let kinds = [
+        ProblemKind::CertificateExpired,
+        ProblemKind::CertificateNotYetValid,
+        ProblemKind::DiskStalled,
+    ];
+    kinds
+        .into_iter()
+        .find_map(of)
+        .filter(|_| verdict.kind == "degraded")
 }
 
 const fn is_problem(finding: &Statement) -> bool {

@@ -225,8 +225,8 @@ fn further_problems_are_named_and_their_steps_are_details() {
     assert_eq!(story.step, "Start it again.");
     assert_eq!(story.others, ["The backups of node1 are failing."]);
     assert_eq!(
-        story.details[0],
-        "Further steps: Check -backup-dir or -backup-url on node1."
+        story.details.last().unwrap(),
+        "Further step: Check -backup-dir or -backup-url on node1."
     );
 
     let story = no_majority()
@@ -401,4 +401,31 @@ fn only_an_invalid_certificate_keeps_clients_out() {
         at(7_500),
         format!("The certificate of node1 has expired | {refused} | {renew}")
     );
+}
+
+#[test]
+fn what_follows_from_a_further_problem_stays_with_it() {
+    let mut scene = Scene::of(3).without("node2", REFUSED).with("node1", |it| {
+        it.certificate = Some(CertificateValidity {
+            not_before_ms: 0,
+            not_after_ms: 7_000,
+        });
+    });
+    let statuses = scene.1.members.iter_mut().flat_map(|it| &mut it.status);
+    statuses.for_each(|it| it.now_ms = 7_500);
+    let story = scene.story();
+    assert!(!told(&story).contains("certificate"), "{story:?}");
+    assert_eq!(
+        story.others,
+        [
+            "The certificate of node1 has expired. Clients that check the certificate cannot connect there."
+        ]
+    );
+}
+
+#[test]
+fn a_member_is_not_unreachable_for_a_moment() {
+    let mut scene = Scene::of(3).without("node2", REFUSED);
+    scene.member("node2").last_heard_ms = Some(100);
+    assert_eq!(scene.story().headline, "node2 has been unreachable for 9 s");
 }

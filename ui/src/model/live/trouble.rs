@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use conclave_shared::{
-    ClusterStatus, NodeStatus, Role,
-    verdict::{HealthVerdict, Statement, Tone, is_confirmed_leader, led_elsewhere},
+    ClusterStatus, MemberAddress, NodeStatus, Role, majority,
+    verdict::{HealthVerdict, Statement, Tone, is_confirmed_leader, is_cut_off, led_elsewhere},
 };
 
 use super::recovery::CatchUp;
 use crate::model::{
     connection::StreamStatus,
     nodes::Probe,
-    text::{age, count},
+    order::sort,
+    text::{age, count, listed},
 };
 
 /// Time for which a node may lack a leader before the page calls it trouble, milliseconds.
@@ -20,6 +21,7 @@ pub const ELECTION_MS: u64 = 1_000;
 pub const NEWS_FROM_MS: f64 = 1_000.0;
 /// The HTTP status that the log-in screen handles.
 const UNAUTHORIZED: u16 = 401;
+const LAST_KNOWN: &str = "This page shows the last known state, and cannot write.";
 
 /// What the page knows about its node and the cluster.
 #[derive(Debug, Clone, Copy)]
@@ -68,6 +70,55 @@ impl<'a> PageView<'a> {
         leader.or(direct.first().filter(|_| is_gone)).copied()
     }
 
+    /// Returns the address of [`Self::alternative`]. If the page has lost its node and may not ask
+    /// the members that joined later, it is one of those that the node reached last.
+    #[must_use]
+    pub fn way_out(self) -> Option<&'a MemberAddress> {
+        if let Some(other) = self.alternative() {
+            return other.members.iter().find(|it| it.id == other.id);
+        }
+        let cluster = self
+            .cluster
+            .filter(|_| is_lost(self.connection, self.refused))?;
+        let is_blocked = |node| self.probes.get(node).is_some_and(|it| it.is_blocked);
+        let mut reached = cluster
+            .members
+            .iter()
+            .filter(|it| it.reachable)
+            .map(|it| &it.address);
+        reached.find(|it| is_blocked(&it.node))
+    }
+
+    /// The verdict if the page's node is unreachable, and those that respond have no majority either.
+    fn without_majority(self) -> Option<HealthVerdict> {
+        let direct = self.direct();
+        if self.is_checking() || direct.is_empty() || !direct.iter().all(|it| is_cut_off(it)) {
+            return None;
+        }
+        let voters = self.status.members.iter().filter(|it| it.voter);
+        let all = voters.clone().count();
+        let is_silent = |node: &&str| direct.iter().all(|it| it.node != *node);
+        let mut silent: Vec<&str> = voters
+            .map(|it| it.node.as_str())
+            .filter(is_silent)
+            .collect();
+        // With a majority of voters up, this may be the election that follows the loss of a leader.
+        if all - silent.len() >= majority::size(all) {
+            return None;
+        }
+        sort(&mut silent, Ord::cmp);
+        let (node, other) = (&self.status.node, &direct[0].node);
+        let problem = Statement::problem(&format!(
+            "{node} is unreachable, and {other} has no majority."
+        ))
+        .noting(&format!("{other} refuses writes."));
+        let step = Statement::step(&format!("Start {}, or check the network.", listed(&silent)));
+        Some(
+            HealthVerdict::new("lost", Tone::Danger, "No majority", problem)
+                .advising(LAST_KNOWN, step),
+        )
+    }
+
     /// Returns true until every other member has been probed. The cluster may well work.
     fn is_checking(self) -> bool {
         let mut others = self.status.members.iter().map(|it| &it.node);
@@ -111,6 +162,11 @@ impl<'a> PageView<'a> {
                 format!("Start {node}, or check the network."),
             ),
         };
+        if kind == "lost"
+            && let Some(verdict) = self.without_majority()
+        {
+            return Some(verdict);
+        }
         let problem = Statement::problem(&problem);
         let (tone, problem) = match self.alternative().filter(|it| is_confirmed_leader(it)) {
             Some(leader) => (Tone::Warn, problem.noting(&led_elsewhere(&leader.node))),
@@ -121,8 +177,7 @@ impl<'a> PageView<'a> {
         if !self.is_online {
             step = step.noting("The page then goes on by itself.");
         }
-        let works = "This page shows the last known state, and cannot write.";
-        Some(HealthVerdict::new(kind, tone, label, problem).advising(works, step))
+        Some(HealthVerdict::new(kind, tone, label, problem).advising(LAST_KNOWN, step))
     }
 }
 
@@ -210,5 +265,54 @@ mod tests {
             lost.verdict().unwrap().headline(),
             "node0 is unreachable. node1 is the leader, and the cluster works."
         );
+    }
+
+    /// Looks at the page of the leader `node0` of three, after that has died.
+    fn after_its_death<T>(node1: Probe, node2: Probe, look: fn(PageView<'_>) -> T) -> T {
+        let status = status(Role::Leader, 3);
+        look(PageView {
+            status: &status,
+            cluster: Some(&cluster(&status)),
+            connection: StreamStatus::Reconnecting(1),
+            is_online: true,
+            refused: None,
+            responds: false,
+            probes: &BTreeMap::from([("node1".to_owned(), node1), ("node2".to_owned(), node2)]),
+        })
+    }
+
+    #[test]
+    fn a_survivor_without_a_majority_is_in_the_headline() {
+        let with = |node1| {
+            after_its_death(node1, answered("node2", Role::Candidate), |it| {
+                it.verdict().unwrap()
+            })
+        };
+        let verdict = with(Probe::default());
+        assert_eq!(
+            verdict.headline(),
+            "node0 is unreachable, and node2 has no majority. node2 refuses writes."
+        );
+        assert_eq!(
+            verdict.advice(),
+            "Start node0 and node1, or check the network."
+        );
+        let electing = with(answered("node1", Role::Candidate));
+        assert_eq!(electing.headline(), "node0 is unreachable.");
+    }
+
+    #[test]
+    fn a_member_that_the_page_may_not_ask_is_a_way_out() {
+        let with = |node1| {
+            after_its_death(node1, Probe::default(), |it| {
+                it.way_out().map(|it| it.node.clone())
+            })
+        };
+        let blocked = Probe {
+            is_blocked: true,
+            ..Probe::default()
+        };
+        assert_eq!(with(blocked).as_deref(), Some("node1"));
+        assert_eq!(with(Probe::default()), None);
     }
 }

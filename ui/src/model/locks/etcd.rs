@@ -3,7 +3,7 @@
 //! Each client puts `NAME/LEASE` under its lease, with the id in hexadecimal. The oldest key below
 //! `NAME/` is first, whoever wrote it. A lock's keys are empty, and an election's have the proposal.
 
-use conclave_shared::Envelope;
+use conclave_shared::{Envelope, api::lease::LeaseInfo};
 
 use crate::model::{folder::rows::FolderKey, key_id};
 
@@ -21,6 +21,28 @@ pub fn queue_of(id: &str, lease: &str) -> Option<String> {
     );
     let folder = key.strip_suffix(suffix.as_bytes())?;
     folder.ends_with(b"/").then(|| key_id::of(folder))
+}
+
+/// Returns the name of the queue in `folder`, as its clients write it.
+fn name_of(folder: &str) -> String {
+    let folder = key_id::bytes(folder);
+    let name = folder.strip_suffix(b"/").filter(|it| !it.is_empty());
+    key_id::label(&key_id::of(name.unwrap_or(&folder)))
+}
+
+/// Names the locks and elections that a lease holds or waits for; empty if there are none.
+#[must_use]
+pub fn held_by(lease: &LeaseInfo) -> String {
+    const NAMED: usize = 10;
+    let keys = key_id::of_lease(lease);
+    let mut folders = keys.iter().filter_map(|id| queue_of(id, &lease.id));
+    let mut names: Vec<String> = folders
+        .by_ref()
+        .take(NAMED)
+        .map(|it| name_of(&it))
+        .collect();
+    names.extend(folders.next().map(|_| "and more".to_owned()));
+    names.join(", ")
 }
 
 /// The result of a search for queues.
@@ -111,9 +133,7 @@ impl EtcdQueue {
     /// The name as its clients write it.
     #[must_use]
     pub fn name(&self) -> String {
-        let folder = key_id::bytes(&self.folder);
-        let name = folder.strip_suffix(b"/").filter(|it| !it.is_empty());
-        key_id::label(&key_id::of(name.unwrap_or(&folder)))
+        name_of(&self.folder)
     }
 }
 
@@ -168,5 +188,17 @@ mod tests {
         assert_eq!((queue.waiting, queue.contenders.len()), (299, WAITERS + 1));
         assert_eq!(queue.contenders[0].create_revision, 1);
         assert!(queue.is_election);
+    }
+
+    #[test]
+    fn a_lease_names_the_locks_that_end_with_it() {
+        let lease = serde_json::json!({
+            "id": "255", "ttl_ms": 1, "granted_ttl_ms": 1, "key_count": 3,
+            "keys": ["job/ff", "primary/ff", "workers/a"],
+        });
+        assert_eq!(
+            held_by(&serde_json::from_value(lease).unwrap()),
+            "job, primary"
+        );
     }
 }

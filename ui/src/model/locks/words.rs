@@ -1,7 +1,7 @@
 //! Messages about locks and claims.
 
 use super::hold::LostClaim;
-use crate::model::text::grouped;
+use crate::model::{invisible::visible, text::grouped};
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
 #[must_use]
@@ -22,17 +22,28 @@ pub fn position(position: u64) -> String {
 /// Returns the message for a lost claim, as the parts before and after the elapsed time.
 #[must_use]
 pub fn lost(name: &str, lost: &LostClaim) -> (String, String) {
+    let name = visible(name);
     let Some(token) = lost.token else {
         let before = format!("You are no longer queued for {name} ({} ", lost.why);
         return (before, " ago).".to_owned());
     };
-    let token = grouped(token);
     let tokens = match lost.newer {
-        Some(newer) => format!("Token {token} is stale, {} is current.", grouped(newer)),
+        Some(newer) => format!("Token {token} is stale, {newer} is current."),
         None => format!("Token {token} is stale."),
     };
     let before = format!("You no longer hold {name} ({} ", lost.why);
     (before, format!(" ago). {tokens}"))
+}
+
+/// Warns of a name that looks like another one; empty for any other name.
+#[must_use]
+pub fn name_warning(name: &str) -> String {
+    match visible(name) {
+        shown if shown == name => String::new(),
+        shown => {
+            format!("The name is {shown}. Without the marked characters, it is a different lock.")
+        }
+    }
 }
 
 /// Says how many clients wait for a lock; empty if none does.
@@ -69,15 +80,21 @@ mod tests {
     #[test]
     fn a_loss_says_both_tokens() {
         let what = LostClaim {
-            token: Some(41),
-            newer: Some(42),
+            token: Some(2_541),
+            newer: Some(2_542),
             at: 1_000,
             why: "expired",
         };
-        let (before, behind) = lost("jobs/nightly", &what);
+        let (before, behind) = lost("jobs/nightly ", &what);
         assert_eq!(
             format!("{before}12 s{behind}"),
-            "You no longer hold jobs/nightly (expired 12 s ago). Token 41 is stale, 42 is current."
+            "You no longer hold jobs/nightly␣ (expired 12 s ago). Token 2541 is stale, 2542 is current."
         );
+    }
+
+    #[test]
+    fn a_name_with_a_space_at_its_end_is_called_another_lock() {
+        assert!(name_warning("deploy ").starts_with("The name is deploy␣."));
+        assert_eq!(name_warning("nightly import"), "");
     }
 }

@@ -24,6 +24,7 @@ impl MemberCommand {
     pub fn offered(member: &MemberView) -> Vec<Self> {
         let leads = matches!(member.seat, NodeRole::Leader | NodeRole::Unconfirmed);
         let first = match (member.voter, leads) {
+            _ if member.seat == NodeRole::Unreachable => return vec![Self::Remove],
             (false, _) if member.read_replica => return vec![Self::Remove],
             (false, _) => Self::Promote,
             (true, false) => Self::Hand,
@@ -135,9 +136,13 @@ pub fn refusal(plan: &MemberPlan) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::api::cluster::MemberAction;
+    use conclave_shared::{Role, api::cluster::MemberAction};
 
     use super::*;
+    use crate::model::{
+        seats::tests::status,
+        topology::{Topology, tests::cluster},
+    };
 
     #[test]
     fn a_quorum_is_said_with_what_can_fail() {
@@ -188,5 +193,15 @@ mod tests {
         assert!(refusal(&plan).unwrap().starts_with("Without n2"));
         plan.refusal = None;
         assert_eq!(refusal(&plan), None);
+    }
+
+    #[test]
+    fn an_unreachable_member_can_only_be_removed() {
+        let (mut topology, status) = (Topology::default(), status(Role::Leader, 3));
+        topology.observe(&status, &cluster(&status), 1_000);
+        let member = &mut topology.nodes[1];
+        assert_eq!(MemberCommand::offered(member)[0], MemberCommand::Hand);
+        member.seat = NodeRole::Unreachable;
+        assert_eq!(MemberCommand::offered(member), [MemberCommand::Remove]);
     }
 }

@@ -1,6 +1,9 @@
 //! The command that starts one more node.
 
-use conclave_shared::{ClusterStatus, NodeStatus, api::access::SecurityMode};
+use conclave_shared::{
+    ClusterStatus, NodeStatus,
+    api::{access::SecurityMode, events::MemberChange},
+};
 
 use crate::model::access::is_loopback;
 
@@ -8,17 +11,32 @@ const DEFAULT_ROUND_TRIP_MS: u64 = 50;
 
 /// Returns a command for a node that joins through the node with this status, and has its settings.
 /// A cluster on loopback addresses gets the next ports; any other gets `HOST` for the new machine.
+///
+/// It avoids the names and ports in `earlier`: a removed member may still run, and its directory,
+/// which has its name, cannot join again.
 #[must_use]
-pub fn command(status: &NodeStatus, cluster: Option<&ClusterStatus>) -> String {
+pub fn command(
+    status: &NodeStatus,
+    cluster: Option<&ClusterStatus>,
+    earlier: &[&MemberChange],
+) -> String {
     let members = &status.members;
-    let is_free = |name: &String| members.iter().all(|member| member.node != *name);
+    let known = || {
+        members
+            .iter()
+            .chain(earlier.iter().flat_map(|it| &it.members))
+    };
+    let is_free = |name: &String| {
+        let mut updates = earlier.iter().flat_map(|it| &it.changes);
+        known().all(|it| it.node != *name) && updates.all(|it| it.node != *name)
+    };
     let mut names = (members.len()..).map(|number| format!("node{number}"));
     let name = names.find(is_free).unwrap_or_default();
     let Some(own) = members.iter().find(|member| member.node == status.node) else {
         return String::new();
     };
     let (mut etcd, mut used) = (status.etcd.as_deref(), Vec::new());
-    for member in members {
+    for member in known() {
         used.extend([port(&member.http), port(&member.raft)]);
     }
     for member in cluster.map_or(&[][..], |it| &it.members) {
@@ -90,9 +108,9 @@ mod tests {
         let others = cluster(&status);
         status.etcd = Some("localhost:2379".to_owned());
         let end = "-etcd-addr localhost:2381 -env 'eu prod' -round-trip 200ms node2";
-        assert!(command(&status, Some(&others)).ends_with(end));
+        assert!(command(&status, Some(&others), &[]).ends_with(end));
         status.etcd = None;
-        assert!(command(&status, Some(&others)).ends_with(end));
+        assert!(command(&status, Some(&others), &[]).ends_with(end));
     }
 
     #[test]
@@ -100,7 +118,7 @@ mod tests {
         let mut status = status(Role::Leader, 2);
         status.env.clear();
         assert_eq!(
-            command(&status, None),
+            command(&status, None, &[]),
             "conclave -id node2 -haddr localhost:11002 -raddr localhost:12002 \
              -join localhost:11000 node2"
         );
@@ -108,8 +126,27 @@ mod tests {
         status.members[0].node = "node2".to_owned();
         (status.members[1].http, status.members[1].raft) = ("[fd::1]:80".into(), "a:81".into());
         assert_eq!(
-            command(&status, None),
+            command(&status, None, &[]),
             "conclave -id node3 -haddr HOST:80 -raddr HOST:81 -join '[fd::1]:80' -secret FILE node3"
         );
+    }
+
+    #[test]
+    fn the_name_and_the_ports_of_a_removed_member_are_not_offered_again() {
+        let change = |members, change| {
+            let change = serde_json::json!({
+                "revision": 1, "wall_time_ms": 0, "members": members,
+                "changes": [{"node": "node2", "id": 3, "change": change}],
+            });
+            serde_json::from_value::<MemberChange>(change).unwrap()
+        };
+        let [before, now] = [3, 2].map(|voters| status(Role::Leader, voters));
+        let (added, removed) = (
+            change(&before.members, "added"),
+            change(&now.members, "removed"),
+        );
+        assert!(command(&now, None, &[&removed]).ends_with(" node3"));
+        let start = "conclave -id node3 -haddr localhost:11003 -raddr localhost:12003";
+        assert!(command(&now, None, &[&added, &removed]).starts_with(start));
     }
 }

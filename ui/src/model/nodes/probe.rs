@@ -18,6 +18,8 @@ pub struct Probe {
     pub status: Option<Arc<NodeStatus>>,
     /// The member's address has responded to this browser at some time.
     pub was_reached: bool,
+    /// The member joined after the page was loaded, so the page's policy forbids the request.
+    pub is_blocked: bool,
     /// When the result arrived, on the page's clock, milliseconds since 1970.
     pub at_ms: u64,
 }
@@ -26,6 +28,7 @@ impl Probe {
     /// Takes a newer result, unless that is a failure soon after an answer.
     pub fn update(&mut self, newer: Self) {
         self.was_reached |= newer.was_reached;
+        self.is_blocked |= newer.is_blocked;
         if newer.status.is_some() || newer.at_ms.abs_diff(self.at_ms) > ANSWER_KEPT_MS {
             (self.status, self.at_ms) = (newer.status, newer.at_ms);
         }
@@ -35,6 +38,9 @@ impl Probe {
     #[must_use]
     pub fn summary(&self) -> String {
         match self.status().map(|status| (own_seat(status), status)) {
+            None if self.is_blocked => {
+                "not checked: it joined after this page was loaded".to_owned()
+            }
             None if self.was_reached => "no response".to_owned(),
             // The member's address may be reachable only from inside the cluster.
             None => "not reachable from here".to_owned(),
@@ -88,6 +94,7 @@ pub(crate) mod tests {
         Probe {
             status: Some(Arc::new(status)),
             was_reached: true,
+            is_blocked: false,
             at_ms: 1_000,
         }
     }

@@ -1,8 +1,10 @@
 //! The earlier outages, restarts and leader changes that a node has seen, as the rows of a list.
 
-use conclave_shared::api::timeline::{ClusterChange, ClusterChangeKind, ClusterTimeline};
+use conclave_shared::api::timeline::{
+    ClusterChange, ClusterChangeKind, ClusterTimeline, KEPT_CHANGES,
+};
 
-use crate::model::text::age;
+use crate::model::text::length;
 
 /// An incident that begins within this time after the end of an equal one repeats it.
 const REPEAT_MS: u64 = 10 * 60_000;
@@ -10,6 +12,8 @@ const REPEAT_MS: u64 = 10 * 60_000;
 const PAUSE_MS: u64 = 5_000;
 /// A node notes a new leader and the end of the pause in one check, which runs twice a second.
 const CHECK_MS: u64 = 250;
+/// The time from one such check to the next, and a little more.
+const NEXT_CHECK_MS: u64 = 750;
 /// A node asks for a member's status this often, so it may notice an outage after the new process has
 /// started.
 const POLL_MS: u64 = 3_000;
@@ -37,6 +41,8 @@ struct Incident<'a> {
     node: &'a str,
     /// How long the member was away, or how long no write was possible.
     lost_ms: Option<u64>,
+    /// The member did not return: its removal has ended the outage.
+    is_removed: bool,
 }
 
 /// Returns the rows, newest first. The panel tells what still lasts, and Events has the changes of
@@ -64,9 +70,12 @@ impl<'a> Incident<'a> {
         let mut all = timeline.changes.iter();
         let lost_ms = match change.kind {
             ClusterChangeKind::Member => return None,
-            // Neither the leader that a node finds nor the cluster's first one is a change.
-            ClusterChangeKind::Leader if change.found_at_start || change.term <= Some(1) => {
-                return None;
+            ClusterChangeKind::Leader if !is_election(change, timeline) => return None,
+            // The node was away during the election, so it does not know how long writes paused.
+            ClusterChangeKind::Leader
+                if change.found_at_start || leader_before(change, timeline).is_none() =>
+            {
+                None
             }
             ClusterChangeKind::Leader => all
                 .find(|pause| ends_pause(change, pause))
@@ -76,6 +85,7 @@ impl<'a> Incident<'a> {
                 .and_then(|outage| outage.duration_ms),
             // The restart's row tells this outage.
             _ if last_restart(change, timeline).is_some() => return None,
+            _ if ends_own_absence(change, timeline) => return None,
             _ if change.ongoing || all.any(|leader| ends_pause(leader, change)) => return None,
             _ => change.duration_ms,
         };
@@ -84,6 +94,7 @@ impl<'a> Incident<'a> {
             // A node cannot tell a lost majority from being cut off, so it speaks only of itself.
             node: change.node.as_ref().unwrap_or(&timeline.node),
             lost_ms,
+            is_removed: timeline.changes.iter().any(|it| is_removal(it, change)),
         })
     }
 
@@ -97,12 +108,67 @@ impl<'a> Incident<'a> {
     fn repeats(&self, earlier: &Self) -> bool {
         let is_equal = match self.change.kind {
             kind if kind != earlier.change.kind => false,
+            _ if self.is_removed || earlier.is_removed => false,
             ClusterChangeKind::Leader => true,
             ClusterChangeKind::Other => false,
             _ => self.node == earlier.node,
         };
         is_equal && self.change.time_ms <= earlier.end_ms() + REPEAT_MS
     }
+}
+
+/// Returns the changes before `change`, newest first.
+fn before<'a>(
+    change: &ClusterChange,
+    timeline: &'a ClusterTimeline,
+) -> impl Iterator<Item = &'a ClusterChange> {
+    timeline
+        .changes
+        .iter()
+        .rev()
+        .skip_while(move |it| *it != change)
+        .skip(1)
+}
+
+fn leader_before<'a>(
+    leader: &ClusterChange,
+    timeline: &'a ClusterTimeline,
+) -> Option<&'a ClusterChange> {
+    before(leader, timeline).find(|it| it.kind == ClusterChangeKind::Leader)
+}
+
+/// Neither the leader that a node finds at its start nor a new cluster's first one is a change.
+fn is_election(leader: &ClusterChange, timeline: &ClusterTimeline) -> bool {
+    if let Some(last) = leader_before(leader, timeline) {
+        return !leader.found_at_start || last.node != leader.node;
+    }
+    let has_restarted = before(leader, timeline).any(|it| it.kind == ClusterChangeKind::Restart);
+    !leader.found_at_start && (has_restarted || timeline.changes.len() >= KEPT_CHANGES)
+}
+
+fn end_of(change: &ClusterChange) -> u64 {
+    change.time_ms + change.duration_ms.unwrap_or_default()
+}
+
+/// Returns whether the change of members `member` has ended `outage`, which happens at the next check.
+fn is_removal(member: &ClusterChange, outage: &ClusterChange) -> bool {
+    member.kind == ClusterChangeKind::Member
+        && outage.kind == ClusterChangeKind::Unreachable
+        && member.node == outage.node
+        && member.time_ms >= outage.time_ms
+        && member.time_ms.abs_diff(end_of(outage)) <= NEXT_CHECK_MS
+}
+
+/// Returns whether `pause` is only the short time in which a node that was frozen finds its leader again.
+fn ends_own_absence(pause: &ClusterChange, timeline: &ClusterTimeline) -> bool {
+    let is_absence = |it: &ClusterChange| {
+        it.kind == ClusterChangeKind::Unreachable
+            && it.node.as_ref() == Some(&timeline.node)
+            && end_of(it).abs_diff(pause.time_ms) <= NEXT_CHECK_MS
+    };
+    pause.kind == ClusterChangeKind::NoQuorum
+        && pause.duration_ms <= Some(PAUSE_MS)
+        && timeline.changes.iter().any(is_absence)
 }
 
 /// Returns whether `leader` is the election that has ended the short time without a leader `pause`.
@@ -140,6 +206,11 @@ fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
         }
         ClusterChangeKind::Leader => ("", "The leader changed", "Writes paused for"),
         ClusterChangeKind::NoQuorum => (newest.node, "had no majority", "It refused writes for"),
+        _ if newest.is_removed => (
+            newest.node,
+            "was unreachable until its removal",
+            "Removed after",
+        ),
         ClusterChangeKind::Unreachable => (newest.node, "was unreachable", "Away for"),
         ClusterChangeKind::Restart => (newest.node, "restarted", "Away for"),
         _ => ("", newest.change.text.as_str(), "Lasted"),
@@ -162,11 +233,12 @@ fn row(group: &[Incident<'_>]) -> Option<OutageRow> {
         time_ms: newest.change.time_ms,
         node: node.to_owned(),
         text: text.to_owned(),
-        consequence: lost_ms.map_or_else(String::new, |ms| format!("{loss} {}{in_all}", age(ms))),
+        consequence: lost_ms
+            .map_or_else(String::new, |ms| format!("{loss} {}{in_all}", length(ms))),
         repeats: Vec::new(),
     };
     if !is_single {
-        let span = age(newest.end_ms().saturating_sub(oldest.change.time_ms));
+        let span = length(newest.end_ms().saturating_sub(oldest.change.time_ms));
         described.text = format!("{text} {} times in {span}", group.len());
         described.repeats = group.chunks(1).filter_map(row).collect();
     }
@@ -236,6 +308,7 @@ pub(crate) mod tests {
     #[test]
     fn a_short_pause_belongs_to_its_election_and_a_long_one_is_an_outage() {
         let changes = [
+            leader_since(0, true),
             ended(NoQuorum, "", 10, 1),
             leader_since(11_001, false),
             ended(NoQuorum, "", 5_000, 48),
@@ -309,8 +382,46 @@ pub(crate) mod tests {
     fn elections_merge_whoever_wins() {
         let mut other = leader_since(70_000, false);
         other.node = Some("node1".to_owned());
-        let rows = seen(&[leader_since(5_000, false), other]);
-        assert_eq!(lines(&rows), ["The leader changed 2 times in 1 min |"]);
+        let rows = seen(&[leader_since(0, true), leader_since(5_000, false), other]);
+        assert_eq!(lines(&rows), ["The leader changed 2 times in 65 s |"]);
         assert_eq!(rows[0].repeats[0].node, "node1");
+    }
+
+    #[test]
+    fn the_first_leader_of_a_cluster_is_no_change_whatever_its_term() {
+        assert_eq!(
+            seen(&[ended(NoQuorum, "", 0, 1), leader_since(1_000, false)]),
+            []
+        );
+    }
+
+    #[test]
+    fn a_member_that_was_removed_while_dead_has_not_returned() {
+        let changes = [
+            ended(Unreachable, "a", 0, 111),
+            ended(Unreachable, "a", 200, 31),
+            ended(Member, "a", 231, 0),
+        ];
+        let expected = [
+            "a was unreachable until its removal | Removed after 31 s",
+            "a was unreachable | Away for 111 s",
+        ];
+        assert_eq!(lines(&seen(&changes)), expected);
+    }
+
+    #[test]
+    fn a_node_that_was_frozen_lists_its_absence_and_the_new_leader() {
+        let mut changes = vec![
+            leader_since(0, true),
+            ended(Unreachable, "own", 10, 12),
+            ended(NoQuorum, "", 22, 1),
+        ];
+        let away = "own was unreachable | Away for 12 s";
+        assert_eq!(lines(&seen(&changes)), [away]);
+        changes.push(ClusterChange {
+            node: Some("node1".to_owned()),
+            ..leader_since(23_000, true)
+        });
+        assert_eq!(lines(&seen(&changes)), ["node1 became the leader |", away]);
     }
 }

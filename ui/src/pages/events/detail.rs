@@ -139,9 +139,11 @@ fn revision(row: &EventRow, note: UserMessage) -> AnyView {
 /// The button that opens the preview of a revision's rollback.
 fn restore(revision: u64, rows: &[ChangedKey], total: u64) -> AnyView {
     let keys: Vec<String> = rows.iter().map(|row| row.id.clone()).collect();
+    // The preview leaves out the keys that the token may not write.
     let denied = Memo::new(move |_| {
-        keys.iter()
-            .find_map(|key| Login::of_tab().lacks(Permission::Write(key)))
+        let login = Login::of_tab();
+        let may_write_some = keys.iter().any(|key| login.allows(Permission::Write(key)));
+        login.lacks(Permission::Write(keys.first().filter(|_| !may_write_some)?))
     });
     let plans = Plans::from_context();
     view! {

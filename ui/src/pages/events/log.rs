@@ -10,12 +10,14 @@ use web_sys::{Element, HtmlElement};
 
 use super::{Choice, row::LogRow};
 use crate::{
+    api::Login,
     browser::{now_ms, zone_of},
     model::{
+        access::ListedNames,
         events::{filter::RowFilter, log::ChangeLog, row::EventRow, window::List},
         text::grouped,
     },
-    parts::{Button, Line, Rows, Span, aria},
+    parts::{Button, LoadStatus, Rows, Span, aria},
 };
 
 /// Row height in pixels on wide screens and, with two lines, on narrow ones.
@@ -67,13 +69,29 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
             .and_then(|frame| log.draw(&frame, row, last.unwrap_or_default()))
             .unwrap_or_default()
     });
-    let empty = move || match (log.listed.get(), choice.feed.log.read().covered) {
-        (0, Some(_)) if *filter.read() != RowFilter::default() => "No matching events are kept.",
-        (0, Some(_)) => "No events. Write a key or take a lock to see one.",
-        _ => "",
+    let (feed, is_empty) = (choice.feed, Memo::new(move |_| log.listed.get() == 0));
+    let empty = move || {
+        let filter = filter.get();
+        let unseen = Login::of_tab().unseen_note(ListedNames::Keys, &filter.prefix);
+        if choice.cleared.get() > 0 {
+            "The list is cleared. New events appear here.".to_owned()
+        } else if filter != RowFilter::default() || !unseen.is_empty() {
+            format!("No matching events are kept.{unseen}")
+        } else {
+            "No events. Write a key or take a lock to see one.".to_owned()
+        }
+    };
+    let can_retry = Memo::new(move |_| feed.failure.read().is_some());
+    let status = move || {
+        let retry = can_retry
+            .get()
+            .then(|| Callback::new(move |()| feed.load_older()));
+        view! { <LoadStatus state=move || feed.state(is_empty.get()) empty nostrip:retry=retry /> }
+            .into_any()
     };
     let row = move |row: Memo<Arc<EventRow>>| view! { <LogRow choice row=row.get() /> };
     view! {
+        {move || (!is_empty.get()).then(status)}
         <div class="ev-frame">
             <div class="ev-row ev-heads" aria-hidden="true">
                 <Span text=move || log.time_heading() />
@@ -97,7 +115,7 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
                     </div>
                 </div>
             </div>
-            <Line class="ev-empty quiet" text=empty />
+            <div class="ev-empty" hidden=move || !is_empty.get()>{move || is_empty.get().then(status)}</div>
             <Button
                 class="primary ev-below"
                 testid="events-below"

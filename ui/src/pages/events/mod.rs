@@ -12,9 +12,10 @@ use crate::{
     browser::{clock_of, day_of, day_span, download, now_ms, zone_of},
     model::{
         events::{export, filter::RowFilter, pause::LogPause},
+        load::LoadState,
         text::count,
     },
-    parts::{Button, Check, Fold, Icon, Line, Menu, ProblemBox, SearchBox, Title, ViewState, aria},
+    parts::{Button, Check, Fold, Icon, Line, Menu, SearchBox, Title, ViewState, aria},
 };
 
 /// Events that the screen keeps: enough for the largest revision, and a few MiB of memory.
@@ -71,7 +72,7 @@ pub(super) fn EventsPage() -> impl IntoView {
         <div class="screen events">
             <Title text="Events">
                 <div class="toolbar ev-tools">
-                    <SearchBox param="prefix" testid="events-prefix" label="Filter keys and locks by prefix" placeholder="Filter by prefix" follows_typing=true />
+                    <SearchBox param="prefix" testid="events-prefix" label="Filter keys and locks by prefix" placeholder="Filter by prefix" />
                     <button
                         type="button"
                         data-testid="events-filters"
@@ -85,9 +86,8 @@ pub(super) fn EventsPage() -> impl IntoView {
                 </div>
             </Title>
             <filters::Filters filter is_open=has_filters />
-            <ProblemBox text=move || feed.failure.get().map(|why| why.message()).unwrap_or_default() retry=move || feed.load_older() />
             <log::EventLog choice filter />
-            <Foot feed />
+            <Foot choice />
         </div>
     }
 }
@@ -196,9 +196,15 @@ fn Tools(choice: Choice) -> impl IntoView {
 
 /// How many events are loaded, and what the node keeps.
 #[component]
-fn Foot(feed: ChangeFeed) -> impl IntoView {
-    let now = Live::from_context().now;
+fn Foot(choice: Choice) -> impl IntoView {
+    let (feed, now) = (choice.feed, Live::from_context().now);
+    let is_cleared = move || choice.cleared.get() > 0;
     let loaded = move || {
+        let has_none = feed.log.read().events == 0;
+        let is_unknown = has_none && !feed.is_loading.get() && feed.state(true) != LoadState::Empty;
+        if is_cleared() || is_unknown {
+            return String::new();
+        }
         let log = feed.log.read();
         let more = match (log.next.is_some(), log.is_full()) {
             _ if feed.is_loading.get() => "; loading…",
@@ -226,6 +232,7 @@ fn Foot(feed: ChangeFeed) -> impl IntoView {
                 <Line class="quiet" testid="events-limits" text=limits />
             </Fold>
             <Line class="hint ev-numbers" testid="events-kept" text=loaded />
+            <Button class="link-button" testid="events-unclear" label="Show cleared events" hidden=move || !is_cleared() on_click=move || choice.cleared.set(0) />
         </div>
     }
     .into_any()

@@ -14,7 +14,7 @@ use crate::{
         key_id,
         news::LiveEvent,
     },
-    parts::{Icon, Name, Span, aria, href},
+    parts::{Icon, Name, Span, aria, hides_all_values, href},
 };
 
 /// Time for which a row must be in sight before its values are read, milliseconds.
@@ -80,5 +80,8 @@ fn words_of(row: &EventRow) -> Signal<String> {
         let versions = values::versions_for_row(id, change.revision, limit).await?;
         Ok(short_values::describe(&change, &versions))
     });
-    Signal::derive(move || short.look(Clone::clone).unwrap_or_else(|| words.clone()))
+    Signal::derive(move || {
+        let values = short.look(Clone::clone).filter(|_| !hides_all_values());
+        values.unwrap_or_else(|| words.clone())
+    })
 }

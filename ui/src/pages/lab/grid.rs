@@ -7,10 +7,10 @@ use super::reads::{Lab, level_index};
 use crate::{
     model::{
         failure::UserMessage,
-        lab::{Cell, LabRead, MemberReads, verdict::confirmed},
+        lab::{Cell, LabRead, MemberReads, cell::short, verdict::confirmed},
         text::grouped,
     },
-    parts::{Icon, MessageLine, Name, Rows, Span},
+    parts::{Icon, MessageLine, Name, Rows, Span, unless_hidden},
 };
 
 const LABEL: &str = "Results by node and level";
@@ -76,7 +76,11 @@ fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoVie
         Cell::Asking => view! { <Span class="waiting" text="Reading…" /> }.into_any(),
         Cell::Read(read) => {
             let behind = read.behind(confirmed(&lab.lines.read()), level);
-            answer(*read, behind, &line.read().node, level).into_any()
+            let value = read
+                .value
+                .as_deref()
+                .map(|it| unless_hidden(short(it, lab.common.get())));
+            answer(&read, value, behind, &line.read().node, level).into_any()
         }
         Cell::Refused { reason, .. } => failed("Refused".to_owned(), reason),
         Cell::OutOfReach { reason } => {
@@ -97,7 +101,13 @@ fn GridCell(lab: Lab, line: Memo<MemberReads>, level: ReadLevel) -> impl IntoVie
     }
 }
 
-fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl IntoView + use<> {
+fn answer(
+    read: &LabRead,
+    value: Option<String>,
+    behind: String,
+    node: &str,
+    level: ReadLevel,
+) -> impl IntoView + use<> {
     let revision = match read.revision {
         Some(revision) => format!("revision {}", grouped(revision)),
         None => format!("at revision {}", grouped(read.state)),
@@ -109,8 +119,9 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
         Some(NOTABLE_AGE_MS..) => "hint",
         _ => "hint lab-detail",
     };
+    let timing = format!("Server-Timing: {}", read.timing);
     let is_newest = behind == "newest";
-    let value = match read.value {
+    let value = match value {
         Some(value) => {
             view! { <Span class="mono cut lab-value" testid="lab-value" text=value /> }.into_any()
         }
@@ -122,7 +133,7 @@ fn answer(read: LabRead, behind: String, node: &str, level: ReadLevel) -> impl I
             <span class=if is_newest { "hint" } else { "badge" } data-tone=(!is_newest).then_some("warn") data-testid="lab-behind">{behind}</span>
         </span>
         <Span class=bound_class testid="lab-age" text=bound />
-        <span class="hint lab-detail" data-testid="lab-path" data-path=way.clone() title=format!("Server-Timing: {}", read.timing)>
+        <span class="hint lab-detail" data-testid="lab-path" data-path=way.clone() title=timing>
             <Name text=way.clone() /><br />{facts}
         </span>
     }

@@ -100,6 +100,10 @@ fn Outcome(lab: Lab) -> impl IntoView {
             <Line class="lab-verdict" testid="lab-verdict" role="status" text=move || verdict(&lab.lines.read()).unwrap_or_default() />
             <Line class="quiet" role="status" testid="lab-said" text=lab.message />
             <Line class="hint" testid="lab-indirect" text=indirect />
+            <p class="hint" data-testid="lab-later" hidden=move || !lab.has_later_members()>
+                "This page may ask only the members that it knew when it was opened. "
+                <Button class="link-button" label="Reload" on_click=|| drop(window().location().reload()) />
+            </p>
         </div>
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     api::{Health, Live, LiveResource, Loader, Probes, replicas::Replica},
     browser::{monotonic_ms, pause, spawn},
     model::{
-        lab::{Cell, MemberReads},
+        lab::{Cell, MemberReads, verdict::common_start},
         order::sort,
     },
     parts::ViewState,
@@ -27,6 +27,8 @@ pub(super) struct Lab {
     probes: Probes,
     pub(super) key: Memo<Option<String>>,
     pub(super) lines: RwSignal<Vec<MemberReads>>,
+    /// Where the values begin to differ, bytes.
+    pub(super) common: Memo<usize>,
     loader: StoredValue<Option<Loader>>,
     /// The last action's result.
     pub(super) message: RwSignal<String>,
@@ -35,15 +37,18 @@ pub(super) struct Lab {
 
 impl Lab {
     pub(super) fn start() -> Self {
+        let lines = RwSignal::new(Vec::new());
         let lab = Self {
             live: Live::from_context(),
             probes: Health::from_context().probes,
             key: ViewState::from_context().param("key"),
-            lines: RwSignal::new(Vec::new()),
+            lines,
+            common: Memo::new(move |_| common_start(&lines.read())),
             loader: StoredValue::new(None),
             message: RwSignal::new(String::new()),
             is_busy: RwSignal::new(false),
         };
+        Effect::new(move || lab.key.with(|_| lab.message.set(String::new())));
         let members = Memo::new(move |_| lab.members());
         Effect::new(move || {
             if let (Some(key), members) = (lab.key.get(), members.get()) {
@@ -99,6 +104,7 @@ impl Lab {
     pub(super) fn unreachable(self) -> Vec<(String, String)> {
         let is_silent = |line: &&MemberReads| {
             !line.http.is_empty()
+                && self.probes.may_ask(&line.http)
                 && matches!(
                     line.cells[level_index(ReadLevel::Stale)],
                     Cell::OutOfReach { .. }
@@ -111,6 +117,13 @@ impl Lab {
                 .map(|line| (line.node.clone(), line.http.clone()))
                 .collect()
         })
+    }
+
+    /// Returns true if the page's policy keeps it from asking some member.
+    pub(super) fn has_later_members(self) -> bool {
+        let is_later =
+            |line: &MemberReads| !line.http.is_empty() && !self.probes.may_ask(&line.http);
+        self.lines.read().iter().any(is_later)
     }
 
     /// Begins the next round at once.

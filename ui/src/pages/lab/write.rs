@@ -18,12 +18,15 @@ pub(super) fn WriteButton(lab: Lab) -> impl IntoView {
     let write = move || {
         lab.is_busy.set(true);
         spawn(async move {
-            lab.message.set(match write_probe(&probe_key()).await {
+            let message = match write_probe(&probe_key()).await {
                 Ok((counter, revision)) => {
                     format!("Wrote {counter} as revision {}.", grouped(revision))
                 }
                 Err(why) => why,
-            });
+            };
+            if !is_other(lab) {
+                lab.message.set(message);
+            }
             lab.read_again();
             lab.is_busy.set(false);
         });

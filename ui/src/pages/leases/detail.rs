@@ -13,10 +13,11 @@ use crate::{
         failure::UserMessage,
         key_id,
         leases::{hexadecimal, time_left},
+        locks::etcd::held_by,
         plan::counted,
         text::{exact_duration, grouped},
     },
-    parts::{Button, Dialog, Fact, Icon, MessageLine, ProblemBox, Toasts, ViewState, WhyOff},
+    parts::{Button, Dialog, Fact, Icon, LoadStatus, ProblemBox, Toasts, ViewState, WhyOff},
 };
 
 /// Keys that are listed before the user asks for all.
@@ -52,7 +53,7 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
     };
     // On a narrow screen the details are above a table that may be long.
     after(0, || {
-        focus("#lease-id");
+        focus("main:not(:has(input:focus)) #lease-id");
     });
     let of = move |text: fn(&LeaseInfo) -> String| {
         Signal::derive(move || open.lease.read().as_deref().map(text).unwrap_or_default())
@@ -74,7 +75,9 @@ pub(super) fn LeaseDetail(page: LeasesScreen, id: String) -> impl IntoView {
                 <Fact label="Owner" value=of(|it| it.owner.clone().unwrap_or_default()) />
                 <Fact label="Keys" testid="lease-count" value=of(|it| grouped(it.key_count)) />
             </dl>
-            <MessageLine class="quiet" role="status" testid="lease-note" text=move || open.note() />
+            <div role="status" data-testid="lease-note" hidden=move || open.lease.read().is_some() && polled.state().note().is_empty()>
+                <LoadStatus state=move || polled.state().or_empty(open.lease.read().is_none()) empty="This lease has expired, was revoked or never existed." testid="lease-problem" />
+            </div>
             <Button
                 class="danger-button"
                 testid="lease-revoke"
@@ -134,12 +137,18 @@ fn AllKeys(open: OpenLease) -> impl IntoView {
 #[component]
 fn RevokeDialog(open: OpenLease, keys: u64) -> impl IntoView {
     let (close, toasts) = (move || open.is_asking.set(false), Toasts::from_context());
+    let locks = open
+        .lease
+        .get_untracked()
+        .map(|it| held_by(&it))
+        .unwrap_or_default();
     view! {
         <Dialog label="Revoke a lease" on_close=close>
             <h2>"Revoke this lease?"</h2>
             <dl class="properties">
                 <Fact label="Lease" class="mono" value=open.id.get_value() />
                 <Fact label="Deletes" testid="revoke-count" value=counted(keys) />
+                <Fact label="Gives up the locks" class="mono" testid="revoke-locks" value=locks />
             </dl>
             <p class="quiet">"All keys under the lease are deleted at once, and its client can no longer renew it. This cannot be undone."</p>
             <div class="dialog-actions">
@@ -160,16 +169,6 @@ impl OpenLease {
             );
         }
         Login::of_tab().lacks_any(|it| matches!(it, Permission::Write(_)), "write:PREFIX")
-    }
-
-    /// Says why the lease is not shown, or not up to date.
-    fn note(self) -> UserMessage {
-        match (self.polled.problem(), self.polled.get().as_deref()) {
-            (Some(_), _) => self.polled.note(),
-            (None, None) => "Loading lease…".into(),
-            (None, Some(None)) => "This lease has expired, was revoked or never existed.".into(),
-            (None, Some(Some(_))) => UserMessage::default(),
-        }
     }
 
     /// The write goes on if the user leaves, and then reports by a toast.

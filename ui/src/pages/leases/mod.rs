@@ -3,6 +3,7 @@
 //! Grants and renewals make no events, so the screen polls.
 
 mod detail;
+mod found;
 mod table;
 
 use conclave_shared::api::lease::{LeaseInfo, LeaseList};
@@ -42,17 +43,25 @@ pub(super) fn LeasesPage() -> impl IntoView {
         selected: Memo::new(move |_| parse_id(typed.read().as_deref()?)),
     };
     every(500, move || page.now.set(clock()));
-    let is_invalid = move || typed.read().is_some() && page.selected.read().is_none();
+    let searched = Memo::new(move |_| {
+        let text = typed.get().filter(|_| page.selected.read().is_none());
+        text.unwrap_or_default().trim().to_owned()
+    });
+    let is_search = Memo::new(move |_| !searched.read().is_empty());
+    let list = move || {
+        if is_search.get() {
+            view! { <found::FoundKeys searched /> }.into_any()
+        } else {
+            view! { <table::AllLeases page /> }.into_any()
+        }
+    };
     view! {
         <div class="screen">
             <Title text="Leases">
-                <SearchBox param="lease" testid="lease-find" label="Open a lease by its decimal or hexadecimal id" placeholder="Open by id" />
+                <SearchBox param="lease" testid="lease-find" label="Find a lease by a key, or by its decimal or hexadecimal id" placeholder="Find by key or id" />
             </Title>
-            <p class="danger" role="alert" data-testid="lease-invalid" hidden=move || !is_invalid()>
-                "This is not a lease id. Enter a decimal or hexadecimal number."
-            </p>
             <div class="lk-body" data-open=move || page.selected.read().is_some()>
-                <table::AllLeases page />
+                {list}
                 {move || page.selected.get().map(|id| view! { <detail::LeaseDetail page id /> })}
             </div>
         </div>

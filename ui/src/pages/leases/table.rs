@@ -9,13 +9,13 @@ use crate::{
     api::Login,
     browser::node_url,
     model::{
-        failure::UserMessage,
         key_id,
         leases::{expiry, hexadecimal},
+        load::LoadState,
         plan::counted,
-        text::{ago, count, exact_duration, grouped},
+        text::{count, exact_duration, grouped},
     },
-    parts::{Button, Command, Fold, Icon, MessageLine, Name, Rows, Span, ViewState},
+    parts::{Button, Command, Fold, Icon, Line, LoadStatus, Name, Rows, Span, ViewState},
 };
 
 #[component]
@@ -31,24 +31,15 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
             .unwrap_or_default()
     };
     let has_owners = Memo::new(move |_| leases().iter().any(|lease| lease.owner.is_some()));
-    let note = move || match (
-        of(|list| list.count),
-        page.list.problem().unwrap_or_default(),
-    ) {
-        (None, why) if why.is_empty() => UserMessage::from("Loading leases…"),
-        (None, why) => why,
-        (Some(_), why) if !why.is_empty() => {
-            let passed = page.now.get().saturating_sub(page.list.read_ms());
-            why.prefixed(&format!("Updated {}. ", ago(passed)))
-        }
-        (Some(0), _) => UserMessage::default(),
-        (Some(all), _) if all == shown() => count(all, "lease", "leases").into(),
-        (Some(all), _) => {
-            format!("{} of {}", grouped(shown()), count(all, "lease", "leases")).into()
-        }
+    let state = move || page.list.state().or_empty(of(|list| list.count) == Some(0));
+    let note = move || match of(|list| list.count) {
+        None | Some(0) => String::new(),
+        Some(all) if all == shown() => count(all, "lease", "leases"),
+        Some(all) => format!("{} of {}", grouped(shown()), count(all, "lease", "leases")),
     };
     view! {
         <section aria-label="All leases">
+            <LoadStatus state retry=move || page.list.refetch() />
             <div class="scroll" tabindex="0" role="region" aria-label="Table of leases" hidden=move || shown() == 0>
                 <table class="table lk-table ls-table" data-owners=has_owners>
                     <thead>
@@ -69,11 +60,11 @@ pub(super) fn AllLeases(page: LeasesScreen) -> impl IntoView {
                     </tbody>
                 </table>
             </div>
-            <Show when=move || of(|list| list.count) == Some(0)>
+            <Show when=move || state() == LoadState::Empty>
                 <NoLeases />
             </Show>
             <div class="toolbar">
-                <MessageLine class="hint" testid="leases-note" text=note />
+                <Line class="hint" testid="leases-note" text=note />
                 <Button label="First page" testid="leases-first" hidden=move || page.start.read().is_none() on_click=move || route.open("start", None) />
                 <Button label="Next page" testid="leases-next" hidden=move || next().is_none() on_click=move || route.open("start", next().as_deref()) />
             </div>

@@ -8,7 +8,6 @@ use crate::{
     model::{
         address::Screen,
         events::row::author,
-        failure::UserMessage,
         key_id,
         locks::{
             etcd::{EtcdContender, EtcdQueue, EtcdQueues},
@@ -16,7 +15,7 @@ use crate::{
         },
         text::grouped,
     },
-    parts::{Button, Line, MessageLine, Name, Rows, Span, link_to},
+    parts::{Button, Line, LoadStatus, Name, Rows, Span, link_to, unless_hidden},
 };
 
 /// Waiters that are listed before the user asks for more. Each costs one read of the history.
@@ -25,18 +24,20 @@ const FIRST_WAITERS: usize = 3;
 #[component]
 pub(super) fn EtcdLocks(found: LiveResource<EtcdQueues>) -> impl IntoView {
     let has_any = move || found.get().is_some_and(|it| !it.queues.is_empty());
-    let note = move || match (found.problem(), found.get()) {
-        (Some(why), _) if has_any() => why.prefixed("This list may be out of date. "),
-        (Some(why), _) if found.failure().is_some() => why,
-        (None, Some(it)) if it.is_cut => {
-            "The search has reached its limit, so some may be missing. Filter by prefix.".into()
+    let is_cut = move || found.look(|it| it.is_cut);
+    let note = move || {
+        if is_cut() {
+            "The search has reached its limit, so some may be missing. Filter by prefix."
+        } else {
+            ""
         }
-        _ => UserMessage::default(),
     };
     view! {
-        <section hidden=move || !has_any() && note().is_empty()>
+        <section hidden=move || !has_any() && !is_cut() && found.failure().is_none()>
             <h2>"etcd locks and elections"</h2>
-            <MessageLine class="hint" testid="etcd-note" text=note />
+            <p class="hint" data-testid="etcd-release" hidden=move || !has_any()>"To release one, open its holder's lease and revoke it."</p>
+            <LoadStatus state=move || found.state() testid="etcd-problem" />
+            <Line class="hint" testid="etcd-note" text=note />
             <div class="scroll" hidden=move || !has_any()>
                 <Rows each=move || found.get().unwrap_or_default().queues.clone() key=|it| it.folder.clone() children=queue />
             </div>
@@ -135,7 +136,7 @@ fn contender(queue: Memo<EtcdQueue>, own: Memo<EtcdContender>) -> AnyView {
         <li data-testid="etcd-contender">
             <Span class="quiet" text=position />
             <div>
-                <Span class="strong cut" text=move || own.get().proposal />
+                <Span class="strong cut" text=move || unless_hidden(own.get().proposal) />
                 {key}
             </div>
             <Span class="hint cut" text=joined />

@@ -7,7 +7,7 @@ use leptos::prelude::*;
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    model::{address::escape, failure::UserMessage, text::grouped},
+    model::{address::escape, failure::UserMessage, invisible::visible},
     parts::{Button, Dialog, Field, Line, MessageLine},
 };
 
@@ -16,8 +16,9 @@ use crate::{
 pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
     let holder = untrack(|| page.lock(&name)).and_then(|lock| lock.holder);
     let token = holder.as_ref().map_or(0, |holder| holder.token);
+    let shown = visible(&name);
     let warning = format!(
-        "{} is not notified and may act as if it still held {name}. Only the fencing token protects \
+        "{} is not notified and may act as if it still held {shown}. Only the fencing token protects \
          your data: writes with the old token are refused, writes without a token are not.",
         holder.as_ref().map_or("The holder", |holder| &holder.owner)
     );
@@ -27,7 +28,14 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
         async move { release(&name, token).await }
     });
     let is_sent = move || force.pending().get() || force.value().read().is_some();
-    let is_off = move || is_sent() || *typed.read() != *name.read_value();
+    let shown = StoredValue::new(shown);
+    // Nobody can type an invisible character, so the name as it is shown counts too.
+    let is_typed = move || {
+        [name, shown]
+            .iter()
+            .any(|it| *it.read_value() == *typed.read())
+    };
+    let is_off = move || is_sent() || !is_typed();
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         if !is_off() {
@@ -36,9 +44,9 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
     };
     let heading = move || {
         if is_sent() {
-            format!("Forced release of {}", name.read_value())
+            format!("Forced release of {}", shown.read_value())
         } else {
-            format!("Release {} by force?", name.read_value())
+            format!("Release {} by force?", shown.read_value())
         }
     };
     let result = move || {
@@ -71,7 +79,7 @@ async fn release(name: &str, token: u64) -> UserMessage {
     let target = format!("/api/locks?name={}&force=true&token={token}", escape(name));
     let result = ApiWrite::of(Method::DELETE, target).send(|_| ()).await;
     let outcome = match result {
-        Ok(_) => format!("Token {} is now invalid. ", grouped(token)),
+        Ok(_) => format!("Token {token} is now invalid. "),
         Err(why) if matches!(why.status(), 409 | 412 | 423) => {
             "Nothing was released, because that holder has ended meanwhile. ".to_owned()
         }
@@ -88,12 +96,11 @@ fn holder_now(name: &str, list: &LockList) -> String {
     match lock.and_then(|lock| lock.holder.as_ref()) {
         Some(holder) => format!(
             "Token {} is current, held by {}.",
-            grouped(holder.token),
-            holder.owner
+            holder.token, holder.owner
         ),
         None => format!(
             "Nobody holds the lock now; the next token is above {}.",
-            grouped(list.revision)
+            list.revision
         ),
     }
 }

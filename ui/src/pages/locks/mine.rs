@@ -6,11 +6,11 @@ use crate::{
     api::Claims,
     model::{
         failure::UserMessage,
+        invisible::visible,
         locks::{
             hold::{HoldState, TabClaim},
             words,
         },
-        text::grouped,
     },
     parts::{Button, MessageLine, Rows},
 };
@@ -35,7 +35,7 @@ pub(super) fn OwnLocks() -> impl IntoView {
                 data-standing=state
                 data-token=move || claim.read().token().map(|token| token.to_string())
             >
-                <MessageLine role="status" text=move || sentence(&claim.read().name, &claim.read()) />
+                <MessageLine role="status" text=move || sentence(&claim.read()) />
                 <Button testid="lock-release" label="Release" name=format!("Release {name}") hidden=move || state() != "held" on_click=move || claims.leave(number, "Released.") />
                 <Button
                     testid="lock-leave"
@@ -64,7 +64,8 @@ const fn word(state: &HoldState) -> &'static str {
     }
 }
 
-fn sentence(name: &str, hold: &TabClaim) -> UserMessage {
+fn sentence(hold: &TabClaim) -> UserMessage {
+    let name = visible(&hold.name);
     let text = match &hold.state {
         HoldState::Asking => format!("Acquiring {name}…"),
         HoldState::Waiting { position } => {
@@ -73,7 +74,6 @@ fn sentence(name: &str, hold: &TabClaim) -> UserMessage {
         HoldState::Held {
             token, is_unsure, ..
         } => {
-            let token = grouped(*token);
             if *is_unsure {
                 format!("You hold {name} with token {token}, but the last renewal got no response.")
             } else {

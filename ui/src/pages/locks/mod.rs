@@ -11,7 +11,7 @@ use conclave_shared::{LockInfo, LockList};
 use leptos::prelude::*;
 
 use crate::{
-    api::{Claims, Live, LiveResource, Login, POLL_MS, etcd_locks, http::FetchRequest},
+    api::{Claims, Live, LiveResource, Loader, Login, POLL_MS, etcd_locks, http::FetchRequest},
     browser::every,
     model::{
         access::{BrowserToken, ListedNames},
@@ -32,8 +32,10 @@ const MOST: u32 = 200;
 #[derive(Clone, Copy)]
 struct LocksScreen {
     locks: RwSignal<LockTable>,
-    /// Fills `locks`. Its own data is the selected lock, if the list omits it.
-    polled: LiveResource<Option<LockInfo>>,
+    /// Fills `locks`.
+    polled: Loader,
+    /// The selected lock, if the list omits it.
+    omitted: LiveResource<Option<LockInfo>>,
     etcd: LiveResource<EtcdQueues>,
     /// The tab's clock, milliseconds; ticks twice a second.
     now: RwSignal<f64>,
@@ -51,30 +53,29 @@ pub(super) fn LocksPage() -> impl IntoView {
     let now = RwSignal::new(claims.clock());
     every(500, move || now.set(claims.clock()));
     let subject = Signal::derive(move || prefix.get().unwrap_or_default());
-    let polled = LiveResource::new(subject, async move |prefix, _| {
+    let polled = *LiveResource::<()>::new(subject, async move |prefix, _| {
         // Timestamp the list before the request, so that its age is never underestimated.
         let requested_at = now.get();
         let listed = list(prefix.to_owned()).await?;
         locks.write().take(listed, requested_at);
-        let omitted = selected
-            .get()
-            .filter(|name| locks.read().get(name).is_none());
-        let Some(name) = omitted else { return Ok(None) };
-        Login::of_tab().check_listing(ListedNames::Locks, &name)?;
-        let target = format!("/api/locks?level=stale&name={}", escape(&name));
-        FetchRequest::get(target)
-            .timeout(3_000)
-            .json()
-            .await
-            .map(Some)
+        Ok(())
     })
     .every(|_| POLL_MS)
     .with_pause(PAUSE_MS)
-    .on_events(|event| matches!(event, LiveEvent::Lock(_)))
-    .on_signal(move || selected.with(|_| ()));
+    .on_events(is_of_lock);
+    let unlisted = Signal::derive(move || {
+        let name = selected
+            .get()
+            .filter(|name| locks.read().get(name).is_none());
+        name.unwrap_or_default()
+    });
+    let omitted = LiveResource::new(unlisted, async |name, _| one(name).await)
+        .every(|_| POLL_MS)
+        .on_events(is_of_lock);
     let page = LocksScreen {
         locks,
         polled,
+        omitted,
         etcd: LiveResource::new(subject, async |prefix, _| etcd_locks::find(prefix).await)
             .every(|found| found.map_or(POLL_MS, EtcdQueues::interval_ms)),
         now,
@@ -127,8 +128,26 @@ impl LocksScreen {
     /// Returns a lock's last known state, with reactive tracking; `None` until it is loaded.
     fn lock(self, name: &str) -> Option<LockInfo> {
         let listed = self.locks.read().get(name).cloned();
-        listed.or_else(|| Option::clone(&*self.polled.get()?).filter(|lock| lock.name == name))
+        listed.or_else(|| Option::clone(&*self.omitted.get()?).filter(|lock| lock.name == name))
     }
+}
+
+const fn is_of_lock(event: &LiveEvent) -> bool {
+    matches!(event, LiveEvent::Lock(_))
+}
+
+/// Reads one lock, which need not be held; `None` for an empty name.
+async fn one(name: &str) -> Result<Option<LockInfo>, ApiError> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    Login::of_tab().check_listing(ListedNames::Locks, name)?;
+    let target = format!("/api/locks?level=stale&name={}", escape(name));
+    FetchRequest::get(target)
+        .timeout(3_000)
+        .json()
+        .await
+        .map(Some)
 }
 
 /// Lists the locks with a prefix. For a narrow token, these are its own prefixes within that one.

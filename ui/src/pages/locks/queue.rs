@@ -7,12 +7,8 @@ use super::LocksScreen;
 use crate::{
     api::Login,
     browser::{after, focus},
-    model::{
-        invisible::visible,
-        leases::time_left,
-        text::{ago, grouped},
-    },
-    parts::{Button, Fact, Icon, Line, Name, Rows, Span, ViewState, WhyOff},
+    model::{invisible::visible, leases::time_left, text::ago},
+    parts::{Button, Fact, Icon, Line, LoadStatus, Name, Rows, Span, ViewState, WhyOff},
 };
 
 #[component]
@@ -26,7 +22,7 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
     let owner = move || match (holder(), lock.read().is_some()) {
         (Some(holder), _) => holder.owner,
         (None, true) => "Nobody".to_owned(),
-        (None, false) => "Loading…".to_owned(),
+        (None, false) => String::new(),
     };
     let acquired = move || page.locks.read().held(&lock.get()?, page.now.get());
     let left = move || page.locks.read().left(&lock.get()?, page.now.get());
@@ -45,14 +41,13 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
             </header>
             <dl class="properties">
                 <Fact label="Holder" testid="queue-holder" value=owner />
-                <Fact label="Fencing token" testid="queue-token" value=of(|it| grouped(it.token)) />
+                <Fact label="Fencing token" testid="queue-token" value=of(|it| it.token.to_string()) />
                 <Fact label="Acquired" value=move || acquired().map(ago).unwrap_or_default() />
                 <Fact label="TTL left" testid="queue-left" value=move || left().map(time_left).unwrap_or_default() />
                 <Fact label="Through node" testid="queue-node" value=of(|it| it.node) />
                 <Fact label="Session" class="mono" testid="queue-session" value=of(|it| it.session) />
             </dl>
-            <Waiters page lock />
-            <Line class="hint" role="status" testid="lock-handed" text=hand_over(lock) />
+            <LoadStatus state=move || page.omitted.state() testid="lock-problem" />
             <Button
                 class="danger-button"
                 testid="lock-force"
@@ -63,6 +58,8 @@ pub(super) fn Queue(page: LocksScreen, name: String) -> impl IntoView {
                 on_click=move || page.force.set(Some(own.get_value()))
             />
             <WhyOff denied />
+            <Line class="hint" role="status" testid="lock-handed" text=hand_over(lock) />
+            <Waiters page lock />
         </section>
     }
     .into_any()
@@ -116,9 +113,10 @@ fn hand_over(lock: Memo<Option<LockInfo>>) -> RwSignal<String> {
         };
         if let Some((_, from)) = last.filter(|(token, _)| *token != holder.token) {
             text.set(format!(
-                "{name} passed from {from} to {}, token {}.",
+                "{} passed from {from} to {}, token {}.",
+                visible(&name),
                 holder.owner,
-                grouped(holder.token)
+                holder.token
             ));
         }
         Some((holder.token, holder.owner))

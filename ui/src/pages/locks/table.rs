@@ -6,14 +6,12 @@ use web_sys::{Element, MouseEvent};
 
 use super::LocksScreen;
 use crate::{
+    api::Login,
     model::{
-        failure::{ApiError, UserMessage},
-        invisible::visible,
-        leases::expiry,
-        locks::words::waiting,
-        text::{ago, grouped},
+        access::ListedNames, invisible::visible, leases::expiry, load::LoadState,
+        locks::words::waiting, text::ago,
     },
-    parts::{Icon, Line, MessageLine, Name, Rows, Span, ViewState},
+    parts::{Icon, Line, LoadStatus, Name, Rows, Span, ViewState},
 };
 
 /// Shows the table or its empty state.
@@ -21,29 +19,29 @@ use crate::{
 pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
     let is_empty = move || page.locks.read().all.is_empty();
     let has_etcd = move || page.etcd.look(|it| !it.queues.is_empty());
-    let none = move || match page.prefix.get() {
-        Some(prefix) => format!("No locks with the prefix {prefix} are held."),
-        None => "No locks are held.".to_owned(),
+    let none = move || {
+        let prefix = page.prefix.get().unwrap_or_default();
+        let unseen = Login::of_tab().unseen_note(ListedNames::Locks, &prefix);
+        match prefix.as_str() {
+            "" => format!("No locks are held.{unseen}"),
+            prefix => format!(
+                "No locks with the prefix {} are held.{unseen}",
+                visible(prefix)
+            ),
+        }
     };
-    let note = move || {
-        let locks = page.locks.read();
-        let cut = if locks.is_cut {
-            "Not all locks are shown: filter by prefix. "
+    let state = Memo::new(move |_| page.polled.state().or_empty(is_empty()));
+    let has_none = move || state.get().and(page.etcd.state()) == LoadState::Empty && !has_etcd();
+    let cut = move || {
+        if page.locks.read().is_cut {
+            "Not all locks are shown: filter by prefix."
         } else {
             ""
-        };
-        let is_denied = matches!(page.polled.failure(), Some(ApiError::NotAllowed(_)));
-        match page.polled.problem() {
-            Some(why) if locks.revision == 0 || is_denied => why,
-            Some(why) => why.prefixed(&format!(
-                "{cut}Updated {}. ",
-                ago(locks.passed(page.now.get()))
-            )),
-            None => UserMessage::from(cut),
         }
     };
     view! {
-        <section class="lk-all" aria-label="All locks" hidden=move || is_empty() && has_etcd() && note().is_empty()>
+        <section class="lk-all" aria-label="All locks" hidden=move || state.get() == LoadState::Empty && has_etcd()>
+            <LoadStatus state retry=move || page.polled.refetch() />
             <div class="scroll" tabindex="0" role="region" aria-label="Table of locks" hidden=is_empty>
                 <table class="table lk-table">
                     <thead>
@@ -64,10 +62,10 @@ pub(super) fn AllLocks(page: LocksScreen) -> impl IntoView {
                     </tbody>
                 </table>
             </div>
-            <Show when=move || is_empty() && page.polled.has_data() && page.polled.failure().is_none() && !has_etcd()>
+            <Show when=has_none>
                 <div class="empty"><Icon name="unlock" /><Line text=none /></div>
             </Show>
-            <MessageLine class="hint" testid="locks-note" text=note />
+            <Line class="hint" testid="locks-note" text=cut />
         </section>
     }
 }
@@ -101,7 +99,7 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
             <td class="lk-waits"><Span class="badge" testid="lock-waiting" text=move || waiting(lock.read().next.len()) /></td>
             <td class="lk-time"><Span text=move || acquired().map(ago).unwrap_or_default() /></td>
             <td class="lk-time"><Span testid="lock-expiry" text=move || left().map(expiry).unwrap_or_default() /></td>
-            <td class="lk-token end"><Span text=move || lock.read().token.map(grouped).unwrap_or_default() /></td>
+            <td class="lk-token end"><Span text=move || lock.read().token.map(|it| it.to_string()).unwrap_or_default() /></td>
             <td class="lk-opens"><Icon name="chevron-right" /></td>
         </tr>
     }

@@ -7,7 +7,7 @@ use super::LocksScreen;
 use crate::{
     api::{Claims, Login, write::USER_NAME},
     browser::{store, stored},
-    model::locks::hold::TabClaim,
+    model::locks::{hold::TabClaim, words::name_warning},
     parts::{Button, Dialog, Field, Line, WhyOff},
 };
 
@@ -78,6 +78,7 @@ fn TakeDialog(name: String, is_open: RwSignal<bool>) -> impl IntoView {
                 <h2>"Acquire a lock"</h2>
                 <Field label="Lock" testid="lock-name" placeholder="jobs/nightly" described_by="lk-why-not" value=name />
                 <Line class="danger" id="lk-why-not" testid="lock-why-not" role="status" text=hint />
+                <Line class="warn" testid="lock-name-warning" role="status" text=move || name_warning(&name.read()) />
                 <Field label="Your name" testid="lock-who" placeholder="shown to others" value=who />
                 <label class="field">
                     <span class="label">"TTL"</span>

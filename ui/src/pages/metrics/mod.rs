@@ -17,7 +17,7 @@ use crate::{
         },
         nodes::join::quoted,
     },
-    parts::{Button, CopyButton, Line, ProblemBox, Title},
+    parts::{Button, CopyButton, Line, LoadStatus, Title},
 };
 use state::MetricsScreen;
 
@@ -57,7 +57,7 @@ pub(super) fn MetricsPage() -> impl IntoView {
                     {range("5 minutes", None, 300)} {range("15 minutes", Some("15m"), 900)}
                 </div>
             </Title>
-            <ProblemBox text=move || polled.note() retry=move || polled.refetch() />
+            <LoadStatus state=move || polled.state() retry=move || polled.refetch() />
             <div class="metrics-moment">
                 <Line testid="moment" text=move || moment(state) />
                 <Button label="Resume charts" testid="resume" hidden=move || state.held.read().is_none() on_click=move || state.let_go() />
@@ -109,7 +109,7 @@ fn moment(state: MetricsScreen) -> String {
         }
         message
     });
-    message.unwrap_or_else(|| "Loading metrics…".to_owned())
+    message.unwrap_or_default()
 }
 
 /// The time of day, to the second.

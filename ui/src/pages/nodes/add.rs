@@ -1,12 +1,39 @@
 //! The dialog that shows the command for one more node, and waits for that node.
 
+use std::sync::Arc;
+
+use conclave_shared::NodeStatus;
 use leptos::prelude::*;
 
 use crate::{
-    api::Live,
-    model::nodes::join::command,
+    api::{ChangeFeed, Health, Live},
+    model::{events::filter::RowFilter, news::LiveEvent, nodes::join::command},
     parts::{Button, Command, Dialog, Line, ViewState},
 };
+
+/// Changes of members that are searched for the names of removed ones.
+const EARLIER_CHANGES: usize = 1_000;
+
+/// The command for a node that is none of the members, and none of the removed ones.
+fn follow_command(live: Live) -> Memo<String> {
+    let filter = RowFilter {
+        kinds: RowFilter::kinds("member"),
+        ..RowFilter::default()
+    };
+    let feed = ChangeFeed::start(filter.into(), EARLIER_CHANGES);
+    Memo::new(move |_| {
+        let log = feed.log.read();
+        let mut earlier = Vec::new();
+        for event in log.rows.iter().flat_map(|row| &row.events) {
+            if let LiveEvent::Member(change) = event {
+                earlier.push(change);
+            }
+        }
+        let of =
+            |status: Arc<NodeStatus>| command(&status, live.cluster.get().as_deref(), &earlier);
+        live.status.get().map(of).unwrap_or_default()
+    })
+}
 
 #[component]
 pub(super) fn AddDialog() -> impl IntoView {
@@ -18,12 +45,11 @@ pub(super) fn AddDialog() -> impl IntoView {
             .unwrap_or_default()
     };
     let newest_id = members().iter().map(|member| member.id).max();
-    let text = Memo::new(move |_| {
-        live.status
-            .get()
-            .map(|status| command(&status, live.cluster.get().as_deref()))
-            .unwrap_or_default()
-    });
+    let (text, is_stale) = (follow_command(live), Health::from_context().is_stale);
+    let obstacle = move || match live.writes_off.get().filter(|_| is_stale.get()) {
+        Some(why) => format!("No node can join through this one now. {why}"),
+        None => String::new(),
+    };
     let about = move || {
         let host = "Replace HOST by the new machine's name or address. ";
         let secret = "FILE is a copy of the cluster's secret, DIR/secret on a member. ";
@@ -31,7 +57,8 @@ pub(super) fn AddDialog() -> impl IntoView {
         let used = explained
             .filter(|(word, _)| text.read().contains(word))
             .map(|it| it.1);
-        String::from_iter(used) + "The last word is the node's data directory."
+        String::from_iter(used)
+            + "The last word is the node's data directory, which must be new or empty."
     };
     let progress = move || {
         let joined = members()
@@ -71,6 +98,7 @@ pub(super) fn AddDialog() -> impl IntoView {
         <Dialog label="Add a node" on_close=close>
             <h2>"Add a node"</h2>
             <p>"Run this command. The node joins as a learner, and becomes a voter once it has caught up. For a read replica, which never votes, add " <code>"-non-voter"</code> "."</p>
+            <Line class="warn" role="status" testid="join-obstacle" text=obstacle />
             <Command testid="join-command" text />
             <Line class="hint" text=about />
             <Line class="hint" testid="join-advice" text=advice />

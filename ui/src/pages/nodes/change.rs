@@ -14,7 +14,7 @@ use crate::{
         failure::{ApiError, UserMessage},
         nodes::{MemberCommand, change},
     },
-    parts::{Button, Check, Dialog, Fact, Field, Icon, Line, ProblemBox, toast},
+    parts::{Button, Check, Dialog, Fact, Field, Icon, Line, LoadStatus, ProblemBox, toast},
 };
 
 /// The interval between two dry runs, milliseconds.
@@ -59,13 +59,19 @@ pub(super) fn ChangeDialog(nodes: Nodes, action: MemberCommand, node: String) ->
             && (!has_to_type || *typed.read() == *state.node.read_value())
             && !state.is_busy.get()
     };
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if is_ready() {
+            spawn(state.run(nodes));
+        }
+    };
     let name_field = has_to_type.then(|| view! { <Field label=format!("Type {node} to remove it") testid="member-name" value=typed /> });
     let (words, meaning, close) = (action.words(&node), action.meaning(&node), move || {
         nodes.ask.set(None)
     });
     view! {
         <Dialog label="Change membership" on_close=close>
-            <div class="nodes-dialog">
+            <form class="nodes-dialog" on:submit=submit>
                 <h2>{words.clone()}</h2>
                 <Line text=meaning />
                 <Line class="hint" testid="dialog-done-by" text=move || leader_hint(nodes) />
@@ -80,10 +86,9 @@ pub(super) fn ChangeDialog(nodes: Nodes, action: MemberCommand, node: String) ->
                         testid="confirm"
                         writes=true
                         off=move || (!is_ready()).then(String::new)
-                        on_click=move || spawn(state.run(nodes))
                     />
                 </div>
-            </div>
+            </form>
         </Dialog>
     }
 }
@@ -94,14 +99,12 @@ fn DryRun(state: DialogState, loader: Loader) -> impl IntoView {
     let of = move |text: fn(&MemberPlan) -> String| {
         Signal::derive(move || state.plan.read().as_ref().map(text).unwrap_or_default())
     };
-    let is_waiting = move || state.plan.read().is_none() && loader.failure().is_none();
     view! {
-        <Line class="waiting" text=move || if is_waiting() { "Previewing the change…" } else { "" } />
         <dl class="properties" data-testid="member-plan" hidden=move || state.plan.read().is_none()>
             <Fact label="Now" testid="plan-before" value=of(|plan| change::quorum(&plan.before)) />
             <Fact label="Afterwards" testid="plan-after" value=of(|plan| change::quorum(&plan.after)) />
         </dl>
-        <ProblemBox testid="plan-problem" text=move || loader.note() />
+        <LoadStatus state=move || loader.state() testid="plan-problem" />
         <Line class="danger" testid="plan-refusal" text=of(|plan| change::refusal(plan).unwrap_or_default()) />
         <Show when=move || state.needs_force.get()>
             <div class="problem">

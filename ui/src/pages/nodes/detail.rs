@@ -117,6 +117,11 @@ const MEMBER_FACTS: &[StatusFact] = &[
     ("etcd API", |it| it.etcd.clone().unwrap_or_default()),
     ("Version", |it| it.version.clone()),
     ("Running for", |it| age(it.uptime_ms)),
+    ("Certificate valid until", |it| {
+        it.certificate
+            .map(|it| time_of(it.not_after_ms))
+            .unwrap_or_default()
+    }),
 ];
 
 const DATA_FACTS: &[StatusFact] = &[

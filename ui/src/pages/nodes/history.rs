@@ -7,12 +7,11 @@ use crate::{
     api::{Live, LiveResource, members},
     browser::{clock_of, day_of, time_of, zone_of},
     model::{
-        failure::UserMessage,
         news::LiveEvent,
         nodes::timeline::{OutageRow, rows},
         seats::NodeRole,
     },
-    parts::{Button, Icon, Line, Mark, MessageLine, Name, Rows, Span},
+    parts::{Button, Icon, Line, LoadStatus, Mark, Name, Rows, Span},
 };
 
 /// Polling interval, milliseconds.
@@ -46,16 +45,13 @@ pub(super) fn EarlierOutages() -> impl IntoView {
         let most = if shows_older.get() { all.len() } else { NEWEST };
         listed(&all[..most.min(all.len())], &opened.read(), live.now.get())
     };
-    let source = move || match (timeline.problem(), timeline.get()) {
-        (Some(_), _) => timeline.note(),
-        (None, Some(it)) => {
+    let source = move || {
+        timeline.look(|it| {
             let now = live.now.get();
             let (since, zone) = (since(it.since_ms, now), zone_of(now));
-            format!("Seen by {} since {since}. Times in {zone}.", it.node).into()
-        }
-        (None, None) => UserMessage::from("Loading…"),
+            format!("Seen by {} since {since}. Times in {zone}.", it.node)
+        })
     };
-    let is_empty = move || timeline.has_data() && all.read().is_empty();
     let older = move || all.read().len().saturating_sub(NEWEST);
     let older_label = move || match shows_older.get() {
         true => "Hide older".to_owned(),
@@ -65,12 +61,12 @@ pub(super) fn EarlierOutages() -> impl IntoView {
         <section class="nodes-past" aria-labelledby="nodes-past">
             <header>
                 <h2 id="nodes-past">"Earlier outages and restarts"</h2>
-                <MessageLine class="hint" testid="node-marks-since" text=source />
+                <Line class="hint" testid="node-marks-since" text=source />
             </header>
             <ol data-testid="node-marks">
                 <Rows each=shown key=|it| it.row.id.clone() children=move |it| line(it, opened) />
             </ol>
-            <Line class="quiet" testid="node-marks-none" text=move || if is_empty() { "None so far." } else { "" } />
+            <LoadStatus state=move || timeline.state().or_empty(all.read().is_empty()) empty="None so far." testid="node-marks-problem" />
             <Button class="link-button" testid="node-marks-older" label=older_label hidden=move || older() == 0 on_click=move || shows_older.set(!shows_older.get()) />
         </section>
     }

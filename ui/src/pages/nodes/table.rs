@@ -103,7 +103,7 @@ fn NodeLines(
                 on:click=click
             >
                 <th scope="row" class="nodes-name">
-                    <a class="with-icon plain" data-testid="node-open" data-noscroll aria-expanded=move || aria(is_open.get()) href=move || route.link("node", toggled().as_deref())>
+                    <a class="with-icon plain" data-testid="node-open" data-row="" data-noscroll aria-expanded=move || aria(is_open.get()) href=move || route.link("node", toggled().as_deref())>
                         <Mark role=move || row.read().seat />
                         <Name text=name.clone() />
                         <span class="warn" data-testid="node-warning" role="img" aria-label="has a problem" hidden=move || !has_warning()><Icon name="warn" /></span>

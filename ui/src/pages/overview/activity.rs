@@ -9,10 +9,11 @@ use crate::{
     model::{
         address::Screen,
         invisible::visible,
+        load::LoadState,
         overview::activity::{EVENTS, RANKS, WINDOW_MS, WriteActivity, window_text},
         text::grouped,
     },
-    parts::{Button, Line, Name, Span, link_to},
+    parts::{Button, LoadStatus, Name, Span, link_to},
 };
 
 /// Events of one request for earlier changes.
@@ -60,11 +61,14 @@ pub(super) fn ActivityCard(shared: OverviewState, activity: Memo<WriteActivity>)
             Some(_) => format!("Changes to your keys in {window}"),
         }
     };
-    let note = move || match readable_prefix() {
-        None => "This needs a token with read:PREFIX.",
-        Some(_) if activity.read().changes > 0 => "",
-        Some(_) if is_known() => "No key has changed in this time.",
-        Some(_) => "Loading…",
+    let state = move || match readable_prefix() {
+        None => LoadState::Refused("Not allowed: this needs a token with read:PREFIX.".into()),
+        Some(_) if shared.now.get() == 0 => LoadState::Loading,
+        Some(_) => changes.state(activity.read().changes == 0),
+    };
+    let empty = || match readable_prefix().as_deref() {
+        Some("") => "No key has changed in this time.",
+        _ => "None of your keys has changed in this time.",
     };
     let choice = move |label: &'static str, writers: bool| {
         view! { <Button label pressed=move || of_writers.get() == writers on_click=move || of_writers.set(writers) /> }
@@ -72,7 +76,7 @@ pub(super) fn ActivityCard(shared: OverviewState, activity: Memo<WriteActivity>)
     let aside = view! { <div class="ov-switch push">{choice("Folders", false)}{choice("Writers", true)}</div> };
     view! {
         <Card name="ov-activity" title="Activity" note=window aside=aside.into_any()>
-            <Line class="quiet" text=note />
+            <LoadStatus state empty testid="activity-problem" />
             <ol>{(0..RANKS).map(|rank| ranked(rank, activity, of_writers)).collect_view()}</ol>
         </Card>
     }

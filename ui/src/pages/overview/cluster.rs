@@ -47,6 +47,10 @@ fn figure(shared: OverviewState, health: Health) -> (String, String) {
     let (kind, is_stale) = (verdict_kind(health), health.is_stale.get());
     let (up, needed) = words::voters_up(&shared.topology.read().nodes);
     let voters = (up, format!("voters up, {needed} needed"));
+    // A removed node no longer learns who the members are.
+    if kind == "removed" {
+        return Default::default();
+    }
     if matches!(kind, "no-quorum" | "electing") || health.other_leader.get().is_some() {
         return voters;
     }

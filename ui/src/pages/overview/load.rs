@@ -15,7 +15,7 @@ use crate::{
             words,
         },
     },
-    parts::MessageLine,
+    parts::LoadStatus,
 };
 
 /// Longest time between two requests, milliseconds.
@@ -51,7 +51,14 @@ pub(super) fn LoadCard(series: LiveResource<MetricsSeries>) -> impl IntoView {
         };
         Some((figure, format!("{unit} on {node}")))
     };
-    let figure = move || measured().unwrap_or_else(|| ("–".into(), "no sample yet".into()));
+    let figure = move || {
+        let words = if series.has_data() {
+            "no sample yet"
+        } else {
+            ""
+        };
+        measured().unwrap_or_else(|| ("–".into(), words.into()))
+    };
     let window = move || {
         series.look(|it| match requests(it).len() as u64 {
             0 => String::new(),
@@ -68,7 +75,7 @@ pub(super) fn LoadCard(series: LiveResource<MetricsSeries>) -> impl IntoView {
                     <path class="ov-line" d=move || paths.get().0 />
                 </svg>
             </div>
-            <MessageLine class="hint" testid="load-note" text=move || series.note() />
+            <LoadStatus state=move || series.state() testid="load-note" />
         </Card>
     }
 }

@@ -4,12 +4,13 @@ use leptos::prelude::*;
 
 use super::{Card, OverviewState, activity::PAGE, more};
 use crate::{
+    api::Login,
     model::{
+        access::ListedNames,
         address::Screen,
-        failure::UserMessage,
         overview::recent::{Pace, ROWS, RecentChange, newest},
     },
-    parts::{Age, MessageLine, Name, Rows, Span, href},
+    parts::{Age, LoadStatus, Name, Rows, Span, href},
 };
 
 /// Matches the list while somebody may be about to open a row.
@@ -39,17 +40,15 @@ pub(super) fn RecentCard(shared: OverviewState) -> impl IntoView {
         }
         pace
     });
-    let note = move || match changes.failure.get() {
-        Some(why) => why.message().prefixed("Earlier changes are not shown. "),
-        None if changes.log.read().covered.is_some() && shown.read().is_empty() => {
-            "No changes are kept. New changes appear here.".into()
-        }
-        None => UserMessage::default(),
+    let state = move || changes.state(newest.read().is_empty());
+    let empty = || match Login::of_tab().unseen_note(ListedNames::Keys, "") {
+        "" => "No changes are kept. New changes appear here.".to_owned(),
+        unseen => format!("No changes to show.{unseen}"),
     };
     view! {
         <Card name="ov-recent" title="Recent changes" note=status aside=more("All events", Screen::Events)>
             <ol><Rows each=move || shown.get() key=|it| it.row.key() children=row /></ol>
-            <MessageLine class="quiet" text=note />
+            <LoadStatus state empty testid="recent-problem" />
         </Card>
     }
 }

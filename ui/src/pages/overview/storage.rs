@@ -1,11 +1,11 @@
 //! What the serving node stores, the memory that this takes, and the cluster's last backup.
 
-use conclave_shared::NodeStatus;
+use conclave_shared::{NodeStatus, api::access::Permission};
 use leptos::prelude::*;
 
 use super::{Card, Figure, OverviewState, ShareBar, readable_prefix};
 use crate::{
-    api::Live,
+    api::{Live, Login},
     model::{
         address::Screen,
         overview::backups::last_backup,
@@ -27,7 +27,13 @@ pub(super) fn StorageCard(shared: OverviewState) -> impl IntoView {
     };
     let conflicts = of(|it| {
         let conflicts = it.multi.as_ref()?.conflicts;
-        (conflicts > 0).then(|| count(conflicts, "key", "keys"))
+        // The node counts all keys, and the list has only those that the token may read.
+        let scope = if Login::of_tab().allows(Permission::Read("")) {
+            ""
+        } else {
+            " in all prefixes"
+        };
+        (conflicts > 0).then(|| count(conflicts, "key", "keys") + scope)
     });
     let multi = of(|it| {
         let keys = it.multi.as_ref()?.keys;
