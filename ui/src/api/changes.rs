@@ -88,8 +88,8 @@ impl ChangeFeed {
             .read(|token| token.refusal_of(&interest))
             .flatten()
         {
-            Some(why) if is_empty => LoadState::Refused(why.into()),
-            _ => LoadState::of(
+            Some(why) => LoadState::Refused(why.into()),
+            None => LoadState::of(
                 self.log.read().covered.is_some(),
                 self.failure.read().as_ref(),
             )

@@ -38,6 +38,10 @@ pub(crate) fn LoadStatus(
             </p>
         }
         .into_any(),
+        // A limit of the token is no fault.
+        (LoadState::Refused(text), _) if retry.is_none() => {
+            view! { <MessageLine class="quiet" testid text /> }.into_any()
+        }
         // The trouble panel tells an outage, so each list only notes what it means there.
         (state, true) => view! { <MessageLine class="hint" testid text=state.note() /> }.into_any(),
         (state, false) => {

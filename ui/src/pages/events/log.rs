@@ -69,26 +69,8 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
             .and_then(|frame| log.draw(&frame, row, last.unwrap_or_default()))
             .unwrap_or_default()
     });
-    let (feed, is_empty) = (choice.feed, Memo::new(move |_| log.listed.get() == 0));
-    let empty = move || {
-        let filter = filter.get();
-        let unseen = Login::of_tab().unseen_note(ListedNames::Keys, &filter.prefix);
-        if choice.cleared.get() > 0 {
-            "The list is cleared. New events appear here.".to_owned()
-        } else if filter != RowFilter::default() || !unseen.is_empty() {
-            format!("No matching events are kept.{unseen}")
-        } else {
-            "No events. Write a key or take a lock to see one.".to_owned()
-        }
-    };
-    let can_retry = Memo::new(move |_| feed.failure.read().is_some());
-    let status = move || {
-        let retry = can_retry
-            .get()
-            .then(|| Callback::new(move |()| feed.load_older()));
-        view! { <LoadStatus state=move || feed.state(is_empty.get()) empty nostrip:retry=retry /> }
-            .into_any()
-    };
+    let is_empty = Memo::new(move |_| log.listed.get() == 0);
+    let status = move || status(choice, filter, is_empty);
     let row = move |row: Memo<Arc<EventRow>>| view! { <LogRow choice row=row.get() /> };
     view! {
         {move || (!is_empty.get()).then(status)}
@@ -127,6 +109,30 @@ pub(super) fn EventLog(choice: Choice, filter: Memo<RowFilter>) -> impl IntoView
         </div>
     }
     .into_any()
+}
+
+/// Says why the list is empty, or may be incomplete.
+fn status(choice: Choice, filter: Memo<RowFilter>, is_empty: Memo<bool>) -> AnyView {
+    let feed = choice.feed;
+    let empty = move || {
+        let filter = filter.get();
+        let unseen = Login::of_tab().unseen_note(ListedNames::Keys, &filter.prefix);
+        if choice.cleared.get() > 0 {
+            "The list is cleared. New events appear here.".to_owned()
+        } else if filter != RowFilter::default() || !unseen.is_empty() {
+            format!("No matching events are kept.{unseen}")
+        } else {
+            "No events. Write a key or take a lock to see one.".to_owned()
+        }
+    };
+    let has_failed = Memo::new(move |_| feed.failure.read().is_some());
+    let shown = move || {
+        let retry = has_failed
+            .get()
+            .then(|| Callback::new(move |()| feed.load_older()));
+        view! { <LoadStatus state=move || feed.state(is_empty.get()) empty nostrip:retry=retry /> }
+    };
+    shown.into_any()
 }
 
 /// Sets the height of the list, the offset of its rendered rows, and the scroll offset.

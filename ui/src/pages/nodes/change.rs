@@ -104,7 +104,7 @@ fn DryRun(state: DialogState, loader: Loader) -> impl IntoView {
             <Fact label="Now" testid="plan-before" value=of(|plan| change::quorum(&plan.before)) />
             <Fact label="Afterwards" testid="plan-after" value=of(|plan| change::quorum(&plan.after)) />
         </dl>
-        <LoadStatus state=move || loader.state() testid="plan-problem" />
+        <LoadStatus state=move || loader.state() retry=move || loader.refetch() testid="plan-problem" />
         <Line class="danger" testid="plan-refusal" text=of(|plan| change::refusal(plan).unwrap_or_default()) />
         <Show when=move || state.needs_force.get()>
             <div class="problem">
