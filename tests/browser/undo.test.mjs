@@ -102,6 +102,18 @@ test('a key that is written after the preview is named, and stays', async () => 
   assert.deepEqual(await stored('tx/'), ['tx/a=1', 'tx/b=3']);
 });
 
+test('a revision is restored without its newer keys, also if the node cannot name them all', async (t) => {
+  const own = await startNode('own');
+  t.after(() => page.goto('about:blank').then(own.stop));
+  const revision = await write(many('wide/', 1_300), own);
+  await visit('keys?folder=wide/&tab=history', own);
+  await write(many('wide/', 1_250), own);
+  await page.getByRole('button', { name: `Undo revision ${revision}`, exact: true }).click();
+  await shows('confirm', 'Restore only 50 keys');
+  await confirm('50 deleted. Skipped 1,250 keys written since.');
+  assert.equal((await list('wide/', own)).count, 1_250);
+});
+
 test('the key of a released etcd lock does not come back', async () => {
   const { id } = await call(node, 'POST', '/api/leases', { ttl_ms: 600_000 });
   await write([put('job/1', '', { lease: id })]);

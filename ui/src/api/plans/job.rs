@@ -216,7 +216,8 @@ fn add_permitted(outline: &mut PlanOutline, plan: Plan) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// Plans the rollback of a revision. If some of its keys were written again, plans the others.
+/// Plans the rollback of a revision. If some of its keys were written again, or the token may not
+/// write them, plans the others.
 async fn add_undo(outline: &mut PlanOutline, revision: u64) -> Result<(), ApiError> {
     let scope = RollbackScope::Revision(revision);
     // In parts, the node passes over keys that are restored already. Otherwise it names them too.
@@ -227,23 +228,32 @@ async fn add_undo(outline: &mut PlanOutline, revision: u64) -> Result<(), ApiErr
     {
         reply = dry_run(&scope, false).await;
     }
-    match reply {
-        Ok(reply) => outline.add_rollback(scope, reply),
+    let known_newer = match reply {
+        Ok(reply) => {
+            outline.add_rollback(scope, reply);
+            return Ok(());
+        }
         Err(ApiError::Refused {
             problem: Some(problem),
             ..
         }) if problem.code == ErrorCode::ConditionFailed => {
-            let names = problem.keys.unwrap_or_default();
-            if problem.count != Some(names.len() as u64) {
-                let advice = ". To discard those changes too, roll back the folder in its History.";
-                return Err(ApiError::NotAllowed(problem.detail + advice));
-            }
-            add_permitted(outline, undo_except(revision, &names).await?)?;
-            outline.newer_keys.extend(names);
+            // The node names only the first of them.
+            let count = problem.count;
+            problem
+                .keys
+                .filter(|names| count == Some(names.len() as u64))
+        }
+        Err(why) if why.code() == Some(ErrorCode::Forbidden) => {
+            outline.note =
+                "The revision also changed keys that this token may not write. Those stay as they are."
+                    .to_owned();
+            None
         }
         Err(why) => return Err(why),
-    }
-    Ok(())
+    };
+    let (plan, newer) = undo_except(revision, known_newer).await?;
+    outline.newer_keys.extend(newer);
+    add_permitted(outline, plan)
 }
 
 async fn add_deletion(

@@ -2,7 +2,10 @@
 
 use conclave_shared::{
     KeyPage,
-    api::folders::DiffPage,
+    api::{
+        access::Permission,
+        folders::{DiffPage, KeyDiff},
+    },
     limits::PAGE_ENTRIES,
     plan::{KeySet, Plan},
 };
@@ -14,7 +17,10 @@ use crate::{
         keys::read_current_as,
         values::{self, is_leader_gone},
     },
-    model::{access::ListedNames, address::escape, failure::ApiError, key_id, plan::value_of},
+    model::{
+        access::ListedNames, address::escape, failure::ApiError, folder::names::shared_start,
+        key_id, plan::value_of,
+    },
 };
 
 /// The most that the page reads for one plan.
@@ -29,6 +35,12 @@ pub(super) struct ListedKeySet {
     pub(super) keys: KeySet,
     pub(super) revision: u64,
     pub(super) is_whole: bool,
+}
+
+impl ListedKeySet {
+    fn whole(self) -> Result<Self, ApiError> {
+        self.is_whole.then_some(self).ok_or_else(too_large)
+    }
 }
 
 fn too_large() -> ApiError {
@@ -49,11 +61,8 @@ pub(crate) async fn read_folder(
     let at = revision
         .map(|it| format!("&revision={it}"))
         .unwrap_or_default();
-    let listed = list(prefix, &at).await?;
-    listed
-        .is_whole
-        .then_some((listed.keys, listed.revision))
-        .ok_or_else(too_large)
+    let listed = list(prefix, &at).await?.whole()?;
+    Ok((listed.keys, listed.revision))
 }
 
 /// Reads the keys `ids`, and skips missing ones.
@@ -101,36 +110,83 @@ pub(super) async fn list(prefix: &str, options: &str) -> Result<ListedKeySet, Ap
     Ok(listed)
 }
 
-/// Returns the plan that takes back a revision, except for the keys with these names.
-pub(super) async fn undo_except(revision: u64, names: &[String]) -> Result<Plan, ApiError> {
+/// Returns the plan that takes back a revision as far as the token may, and the names of the keys
+/// that it leaves out because they were written since. `known_newer` has those names, if the node
+/// gave them all.
+pub(super) async fn undo_except(
+    revision: u64,
+    known_newer: Option<Vec<String>>,
+) -> Result<(Plan, Vec<String>), ApiError> {
     let prefixes = Login::of_tab().read(|token| token.prefixes(ListedNames::Keys));
     let (mut current, mut wanted, mut bytes) = (KeySet::new(), KeySet::new(), 0);
+    let is_known = known_newer.is_some();
+    let mut newer = known_newer.unwrap_or_default();
     for prefix in prefixes.unwrap_or_else(|| vec![String::new()]) {
-        let mut range = Some(format!("from={}&to={revision}", revision - 1));
-        while let Some(query) = range {
-            let target = format!(
-                "/api/diff?prefix={}&limit={PAGE_ENTRIES}&{query}",
-                escape(&prefix)
-            );
-            let page: DiffPage = FetchRequest::get(target).timeout(READ_MS).json().await?;
-            for mut diff in page.keys.into_iter().filter(|it| !names.contains(&it.key)) {
-                // As in the node's rollback, a TTL that the revision gave to a key is taken back too.
-                if let Some(record) = &mut diff.after {
-                    record.ttl_ms = None;
+        let diffs = writable_changes(&prefix, revision, &mut bytes).await?;
+        let present = match (diffs.first(), diffs.last()) {
+            (Some(first), Some(last)) if !is_known => {
+                // The name of a binary key is only for display.
+                let is_binary = first.key_base64.is_some() || last.key_base64.is_some();
+                let shared = if is_binary {
+                    &prefix
+                } else {
+                    shared_start(&first.key, &last.key)
+                };
+                Some(list(shared, "&keys=true").await?.whole()?.keys)
+            }
+            _ => None,
+        };
+        for mut diff in diffs {
+            let id = key_id::of_fields(&diff.key, diff.key_base64.as_deref());
+            let key = key_id::bytes(&id).into_owned();
+            let written = diff.after.as_ref().map(|it| it.mod_revision);
+            match &present {
+                None if newer.contains(&diff.key) => continue,
+                Some(present) if present.get(&key).map(|it| it.revision) != written => {
+                    newer.push(diff.key);
+                    continue;
                 }
-                let id = key_id::of_fields(&diff.key, diff.key_base64.as_deref());
-                for (keys, record) in [(&mut current, diff.after), (&mut wanted, diff.before)] {
-                    if let Some(value) = record.map(value_of) {
-                        bytes += id.len() + value.bytes.len();
-                        keys.insert(key_id::bytes(&id).into_owned(), value);
-                    }
+                _ => {}
+            }
+            // As in the node's rollback, a TTL that the revision gave to a key is taken back too.
+            if let Some(record) = &mut diff.after {
+                record.ttl_ms = None;
+            }
+            for (keys, record) in [(&mut current, diff.after), (&mut wanted, diff.before)] {
+                if let Some(record) = record {
+                    keys.insert(key.clone(), value_of(record));
                 }
             }
-            if bytes > MOST_BYTES {
-                return Err(too_large());
-            }
-            range = page.next.map(|next| format!("cursor={}", escape(&next)));
         }
     }
-    Ok(Plan::between(current, wanted, true))
+    Ok((Plan::between(current, wanted, true), newer))
+}
+
+/// Reads what a revision did to the keys of a prefix that the token may write, in the order of
+/// their names. Adds the size of the responses to `bytes`.
+async fn writable_changes(
+    prefix: &str,
+    revision: u64,
+    bytes: &mut usize,
+) -> Result<Vec<KeyDiff>, ApiError> {
+    let mut diffs = Vec::new();
+    let mut range = Some(format!("from={}&to={revision}", revision - 1));
+    while let Some(query) = range {
+        let target = format!(
+            "/api/diff?prefix={}&limit={PAGE_ENTRIES}&{query}",
+            escape(prefix)
+        );
+        let request = FetchRequest::get(target).header("accept", "application/json");
+        let reply = request.timeout(READ_MS).send().await?;
+        *bytes += reply.body.len();
+        if *bytes > MOST_BYTES {
+            return Err(too_large());
+        }
+        let mut page: DiffPage = reply.json()?;
+        page.keys
+            .retain(|it| Login::of_tab().allows(Permission::Write(&it.key)));
+        diffs.append(&mut page.keys);
+        range = page.next.map(|next| format!("cursor={}", escape(&next)));
+    }
+    Ok(diffs)
 }

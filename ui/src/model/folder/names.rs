@@ -85,6 +85,13 @@ pub fn parent(folder: &str) -> &str {
     folder_of(folder.strip_suffix('/').unwrap_or(folder))
 }
 
+/// Returns the longest text with which both names start.
+#[must_use]
+pub fn shared_start<'a>(one: &'a str, other: &str) -> &'a str {
+    let pairs = one.bytes().zip(other.bytes());
+    &one[..one.floor_char_boundary(pairs.take_while(|(a, b)| a == b).count())]
+}
+
 /// Adds the final `/` to a typed name, so that `app` never touches `apple/`. Beside a folder with
 /// another delimiter, the name may end in that delimiter instead.
 #[must_use]

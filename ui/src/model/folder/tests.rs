@@ -267,3 +267,9 @@ fn only_small_values_that_have_changed_are_read() {
     assert_eq!((&keys[3].start, keys[3].bytes), (&Err("large"), 100_000));
     assert_eq!(keys[7].start, Err("empty"));
 }
+
+#[test]
+fn the_shared_start_of_two_names_ends_between_characters() {
+    assert_eq!(names::shared_start("a/b1", "a/b2/c"), "a/b");
+    assert_eq!(names::shared_start("a/ä", "a/ö"), "a/");
+}
