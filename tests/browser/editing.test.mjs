@@ -279,7 +279,7 @@ test('"New key" and a multi-master key also warn of broken YAML', async () => {
   await by('key-create').click();
   await shows('create-said', 'not valid YAML');
   await assert.rejects(record('new.yaml'), /404/);
-  await by('key-create').filter({ hasText: 'Create anyway' }).click();
+  await by('key-create').filter({ hasText: 'Create anyway' }).press('Enter');
   await shows('toast', 'Created new.yaml');
 
   await put('multi/keys/shared', 'a: 1\nb: 2');

@@ -35,7 +35,7 @@ after(async () => {
 const by = (testid) => page.getByTestId(testid);
 const shows = (testid, hasText) => by(testid).filter({ hasText }).first().waitFor();
 const focused = (testid) => by(testid).and(page.locator(':focus')).waitFor();
-const saved = () => page.waitForFunction(() => !document.title.startsWith('● '));
+const saved = () => page.waitForSelector('.value:not([data-unsaved])');
 const record = (key) => call(node, 'GET', `/api/keys/${key}?format=json`);
 const clipboard = () => page.evaluate(() => navigator.clipboard.readText());
 const choose = (buffer) => by('value-replace').setInputFiles({ name: 'a.json', mimeType: 'application/json', buffer });
@@ -267,23 +267,25 @@ test('a multi-master key is found by its name, and its draft survives another sc
   assert.deepEqual(values.map(({ value }) => value).toSorted(), ['ab[\r\n1\n]', 'unseen']);
 });
 
-test('"New key" keeps its text until the key is created or the user cancels', async () => {
+test('"New key" keeps its text until the key is created or the user deletes the draft', async () => {
   await visit('long');
   await by('folder-top').click();
-  const begin = () => by('key-new').click();
-  for (const end of ['Cancel', 'Create key']) {
-    await begin();
+  const begin = () => by('key-new').press('Enter');
+  const leave = [() => page.mouse.click(5, 500), () => by('dialog').getByRole('button', { name: 'Cancel' }).click()];
+  await begin();
+  for (const [number, end] of ['draft-delete', 'key-create'].entries()) {
     assert.equal(await by('key-value').inputValue(), '');
     await by('key-name').fill('born');
     await by('key-value').fill('typed');
-    await page.mouse.click(5, 500);
+    await leave[number]();
+    await shows('draft-link', 'born');
     await by('nav-nodes').first().click();
     await page.waitForFunction(() => document.title.startsWith('● Nodes'));
     await page.goBack();
     await begin();
     assert.equal(await by('key-value').inputValue(), 'typed');
-    await by('dialog').getByRole('button', { name: end }).click();
-    await saved();
+    await by(end).click();
+    await by('draft-link').filter({ hasText: 'born' }).waitFor({ state: 'detached' });
   }
   await eventually('the key is created', async () => (await record('born')).value === 'typed');
 });

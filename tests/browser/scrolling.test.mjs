@@ -73,3 +73,14 @@ test('the key list keeps a scroll that a new key above the visible rows overtake
   assert.equal(await offsetOf(list), 0);
   await close();
 });
+
+test('the key list draws the rows around a key far down that is opened from elsewhere', async () => {
+  const { page, close } = await open(browser, `${node.url}/ui/keys`);
+  await live(page);
+  await page.locator('[data-key="k101"]').waitFor();
+  await page.keyboard.press('Control+k');
+  await page.getByTestId('palette-input').fill('k190');
+  await page.keyboard.press('Enter');
+  for (const key of ['k180', 'k189', 'k190']) await page.locator(`[data-key="${key}"]`).waitFor();
+  await close();
+});

@@ -90,6 +90,15 @@ test('names and values that differ by invisible characters look different', asyn
   assert.deepEqual(complaints, []);
 });
 
+test('Enter before the results focuses the first, and Down and j move through them', async () => {
+  await page.getByTestId('key-search').fill('db-1.internal');
+  await page.keyboard.press('Enter');
+  for (const [at, key] of ['ArrowDown', 'j', 'k'].entries()) {
+    await page.getByTestId('key-match').nth(at).and(page.locator(':focus')).waitFor();
+    await page.keyboard.press(key);
+  }
+});
+
 test('a text that is typed during a slow search is searched too', async () => {
   const isValueSearch = (url) => url.pathname === '/api/multi/keys' && url.searchParams.has('after');
   let release;

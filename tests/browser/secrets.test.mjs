@@ -79,11 +79,63 @@ test('a conflict shows the changes of both sides without the password', async (t
   await shows('compare-stretch', 'hunter2');
 });
 
-test("a folder's history masks the password, and a comment with one hides all", async (t) => {
-  const { page, showsOnly, write } = await withVersions(t, 'folder/', `${yaml(10)}# password: hunter0\n`);
+test("a folder's history masks the password, and one that is repeated elsewhere hides all", async (t) => {
+  const { page, showsOnly, write } = await withVersions(t, 'folder/', `${yaml(10)}note: hunter1\n`);
   await showsOnly('secret-masked', /^\(hidden\)$/);
   const { revision } = JSON.parse(await write('folder/', { db: yaml(10) }));
   await write('folder/', { db: yaml(20) });
   await page.goto(`${node.url}/ui/keys?folder=folder/&tab=history&since=${revision}`);
   await showsOnly('diff', /pool: 10.*pool: 20.*password: \(hidden\)/s);
+});
+
+test('a reopened draft of a new key hides its secret', async (t) => {
+  const { page, by, showsOnly, toggle, row } = await withVersions(t, 'draft/', 'plain');
+  await page.goto(`${node.url}/ui/keys?key=draft/api_token`);
+  await by('value-editor').fill('hunter1');
+  await row('draft/').click();
+  await by('key-new').click();
+  await by('key-name').fill('draft/db_password');
+  await by('key-value').fill('hunter2');
+  await by('dialog').getByRole('button', { name: 'Cancel' }).click();
+  await by('key-new').click();
+  await showsOnly('secret-masked', '(hidden)');
+  await inspect(page, 'a hidden new key');
+  await toggle();
+  assert.equal(await by('key-value').inputValue(), 'hunter2');
+  await by('dialog').getByRole('button', { name: 'Cancel' }).click();
+  await by('draft-link').filter({ hasText: 'api_token' }).click();
+  await showsOnly('secret-masked', '(hidden)');
+});
+
+test('"Hide all values" covers every view of Keys, and no mask is saved', async (t) => {
+  const { page, by, shows, showsOnly, toggle, write, read } = await withVersions(t, 'all/', 'hunter1', 'hunter2');
+  await write('other/', { db: 'hunter3' });
+  for (const body of ['hunter4', 'hunter5']) {
+    await fetch(`${node.url}/api/multi/keys/pair`, { method: 'PUT', body, headers: { 'conclave-context': 'none' } });
+  }
+  await by('value-editor').fill('hunter6');
+  await by('hide-values').first().click();
+  await showsOnly('secret-masked', /^\(hidden, new value\)$/);
+  await write('all/', { db: 'hunter7' });
+  await by('key-save').click();
+  await showsOnly('value-compare', /Yours/);
+  await toggle();
+  await shows('compare-stretch', 'hunter7');
+  await toggle();
+  await by('save-mine').click();
+  await shows('toast', 'Saved');
+  assert.deepEqual(await read('all/'), { db: 'hunter6' });
+  for (const [query, testid] of [
+    ['key=all/db&as=hex', 'secret-masked'],
+    ['key=all/db&past=open', 'diff'],
+    ['space=multi&key=pair', 'multi-difference'],
+    ['folder=all/&tab=compare&with=other/', 'diff'],
+    ['folder=all/', 'folder-key'],
+  ]) {
+    await page.goto(`${node.url}/ui/keys?${query}`);
+    await showsOnly(testid, 'hidden');
+  }
+  await by('folder-menu').click();
+  await by('folder-erase').click();
+  await showsOnly('plan-key', 'hidden');
 });

@@ -42,7 +42,7 @@ test('"New key" asks before it stores broken JSON under a name that ends in .jso
   await by('key-name').fill('limits.json');
   await by('key-create').click();
   await shows('create-said', /not valid JSON/);
-  await by('key-create').click();
+  await by('key-create').press('Enter');
   await shows('toast', 'Created limits.json');
   const { value, content_type } = await record('limits.json');
   assert.deepEqual([value, content_type], ['{"a": 1,}', 'application/json']);

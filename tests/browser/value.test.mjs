@@ -88,7 +88,7 @@ test('a value shows as JSON, text and bytes, with its stamps and the holder of i
   await says(page, 'value-revision', new RegExp(`^\\w+, \\d\\d:\\d\\d, by .* \\(revision ${grouped(revision)}\\)$`));
   await says(page, 'value-created', new RegExp(`^\\w+, \\d\\d:\\d\\d \\(revision ${grouped(revision)}\\)$`));
   await says(page, 'value-version', /^1$/);
-  await says(page, 'value-lock', new RegExp(`^job-7, token ${grouped(lock.token)}$`));
+  await says(page, 'value-lock', new RegExp(`^job-7, token ${lock.token}$`));
   await more(page, 'view-hex');
   await says(page, 'value-hex', /^00000000 {2}7b 22 62 69 67/);
   await more(page, 'view-text');

@@ -29,12 +29,16 @@ pub(crate) fn ValueDiff(
     id: String,
     old: Option<PlanValue>,
     new: Option<PlanValue>,
+    /// The state of a switch of secrets that the caller shows. The diff then has none.
+    #[prop(optional)]
+    switch: Option<RwSignal<bool>>,
 ) -> impl IntoView {
     let sides = || new.iter().chain(&old);
     let title = sides().find_map(|it| kubernetes::title(&it.bytes));
     let is_all_secret = use_context::<SecretValues>().is_some();
     let has_secret = is_all_secret || sides().any(|it| is_secret(&id, &it.bytes));
-    let is_shown = use_context::<SecretsShown>().map_or_else(secret_shown, |it| it.0);
+    let shared = switch.or_else(|| Some(use_context::<SecretsShown>()?.0));
+    let is_shown = shared.unwrap_or_else(secret_shown);
     let has_switch = move || has_secret || hides_all_values();
     let body = move || {
         let (old, new) = (old.as_ref(), new.as_ref());
@@ -52,7 +56,7 @@ pub(crate) fn ValueDiff(
     };
     view! {
         <Line class="diff-note" testid="diff-object" text=title.unwrap_or_default() />
-        {move || has_switch().then(|| view! { <SecretSwitch is_shown /> }.into_any())}
+        {move || (switch.is_none() && has_switch()).then(|| view! { <SecretSwitch is_shown /> }.into_any())}
         {body}
     }
     .into_any()

@@ -21,6 +21,8 @@ pub(crate) struct UnsavedDraft {
     pub(crate) id: String,
     /// The key's name, for display.
     pub(crate) name: String,
+    /// 0 for the draft that is being edited. Discarded drafts, which can be restored, count from 1.
+    pub(crate) discarded: usize,
 }
 
 /// Every draft with its text. The editors write the list.

@@ -1,5 +1,6 @@
 //! Shared components, which depend on no particular screen.
 
+mod author;
 mod button;
 mod colours;
 mod dialog;
@@ -23,6 +24,7 @@ mod toast;
 mod trouble;
 mod view_state;
 
+pub(crate) use author::signed;
 pub(crate) use button::{Button, Command, CopyButton, WhyOff};
 pub(crate) use colours::{colour_spans, coloured};
 pub(crate) use dialog::Dialog;

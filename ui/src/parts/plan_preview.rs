@@ -1,24 +1,29 @@
 //! The preview of every action on several keys, its progress, and the notice at its end.
 
+use std::sync::Arc;
+
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use web_sys::{BeforeUnloadEvent, Event, SubmitEvent};
 
-use super::{Button, Check, Dialog, Field, KeyChanges, Line, ProblemBox, Toasts, WhyOff};
+use super::{
+    Button, Check, Dialog, Field, KeyChanges, Line, ProblemBox, Toasts, WhyOff, author, signed,
+};
 use crate::{
     api::plans::{PlanJob, PlanPhase, PlanRun, Plans},
-    browser::{focus, listen, pause, spawn_apart},
+    browser::{TaskScope, focus, listen, pause, spawn_apart},
     model::{
         invisible::visible,
         plan::{LISTED_KEYS, PlanOutline, PlanProgress, counted},
     },
 };
 
-/// The dialog, while [`Plans`] has an action.
+/// The dialog, while [`Plans`] has an action, and the question for the author's name.
 #[component]
 pub(crate) fn PlanPreview() -> impl IntoView {
     let plans = Plans::from_context();
-    move || plans.0.get().map(|job| untrack(|| preview(job)))
+    let shown = move || plans.0.get().map(|job| untrack(|| preview(job)));
+    (shown, author::question)
 }
 
 fn preview(job: PlanJob) -> AnyView {
@@ -35,12 +40,13 @@ fn preview(job: PlanJob) -> AnyView {
             && keys() > 0
             && prefix.as_ref().is_none_or(|it| *it == *typed.read())
     });
+    let scope = TaskScope::current();
     let submit = move |event: SubmitEvent| {
         event.prevent_default();
         if is_ready.get_untracked() {
             // The button is disabled next, and a second Enter must not confirm a newer plan.
             focus(".plan h2");
-            run.confirm();
+            signed(scope, Arc::new(move || run.confirm()));
         }
     };
     let close = move || run.phase.set(PlanPhase::Stopped);

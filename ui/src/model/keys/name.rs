@@ -2,7 +2,7 @@
 
 use conclave_shared::limits::KEY_BYTES;
 
-use crate::model::text::grouped;
+use crate::model::{invisible::visible, text::grouped};
 
 /// Returns the offset at which labels start: after the prefix's last delimiter.
 #[must_use]
@@ -26,6 +26,19 @@ pub fn name_problem(name: &str) -> Option<String> {
             grouped(bytes as u64)
         )
     })
+}
+
+/// Warns of a valid name that is probably a slip; `None` for an ordinary one.
+#[must_use]
+pub fn name_doubt(name: &str) -> Option<String> {
+    let shown = visible(name);
+    if shown != name {
+        return Some(format!(
+            "The name has a space or character that is hard to see: {shown}"
+        ));
+    }
+    name.ends_with('/')
+        .then(|| "The name ends in /, like a folder. Add the key's own name.".to_owned())
 }
 
 /// Reads a time to live such as `90`, `90s`, `10m`, `2h` or `1d`; seconds from 1 to a year.
@@ -71,6 +84,16 @@ mod tests {
         }
         for bad in ["", &"ü".repeat(513)] {
             assert!(name_problem(bad).is_some(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_name_that_looks_like_another_is_doubted() {
+        for name in ["deploy ", " a", "a /b", "a\u{200b}", "prod/"] {
+            assert!(name_doubt(name).is_some(), "{name}");
+        }
+        for name in ["a", "/a/b", "my key"] {
+            assert_eq!(name_doubt(name), None);
         }
     }
 

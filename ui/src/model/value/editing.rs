@@ -1,21 +1,22 @@
 //! The state machine for viewing and editing a value.
 //!
-//! Invariants: only the user discards a draft, and it can still be restored. A save is conditional
-//! on the revision that the user saw. A save is reported as applied or refused only when the
-//! cluster confirms it.
+//! Invariants: only the user discards a draft, and it can still be restored. A draft keeps the
+//! record that it began from, and its save is conditional on that revision. A save is reported as
+//! applied or refused only when the cluster confirms it.
 
 use std::{borrow::Cow, sync::Arc};
 
 use super::{
+    draft::{DISCARDED_DRAFTS, Draft},
     merge::{Chunk, Side, chunks, merged},
-    record::{KeyRecord, RecordStamps},
-    syntax,
+    record::KeyRecord,
 };
 use crate::model::news::KeyEvent;
 
 /// The key's load state.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum KeyState {
+    #[default]
     Loading,
     /// The record as opened, which edits are based on.
     Present(Arc<KeyRecord>),
@@ -23,43 +24,6 @@ pub enum KeyState {
     Absent(u64),
     /// The read failed; holds the error message.
     Failed(String),
-}
-
-/// The unsaved new value.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Draft {
-    Text(Arc<str>),
-    File {
-        name: String,
-        content: Arc<KeyRecord>,
-    },
-}
-
-impl Draft {
-    #[must_use]
-    pub fn file(name: String, bytes: Vec<u8>, content_type: String) -> Self {
-        let content = KeyRecord::new(bytes, content_type, RecordStamps::default()).into();
-        Self::File { name, content }
-    }
-
-    /// Returns the bytes and the content type that a save over `opened` writes to the key `name`.
-    #[must_use]
-    pub fn content(&self, name: &str, opened: Option<&Arc<KeyRecord>>) -> (Vec<u8>, String) {
-        let content_type = match (self, opened) {
-            (Self::File { content, .. }, _) => content.content_type.as_str(),
-            (Self::Text(_), Some(opened)) => &opened.content_type,
-            (Self::Text(text), None) => syntax::content_type(name, text),
-        };
-        (self.bytes(opened), content_type.to_owned())
-    }
-
-    pub(super) fn bytes(&self, opened: Option<&Arc<KeyRecord>>) -> Vec<u8> {
-        match (self, opened) {
-            (Self::File { content, .. }, _) => content.bytes.clone(),
-            (Self::Text(text), Some(opened)) => opened.edited(text),
-            (Self::Text(text), None) => text.as_bytes().to_vec(),
-        }
-    }
 }
 
 /// A change to the key that is newer than the opened record.
@@ -74,8 +38,9 @@ pub struct RemoteEdit {
 }
 
 /// Progress of a write.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum SaveState {
+    #[default]
     Idle,
     Sent,
     /// The response was lost; the outcome is being looked up by request id.
@@ -112,30 +77,20 @@ pub struct Deletion {
 }
 
 /// The editing state of one key.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EditState {
     pub found: KeyState,
     pub draft: Option<Draft>,
-    /// A draft that "take theirs", "discard" or a file dropped.
-    pub dropped: Option<Draft>,
+    /// The drafts that were discarded or replaced, oldest first, each with the state that it began from.
+    pub dropped: Vec<(Draft, KeyState)>,
+    /// How often the draft was exchanged, other than by typing.
+    pub exchanges: u32,
+    /// While a merge is being edited, the draft as it was before.
+    pub unmerged: Option<Draft>,
     pub change: Option<RemoteEdit>,
     pub saving: SaveState,
     pub compared: Option<DraftMerge>,
     pub deleted: Option<Deletion>,
-}
-
-impl Default for EditState {
-    fn default() -> Self {
-        Self {
-            found: KeyState::Loading,
-            draft: None,
-            dropped: None,
-            change: None,
-            saving: SaveState::Idle,
-            compared: None,
-            deleted: None,
-        }
-    }
 }
 
 impl EditState {
@@ -152,8 +107,7 @@ impl EditState {
     #[must_use]
     pub fn text(&self) -> Option<&str> {
         match (&self.draft, &self.found) {
-            (Some(Draft::Text(text)), _) => Some(text),
-            (Some(Draft::File { content, .. }), _) => content.text(),
+            (Some(draft), _) => draft.text(),
             (None, KeyState::Present(record)) => record.text(),
             (None, KeyState::Absent(_)) => Some(""),
             (None, _) => None,
@@ -191,7 +145,7 @@ impl EditState {
     /// Returns whether the state must be kept to avoid losing work.
     #[must_use]
     pub const fn is_needed(&self) -> bool {
-        let has_text = self.draft.is_some() || self.dropped.is_some();
+        let has_text = self.draft.is_some() || !self.dropped.is_empty();
         has_text || self.is_writing() || self.deleted.is_some()
     }
 
@@ -211,7 +165,9 @@ impl EditState {
         self.found_revision().max(change).max(compared)
     }
 
-    fn found_revision(&self) -> u64 {
+    /// Returns the revision at which the shown value, or its absence, was found.
+    #[must_use]
+    pub fn found_revision(&self) -> u64 {
         match &self.found {
             KeyState::Present(record) => record.revision,
             KeyState::Absent(revision) => *revision,
@@ -321,37 +277,64 @@ impl EditState {
         self.settle();
     }
 
-    /// Takes a file as the draft. Typed text can be fetched back.
+    /// Takes a file as the draft. An earlier draft can be fetched back.
     pub fn chose(&mut self, draft: Draft) {
-        if let Some(typed @ Draft::Text(_)) = self.draft.replace(draft) {
-            self.dropped = Some(typed);
-        }
+        self.discard();
+        self.draft = Some(draft);
         self.settle();
     }
 
-    /// Clears the last write's result, which does not apply to a new draft.
+    /// Clears what does not apply to a new draft.
     fn settle(&mut self) {
         if !self.is_writing() {
             self.saving = SaveState::Idle;
         }
+        if self.draft.is_none() {
+            self.unmerged = None;
+            return;
+        }
+        // The draft began from this change, so the two do not conflict.
+        let found = self.found_revision();
+        self.change.take_if(|change| change.revision <= found);
+    }
+
+    /// Adds a copy of the draft to those that can be fetched back.
+    fn keep_draft(&mut self) {
+        let Some(draft) = self.draft.clone() else {
+            return;
+        };
+        self.dropped.retain(|it| it.0 != draft);
+        if self.dropped.len() == DISCARDED_DRAFTS {
+            self.dropped.remove(0);
+        }
+        self.dropped.push((draft, self.found.clone()));
     }
 
     /// Discards the draft; [`EditState::fetch_back`] restores it.
     pub fn discard(&mut self) {
-        match (self.draft.take(), &self.dropped) {
-            // A file can be chosen again, so it does not push out typed text.
-            (None, _) | (Some(Draft::File { .. }), Some(Draft::Text(_))) => {}
-            (draft, _) => self.dropped = draft,
-        }
-        self.compared = None;
+        self.keep_draft();
+        (self.draft, self.compared) = (None, None);
+        self.exchanges += 1;
         self.settle();
     }
 
-    /// Restores the last discarded draft.
+    /// Restores the last discarded draft. The present one becomes the oldest, so that repeating
+    /// this reaches them all.
     pub fn fetch_back(&mut self) {
-        if let Some(draft) = self.dropped.take() {
-            self.draft = Some(draft);
+        // The end of the write would make its result the base of the restored draft.
+        if self.is_writing() {
+            return;
         }
+        let Some((draft, base)) = self.dropped.pop() else {
+            return;
+        };
+        let had_draft = self.draft.is_some();
+        self.discard();
+        self.dropped.rotate_right(usize::from(had_draft));
+        let shown = self.opened().cloned().ok_or(self.found_revision());
+        (self.draft, self.found) = (Some(draft), base);
+        self.arrived(shown);
+        self.settle();
     }
 
     /// Records that `draft` was saved as `record`; without a draft, only the TTL was written.
@@ -360,7 +343,7 @@ impl EditState {
         self.found = KeyState::Present(record);
         self.saving = SaveState::Idle;
         self.compared = None;
-        self.dropped.take_if(|_| draft.is_some());
+        self.dropped.retain(|it| Some(&it.0) != draft);
         self.deleted = None;
         self.change = self
             .change
@@ -368,7 +351,7 @@ impl EditState {
             .filter(|change| change.revision > revision);
         // Text typed during the write stays as a draft on top of the saved value.
         if self.draft.as_ref() == draft {
-            self.draft = None;
+            (self.draft, self.unmerged) = (None, None);
         }
     }
 
@@ -388,6 +371,11 @@ impl EditState {
 
     /// Compares the draft with the current record, or with the key's absence at a revision.
     pub fn compare(&mut self, read: Result<Arc<KeyRecord>, u64>) {
+        // The change stays noted, for a user who leaves the comparison.
+        self.arrived(read.clone());
+        if self.draft.is_none() {
+            return;
+        }
         let (theirs, revision) = match read {
             Ok(record) => (Some(Arc::clone(&record)), record.revision),
             Err(revision) => (None, revision),
@@ -414,11 +402,6 @@ impl EditState {
             taken: chunks.iter().map(Chunk::natural).collect(),
             chunks,
         });
-        // The comparison replaces the change notice.
-        self.change = self
-            .change
-            .take()
-            .filter(|change| change.revision > revision);
         self.settle();
     }
 
@@ -430,13 +413,6 @@ impl EditState {
         }
     }
 
-    /// Returns the merged text; `None` while a chunk is unresolved.
-    #[must_use]
-    pub fn merged(&self) -> Option<String> {
-        let compared = self.compared.as_ref()?;
-        (!compared.chunks.is_empty()).then(|| merged(&compared.chunks, &compared.taken))?
-    }
-
     /// Resolves the conflict in favour of the current value. The discarded draft can be restored.
     pub fn take_theirs(&mut self) {
         let compared = self.compared.take();
@@ -446,12 +422,19 @@ impl EditState {
         }
     }
 
-    /// Continues editing with `text`, now based on the conflicting revision.
-    pub fn edit(&mut self, text: &str) {
-        if let Some(compared) = self.compared.take() {
-            self.rebase(&compared);
+    /// Continues with the merged text, based on the conflicting revision. If the merge leaves out a
+    /// change of the draft, the draft can be fetched back.
+    pub fn merge(&mut self) {
+        let Some(compared) = self.compared.take_if(|it| !it.chunks.is_empty()) else {
+            return;
+        };
+        let mut choices = compared.chunks.iter().zip(&compared.taken);
+        if choices.any(|(chunk, side)| chunk.drops_yours(*side)) {
+            self.keep_draft();
         }
-        self.typed(text);
+        self.rebase(&compared);
+        self.unmerged = self.draft.clone();
+        self.typed(&merged(&compared.chunks, &compared.taken));
     }
 
     fn rebase(&mut self, compared: &DraftMerge) {
@@ -459,8 +442,11 @@ impl EditState {
             Some(record) => KeyState::Present(Arc::clone(record)),
             None => KeyState::Absent(compared.revision),
         };
+        self.exchanges += 1;
     }
 }
 
+#[cfg(test)]
+mod random_tests;
 #[cfg(test)]
 mod tests;

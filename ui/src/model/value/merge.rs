@@ -22,6 +22,8 @@ pub enum Side {
     Opened,
     Theirs,
     Yours,
+    /// Their lines, and then yours.
+    Both,
 }
 
 /// Corresponding lines of the three texts.
@@ -31,6 +33,8 @@ pub struct Chunk {
     pub opened: String,
     pub theirs: String,
     pub yours: String,
+    /// Empty unless the chunk is a conflict.
+    pub both: String,
 }
 
 impl Chunk {
@@ -41,6 +45,7 @@ impl Chunk {
             Side::Opened => &self.opened,
             Side::Theirs => &self.theirs,
             Side::Yours => &self.yours,
+            Side::Both => &self.both,
         }
     }
 
@@ -53,6 +58,13 @@ impl Chunk {
             MergeKind::Yours | MergeKind::Both => Some(Side::Yours),
             MergeKind::Conflict => None,
         }
+    }
+
+    /// Returns whether taking `side` loses a change of yours.
+    #[must_use]
+    pub fn drops_yours(&self, side: Option<Side>) -> bool {
+        let is_other = |side| side != Side::Both && self.of(side) != self.yours;
+        self.yours != self.opened && side.is_some_and(is_other)
     }
 }
 
@@ -82,19 +94,23 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
             opened: opened.concat(),
             theirs: theirs.concat(),
             yours: yours.concat(),
+            both: match kind {
+                MergeKind::Conflict => both(theirs, yours),
+                _ => String::new(),
+            },
         }
     };
     // Where the last chunk ended in the three texts.
     let mut at = [0; 3];
-    while let Some(start) = first(t, y) {
-        let mut end = start;
+    while let Some((start, mut end)) = first(t, y) {
         let (mut of_t, mut of_y) = (0, 0);
-        // Adjacent changes form one chunk, because they may not be compatible.
+        // Changes of the same line form one chunk. So do two insertions at the same position.
+        let joins = |block: &Hunk, end: usize| block.old.start < end || block.old.end == start;
         loop {
-            if let Some(block) = t.get(of_t).filter(|block| block.old.start <= end) {
+            if let Some(block) = t.get(of_t).filter(|block| joins(block, end)) {
                 end = end.max(block.old.end);
                 of_t += 1;
-            } else if let Some(block) = y.get(of_y).filter(|block| block.old.start <= end) {
+            } else if let Some(block) = y.get(of_y).filter(|block| joins(block, end)) {
                 end = end.max(block.old.end);
                 of_y += 1;
             } else {
@@ -122,21 +138,34 @@ pub fn chunks(opened: &str, theirs: &str, yours: &str) -> Vec<Chunk> {
     }
     if at[0] < texts.0.len() {
         let ends = [texts.0.len(), texts.1.len(), texts.2.len()];
-        out.push(chunk(
-            [at[0]..ends[0], at[1]..ends[1], at[2]..ends[2]],
-            [false; 2],
-        ));
+        let rest = [at[0]..ends[0], at[1]..ends[1], at[2]..ends[2]];
+        out.push(chunk(rest, [false; 2]));
     }
     out
 }
 
-/// Where the next chunk that somebody changed begins in the opened text.
-fn first(theirs: &[Hunk], yours: &[Hunk]) -> Option<usize> {
-    let start = |blocks: &[Hunk]| blocks.first().map(|block| block.old.start);
-    match (start(theirs), start(yours)) {
-        (Some(one), Some(other)) => Some(one.min(other)),
-        (one, other) => one.or(other),
+/// Returns where the next change begins and ends in the opened text.
+fn first(theirs: &[Hunk], yours: &[Hunk]) -> Option<(usize, usize)> {
+    let next = theirs.first().into_iter().chain(yours.first());
+    next.map(|block| (block.old.start, block.old.end)).min()
+}
+
+/// Returns their lines and then yours. Lines with which both begin stand once.
+fn both(theirs: &[&str], yours: &[&str]) -> String {
+    let is_same =
+        |(one, other): &(&&str, &&str)| one.trim_end_matches('\n') == other.trim_end_matches('\n');
+    let shared = theirs.iter().zip(yours).take_while(is_same).count();
+    let mut text = theirs.concat();
+    append(&mut text, &yours[shared..].concat());
+    text
+}
+
+/// Appends lines. One side may have ended the text without a line break.
+fn append(text: &mut String, lines: &str) {
+    if !text.is_empty() && !lines.is_empty() && !text.ends_with('\n') {
+        text.push('\n');
     }
+    text.push_str(lines);
 }
 
 /// Returns where a chunk ends in one edited text. The chunk covers `start..end` of the base text
@@ -149,14 +178,14 @@ fn reach(changes: &[Hunk], begin: usize, start: usize, end: usize) -> usize {
     begin + length
 }
 
-/// Joins the chosen side of each chunk; `None` while a conflict is unresolved.
+/// Joins the chosen side of each chunk. A conflict without a choice keeps both sides.
 #[must_use]
-pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> Option<String> {
+pub fn merged(chunks: &[Chunk], taken: &[Option<Side>]) -> String {
     let mut out = String::new();
     for (chunk, side) in chunks.iter().zip(taken) {
-        out.push_str(chunk.of((*side)?));
+        append(&mut out, chunk.of(side.unwrap_or(Side::Both)));
     }
-    Some(out)
+    out
 }
 
 #[cfg(test)]
@@ -164,13 +193,13 @@ mod tests {
     use super::{super::diff::tests::DiffRng, *};
 
     fn all(chunks: &[Chunk], side: Side) -> String {
-        merged(chunks, &vec![Some(side); chunks.len()]).unwrap()
+        merged(chunks, &vec![Some(side); chunks.len()])
     }
 
     fn natural(opened: &str, theirs: &str, yours: &str) -> Option<String> {
         let chunks = chunks(opened, theirs, yours);
         let taken: Vec<_> = chunks.iter().map(Chunk::natural).collect();
-        merged(&chunks, &taken)
+        (!taken.contains(&None)).then(|| merged(&chunks, &taken))
     }
 
     #[test]
@@ -220,5 +249,37 @@ mod tests {
         );
         // Two insertions at the same position conflict, because their order is ambiguous.
         assert_eq!(natural("a\n", "a\nx\n", "a\ny\n"), None);
+    }
+
+    #[test]
+    fn changes_of_neighbouring_lines_are_both_kept() {
+        for [opened, one, other, expected] in [
+            [
+                "pool: 5\nwait: 3",
+                "pool: 50\nwait: 3",
+                "pool: 5\nwait: 9",
+                "pool: 50\nwait: 9",
+            ],
+            ["a\nb\n", "a\nB\n", "a\nx\nb\n", "a\nx\nB\n"],
+            ["a\nb\n", "a\nB", "a\nb\nc\n", "a\nB\nc\n"],
+            ["a\nb\n", "b\n", "a\nB\n", "B\n"],
+        ] {
+            assert_eq!(natural(opened, one, other).as_deref(), Some(expected));
+            assert_eq!(natural(opened, other, one).as_deref(), Some(expected));
+        }
+    }
+
+    #[test]
+    fn a_conflict_can_keep_both_sides() {
+        for [opened, theirs, yours, expected] in [
+            ["a\n", "a\nx\n", "a\ny\n", "a\nx\ny\n"],
+            ["a", "a\nx", "a\ny", "a\nx\ny"],
+            ["1", "2", "3", "2\n3"],
+        ] {
+            let chunks = chunks(opened, theirs, yours);
+            let taken: Vec<_> = chunks.iter().map(Chunk::natural).collect();
+            assert!(taken.contains(&None));
+            assert_eq!(merged(&chunks, &taken), expected);
+        }
     }
 }

@@ -54,7 +54,7 @@ impl ValueMode {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::editing::Draft, *};
+    use super::{super::draft::Draft, *};
 
     fn mode(bytes: &[u8], chosen: Option<&str>) -> ValueMode {
         let mut state = EditState::default();

@@ -33,7 +33,7 @@ fn by_content_type(content_type: &str) -> Option<ValueFormat> {
     }
 }
 
-pub(super) fn has_other_ending(name: &str) -> bool {
+fn has_other_ending(name: &str) -> bool {
     let ending = name.rsplit_once('.').map_or("", |(_, ending)| ending);
     let mut others = OTHER_FORMATS.split(' ');
     others.any(|other| other.eq_ignore_ascii_case(ending))

@@ -1,30 +1,35 @@
 //! The "New key" dialog, which completes and checks the name as the user types.
 
+use std::sync::Arc;
+
 use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 
 use super::{
     state::Keys,
-    value::{forms::FormDrafts, text_area::TextArea, undo::UndoableSave},
+    value::{forms::FormDrafts, showing::SHOW_FIRST, text_area::TextArea, undo::UndoableSave},
 };
 use crate::{
     api::{
         self, LiveResource, Login,
         write::{ApiWrite, WritePhase},
     },
-    browser::{focus, pause},
+    browser::{TaskScope, focus, pause},
     model::{
         failure::{ApiError, UserMessage},
         invisible::visible,
         key_id,
-        keys::name::{name_problem, ttl_seconds},
+        keys::name::{name_doubt, name_problem, ttl_seconds},
         text::grouped,
         value::{
-            indentation,
+            indentation, secret,
             syntax::{self, SyntaxLoss, SyntaxRule},
         },
     },
-    parts::{Button, Dialog, Field, Line, MessageLine, Rows, Span, toast},
+    parts::{
+        Button, Dialog, Field, Line, MessageLine, Rows, SecretGate, Span, hides_all_values,
+        secret_shown, signed, toast,
+    },
 };
 
 /// Debounce delay for typing, in milliseconds.
@@ -47,21 +52,38 @@ struct CreateForm {
     message: RwSignal<UserMessage>,
     is_ttl_invalid: RwSignal<bool>,
     is_busy: RwSignal<bool>,
-    /// The name under which the present value was reported as invalid. Submitting the same again
+    /// The name under which the present value or name was warned of. Submitting the same again
     /// creates the key.
     warned: RwSignal<Option<String>>,
+    /// What is shown of a value with a secret; `None` for any other value.
+    masked: Memo<Option<String>>,
+    is_secret_shown: RwSignal<bool>,
 }
 
 #[component]
 pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
     let [typed_name, value, ttl] = expect_context::<FormDrafts>().new_key;
-    let note = if value.read_untracked().is_empty() {
-        typed_name.set(name);
+    let is_reopened = RwSignal::new(!value.read_untracked().is_empty());
+    let start_anew = move || {
+        typed_name.set(name.clone());
+        value.set(String::new());
         ttl.set(String::new());
-        ""
-    } else {
-        "This is your unsaved draft. Cancel discards it."
+        is_reopened.set(false);
     };
+    if !is_reopened.get_untracked() {
+        start_anew();
+    }
+    let is_secret_shown = secret_shown();
+    // Typing does not count, so that the field never disappears while the user types.
+    let masked = Memo::new(move |_| {
+        let (hides_all, _, _) = (hides_all_values(), is_secret_shown.get(), is_reopened.get());
+        let text = value.get_untracked();
+        match text.as_bytes() {
+            [] => None,
+            bytes if hides_all => Some(secret::hidden(bytes)),
+            bytes => secret::masked(&typed_name.read_untracked(), bytes),
+        }
+    });
     let form = CreateForm {
         keys,
         name: typed_name,
@@ -73,19 +95,25 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
         is_ttl_invalid: RwSignal::default(),
         is_busy: RwSignal::default(),
         warned: RwSignal::default(),
+        masked,
+        is_secret_shown,
     };
     form.follow_name();
     let is_off =
         move || form.is_busy.get() || form.exists.get() > 0 || form.name_problem().is_some();
+    let scope = TaskScope::current();
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
-        form.create();
+        signed(scope, Arc::new(move || form.create()));
     };
     view! {
         <Dialog label="New key" on_close=move || form.close()>
             <form novalidate on:submit=submit>
                 <h2>"New key"</h2>
-                <Line class="hint" text=note />
+                <p class="hint" hidden=move || !is_reopened.get()>
+                    "This is your unsaved draft. "
+                    <Button class="link-button" label="Delete draft" testid="draft-delete" on_click=move || { start_anew(); focus("[data-testid=key-name]"); } />
+                </p>
                 <NameField form />
                 <ValueField form />
                 <Field
@@ -98,7 +126,7 @@ pub(super) fn CreateDialog(keys: Keys, name: String) -> impl IntoView {
                 />
                 <MessageLine class="danger" id="create-said" testid="create-said" role="status" text=form.message />
                 <div class="dialog-actions">
-                    <Button label="Cancel" on_click=move || form.cancel() />
+                    <Button label="Cancel" on_click=move || form.close() />
                     <Button class="primary" testid="key-create" label=move || if form.is_warned() { "Create anyway" } else { "Create key" } writes=true off=move || is_off().then(String::new) />
                 </div>
             </form>
@@ -122,7 +150,9 @@ fn ValueField(form: CreateForm) -> impl IntoView {
     view! {
         <div class="field value-new">
             <span class="label">"Value"</span>
-            <TextArea text rule label="Value".to_owned() testid="key-value" hint=HINT on_input=typed />
+            <SecretGate masked=form.masked.into() is_shown=form.is_secret_shown hint=SHOW_FIRST>
+                <TextArea text rule label="Value".to_owned() testid="key-value" hint=HINT on_input=typed />
+            </SecretGate>
             <Line class="hint" id=HINT testid="tab-hint" text=move || indentation::hint(&value.read()) />
         </div>
     }
@@ -178,7 +208,7 @@ impl CreateForm {
         Effect::new(move || {
             self.name.track();
             self.exists.set(0);
-            // A warning about the syntax was for the name before.
+            // A warning was for the name before.
             if self.warned.get_untracked().is_some() {
                 self.warned.set(None);
                 self.message.set(UserMessage::default());
@@ -226,9 +256,24 @@ impl CreateForm {
         self.keys.creating.set(None);
     }
 
-    fn cancel(self) {
-        self.value.set(String::new());
-        self.close();
+    /// Returns the warning about a name or a value that is probably a slip.
+    fn warning(self, name: &str, value: &str) -> Option<String> {
+        let loss = SyntaxLoss::of(name, None, Some(value)).map(|loss| {
+            let (format, mut fault) = match loss {
+                SyntaxLoss::Json(fault) => ("JSON", fault),
+                SyntaxLoss::Yaml(fault) => ("YAML", fault),
+                SyntaxLoss::Toml(fault) => ("TOML", fault),
+            };
+            // After its position, the fault may quote the value.
+            if self.masked.read_untracked().is_some() && !self.is_secret_shown.get_untracked() {
+                fault.truncate(fault.find(':').unwrap_or(fault.len()));
+            }
+            format!("This is not valid {format}. {fault}")
+        });
+        match (loss, name_doubt(name)) {
+            (Some(loss), Some(doubt)) => Some(format!("{loss} {doubt}")),
+            (loss, doubt) => loss.or(doubt),
+        }
     }
 
     fn create(self) {
@@ -248,17 +293,10 @@ impl CreateForm {
             None => {}
         }
         if !untrack(|| self.is_warned())
-            && let Some(loss) = SyntaxLoss::of(&name, None, Some(&value))
+            && let Some(warning) = self.warning(&name, &value)
         {
-            let (format, fault) = match loss {
-                SyntaxLoss::Json(fault) => ("JSON", fault),
-                SyntaxLoss::Yaml(fault) => ("YAML", fault),
-                SyntaxLoss::Toml(fault) => ("TOML", fault),
-            };
             self.warned.set(Some(name));
-            return self
-                .message
-                .set(format!("This is not valid {format}. {fault}").into());
+            return self.message.set(warning.into());
         }
         self.is_busy.set(true);
         self.message.set(UserMessage::default());

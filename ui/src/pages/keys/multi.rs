@@ -2,9 +2,10 @@
 //!
 //! These keys have no events. The page reads them again when the node reports another hash.
 
+mod editor;
 mod pane;
 
-use conclave_shared::api::multi::MultiKey;
+use conclave_shared::api::{access::Permission, multi::MultiKey};
 use leptos::prelude::*;
 use leptos_use_media_query::use_media_query;
 
@@ -51,13 +52,37 @@ pub(super) fn MultiKeys(creating: RwSignal<Option<String>>) -> impl IntoView {
 /// The root of the multi-master keys, with the number of conflicts. See [`root_link`] for `is_current`.
 pub(super) fn root(is_current: Option<Signal<bool>>) -> AnyView {
     let live = Live::from_context();
-    let text = move || {
-        let conflicts = live
-            .status
+    let all = Memo::new(move |_| {
+        live.status
             .get()
-            .and_then(|it| Some(it.multi.as_ref()?.conflicts));
-        let conflicts = conflicts.filter(|it| *it > 0);
-        conflicts.map_or_else(String::new, |it| count(it, "conflict", "conflicts"))
+            .and_then(|it| Some(it.multi.as_ref()?.conflicts))
+            .unwrap_or(0)
+    });
+    let reads_all = || Login::of_tab().allows(Permission::Read(""));
+    // The node's count includes keys that a token for some prefixes cannot list.
+    let hash = multi::hash();
+    let own = LiveResource::<u64>::of(String::new(), async move |_, _| {
+        let prefixes = Login::of_tab().read(|token| token.prefixes(ListedNames::Keys));
+        let mut found = 0;
+        for prefix in prefixes
+            .filter(|_| all.get() > 0 && !reads_all())
+            .unwrap_or_default()
+        {
+            found += multi::page(&prefix, "", true).await?.0.len() as u64;
+        }
+        Ok(found)
+    })
+    .on_signal(move || hash.with(|_| ()));
+    let text = move || {
+        let conflicts = if reads_all() {
+            all.get()
+        } else {
+            own.look(|it| *it)
+        };
+        match conflicts {
+            0 => String::new(),
+            _ => count(conflicts, "conflict", "conflicts"),
+        }
     };
     let conflicts = view! { <Span class="keys-count warn" text /> }.into_any();
     let target = link_to(Screen::Keys, "space", "multi");
@@ -107,12 +132,21 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
             .and_then(|mut it| it.0.pop())
             .map(|it| it.0)
     };
-    let note = move || match listed() {
-        Some((keys, _)) if keys.is_empty() && conflicts.read().is_some() => {
-            "No key has a conflict."
+    let state = move || page.state().or_empty(page.look(|it| it.0.is_empty()));
+    let empty = move || {
+        let further = if after.read().is_some() {
+            "further "
+        } else {
+            ""
+        };
+        match (conflicts.read().is_some(), listed_prefix().as_str()) {
+            (true, "") => format!("No {further}key has a conflict."),
+            (true, start) => format!(
+                "No {further}key that starts with {} has a conflict.",
+                visible(start)
+            ),
+            (false, _) => format!("No {further}multi-master key matches."),
         }
-        Some((keys, _)) if keys.is_empty() => "No multi-master key matches.",
-        _ => "",
     };
     view! {
         <div class="multi-side">
@@ -125,11 +159,10 @@ fn MultiList(hash: Memo<Option<String>>) -> impl IntoView {
                     on_change=move |is_on: bool| route.set("conflicts", if is_on { "true" } else { "" })
                 />
             </div>
-            <LoadStatus loaders=vec![*page] />
+            <LoadStatus state empty retry=move || page.refetch() />
             <ul class="multi-list" aria-label="Multi-master keys">
                 <Rows each=move || listed().unwrap_or_default().0 key=|line| line.0.clone() children=move |line| row(route, selected, line) />
             </ul>
-            <Line class="quiet" testid="multi-empty" text=note />
             <div class="toolbar">
                 <Button label="First keys" hidden=move || after.read().is_none() on_click=move || route.open("after", None) />
                 <Button label="Next keys" testid="multi-next" hidden=move || last().is_none() on_click=move || route.open("after", last().as_deref()) />

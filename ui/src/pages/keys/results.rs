@@ -12,19 +12,24 @@ use super::{
 };
 use crate::{
     api::{
-        Live, Login,
+        Health, Live, Login,
         plans::{PlanJob, Plans},
     },
+    browser::{after, focus},
     model::{
         failure::UserMessage,
         folder::names,
         invisible::visible,
         keys::tree::Tree,
+        load::LoadState,
         plan::counted,
         search::{KeyMatch, SearchGap},
         text::{count, grouped},
     },
-    parts::{Button, EditorFocus, Icon, KeySearch, Line, MatchText, MessageLine, Rows, Span, href},
+    parts::{
+        Button, EditorFocus, Icon, KeySearch, Line, LoadStatus, MatchText, MessageLine, Rows, Span,
+        href,
+    },
 };
 
 /// Maximum number of matches by the start of the name, by the rest of it, and by the value.
@@ -32,11 +37,8 @@ const MATCHES: usize = 100;
 
 #[component]
 pub(super) fn Results(keys: Keys) -> impl IntoView {
-    let (route, prefix, only) = (
-        keys.route,
-        keys.route.param("prefix"),
-        keys.route.param("only"),
-    );
+    let route = keys.route;
+    let (prefix, only) = (route.param("prefix"), route.param("only"));
     let root = Memo::new(move |_| scope(&route.address.read()).0);
     // View closures read this before `matches`, which depends on it: see `ARCHITECTURE.md`.
     let has_tree = Memo::new(move |_| {
@@ -77,11 +79,21 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
             )),
         },
     );
-    let is_nothing = move || search.is_done() && !search.found().has_failed() && !is_list();
+    focus_first_hit(keys, search, has_tree, matches);
+    let is_stale = Health::from_context().is_stale;
+    // The heading and the tree tell of loading and of failures.
+    let nothing = Memo::new(move |_| {
+        let is_nothing =
+            !has_tree.get() && search.is_done() && !search.found().has_failed() && !is_list();
+        LoadState::Current
+            .or_old(is_nothing && is_stale.get())
+            .or_empty(is_nothing)
+    });
     view! {
         {move || prefix.read().is_none().then(|| top_row(keys, root))}
         <div class="keys-summary">
             <MessageLine testid="matches-count" role="status" text=heading />
+            <LoadStatus state=nothing />
             <Show when=move || has_tree.get() && !is_list() && prefix.read().is_some()><Summary keys /></Show>
             <Button
                 class="link-button"
@@ -95,8 +107,40 @@ pub(super) fn Results(keys: Keys) -> impl IntoView {
             <Rows each=move || matches.get() key=|it| format!("{} {}", it.is_multi, it.id) children=move |key| line(keys, key) />
         </ul>
         <KeyList keys hidden=Signal::derive(move || !has_tree.get() || is_list()) />
-        <Nothing keys root=Memo::new(move |_| (is_nothing() && !has_tree.get()).then(|| root.get())) />
+        <Nothing keys root=Memo::new(move |_| (nothing.get() == LoadState::Empty).then(|| root.get())) />
     }
+}
+
+/// Gives the focus to the first hit after Enter in the search field. Matches by value come late and
+/// may replace the tree, so this goes on until the search has ended.
+fn focus_first_hit(
+    keys: Keys,
+    search: KeySearch,
+    has_tree: Memo<bool>,
+    matches: Memo<Vec<KeyMatch>>,
+) {
+    Effect::new(move || {
+        let Some(text) = keys.entered.get() else {
+            return;
+        };
+        if keys.route.address.read().get("prefix").unwrap_or_default() != text {
+            return;
+        }
+        let has_rows = has_tree.get() && keys.look(|tree| tree.top()?.count()).is_some();
+        let is_done = search.is_done();
+        if matches.read().is_empty() && !has_rows {
+            return;
+        }
+        after(0, move || {
+            let elsewhere = document().query_selector(":focus:not(#key-search, .keys-list *)");
+            if matches!(elsewhere, Ok(None)) && !focus("[data-testid=key-match]") {
+                keys.focus();
+            }
+            if is_done {
+                keys.entered.set(None);
+            }
+        });
+    });
 }
 
 /// The root of the tree. A token for some prefixes has one of them as its root.
@@ -132,7 +176,7 @@ fn line(keys: Keys, key: Memo<KeyMatch>) -> impl IntoView {
     let is_open =
         move || !key.read().is_multi && keys.selected.read().as_ref() == Some(&key.read().id);
     let text = move || view! { <MatchText label=key.read().label() excerpt=key.get().excerpt is_narrow=true /> };
-    view! { <li><a class="mono" data-testid="key-match" data-noscroll aria-current=move || is_open().then_some("true") href=link on:click=move |_| focus.request(&key.read_untracked().id)>{text}</a></li> }
+    view! { <li><a class="mono" data-testid="key-match" data-row="" data-noscroll aria-current=move || is_open().then_some("true") href=link on:click=move |_| focus.request(&key.read_untracked().id)>{text}</a></li> }
 }
 
 /// Says how many keys start with the search text.

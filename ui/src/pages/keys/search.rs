@@ -5,7 +5,7 @@ use web_sys::KeyboardEvent;
 
 use super::state::Keys;
 use crate::{
-    browser::{after, focus},
+    browser::after,
     parts::{Button, Icon},
 };
 
@@ -33,6 +33,7 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
     let input = move |event| {
         let typed = event_target_value(&event);
         text.set(typed.clone());
+        keys.entered.set(None);
         after(TYPED_MS, move || {
             if *text.read_untracked() == typed {
                 route.set("prefix", &typed);
@@ -47,9 +48,7 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
                     keys.search_again.notify();
                 }
                 look(text.get_untracked());
-                if !focus("[data-testid=key-match]") {
-                    keys.focus();
-                }
+                keys.entered.set(Some(text.get_untracked()));
             }
             _ => return,
         }
@@ -71,6 +70,7 @@ pub(super) fn Search(keys: Keys) -> impl IntoView {
                     maxlength="1024"
                     prop:value=move || text.get()
                     on:input=input
+                    on:focus=move |_| keys.entered.set(None)
                     on:keydown=press
                 />
                 <Button

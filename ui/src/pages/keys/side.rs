@@ -37,13 +37,13 @@ pub(super) fn draft_dot(kind: DraftKind, stands_for: Box<dyn Fn(&str) -> bool + 
         let has_draft = drafts
             .read()
             .iter()
-            .any(|it| it.kind == kind && stands_for(&it.id));
+            .any(|it| it.kind == kind && it.discarded == 0 && stands_for(&it.id));
         has_draft.then(|| view! { <span class="dot" data-testid="draft-dot" role="img" aria-label="Unsaved"></span> })
     };
     shown.into_any()
 }
 
-/// Names every draft but the one in the pane. Each is one click away.
+/// Names every key with a draft, but not the one in the pane. Each is one click away.
 #[component]
 pub(super) fn Drafts(creating: RwSignal<Option<String>>) -> impl IntoView {
     let (route, drafts) = (
@@ -51,9 +51,17 @@ pub(super) fn Drafts(creating: RwSignal<Option<String>>) -> impl IntoView {
         UnsavedDrafts::from_context().list,
     );
     let others = Memo::new(move |_| {
-        let (address, mut drafts) = (route.address.get(), drafts.get());
-        drafts.retain(|it| !is_in_space(it, &address) || address.get("key") != Some(&it.id));
-        drafts
+        let (address, mut others) = (route.address.get(), Vec::<UnsavedDraft>::new());
+        for draft in drafts.get() {
+            let is_open = is_in_space(&draft, &address) && address.get("key") == Some(&draft.id);
+            let is_listed = others
+                .iter()
+                .any(|it| it.kind == draft.kind && it.id == draft.id);
+            if !is_open && !is_listed {
+                others.push(draft);
+            }
+        }
+        others
     });
     let link = move |draft: UnsavedDraft| {
         let is_new = draft.kind == DraftKind::NewKey;
@@ -61,7 +69,11 @@ pub(super) fn Drafts(creating: RwSignal<Option<String>>) -> impl IntoView {
             "" => "New key".to_owned(),
             name => name.to_owned(),
         };
-        let note = if is_new { "new" } else { "" };
+        let note = match draft.discarded {
+            _ if is_new => "new",
+            0 => "",
+            _ => "discarded",
+        };
         view! {
             <a
                 class="mono"

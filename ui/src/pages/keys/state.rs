@@ -90,6 +90,8 @@ pub(super) struct Keys {
     pub(super) is_narrow: Signal<bool>,
     /// Notified when the user asks for the search to be repeated.
     pub(super) search_again: Trigger,
+    /// The search text whose first hit takes the focus as soon as there is one.
+    pub(super) entered: RwSignal<Option<String>>,
 }
 
 /// Returns the URL's prefix, completed to one that the token allows, and its delimiter, which is
@@ -142,6 +144,7 @@ impl Keys {
             }),
             is_narrow: use_media_query(super::NARROW),
             search_again: Trigger::new(),
+            entered: RwSignal::new(None),
         };
         keys.change(|_| ());
         live.on_news(move |news| keys.apply_events(news));

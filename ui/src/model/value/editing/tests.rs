@@ -1,8 +1,9 @@
 //! Tests of the editor's states: drafts, saves and conflicts.
 
 use super::*;
+use crate::model::value::{record::RecordStamps, syntax};
 
-fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
+pub(super) fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
     let stamps = RecordStamps {
         revision,
         ..RecordStamps::default()
@@ -10,7 +11,7 @@ fn record(text: &str, revision: u64) -> Arc<KeyRecord> {
     Arc::new(KeyRecord::new(text.into(), "text/plain".to_owned(), stamps))
 }
 
-fn change(revision: u64) -> RemoteEdit {
+pub(super) fn change(revision: u64) -> RemoteEdit {
     RemoteEdit {
         event: KeyEvent::Put,
         revision,
@@ -139,8 +140,10 @@ fn a_file_is_edited_and_checked_as_text_and_costs_no_typed_text() {
     editing.chose(file(b"\xff"));
     assert!(loss(&editing).is_some());
     editing.discard();
-    editing.fetch_back();
-    assert_eq!(editing.text(), Some("mine"));
+    for text in [None, Some("[1,\n2]"), Some("mine"), None] {
+        editing.fetch_back();
+        assert_eq!(editing.text(), text);
+    }
 }
 
 #[test]
@@ -181,9 +184,8 @@ fn a_conflict_is_merged_over_their_revision() {
     let mut editing = opened("a\nb\nc\n", 5);
     editing.typed("A\nb\nc\n");
     editing.compare(Ok(record("a\nb\nC\n", 8)));
-    let text = editing.merged().unwrap();
-    assert_eq!(text, "A\nb\nC\n");
-    editing.edit(&text);
+    editing.merge();
+    assert!(editing.dropped.is_empty(), "the merge has all of it");
     assert_eq!(
         (editing.text(), editing.known_revision()),
         (Some("A\nb\nC\n"), 8)
@@ -195,7 +197,6 @@ fn taking_theirs_keeps_mine_to_be_fetched_back() {
     let mut editing = opened("a\n", 5);
     editing.typed("mine\n");
     editing.compare(Ok(record("theirs\n", 8)));
-    assert_eq!(editing.merged(), None, "undecided");
     editing.take_theirs();
     assert_eq!(
         (editing.text(), editing.known_revision()),
@@ -204,7 +205,7 @@ fn taking_theirs_keeps_mine_to_be_fetched_back() {
     editing.fetch_back();
     assert_eq!(
         (editing.text(), editing.known_revision()),
-        (Some("mine\n"), 8)
+        (Some("mine\n"), 5)
     );
 }
 
@@ -215,9 +216,76 @@ fn what_was_deleted_underneath_is_created_again_only_if_still_absent() {
     editing.compare(Err(9));
     let compared = editing.compared.clone().unwrap();
     assert_eq!((compared.theirs, compared.revision), (None, 9));
-    editing.edit("mine\n");
+    editing.take(0, Side::Yours);
+    editing.merge();
     assert_eq!(
         (editing.text(), editing.known_revision()),
         (Some("mine\n"), 0)
     );
+}
+
+#[test]
+fn a_restored_draft_keeps_the_revision_that_it_began_from() {
+    let mut editing = opened("a\nb\n", 5);
+    editing.typed("A\nb\n");
+    editing.discard();
+    editing.arrived(Ok(record("a\nB\n", 7)));
+    for _ in 0..2 {
+        editing.fetch_back();
+        assert_eq!(editing.known_revision(), 5);
+        assert_eq!(editing.change.as_ref().map(|it| it.revision), Some(7));
+        editing.discard();
+        assert!(editing.is_behind());
+    }
+    editing.fetch_back();
+    editing.compare(Ok(record("a\nB\n", 7)));
+    editing.merge();
+    assert_eq!(editing.text(), Some("A\nB\n"));
+    assert_eq!(editing.change, None);
+}
+
+#[test]
+fn a_merge_is_edited_without_a_choice_and_a_dropped_side_can_be_fetched_back() {
+    let mut editing = opened("a\n", 5);
+    editing.typed("mine\n");
+    editing.compare(Ok(record("theirs\n", 8)));
+    let mut decided = editing.clone();
+    editing.merge();
+    assert_eq!(editing.text(), Some("theirs\nmine\n"));
+    assert_eq!(editing.unmerged, decided.draft);
+    decided.take(0, Side::Theirs);
+    decided.merge();
+    assert_eq!(decided.text(), Some("theirs\n"));
+    decided.fetch_back();
+    assert_eq!(decided.text(), Some("mine\n"));
+}
+
+#[test]
+fn an_edit_is_not_warned_of_the_change_that_it_began_from() {
+    let mut editing = opened("saved", 5);
+    editing.on_change(change(6));
+    editing.arrived(Ok(record("undone", 6)));
+    editing.typed("next");
+    assert_eq!(editing.change, None);
+}
+
+#[test]
+fn after_a_comparison_is_left_and_the_draft_discarded_the_value_is_read() {
+    let mut editing = opened("a", 5);
+    editing.typed("mine");
+    editing.compare(Ok(record("theirs", 8)));
+    editing.compared = None;
+    editing.discard();
+    assert!(editing.is_behind());
+}
+
+#[test]
+fn the_oldest_discarded_draft_makes_room() {
+    let mut editing = opened("a", 5);
+    for number in 0..=DISCARDED_DRAFTS {
+        editing.typed(&number.to_string());
+        editing.discard();
+    }
+    assert_eq!(editing.dropped.len(), DISCARDED_DRAFTS);
+    assert_eq!(editing.dropped[0].0.text(), Some("1"));
 }

@@ -9,7 +9,7 @@ use web_sys::SubmitEvent;
 use super::{
     OpenFolder,
     differences::{self, ChosenKeys},
-    status,
+    if_known, status,
 };
 use crate::{
     api::{
@@ -137,8 +137,8 @@ fn comparison(folder: OpenFolder, other: String) -> AnyView {
         }
     };
     view! {
-        {status(vec![*found])}
-        <Line class="keys-wrap" testid="compare-summary" role="status" text=summary />
+        {status(*found)}
+        <Line class="keys-wrap" testid="compare-summary" role="status" text=move || if_known(*found, total() == 0, summary()) />
         {toolbar(folder, stored, found, chosen)}
         {differences::list(folder, Arc::new(listed), ["missing here", "different", "only here: a copy deletes it"], Some(chosen), None)}
         <Button label=turn testid="compare-next" hidden={move || total() <= LISTED} on_click=move || page.set(page.get_untracked() + 1) />

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use super::{
     OpenFolder,
     differences::{checkbox, last_change},
-    status,
+    if_known, status,
 };
 use crate::{
     api::{Live, LiveResource, folders},
@@ -14,7 +14,7 @@ use crate::{
         names,
         rows::{FolderKey, FolderPage, Subfolder},
     },
-    parts::{Age, Button, Icon, Line, Name, Rows, Span, href},
+    parts::{Age, Button, Icon, Line, Name, Rows, Span, href, unless_hidden},
 };
 
 pub(super) fn tab(folder: OpenFolder) -> AnyView {
@@ -68,8 +68,8 @@ fn table(folder: OpenFolder, range: [String; 3]) -> AnyView {
         folder.focus("#folder-keys");
     };
     view! {
-        {status(vec![*page])}
-        <Line class="quiet" testid="folder-empty" text=note />
+        {status(*page)}
+        <Line class="quiet" testid="folder-empty" text=move || if_known(*page, true, note().to_owned()) />
         <table class="table folder-table" aria-label="Keys of the folder" hidden=move || !has_rows()>
             <thead><tr><th>"Name"</th><th>"Value"</th><th>"Last change"</th></tr></thead>
             <tbody>
@@ -121,7 +121,11 @@ fn key_row(folder: OpenFolder, page: LiveResource<FolderPage>, key: Memo<FolderK
         let key = key.get();
         let class = if key.start.is_ok() { "mono" } else { "quiet" };
         let lock = (key.start == Err("secret")).then(|| view! { <Icon name="locks" /> }.into_any());
-        view! { {lock} <Span class text=key.preview() /> }.into_any()
+        let text = key
+            .start
+            .clone()
+            .map_or_else(|_| key.preview(), unless_hidden);
+        view! { {lock} <Span class text /> }.into_any()
     };
     // The rest of a TTL differs in each listing, and must not repeat the look-up of the author.
     let version = Memo::new(move |_| (key.read().revision, key.get().written));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use leptos::prelude::*;
 use web_sys::SubmitEvent;
 
-use super::{OpenFolder, differences, status};
+use super::{OpenFolder, differences, if_known, status};
 use crate::{
     api::{folders, plans::PlanJob},
     browser::{iso_time, now_ms, time_of, zone_of},
@@ -81,8 +81,8 @@ fn page(folder: OpenFolder, before: Option<String>, folds: bool) -> AnyView {
             .into_any()
     });
     view! {
-        {status(vec![*timeline])}
-        <Line class="quiet" testid="folder-reach" text=move || timeline.look(reach) />
+        {status(*timeline)}
+        <Line class="quiet" testid="folder-reach" text=move || if_known(*timeline, start().is_none(), timeline.look(reach)) />
         <ol class="folder-timeline" aria-label="Revisions, the newest first" hidden=move || start().is_none()>
             <Rows each=move || timeline.look(|it| it.revisions.clone()) key={|it| format!("{} {}", it.first, it.revisions > 1)} children=move |it| row(folder, it) />
             <li>{first}</li>
@@ -238,8 +238,8 @@ fn changes(folder: OpenFolder, since: String, only: Option<u64>) -> AnyView {
             <Button label="Show later changes" testid="folder-later" hidden=only.is_none() on_click=move || choose(folder, "since", &only.unwrap_or(0).to_string()) />
             <Button class="primary" label=only.map_or("Roll back to here", |_| "Roll back to before it") testid="folder-rollback" writes=true off on_click=roll_back />
         </div>
-        {status(vec![*changes])}
-        <Line class="keys-wrap" testid="changes-summary" role="status" text=move || changes.look(summary) />
+        {status(*changes)}
+        <Line class="keys-wrap" testid="changes-summary" role="status" text=move || if_known(*changes, !changes.look(differs), changes.look(summary)) />
         {differences::list(folder, Arc::new(move || changes.look(|it| it.keys.clone())), ["added", "changed", "deleted"], None, Some(Signal::derive(move || changes.look(|it| it.to))))}
     }
     .into_any()

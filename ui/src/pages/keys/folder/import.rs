@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use conclave_shared::{
+    api::access::Permission,
     limits::PAGE_ENTRIES,
     plan::{KeySet, Plan},
 };
@@ -11,7 +12,7 @@ use leptos::prelude::*;
 use super::OpenFolder;
 use crate::{
     api::{
-        self,
+        self, Login,
         plans::{PlanJob, read_folder},
     },
     browser::{chosen_file, spawn},
@@ -37,6 +38,11 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
         RwSignal::new(String::new()),
         RwSignal::new(false),
     );
+    let into = RwSignal::new(folder.prefix());
+    let target = move || match into.get() {
+        own if own == folder.prefix() => own,
+        other => names::completed(other.trim(), &folder.prefix()),
+    };
     let source = move || names::completed(&typed.read(), &folder.prefix());
     let choose = move |event| {
         spawn(async move {
@@ -45,45 +51,55 @@ pub(super) fn form(folder: OpenFolder) -> PlanForm {
             };
             let parsed = ImportFile::parse(&chosen.name, &chosen.bytes);
             if let Ok(parsed) = &parsed {
-                typed.set(propose(parsed, &chosen.name, &folder.prefix()).await);
+                typed.set(propose(parsed, &chosen.name, &untrack(target)).await);
             }
             name.set(chosen.name);
             file.set(parsed.map(Arc::new));
         });
     };
     let problem = Memo::new(move |_| {
-        file.get()
-            .and_then(|it| it.wanted(&source(), &folder.prefix(), &KeySet::new()))
-            .err()
+        let wanted = file
+            .get()
+            .and_then(|it| it.wanted(&source(), &target(), &KeySet::new()));
+        Login::of_tab()
+            .lacks(Permission::Write(&target()))
+            .or(wanted.err())
     });
     let summary = move || {
         file.get()
-            .map(|it| it.summary(&source(), &folder.prefix()))
+            .map(|it| it.summary(&source(), &target()))
             .unwrap_or_default()
     };
     let fields = view! {
         <Line class="quiet" text="Choose an export, a JSON object or a .env file. Inner objects become subfolders. Variables such as $HOME are not replaced." />
+        <Field label="Into folder (whole path; it may be new)" testid="import-target" value=into />
         <div class="toolbar">
             <label class="button folder-file">"Choose file" <input type="file" data-testid="import-file" on:change=choose /></label>
             <Span class="mono keys-wrap" text=name />
         </div>
-        <div class="folder-sources" role="group" aria-label="Folders of the file">{move || file.get().ok().map(|it| offers(&it, &folder.prefix(), typed))}</div>
+        <div class="folder-sources" role="group" aria-label="Folders of the file">{move || file.get().ok().map(|it| offers(&it, &target(), typed))}</div>
         <Field label="Use only this folder of the file (optional)" testid="import-source" value=typed />
         <Check label="Delete keys that the file lacks" testid="import-prune" checked=prunes on_change=move |is_on| prunes.set(is_on) />
         <Line class="keys-wrap" testid="import-summary" role="status" text=summary />
     };
     PlanForm {
-        title: format!("Import into {}", names::shown(&folder.prefix())),
+        title: "Import keys".to_owned(),
         fields: fields.into_any(),
         problem: problem.into(),
         job: Box::new(move || {
-            Some(job(
+            let to = target();
+            let job = job(
                 file.get().ok()?,
                 &name.read(),
                 source(),
-                folder.prefix(),
+                to.clone(),
                 prunes.get(),
-            ))
+            );
+            Some(if to == folder.prefix() {
+                job
+            } else {
+                job.on_done(move || folder.go(&to))
+            })
         }),
     }
 }

@@ -15,7 +15,7 @@ use super::{path::Breadcrumb, state::Keys};
 use crate::{
     api::{LiveResource, Loader, Login, plans::Plans},
     browser::{TaskScope, after, focus, pause, spawn},
-    model::{failure::ApiError, folder::names},
+    model::{failure::ApiError, folder::names, load::LoadState},
     parts::{LoadStatus, Tabs, ViewState, WhyOff},
 };
 
@@ -95,8 +95,16 @@ impl OpenFolder {
     }
 }
 
-fn status(loaders: Vec<Loader>) -> AnyView {
-    view! { <LoadStatus loaders testid="folder-problem" /> }.into_any()
+fn status(loader: Loader) -> AnyView {
+    view! { <LoadStatus state=move || loader.state() retry=move || loader.refetch() testid="folder-problem" /> }.into_any()
+}
+
+/// Returns a summary of loaded data, unless it would call a list empty that may be out of date.
+fn if_known(loader: Loader, is_empty: bool, summary: String) -> String {
+    match loader.state() {
+        LoadState::Old(_) if is_empty => String::new(),
+        _ => summary,
+    }
 }
 
 /// Becomes true once the tree has painted the folder's first rows. A tab's requests would delay them.

@@ -25,7 +25,7 @@ pub(super) fn tab(folder: OpenFolder) -> AnyView {
         )
     };
     view! {
-        {status(vec![*usage])}
+        {status(*usage)}
         <Line testid="folder-total" text=move || usage.look(total) />
         <div class="folder-charts">{chart(folder, usage, true)} {chart(folder, usage, false)}</div>
     }

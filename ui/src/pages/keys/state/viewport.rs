@@ -60,26 +60,10 @@ impl Keys {
     pub(in crate::pages::keys) fn settle(self) {
         self.changed.get();
         let Some(inner) = self.inner() else { return };
-        let mut inner = inner.borrow_mut();
-        match inner.goal.clone() {
-            Some(ScrollTarget::Row(id)) => {
-                if let Some(position) = inner.tree.position(&id) {
-                    inner.goal = None;
-                    inner.go(position);
-                    return;
-                }
-            }
-            Some(ScrollTarget::End) => {
-                if inner.tree.unfinished().is_none() {
-                    inner.goal = None;
-                }
-                let last = inner.tree.len().saturating_sub(1);
-                inner.go(last);
-                return;
-            }
-            None => {}
+        // The scroll event finds the viewport moved already, so it redraws nothing.
+        if inner.borrow_mut().settle() {
+            self.touch();
         }
-        inner.hold();
     }
 
     /// Cancels the scroll target, because the user navigated elsewhere.
@@ -200,6 +184,30 @@ impl Keys {
 }
 
 impl KeysInner {
+    /// Moves to the target, or keeps the visible rows. Returns whether the rows must be redrawn.
+    fn settle(&mut self) -> bool {
+        let drawn = |it: &Self| (it.viewport.rows(it.tree.len()), it.position());
+        let before = drawn(self);
+        let (position, is_reached) = match &self.goal {
+            Some(ScrollTarget::Row(id)) => (self.tree.position(id), true),
+            Some(ScrollTarget::End) => {
+                let last = self.tree.len().saturating_sub(1);
+                (Some(last), self.tree.unfinished().is_none())
+            }
+            None => (None, false),
+        };
+        // A hidden list cannot scroll, so its target waits until it is shown.
+        let is_shown = self.viewport.height >= self.viewport.row;
+        match position {
+            Some(position) => {
+                self.goal.take_if(|_| is_reached && is_shown);
+                self.go(position);
+            }
+            None => self.hold(),
+        }
+        is_shown && before != drawn(self)
+    }
+
     /// Makes a row active and scrolls it into view.
     fn go(&mut self, position: usize) {
         if let Some(row) = self.tree.rows(position..position + 1).first() {

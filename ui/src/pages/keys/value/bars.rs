@@ -6,9 +6,10 @@ use super::{editors::KeyEditor, write};
 use crate::{
     api::{Live, Loader},
     model::{
+        load::LoadState,
         news::KeyEvent,
         text::{ago, grouped},
-        value::editing::{Draft, EditState, KeyState, RemoteEdit, SaveState},
+        value::editing::{EditState, KeyState, RemoteEdit, SaveState},
     },
     parts::{Button, Span, ViewState},
 };
@@ -58,10 +59,9 @@ pub(super) fn Bars(work: KeyEditor, loader: Loader) -> impl IntoView {
         _ => None,
     });
     let outdated = move || {
-        let why = loader
-            .problem()
-            .filter(|_| work.state.read().has_result())?;
-        Some(format!("This may be out of date. {why}"))
+        let has_result = work.state.read().has_result();
+        let state = LoadState::of(has_result, loader.failure().as_ref()).or_old(loader.is_late());
+        matches!(state, LoadState::Old(_)).then(|| state.note().to_string())
     };
     let unconfirmed = move || {
         let is_copy = work
@@ -122,26 +122,53 @@ fn UndoBars(work: KeyEditor) -> impl IntoView {
             .as_ref()
             .map(|_| "Deleted. You can undo this for ".to_owned())
     });
-    let dropped = of(|state| {
-        let is_typing = matches!(state.draft, Some(Draft::Text(_)));
-        (state.dropped.is_some() && !is_typing).then(|| "Unsaved draft kept.".to_owned())
-    });
     view! {
                 <Bar tone="warn" testid="value-deleted" text=deleted ticking=left>
                     <Button label="Undo" testid="undo-delete" writes=true off=move || work.write_off() on_click=move || write::undo(work) />
                 </Bar>
-                <Bar tone="plain" testid="value-dropped" text=dropped>
-                    <Button label="Restore" testid="fetch-back" on_click=move || work.update(EditState::fetch_back) />
-                    <Button label="Discard" class="quiet-button" on_click=move || work.update(|state| state.dropped = None) />
-                </Bar>
+                <DiscardedDrafts
+                    count=move || work.state.read().dropped.len()
+                    is_busy=move || work.state.read().is_writing()
+                    on_restore=move || work.update(EditState::fetch_back)
+                    on_delete=move || work.update(|state| state.dropped.clear())
+                />
     }
+}
+
+/// The notice of a key's discarded drafts.
+#[component]
+pub(in crate::pages::keys) fn DiscardedDrafts(
+    #[prop(into)] count: Signal<usize>,
+    #[prop(into)] is_busy: Signal<bool>,
+    #[prop(into)] on_restore: Callback<()>,
+    #[prop(into)] on_delete: Callback<()>,
+) -> impl IntoView {
+    let text = move || match count.get() {
+        0 => None,
+        1 => Some("A discarded draft is kept.".to_owned()),
+        drafts => Some(format!(
+            "{drafts} discarded drafts are kept. Restore goes through them, the newest first."
+        )),
+    };
+    view! {
+        <Bar tone="plain" testid="value-dropped" text>
+            <Button label="Restore" testid="fetch-back" off=move || is_busy.get().then(String::new) on_click=on_restore />
+            <Button label=move || if count.get() == 1 { "Delete draft" } else { "Delete drafts" } class="quiet-button" testid="draft-delete" on_click=on_delete />
+        </Bar>
+    }
+    .into_any()
 }
 
 /// The notices of a change after the key was opened, with and without a draft.
 #[component]
 fn ChangeBars(work: KeyEditor) -> impl IntoView {
     let now = Live::from_context().now;
-    let change = move || work.state.read().change.clone();
+    // A comparison names its own change.
+    let change = move || {
+        let state = work.state.read();
+        let compared = state.compared.as_ref().map_or(0, |it| it.revision);
+        state.change.clone().filter(|it| it.revision > compared)
+    };
     let has_draft = move || work.state.read().draft.is_some();
     let who = move || change().map(|change| describe(&change, work.restored.get()));
     let when = move || {

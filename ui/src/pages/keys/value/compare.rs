@@ -8,14 +8,15 @@ use crate::{
         text::{count, grouped, size},
         value::{
             diff::{Token, lines, words},
-            editing::{Draft, DraftMerge, EditState},
+            draft::Draft,
+            editing::{DraftMerge, EditState},
             merge::{Chunk, MergeKind, Side},
         },
     },
     parts::{Button, Fact, Line, Pieces, SecretGate},
 };
 
-/// Maximum chunks rendered. Above this, the user can only choose a whole text.
+/// Maximum chunks rendered. Above this, no side can be chosen.
 const MOST_CHUNKS: usize = 300;
 /// Maximum lines rendered per chunk.
 const MOST_LINES: usize = 300;
@@ -29,6 +30,7 @@ const fn of_side(side: Side) -> (&'static str, &'static str) {
         Side::Opened => ("opened", "When you opened it"),
         Side::Theirs => ("theirs", "Now on the cluster"),
         Side::Yours => ("yours", "Yours"),
+        Side::Both => ("both", "Keep both"),
     }
 }
 
@@ -96,12 +98,10 @@ fn table(work: KeyEditor, compared: &DraftMerge) -> impl IntoView + use<> {
         }
         change += 1;
         let legend = format!("Change {change} of {changes}: {}", describe(chunk.kind));
-        let kind = if chunk.kind == MergeKind::Conflict {
-            "conflict"
-        } else {
-            "plain"
-        };
-        let cells = SIDES.map(|side| cell(work, at, chunk, side));
+        let is_conflict = chunk.kind == MergeKind::Conflict;
+        let kind = if is_conflict { "conflict" } else { "plain" };
+        let sides = SIDES.into_iter().chain(is_conflict.then_some(Side::Both));
+        let cells = sides.map(|side| cell(work, at, chunk, side)).collect_view();
         view! {
             <fieldset class="compare-stretch" data-testid="compare-stretch" data-kind=kind>
                 <legend>{legend}</legend>
@@ -117,7 +117,7 @@ fn table(work: KeyEditor, compared: &DraftMerge) -> impl IntoView + use<> {
         .map(row)
         .collect_view();
     let left_out = if chunks.len() > MOST_CHUNKS {
-        "Too many changes to show. Save your version or take theirs."
+        "Too many changes to show. Edit the merge, save your version, or take theirs."
     } else {
         ""
     };
@@ -138,7 +138,7 @@ const fn describe(kind: MergeKind) -> &'static str {
         MergeKind::Theirs => "only they changed this",
         MergeKind::Yours => "only you changed this",
         MergeKind::Both => "both made the same change",
-        MergeKind::Conflict => "conflict, choose a version",
+        MergeKind::Conflict => "conflict, choose a version or keep both",
     }
 }
 
@@ -231,19 +231,15 @@ fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
     };
     let is_binary = compared.chunks.is_empty();
     let undecided = move || {
-        work.state
-            .read()
-            .merged()
-            .is_none()
-            .then(|| "Resolve all conflicts first.".to_owned())
-    };
-    let edit = move || {
-        if let Some(text) = work.state.with_untracked(EditState::merged) {
-            work.update(|state| state.edit(&text));
-        }
+        let state = work.state.read();
+        let is_open = state.compared.as_ref()?.taken.contains(&None);
+        is_open.then(|| "Choose a version for each conflict, or edit the merge.".to_owned())
     };
     let save = move || {
-        edit();
+        work.update(|state| {
+            state.merge();
+            state.unmerged = None;
+        });
         write::save_over(work, over);
     };
     let merge = view! {
@@ -253,10 +249,10 @@ fn Resolutions(work: KeyEditor, compared: DraftMerge) -> impl IntoView {
         <div class="toolbar">
             {(!is_binary && over > 0).then_some(merge)}
             <Button label=mine testid="save-mine" writes=true off=move || work.write_off() on_click=move || write::save_over(work, over) />
-            <Button label="Edit merge" testid="edit-merge" hidden=is_binary off=undecided on_click=edit />
+            <Button label="Edit merge" testid="edit-merge" hidden=is_binary on_click=move || work.update(EditState::merge) />
             <Button label=theirs testid="take-theirs" on_click=move || work.update(EditState::take_theirs) />
             <Button label="Back to my draft" testid="compare-back" on_click=move || work.update(|state| state.compared = None) />
         </div>
-        <Line class="hint" text=move || undecided().filter(|_| !is_binary).unwrap_or_default() />
+        <Line class="hint" text=move || undecided().unwrap_or_default() />
     }
 }

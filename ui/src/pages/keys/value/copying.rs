@@ -13,7 +13,11 @@ use crate::{
         plans::{PlanJob, read_keys},
     },
     browser::TaskScope,
-    model::{folder::names::RESERVED, key_id, keys::name::name_problem},
+    model::{
+        folder::names::RESERVED,
+        key_id,
+        keys::name::{name_doubt, name_problem},
+    },
     pages::keys::plan_form::{COPY, PlanForm, RENAME, dialog},
     parts::{Button, Field, Line, ViewState},
 };
@@ -88,6 +92,7 @@ fn form(from: String, verb: &'static str) -> PlanForm {
     };
     let fields = view! {
         <Field label="New name (whole path)" testid="key-target" value=typed autofocus=true />
+        <Line class="warn" text=move || name_doubt(&typed.read()).unwrap_or_default() />
         <Line class="hint" text="If a key of that name exists, the preview shows what is overwritten." />
     };
     PlanForm {

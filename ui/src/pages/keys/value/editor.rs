@@ -1,5 +1,7 @@
 //! The value itself: as text that can be edited, as bytes, or as the changes of its draft.
 
+use std::sync::Arc;
+
 use conclave_shared::plan::PlanValue;
 use leptos::prelude::*;
 
@@ -14,10 +16,10 @@ use crate::{
         text::size,
         value::{
             binary,
-            editing::{Draft, EditState},
+            draft::Draft,
             hex, kubernetes,
             mode::ValueMode,
-            record::beginning,
+            record::{KeyRecord, beginning},
         },
     },
     parts::{Button, Line, SecretGate, ValueDiff, WhyOff},
@@ -47,13 +49,18 @@ pub(super) fn Editor(shown: ValueView) -> impl IntoView {
         "Secrets are hidden."
     };
     let format = Signal::derive(move || shown.rule.get().format);
+    let unsaved = move || {
+        let state = is_diff.get().then(|| work.state.read())?;
+        let diff = changes(work.key(), state.opened(), state.draft.as_ref()?, None);
+        Some(view! { <div class="value-page">{diff}</div> })
+    };
     view! {
         <Line testid="value-file" text=file />
         // The field is only hidden, so that it keeps its cursor and what Ctrl+Z takes back.
         <div class="value-fill" hidden=move || is_diff.get()>
             <SecretGate masked format hint is_shown=shown.is_secret_shown>{content(shown)}</SecretGate>
         </div>
-        {move || is_diff.get().then(|| changes(work.key(), &work.state.read())).flatten()}
+        {unsaved}
         <WhyOff denied=move || work.denied() />
     }
     .into_any()
@@ -87,7 +94,24 @@ fn content(shown: ValueView) -> AnyView {
         .into_any()
     };
     let length = move || size(work.state.read().shown_bytes().len() as u64);
+    // While a merge is being edited, both of its texts stay in view.
+    let unmerged = Memo::new(move |_| work.state.read().unmerged.clone());
+    let sides = move || {
+        let diff = changes(
+            work.key(),
+            work.opened().as_ref(),
+            &unmerged.get()?,
+            Some(shown.is_secret_shown),
+        );
+        Some(view! {
+            <div class="value-sides" data-testid="merge-sides">
+                <Line class="quiet" text="Lines with - are on the cluster, and lines with + were yours. Edit the merge below." />
+                {diff}
+            </div>
+        })
+    };
     view! {
+        {sides}
         {body}
         <Line class="hint" testid="value-invisible" text=move || if is_part.get() { String::new() } else { invisible::note(&text.read()) } />
         <p hidden=move || !is_part.get()>
@@ -151,17 +175,20 @@ fn bytes(
     .into_any()
 }
 
-/// Shows what a save would change.
-fn changes(id: String, state: &EditState) -> Option<AnyView> {
-    let new = Some(state.draft.as_ref()?.content(&id, state.opened()));
-    let old = state
-        .opened()
-        .map(|it| (it.bytes.clone(), it.content_type.clone()));
+/// Shows how a draft differs from the opened value. `switch` is as in [`ValueDiff`].
+fn changes(
+    id: String,
+    opened: Option<&Arc<KeyRecord>>,
+    draft: &Draft,
+    switch: Option<RwSignal<bool>>,
+) -> AnyView {
+    let new = Some(draft.content(&id, opened));
+    let old = opened.map(|it| (it.bytes.clone(), it.content_type.clone()));
     let value = |(bytes, content_type)| PlanValue {
         bytes,
         content_type,
         ..PlanValue::default()
     };
     let (old, new) = (old.map(value), new.map(value));
-    Some(view! { <div class="value-page"><ValueDiff id old new /></div> }.into_any())
+    view! { <ValueDiff id old new nostrip:switch=switch /> }.into_any()
 }

@@ -16,11 +16,12 @@ use crate::{
         key_id,
         news::LiveEvent,
         value::{
-            editing::{Draft, EditState, RemoteEdit},
+            draft::Draft,
+            editing::{EditState, RemoteEdit},
             record::KeyRecord,
         },
     },
-    parts::{DraftKind, EditorFocus, UnsavedDraft, UnsavedDrafts},
+    parts::{DraftKind, EditorFocus, UnsavedDraft, UnsavedDrafts, signed},
 };
 
 /// The keys that are open or have unsaved state, each with the owner of its signals.
@@ -60,14 +61,16 @@ pub(in crate::pages) fn start() {
     Effect::new(move || {
         let mut all = editors.drafts();
         all.extend(forms.drafts());
+        // A draft stays through a new log-in, but only a token that may read its key sees it.
+        let login = Login::of_tab();
+        all.retain(|(it, _)| {
+            it.kind == DraftKind::NewKey || login.allows(Permission::Read(&it.id))
+        });
         drafts.texts.set(all);
     });
     let ask = move |event: web_sys::Event| {
-        let holds_work = |(work, _): &(KeyEditor, Owner)| {
-            let state = work.state.read();
-            state.draft.is_some() || state.is_writing()
-        };
-        if untrack(|| !forms.drafts().is_empty() || editors.kept.read().values().any(holds_work)) {
+        let is_writing = |(work, _): &(KeyEditor, Owner)| work.state.read().is_writing();
+        if untrack(|| drafts.is_any() || editors.kept.read().values().any(is_writing)) {
             event.prevent_default();
             event
                 .unchecked_ref::<BeforeUnloadEvent>()
@@ -101,17 +104,23 @@ impl OpenEditors {
     fn drafts(self) -> Vec<(UnsavedDraft, Arc<str>)> {
         let mut all = Vec::new();
         for (id, (work, _)) in self.kept.read().iter() {
-            let text: Arc<str> = match &work.state.read().draft {
-                Some(Draft::Text(text)) => Arc::clone(text),
-                Some(Draft::File { content, .. }) => content.text().unwrap_or_default().into(),
-                None => continue,
-            };
-            let draft = UnsavedDraft {
-                kind: DraftKind::Key,
-                id: id.clone(),
-                name: key_id::label(id),
-            };
-            all.push((draft, text));
+            let state = work.state.read();
+            let discarded = state.dropped.iter().map(|it| Some(&it.0));
+            let drafts = std::iter::once(state.draft.as_ref()).chain(discarded);
+            for (discarded, draft) in drafts.enumerate() {
+                let text = match draft {
+                    Some(Draft::Text(text)) => Arc::clone(text),
+                    Some(file) => file.text().unwrap_or_default().into(),
+                    None => continue,
+                };
+                let draft = UnsavedDraft {
+                    kind: DraftKind::Key,
+                    id: id.clone(),
+                    name: key_id::label(id),
+                    discarded,
+                };
+                all.push((draft, text));
+            }
         }
         all
     }
@@ -176,6 +185,11 @@ impl KeyEditor {
     /// Returns the record that is shown, without tracking.
     pub(super) fn opened(self) -> Option<Arc<KeyRecord>> {
         self.state.read_untracked().opened().cloned()
+    }
+
+    /// Calls `write` once the author has given or declined a name.
+    pub(super) fn signed(self, write: Arc<dyn Fn() + Send + Sync>) {
+        signed(self.scope, write);
     }
 
     pub(super) fn spawn(self, task: impl Future<Output = ()> + 'static) {

@@ -11,6 +11,7 @@ use crate::{
         address::Screen,
         events::row::author,
         key_id,
+        keys::name::name_doubt,
         news::LiveEvent,
         text::{age, grouped, size},
         value::{
@@ -91,9 +92,10 @@ pub(super) fn Absence(work: KeyEditor) -> impl IntoView {
         KeyState::Absent(revision) => {
             let can_create = !work.is_read_only() && route.address.read().get("past").is_none();
             let advice = if can_create {
-                " Enter a value to create it."
+                let doubt = name_doubt(&work.key()).unwrap_or_default();
+                format!(" Enter a value to create it. {doubt}").trim_end().to_owned()
             } else {
-                ""
+                String::new()
             };
             format!(
                 "This key does not exist at revision {}.{advice}",
@@ -199,7 +201,7 @@ pub(super) fn Details(shown: ValueView, last: LastChange) -> impl IntoView {
         let (owner, token) = holder.look(Clone::clone)?;
         let (href, holder) = (
             link_to(Screen::Locks, "lock", &work.key()),
-            format!("{owner}, token {}", grouped(token)),
+            format!("{owner}, token {token}"),
         );
         Some(view! {
             <div>

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use conclave_shared::api::multi::MultiKey;
+use conclave_shared::api::{access::Permission, multi::MultiKey};
 use leptos::prelude::*;
 
 use crate::{
+    api::Login,
     browser::TaskScope,
     model::{invisible::visible, value::line_ends},
     parts::{DraftKind, UnsavedDraft},
@@ -33,6 +34,8 @@ pub(in crate::pages::keys) struct FormDrafts {
     /// Name, value and TTL of a new key. They are a draft while the value is not empty.
     pub(in crate::pages::keys) new_key: [RwSignal<String>; 3],
     pub(in crate::pages::keys) multi: RwSignal<Vec<MultiDraft>>,
+    /// The discarded drafts of multi-master keys, oldest first.
+    pub(in crate::pages::keys) discarded: RwSignal<Vec<MultiDraft>>,
     /// The scope of their writes, which must end a draft even after its screen was left.
     pub(in crate::pages::keys) scope: TaskScope,
 }
@@ -42,21 +45,55 @@ impl FormDrafts {
         let drafts = Self {
             new_key: Default::default(),
             multi: RwSignal::default(),
+            discarded: RwSignal::default(),
             scope: TaskScope::current(),
         };
         provide_context(drafts);
+        Effect::new(move |aside: Option<Vec<[String; 3]>>| {
+            Login::of_tab().token.track();
+            untrack(|| drafts.follow_token(aside.unwrap_or_default()))
+        });
         drafts
+    }
+
+    /// Sets the new key aside while the token may not read it, and takes back one that it may read.
+    fn follow_token(self, mut aside: Vec<[String; 3]>) -> Vec<[String; 3]> {
+        let typed = self.new_key.map(|it| it.get());
+        if !typed[1].is_empty() {
+            aside.push(typed);
+        }
+        let is_readable = |it: &[String; 3]| Login::of_tab().allows(Permission::Read(&it[0]));
+        let shown = aside
+            .iter()
+            .rposition(is_readable)
+            .map(|at| aside.remove(at));
+        for (field, text) in self.new_key.into_iter().zip(shown.unwrap_or_default()) {
+            field.set(text);
+        }
+        aside
     }
 
     pub(super) fn drafts(self) -> Vec<(UnsavedDraft, Arc<str>)> {
         let mut all = Vec::new();
-        let mut add = |kind, id: &str, name: String, text: &str| {
+        let mut add = |kind, id: &str, name: String, discarded, text: &str| {
             let id = id.to_owned();
-            all.push((UnsavedDraft { kind, id, name }, text.into()));
+            all.push((
+                UnsavedDraft {
+                    kind,
+                    id,
+                    name,
+                    discarded,
+                },
+                text.into(),
+            ));
         };
         for draft in self.multi.read().iter().filter(|it| it.is_changed()) {
             let key = &draft.seen.key;
-            add(DraftKind::MultiKey, key, visible(key), &draft.typed);
+            add(DraftKind::MultiKey, key, visible(key), 0, &draft.typed);
+        }
+        for (at, draft) in self.discarded.read().iter().enumerate() {
+            let key = &draft.seen.key;
+            add(DraftKind::MultiKey, key, visible(key), at + 1, &draft.typed);
         }
         let [name, value, _] = self.new_key;
         if !value.read().is_empty() {
@@ -64,7 +101,7 @@ impl FormDrafts {
                 "" => "New key".to_owned(),
                 typed => visible(typed),
             };
-            add(DraftKind::NewKey, "", name, &value.read());
+            add(DraftKind::NewKey, "", name, 0, &value.read());
         }
         all
     }

@@ -9,6 +9,7 @@ use crate::{
     browser::{focus, spawn},
     model::{
         failure::{ApiError, UserMessage},
+        load::LoadState,
         plan::value_of,
         text::{grouped, size},
         value::versions::{
@@ -55,7 +56,7 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
         .on_events(move |event| event.key_id() == Some(work.key()));
     let problem = move || match newest.failure() {
         Some(why) if why.status() == 404 && !why.is_temporary() => list.nothing().into(),
-        _ => Some(newest.note())
+        _ => Some(newest.state().note())
             .filter(|it| !it.is_empty())
             .unwrap_or_else(|| list.problem.get()),
     };
@@ -71,6 +72,9 @@ pub(super) fn Versions(work: KeyEditor) -> impl IntoView {
     };
     let end = move || match &*list.history.read() {
         None if problem().is_empty() => "Loading history…".to_owned(),
+        Some(history) if history.versions.is_empty() && newest.state() != LoadState::Current => {
+            String::new()
+        }
         Some(history) if !history.more => match (history.complete, history.versions.is_empty()) {
             (true, _) => "Complete history.".to_owned(),
             (false, true) => list.nothing(),

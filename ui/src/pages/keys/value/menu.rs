@@ -16,7 +16,7 @@ use crate::{
         key_id,
         nodes::join::quoted,
         value::{
-            editing::Draft,
+            draft::Draft,
             mode::ValueMode,
             record::{KeyRecord, RecordStamps, ValueKind},
         },
@@ -34,12 +34,10 @@ pub(super) fn KeyMenu(shown: ValueView) -> impl IntoView {
     let choose = move |event: Event| {
         spawn(async move {
             if let Some(file) = chosen_file(event, FILE_BYTES).await {
-                let content_type = if file.content_type.is_empty() {
-                    "application/octet-stream".to_owned()
-                } else {
-                    file.content_type
-                };
-                work.update(|state| state.chose(Draft::file(file.name, file.bytes, content_type)));
+                let opened = work.opened();
+                let draft =
+                    Draft::replacing(opened.as_deref(), file.name, file.bytes, &file.content_type);
+                work.update(|state| state.chose(draft));
                 route.set("past", "");
             }
         });

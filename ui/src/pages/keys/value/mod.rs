@@ -27,6 +27,7 @@ use conclave_shared::api::access::Permission;
 use leptos::prelude::*;
 use web_sys::KeyboardEvent;
 
+pub(super) use bars::DiscardedDrafts;
 pub(in crate::pages) use editors::start;
 
 use crate::{

@@ -1,4 +1,4 @@
-//! The value pane's dialogs: confirmations, the user's name, and the change of the TTL.
+//! The value pane's dialogs: confirmations, and the change of the TTL.
 
 use std::sync::Arc;
 
@@ -6,8 +6,6 @@ use leptos::prelude::*;
 
 use super::{editors::KeyEditor, showing::ValueView, write};
 use crate::{
-    api::{Login, write::USER_NAME},
-    browser::{store, stored},
     model::{
         key_id,
         keys::name::ttl_seconds,
@@ -23,32 +21,30 @@ use crate::{
 pub(super) enum PaneQuestion {
     Delete(Arc<KeyRecord>),
     InvalidSyntax { over: u64, fault: SyntaxLoss },
-    Name { over: u64 },
     Ttl(Arc<KeyRecord>),
 }
 
 pub(super) fn dialog(shown: ValueView, question: PaneQuestion) -> AnyView {
     let work = shown.work;
-    let (label, class, body, run): (_, _, _, Box<dyn Fn() + Send + Sync>) = match question {
+    let (label, class, body, run): (_, _, _, Arc<dyn Fn() + Send + Sync>) = match question {
         PaneQuestion::Ttl(record) => return ttl_dialog(work, record),
-        PaneQuestion::Name { over } => return name_dialog(work, over),
         PaneQuestion::Delete(record) => (
             "Delete key",
             "danger-button",
             deletion(&work.key(), &record),
-            Box::new(move || write::delete(work, Arc::clone(&record))),
+            Arc::new(move || write::delete(work, Arc::clone(&record))),
         ),
         PaneQuestion::InvalidSyntax { over, fault } => (
             "Save anyway",
             "primary",
             syntax_warning(fault, untrack(|| shown.is_hidden())),
-            Box::new(move || write::save_signed(work, over)),
+            Arc::new(move || write::save_unchecked(work, over)),
         ),
     };
     let close = move || work.question.set(None);
     let confirm = move || {
         close();
-        run();
+        work.signed(Arc::clone(&run));
     };
     view! {
         <Dialog label="Please confirm" on_close=close>
@@ -113,43 +109,13 @@ fn deletion(key: &str, record: &KeyRecord) -> AnyView {
     .into_any()
 }
 
-/// Returns whether the user has yet to give or decline a name.
-pub(super) fn is_name_wanted() -> bool {
-    stored(USER_NAME).is_none() && untrack(|| Login::of_tab().name()).is_none()
-}
-
-fn name_dialog(work: KeyEditor, over: u64) -> AnyView {
-    let (name, close) = (RwSignal::new(String::new()), move || {
-        work.question.set(None)
-    });
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
-        store(USER_NAME, name.get_untracked().trim());
-        close();
-        write::save_unchecked(work, over);
-    };
-    view! {
-        <Dialog label="Your name" on_close=close>
-            <form novalidate on:submit=submit>
-                <h2>"Who is making this change?"</h2>
-                <Field label="Your name (optional)" testid="user-name" autofocus=true value=name />
-                <Line class="quiet" text="History and Events show it beside your changes. This browser asks only once." />
-                <div class="dialog-actions">
-                    <Button label="Cancel" on_click=close />
-                    <Button label="Save" class="primary" testid="user-name-save" writes=true off=move || work.write_off() />
-                </div>
-            </form>
-        </Dialog>
-    }
-    .into_any()
-}
-
 fn ttl_dialog(work: KeyEditor, record: Arc<KeyRecord>) -> AnyView {
     let [typed, problem]: [RwSignal<String>; 2] = Default::default();
     let (close, is_permanent) = (move || work.question.set(None), record.ttl_ms.is_none());
     let set = move |ttl_ms| {
         close();
-        write::set_ttl(work, &record, ttl_ms);
+        let record = Arc::clone(&record);
+        work.signed(Arc::new(move || write::set_ttl(work, &record, ttl_ms)));
     };
     let remove = set.clone();
     let submit = move |event: web_sys::SubmitEvent| {

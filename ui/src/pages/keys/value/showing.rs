@@ -8,13 +8,13 @@ use crate::{
         address::VALUE_MODE,
         value::{
             json,
+            masked_edit::{has_secret, masked_edit},
             mode::ValueMode,
             record::beginning,
-            secret,
             syntax::{SyntaxRule, ValueFormat},
         },
     },
-    parts::{SecretsShown, ViewState, toast},
+    parts::{SecretsShown, ViewState, hides_all_values, secret_shown, toast},
 };
 
 /// Says that a masked view cannot be edited.
@@ -47,8 +47,8 @@ impl ValueView {
     /// Also provides the switch of secrets to every diff in the pane.
     pub(super) fn new(work: KeyEditor) -> Self {
         let chosen = ViewState::from_context().param(VALUE_MODE);
-        let [is_all, is_formatted, is_diff, is_secret_shown]: [RwSignal<bool>; 4] =
-            Default::default();
+        let [is_all, is_formatted, is_diff]: [RwSignal<bool>; 3] = Default::default();
+        let is_secret_shown = secret_shown();
         provide_context(SecretsShown(is_secret_shown));
         let has_draft = Memo::new(move |_| work.state.read().draft.is_some());
         Effect::new(move || {
@@ -60,20 +60,26 @@ impl ValueView {
         });
         // The rule parses the stored value, so it must not follow each keystroke.
         let opened = Memo::new(move |_| work.state.read().opened().cloned());
-        let records = Memo::new(move |_| secret::edited_records(&work.state.read()));
+        // Typing does not count, so that the field never disappears while the user types.
+        let stage = Memo::new(move |_| {
+            let state = work.state.read();
+            let compared = state.compared.as_ref().map(|it| it.revision);
+            (
+                state.opened().map(|it| it.revision),
+                compared,
+                state.exchanges,
+            )
+        });
+        let judged_key = move || (!hides_all_values()).then(|| work.key());
         let has_secret = Memo::new(move |_| {
-            let key = work.key();
-            records
-                .read()
-                .iter()
-                .flatten()
-                .any(|it| secret::is_secret(&key, &it.bytes))
+            stage.with(|_| ());
+            has_secret(judged_key().as_deref(), &work.state.read_untracked())
         });
         let masked = Memo::new(move |_| match (has_secret.get(), is_secret_shown.get()) {
             (false, _) => None,
             // Nobody sees the mask, and making it would slow down typing.
             (true, true) => Some(String::new()),
-            (true, false) => secret::masked_edit(&work.key(), &work.state.read()),
+            (true, false) => Some(masked_edit(judged_key().as_deref(), &work.state.read())),
         });
         let is_large = move || work.state.read().shown_bytes().len() > WHOLE_WITHIN;
         Self {

@@ -1,4 +1,4 @@
-//! "Undo" in the toast after a save. It needs no history and outlives the pane, and it never
+//! "Undo" in the toast after a write. It needs no history and outlives the pane, and it never
 //! replaces a later write.
 
 use std::sync::Arc;
@@ -84,6 +84,18 @@ impl UndoableSave {
     }
 }
 
+/// Returns the write that gives a key an earlier record again.
+pub(super) fn put_back(id: &str, old: &KeyRecord) -> ApiWrite {
+    // The etcd API stores keys and values that a put refuses. Those come back from the history.
+    if old.bytes.len() > limits::VALUE_BYTES || key_id::why_not_editable(id).is_some() {
+        return ApiWrite::restore(id, old.revision);
+    }
+    let write = ApiWrite::put(id)
+        .content_type(&old.content_type)
+        .body_bytes(&old.bytes);
+    keep_expiry(write, Some(old))
+}
+
 /// Returns false if the key is no longer at `revision`.
 async fn undo_key(id: &str, revision: u64, replaced: Option<&KeyRecord>) -> Result<bool, ApiError> {
     let write = match replaced {
@@ -92,14 +104,7 @@ async fn undo_key(id: &str, revision: u64, replaced: Option<&KeyRecord>) -> Resu
             let why = "The TTL of the earlier value has ended.".to_owned();
             return Err(ApiError::NotAllowed(why));
         }
-        // The etcd API stores values that a put refuses. The history has them.
-        Some(old) if old.bytes.len() > limits::VALUE_BYTES => ApiWrite::restore(id, old.revision),
-        Some(old) => {
-            let write = ApiWrite::put(id)
-                .content_type(&old.content_type)
-                .body_bytes(&old.bytes);
-            keep_expiry(write, replaced)
-        }
+        Some(old) => put_back(id, old),
     };
     match write.cas(revision).send(|_| ()).await {
         Ok(_) => Ok(true),

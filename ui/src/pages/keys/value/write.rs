@@ -9,8 +9,8 @@ use leptos::prelude::*;
 use super::{
     editors::KeyEditor,
     menu::FILE_BYTES,
-    questions::{PaneQuestion, is_name_wanted},
-    undo::UndoableSave,
+    questions::PaneQuestion,
+    undo::{UndoableSave, put_back},
 };
 use crate::{
     api::{
@@ -22,7 +22,6 @@ use crate::{
     browser::{after, focus, monotonic_ms},
     model::{
         failure::ApiError,
-        key_id,
         news::KeyEvent,
         text::{above_limit, grouped, size},
         value::{
@@ -31,7 +30,6 @@ use crate::{
             syntax::SyntaxLoss,
         },
     },
-    parts::toast,
 };
 
 /// How long a deletion can be undone, milliseconds.
@@ -68,29 +66,19 @@ pub(super) fn save_over(work: KeyEditor, over: u64) {
     if untrack(|| Live::from_context().writes_off.read().is_some() || work.is_read_only()) {
         return;
     }
-    let fault = work.state.with_untracked(|state| {
-        state.draft.as_ref()?;
-        let theirs = state.compared.as_ref().and_then(|it| it.theirs.as_ref());
-        let replaced = theirs.or_else(|| state.opened()).cloned();
-        SyntaxLoss::of(&work.key(), replaced.as_deref(), state.text())
-    });
+    let state = work.state.read_untracked();
+    if state.draft.is_none() || state.is_writing() {
+        return;
+    }
+    let theirs = state.compared.as_ref().and_then(|it| it.theirs.as_ref());
+    let replaced = theirs.or_else(|| state.opened()).map(Arc::as_ref);
+    let fault = SyntaxLoss::of(&work.key(), replaced, state.text());
+    drop(state);
     match fault {
         Some(fault) => work
             .question
             .set(Some(PaneQuestion::InvalidSyntax { over, fault })),
-        None => save_signed(work, over),
-    }
-}
-
-/// Before the first save, asks for the name under which changes appear. A token has its own name.
-pub(super) fn save_signed(work: KeyEditor, over: u64) {
-    let is_ready = work
-        .state
-        .with_untracked(|it| it.draft.is_some() && !it.is_writing());
-    if is_ready && is_name_wanted() {
-        work.question.set(Some(PaneQuestion::Name { over }));
-    } else {
-        save_unchecked(work, over);
+        None => work.signed(Arc::new(move || save_unchecked(work, over))),
     }
 }
 
@@ -117,12 +105,7 @@ pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
         match run(work, write, "Not saved").await {
             SaveOutcome::Done(answer) => {
                 let record = saved(&answer, bytes, content_type, base.as_deref());
-                let done = UndoableSave::Key {
-                    id: work.key(),
-                    revision: record.revision,
-                    replaced: base,
-                };
-                done.offer(format!("Saved as revision {}.", grouped(record.revision)).into());
+                offer_undo(work, record.revision, base, "Saved");
                 work.update(|state| state.saved(Arc::new(record), Some(&draft)));
                 // Fetch the remaining metadata and any later change.
                 work.read();
@@ -133,8 +116,20 @@ pub(super) fn save_unchecked(work: KeyEditor, over: u64) {
     });
 }
 
+/// Reports the write of `revision` in a toast whose "Undo" brings back `replaced`.
+fn offer_undo(work: KeyEditor, revision: u64, replaced: Option<Arc<KeyRecord>>, what: &str) {
+    let id = work.key();
+    let text = format!("{what} as revision {}.", grouped(revision));
+    UndoableSave::Key {
+        id,
+        revision,
+        replaced,
+    }
+    .offer(text.into());
+}
+
 /// Writes a record again with another TTL, or with none. A draft stays a draft.
-pub(super) fn set_ttl(work: KeyEditor, record: &KeyRecord, ttl_ms: Option<u64>) {
+pub(super) fn set_ttl(work: KeyEditor, record: &Arc<KeyRecord>, ttl_ms: Option<u64>) {
     let mut write = ApiWrite::put(&work.key())
         .cas(record.revision)
         .content_type(&record.content_type)
@@ -142,14 +137,15 @@ pub(super) fn set_ttl(work: KeyEditor, record: &KeyRecord, ttl_ms: Option<u64>) 
     if let Some(ttl_ms) = ttl_ms {
         write = write.query("ttl", &format!("{ttl_ms}ms"));
     }
-    let (bytes, content_type) = (record.bytes.clone(), record.content_type.clone());
+    let old = Arc::clone(record);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write, "TTL not changed").await {
             SaveOutcome::Done(answer) => {
-                let mut record = saved(&answer, bytes, content_type, None);
+                let mut record = saved(&answer, old.bytes.clone(), old.content_type.clone(), None);
                 record.ttl_ms = ttl_ms;
-                toast(ttl_ms.map_or("TTL removed.", |_| "TTL changed."));
+                let what = ttl_ms.map_or("TTL removed", |_| "TTL changed");
+                offer_undo(work, record.revision, Some(old), what);
                 work.update(|state| state.saved(Arc::new(record), None));
                 work.read();
             }
@@ -250,26 +246,17 @@ pub(super) fn undo(work: KeyEditor) {
         let sentence = "Undo failed: the key's TTL has ended.".to_owned();
         return work.update(|state| state.saving = SaveState::Refused(sentence));
     }
-    // The etcd API stores keys and values that a put refuses. Those come back from the history.
-    let is_refused =
-        record.bytes.len() > limits::VALUE_BYTES || key_id::why_not_editable(&work.key()).is_some();
-    let write = if is_refused {
-        ApiWrite::restore(&work.key(), record.revision)
-    } else {
-        let write = ApiWrite::put(&work.key())
-            .content_type(&record.content_type)
-            .body_bytes(&record.bytes);
-        keep_expiry(write, Some(&record))
-    };
+    let write = put_back(&work.key(), &record);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
         match run(work, write.cas(0), "Undo failed").await {
-            SaveOutcome::Done(_) => {
+            SaveOutcome::Done(answer) => {
                 work.update(|state| {
                     state.saving = SaveState::Idle;
                     state.deleted = None;
                 });
-                toast("Key restored.");
+                let revision = answer.number("conclave-revision").unwrap_or_default();
+                offer_undo(work, revision, None, "Key restored");
                 work.read();
             }
             SaveOutcome::Conflict => {
@@ -283,7 +270,14 @@ pub(super) fn undo(work: KeyEditor) {
 
 /// Restores the version at `revision`, unless the key has changed since it was opened.
 pub(super) fn restore(work: KeyEditor, revision: u64) {
-    let over = work.state.read_untracked().known_revision();
+    let shown = work.opened();
+    work.signed(Arc::new(move || {
+        restore_over(work, revision, shown.clone())
+    }));
+}
+
+fn restore_over(work: KeyEditor, revision: u64, replaced: Option<Arc<KeyRecord>>) {
+    let over = replaced.as_ref().map_or(0, |it| it.revision);
     let write = ApiWrite::restore(&work.key(), revision).cas(over);
     work.update(|state| state.saving = SaveState::Sent);
     work.spawn(async move {
@@ -301,7 +295,8 @@ pub(super) fn restore(work: KeyEditor, revision: u64) {
                         wall_time_ms: 0,
                     });
                 });
-                toast(format!("Restored revision {}.", grouped(revision)));
+                let what = format!("Restored revision {}", grouped(revision));
+                offer_undo(work, restored, replaced, &what);
                 work.read();
             }
             SaveOutcome::Conflict => report_conflict(work, "Not restored"),
@@ -340,13 +335,7 @@ pub(super) fn look(work: KeyEditor) {
             }
         });
         if let Some((revision, replaced)) = undoable {
-            let text = format!("Saved as revision {}.", grouped(revision));
-            let save = UndoableSave::Key {
-                id: work.key(),
-                revision,
-                replaced,
-            };
-            save.offer(text.into());
+            offer_undo(work, revision, replaced, "Saved");
         }
     });
 }
