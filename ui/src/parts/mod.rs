@@ -1,5 +1,6 @@
 //! Shared components, which depend on no particular screen.
 
+mod author;
 mod button;
 mod colours;
 mod dialog;
@@ -23,6 +24,7 @@ mod toast;
 mod trouble;
 mod view_state;
 
+pub(crate) use author::signed;
 pub(crate) use button::{Button, Command, CopyButton, WhyOff};
 pub(crate) use colours::{colour_spans, coloured};
 pub(crate) use dialog::Dialog;
@@ -38,7 +40,10 @@ pub(crate) use plan_preview::PlanPreview;
 pub(crate) use prose::Prose;
 pub(crate) use rows::Rows;
 pub(crate) use search::{KeySearch, MatchText};
-pub(crate) use secret::{SecretGate, SecretSwitch, SecretsShown};
+pub(crate) use secret::{
+    SecretGate, SecretSwitch, SecretsShown, follow_hidden_values, hide_all_values,
+    hides_all_values, secret_shown, unless_hidden,
+};
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;
 pub(crate) use text::{Age, Fact, Icon, Line, Mark, MessageLine, Name, ProblemBox, Span, Title};

@@ -15,7 +15,7 @@ use crate::{
         access::BrowserToken,
         address::{Address, Screen},
     },
-    parts::{Icon, Span, ViewState, aria, href},
+    parts::{Icon, Span, UnsavedDrafts, ViewState, aria, hide_all_values, hides_all_values, href},
 };
 
 /// Screens in the phone's bottom bar; the rest are under "More".
@@ -86,6 +86,14 @@ fn Tools(layers: Overlays) -> impl IntoView {
             </button>
         }
     };
+    let drafts = UnsavedDrafts::from_context();
+    let log_out = move |_| {
+        if drafts.is_any() {
+            layers.open(Some(Overlay::LogOut));
+        } else {
+            login.log_out();
+        }
+    };
     let next_theme = move |event: MouseEvent| {
         // Keep the sheet open, so that the next choice is one click away.
         event.stop_propagation();
@@ -98,6 +106,16 @@ fn Tools(layers: Overlays) -> impl IntoView {
         <div class="rail-tools">
             {opener(Overlay::Palette, "search", "Find…", palette_keys().to_owned(), "open-palette")}
             {opener(Overlay::Shortcuts, "keyboard", "Shortcuts", "?".to_owned(), "open-shortcuts")}
+            <button
+                type="button"
+                class="rail-item"
+                data-testid="hide-values"
+                aria-pressed=|| aria(hides_all_values())
+                on:click=|_| hide_all_values(!hides_all_values())
+            >
+                <Icon name="hidden" />
+                <span class="rail-word">"Hide all values"</span>
+            </button>
             <button
                 type="button"
                 class="rail-item"
@@ -114,7 +132,7 @@ fn Tools(layers: Overlays) -> impl IntoView {
                     class="rail-item"
                     data-testid="log-out"
                     title=move || login.read(BrowserToken::summary)
-                    on:click=move |_| login.log_out()
+                    on:click=log_out
                 >
                     <Icon name="person" />
                     <Span
