@@ -81,6 +81,13 @@ test('a folder lists its children, subfolders first, and nothing of a value with
   await row('kids/b/').and(page.locator('[aria-selected=true]')).waitFor();
 });
 
+test('Space shows the quota of a folder', async (t) => {
+  await call(node, 'PUT', '/api/keys/limited/a', 'x');
+  await call(node, 'PUT', '/api/quotas?prefix=limited/', { limit_bytes: 4096 });
+  const { shows } = await openKeys(siteAt(t), '?folder=limited/&tab=space');
+  await shows('space-quota', /limited\/.*\d+ B of 4\.0 KiB/);
+});
+
 test('a busy folder is followed with few requests, and its keys and revisions come in pages', async (t) => {
   const { by, having, shows, confirm, write, list } = await openKeys(siteAt(t), '?folder=busy/&tab=space');
   const began = Date.now();

@@ -45,15 +45,16 @@ after(async () => {
 
 test('the value that a mistake replaced can be compared and restored', async () => {
   await visit('changed');
-  await shows('value-author', 'author and time unknown');
+  await shows('value-author', /^Changed .+ by /);
   assert.equal(await by('history-row').count(), 0);
 
   await put('changed', 'pool=99');
   await shows('history-difference', /pool=10.*pool=99/);
-  await shows('history-replaced', 'Its author and time are unknown.');
+  await shows('history-replaced', 'the oldest kept change replaced');
   assert.equal(await by('history-row').count(), 2);
   const cells = await by('history-row').last().locator('th, td').allTextContents();
-  assert.deepEqual(cells.slice(3, 7), ['Earlier value', '7 B', 'unknown', 'unknown']);
+  assert.deepEqual(cells.slice(3, 5), ['Earlier value', '7 B']);
+  assert.ok(!cells.includes('unknown'), 'the record has its author and time');
   await inspect(page, 'a replaced value');
 
   await by('history-restore').last().click();
@@ -84,7 +85,7 @@ test('a creation has replaced no value', async () => {
   await put('created', 'new');
   await visit('created');
   assert.equal(await by('history-row').count(), 1);
-  assert.equal(await by('history-replaced').filter({ hasText: 'unknown' }).count(), 0);
+  assert.equal(await by('history-replaced').filter({ hasText: 'replaced' }).count(), 0);
 });
 
 test("the node's part of a history does not pass for all while a member is busy", async () => {
@@ -97,4 +98,13 @@ test("the node's part of a history does not pass for all while a member is busy"
   assert.equal(await by('history-row').count(), 0);
   await page.unroute(atDefaultLevel);
   await shows('history-end', 'History starts');
+});
+
+test('after an erasure, a key has its author and no earlier value', async () => {
+  await put('erased', 'by mistake');
+  await fetch(`${node.url}/api/keys/erased`, { method: 'PUT', body: 'clean', headers: { 'conclave-client': 'ada' } });
+  await call(node, 'POST', '/api/history/erase');
+  await visit('erased');
+  await shows('value-author', /^Changed .+ by ada/);
+  assert.equal(await by('history-row').count(), 0);
 });

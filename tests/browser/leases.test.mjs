@@ -176,7 +176,7 @@ test('values of the etcd API show as JSON, as Kubernetes fields, and up to 1.5 M
   const port = address.split(':')[1];
   await shows('node-facts', new RegExp(`etcd API.*${port}`));
   await by('node-more-open').click();
-  await shows('node-more', 'Data format5');
+  await shows('node-more', 'Data format6');
   await find('config', '/config');
   await hasFact(page, 'value-guess', 'JSON (application/octet-stream)');
   await find('web-0', '/registry/pods/default/web-0');

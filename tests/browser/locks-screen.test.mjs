@@ -64,11 +64,12 @@ const mine = (page, name, standing = '') =>
 const LOCKED = /status of 423/;
 
 /** Claims a lock by the dialog. */
-async function take(page, name, { ttl = SHORT_MS, who = 'Ada' } = {}) {
+async function take(page, name, { ttl = SHORT_MS, who = 'Ada', limit = 1 } = {}) {
   await page.getByTestId('lock-new').click();
   await page.getByTestId('lock-name').fill(name);
   await page.getByTestId('lock-who').fill(who);
   await page.getByTestId('lock-ttl').selectOption(String(ttl));
+  await page.getByTestId('lock-limit').fill(String(limit));
   await page.getByTestId('lock-take').click();
 }
 
@@ -287,6 +288,26 @@ test('a lock is broken with its name typed, and the answer has the old and the n
   assert.equal((await result.textContent()).replaceAll(',', ''), said);
   await page.getByTestId('cancel').click();
   await breakIt('force');
+  assert.deepEqual(complaints, []);
+  await close();
+});
+
+test('a tab shares a lock, and a forced release ends one holder', async () => {
+  const { page, complaints, close } = await locksPage('?lock=pool');
+  await take(page, 'pool', { ttl: 60_000, limit: 3 });
+  await mine(page, 'pool', 'held').waitFor();
+  const share = (owner) => api('POST', named('pool'), { owner, ttl_ms: 60_000, limit: 3 });
+  const { token } = await share('second');
+  await share('third');
+  await row(page, 'pool').filter({ hasText: 'and 2 more' }).waitFor();
+  assert.ok(await row(page, 'pool').locator('.lk-token').evaluate((cell) => cell.scrollWidth <= cell.clientWidth), 'a token fits');
+  const second = page.getByTestId('lock-holder').filter({ hasText: `Token ${token}, limit 3` });
+  await second.getByTestId('holder-force').click();
+  await page.getByTestId('force-name').fill('pool');
+  await page.getByTestId('confirm').click();
+  await page.getByTestId('force-result').filter({ hasText: `Token ${token} is now invalid. The lock has 2 holders now.` }).waitFor();
+  assert.deepEqual((await lock('pool')).holders.map(({ owner }) => owner), ['dashboard - Ada', 'third']);
+  assert.equal(await mine(page, 'pool', 'held').count(), 1);
   assert.deepEqual(complaints, []);
   await close();
 });

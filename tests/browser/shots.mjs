@@ -21,6 +21,8 @@ const SCREENS = {
   history: 'keys?folder=config/prod/&tab=history',
   locks: 'locks',
   lock: 'locks?lock=nightly-import',
+  'shared-lock': 'locks?lock=render-pool',
+  space: 'keys?folder=config/&tab=space',
   leases: 'leases',
   'lease-search': 'leases?lease=worker',
   'add-node': 'nodes?add=true',
@@ -39,7 +41,7 @@ const IN_MANUAL = {
 /** `hidden` has the switch "Hide all values" on. In `lost`, the page's own node has died during the outage. */
 const STATES = ['empty', 'healthy', 'hidden', 'cut-off', 'degraded', 'outage', 'lost'];
 /** The screens that are taken in some states only, and the states that have some screens only. */
-const STATES_OF = { secret: ['healthy', 'hidden'], conflict: ['healthy'], lock: ['healthy'], 'lease-search': ['healthy'], 'add-node': ['healthy', 'outage'] };
+const STATES_OF = { secret: ['healthy', 'hidden'], conflict: ['healthy'], lock: ['healthy'], 'shared-lock': ['healthy'], space: ['healthy'], 'lease-search': ['healthy'], 'add-node': ['healthy', 'outage'] };
 const SCREENS_OF = { hidden: ['keys', 'secret', 'folder', 'events', 'lab'], lost: ['overview', 'nodes', 'locks', 'events'] };
 const THEMES = ['light', 'dark'];
 const DESK = { width: 1440, height: 900 };
@@ -159,6 +161,8 @@ async function fill(cluster) {
   const [held, ...queued] = [await claim('worker-1', 'node0'), await claim('worker-2', 'node1'), await claim('worker-3', 'node2')];
   assert.deepEqual([held.status, ...queued.map(({ status }) => status)], [200, 423, 423], 'a held lock with two waiters');
   await cluster.api('POST', '/api/locks/deploy', { owner: 'ada', ttl_ms: LOCK_TTL_MS });
+  for (const owner of ['render-1', 'render-2', 'render-3']) await cluster.api('POST', '/api/locks/render-pool', { owner, ttl_ms: LOCK_TTL_MS, limit: 3 });
+  await cluster.api('PUT', '/api/quotas?prefix=config/', { limit_bytes: 64 << 10 });
   const lease = await cluster.api('POST', '/api/leases', { ttl_ms: LOCK_TTL_MS });
   await put('workers/worker-1', 'up', 0, `?lease=${lease.id}`);
 }

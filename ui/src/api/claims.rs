@@ -80,7 +80,7 @@ impl Claims {
     }
 
     /// Acquires a lock, or joins its queue if the lock is held.
-    pub(crate) fn take(self, name: &str, owner: String, ttl_ms: u64) {
+    pub(crate) fn take(self, name: &str, owner: String, ttl_ms: u64, limit: u64) {
         let number = {
             let clock = self.clock.get_value();
             let mut clock = clock.borrow_mut();
@@ -88,7 +88,8 @@ impl Claims {
             clock.1
         };
         let now = self.clock();
-        let hold = TabClaim::new(number, name.to_owned(), owner, ttl_ms, new_id(), now);
+        let mut hold = TabClaim::new(number, name.to_owned(), owner, ttl_ms, new_id(), now);
+        hold.limit = limit;
         self.all.update(|all| {
             all.retain(|hold| hold.is_open() || hold.name != name);
             if all.len() == MOST {
@@ -236,7 +237,7 @@ async fn send_call(ask: &ClaimCall) -> ClaimReply {
         // Join the queue and return at once; an event announces the grant.
         wait_ms: Some(1),
         session: ask.session.clone(),
-        limit: None,
+        limit: (ask.limit > 1).then_some(ask.limit),
     };
     let body = serde_json::to_string(&options).unwrap_or_default();
     let mut request = FetchRequest::new(

@@ -4,10 +4,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use conclave_shared::{
-    KeyPage,
+    ErrorCode, KeyPage, KeyVersion,
     api::{
         folders::{DiffPage, Usage},
         history::{ChangePage, RecordedEvent},
+        quotas::{QuotaInfo, QuotaList},
     },
 };
 
@@ -21,10 +22,12 @@ use crate::model::{
     failure::ApiError,
     folder::{
         compare::{ChangesSince, LISTED},
+        names::folder_of,
         rows::{FolderKey, FolderPage, unread_runs},
         timeline::FolderTimeline,
     },
     key_id,
+    value::versions::replaced_version,
 };
 
 /// Bars of a chart.
@@ -49,6 +52,29 @@ pub(crate) async fn usage(folder: &str) -> Result<Usage, ApiError> {
     read_current(&format!("/api/usage?stale&limit={BARS}"), folder)
         .await?
         .json()
+}
+
+/// Reads the quotas that can refuse a key of the folder. A node of 0.8.0 has none.
+pub(crate) async fn quotas(folder: &str) -> Result<Vec<QuotaInfo>, ApiError> {
+    match read_current("/api/quotas?stale", folder).await {
+        Err(why) if why.code() == Some(ErrorCode::RouteNotFound) => Ok(Vec::new()),
+        reply => Ok(reply?.json::<QuotaList>()?.quotas),
+    }
+}
+
+/// Reads the author and time of a key's last write from its record, if that write has `revision`.
+pub(crate) async fn last_write(key: &str, revision: u64) -> Result<Option<KeyVersion>, ApiError> {
+    let folder = if key_id::is_binary(key) {
+        folder_of(key)
+    } else {
+        key
+    };
+    let record = list(folder, key, "limit=1&keys=true").await?.keys.pop();
+    Ok(record
+        .filter(|it| {
+            it.mod_revision == revision && it.modified_ms.is_some() && key_id::of_record(it) == key
+        })
+        .map(|it| replaced_version(revision, it)))
 }
 
 async fn list(folder: &str, start: &str, options: &str) -> Result<KeyPage, ApiError> {
@@ -85,13 +111,15 @@ pub(crate) async fn page(
             }
         }
     }
-    let is_new = |key: &&FolderKey| known.iter().all(|it| !it.is_same_version(key));
+    let is_new =
+        |key: &&FolderKey| key.written.is_none() && known.iter().all(|it| !it.is_same_version(key));
     let missing = keys.iter().filter(is_new).map(|it| it.revision).collect();
     add_authors(folder, keys, missing).await;
     Ok(page)
 }
 
-/// Looks up who wrote the `missing` revisions. Rows that get no author here look it up one by one.
+/// Looks up who wrote the `missing` revisions, whose records do not say.
+/// Rows that get no author here look it up one by one.
 async fn add_authors(folder: &str, keys: &mut [FolderKey], mut missing: Vec<u64>) {
     for _ in 0..AUTHOR_REQUESTS {
         let Some(&newest) = missing.iter().max() else {

@@ -17,6 +17,7 @@ use crate::{
         address::escape,
         failure::ApiError,
         key_id,
+        locks::words::held_by,
         value::record::{CopyAge, KeyRecord, RecordStamps},
     },
 };
@@ -222,7 +223,7 @@ pub(crate) async fn history(
     own
 }
 
-/// Returns the lock's holder and fencing token; `None` if the lock is free or there is no leader.
+/// Returns the lock's holders and the oldest one's token; `None` if the lock is free or there is no leader.
 pub(crate) async fn lock_holder(name: &str) -> Result<Option<(String, u64)>, ApiError> {
     // The node refuses names that a key can have, but no lock.
     let is_no_lock =
@@ -233,7 +234,7 @@ pub(crate) async fn lock_holder(name: &str) -> Result<Option<(String, u64)>, Api
     // The name goes in the query because browsers normalise `.` and `..` path segments.
     let target = format!("/api/locks?name={}", escape(key_id::text(name)));
     let info: LockInfo = FetchRequest::get(target).json().await?;
-    Ok(info.holder.map(|holder| (holder.owner, holder.token)))
+    Ok(info.token.map(|token| (held_by(&info), token)))
 }
 
 /// Reads the newest versions up to a revision, for one row of a list. Rows take turns, and need no leader.

@@ -229,7 +229,12 @@ fn refusal(problem: &Problem, outcome: &str) -> UserMessage {
         return reason.into();
     };
     // These reasons tell the user what to change.
-    let mut message = if matches!(problem.code.status(), 401 | 403 | 412 | 413) {
+    let is_advice = matches!(problem.code.status(), 401 | 403 | 412 | 413)
+        || matches!(
+            problem.code,
+            ErrorCode::QuotaExceeded | ErrorCode::FormatHeldBack
+        );
+    let mut message = if is_advice {
         format!("{meaning}: {}.", reason.trim_end_matches('.')).into()
     } else {
         UserMessage::with_detail(meaning, &reason).suffixed(outcome)
@@ -291,6 +296,8 @@ const fn meaning(code: ErrorCode) -> Option<&'static str> {
         ErrorCode::NoLeader => "No leader right now",
         ErrorCode::NotCaughtUp | ErrorCode::Starting => "The node is not ready yet",
         ErrorCode::Draining => "The node is stopping",
+        ErrorCode::QuotaExceeded => "Quota exceeded",
+        ErrorCode::FormatHeldBack => "Not available yet",
         ErrorCode::DiskFull => "Disk full",
         ErrorCode::MemoryFull => "Memory limit reached (delete keys, or raise the limit)",
         ErrorCode::OutcomeUnknown | ErrorCode::ChangeUnfinished => "Outcome unknown",
@@ -435,5 +442,16 @@ pub(crate) mod tests {
         };
         assert_eq!(said("`a` lacks `b`"), "Not allowed: “a” lacks “b”.");
         assert_eq!(said("`a`b` is"), "Not allowed: `a`b` is.");
+    }
+
+    #[test]
+    fn a_quota_and_a_held_format_show_their_reason_at_once() {
+        for (code, start) in [
+            (ErrorCode::QuotaExceeded, "Quota exceeded"),
+            (ErrorCode::FormatHeldBack, "Not available yet"),
+        ] {
+            let parts = refused(code).of_write().message().into_parts();
+            assert_eq!(parts, (format!("{start}: what the node said."), None));
+        }
     }
 }

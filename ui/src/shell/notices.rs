@@ -143,6 +143,7 @@ fn LostClaims() -> impl IntoView {
             name,
             owner,
             ttl_ms,
+            limit,
             state,
             ..
         } = claim.get();
@@ -165,7 +166,7 @@ fn LostClaims() -> impl IntoView {
                     <Span ticks=true text=move || age(claims.now.get().saturating_sub(at)) />
                     <Span text=after />
                 </p>
-                <Button label="Acquire again" on_click=move || claims.take(&lock, owner.clone(), ttl_ms) />
+                <Button label="Acquire again" on_click=move || claims.take(&lock, owner.clone(), ttl_ms, limit) />
                 <Button label="Close" class="quiet-button" on_click=move || claims.dismiss(number) />
             </div>
         })

@@ -19,6 +19,7 @@ use crate::{
         folder::names::above_limit,
         invisible::visible,
         key_id,
+        locks::words::held_by,
         plan::{PlanOutline, RollbackReply, RollbackScope, ValueSource, counted},
         text::grouped,
         value::secret::is_secret,
@@ -284,7 +285,7 @@ async fn add_deletion(
         .unwrap_or_default()
     {
         outline.locks.push(match lock.holder {
-            Some(holder) => format!("{} is held by {}", lock.name, holder.owner),
+            Some(_) => format!("{} is held by {}", lock.name, held_by(&lock)),
             None => lock.name,
         });
     }

@@ -156,13 +156,29 @@ impl EventRow {
         let is_key = |event: &LiveEvent| matches!(event, LiveEvent::Key(..));
         match &self.events[..] {
             [event] => describe(event),
-            [LiveEvent::Lock(first), LiveEvent::Lock(next)] if first.lock == next.lock => {
-                format!("{}passed to {}", forced(first), next.owner)
+            [LiveEvent::Lock(first), LiveEvent::Lock(next), others @ ..]
+                if self.events[1..].iter().all(|it| is_grant(it, &first.lock)) =>
+            {
+                // A waiter that leaves may let those behind it join the holders.
+                let verb = if first.change == "left" {
+                    "granted"
+                } else {
+                    "passed"
+                };
+                let more = match others.len() {
+                    0 => String::new(),
+                    more => format!(" and {more} more"),
+                };
+                format!("{}{verb} to {}{more}", forced(first), next.owner)
             }
             events if events.iter().all(is_key) => format!("{count} keys"),
             _ => format!("{count} changes"),
         }
     }
+}
+
+fn is_grant(event: &LiveEvent, lock: &str) -> bool {
+    matches!(event, LiveEvent::Lock(it) if it.lock == lock && it.change == "granted")
 }
 
 fn is_same_write(one: &LiveEvent, other: &LiveEvent) -> bool {
@@ -379,5 +395,26 @@ pub(super) mod tests {
         assert_eq!(words("a", "promoted"), "a became a voter");
         assert_eq!(words("a", "removed"), "a rejoined under a new id");
         assert_eq!(words("b", "removed"), "b was removed");
+    }
+
+    #[test]
+    fn only_grants_pass_a_lock_on() {
+        let words = |changes: &[&str]| {
+            let event = |change: &&str| {
+                let change = serde_json::json!({
+                    "lock": "pool", "change": change, "session": "1", "owner": "ada",
+                    "node": "n", "token": 1, "waiters": 0, "revision": 7,
+                });
+                LiveEvent::Lock(serde_json::from_value(change).unwrap())
+            };
+            EventRow::new(1, changes.iter().map(event).collect(), 0).words()
+        };
+        assert_eq!(words(&["released", "granted"]), "passed to ada");
+        assert_eq!(
+            words(&["released", "granted", "granted"]),
+            "passed to ada and 1 more"
+        );
+        assert_eq!(words(&["left", "granted"]), "granted to ada");
+        assert_eq!(words(&["expired", "expired"]), "2 changes");
     }
 }

@@ -2,9 +2,13 @@
 
 use std::ops::Range;
 
-use conclave_shared::{Envelope, KeyPage, api::folders::Usage};
+use conclave_shared::{
+    Envelope, KeyPage,
+    api::{folders::Usage, quotas::QuotaInfo},
+};
 
 use crate::model::{
+    events::row::author,
     invisible::visible,
     key_id,
     plan::{counted, value_of},
@@ -34,7 +38,7 @@ pub struct FolderKey {
     /// The rest of the TTL when the key was listed.
     pub ttl_ms: Option<u64>,
     pub has_lease: bool,
-    /// Time and author of the last change, if the history has them.
+    /// Time and author of the last change, if the record or the history has them.
     pub written: Option<(u64, String)>,
 }
 
@@ -42,6 +46,9 @@ impl FolderKey {
     #[must_use]
     pub fn of(record: Envelope) -> Self {
         let (ttl_ms, has_lease) = (record.ttl_ms, record.lease.is_some());
+        let written = record
+            .modified_ms
+            .map(|ms| (ms, author(record.modified_by.as_deref())));
         let (id, value) = (key_id::of_record(&record), value_of(record));
         Self {
             start: value_start(&id, &value.bytes),
@@ -50,7 +57,7 @@ impl FolderKey {
             revision: value.revision,
             ttl_ms,
             has_lease,
-            written: None,
+            written,
         }
     }
 
@@ -200,10 +207,10 @@ impl FolderPage {
 /// A bar in the chart of a folder's space.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SpaceBar {
-    /// A subfolder's prefix or a key's id.
+    /// A subfolder's or a quota's prefix, or a key's id.
     pub id: String,
     pub amount: String,
-    /// The share of the whole folder.
+    /// The share of the whole folder, or of the quota.
     pub percent: u64,
 }
 
@@ -233,5 +240,20 @@ pub fn bars(usage: &Usage, of_folders: bool) -> Vec<SpaceBar> {
                 )
             })
             .collect()
+    }
+}
+
+/// Returns the bar of a quota, which may be set below its present use.
+#[must_use]
+pub fn quota_bar(quota: &QuotaInfo) -> SpaceBar {
+    let (used, limit) = (quota.used_bytes, quota.limit_bytes);
+    let (percent, state) = match used < limit {
+        true => (used * 100 / limit, ""),
+        false => (100, "Full: "),
+    };
+    SpaceBar {
+        id: quota.prefix.clone(),
+        amount: format!("{state}{} of {}", size(used), size(limit)),
+        percent,
     }
 }

@@ -1,13 +1,17 @@
 //! Tests of the folder pane's logic.
 
-use conclave_shared::{api::history::ChangePage, plan::KeySet};
+use conclave_shared::{
+    Envelope,
+    api::{history::ChangePage, quotas::QuotaInfo},
+    plan::KeySet,
+};
 use serde_json::json;
 
 use super::{
     compare,
     import::ImportFile,
     names,
-    rows::{FolderKey, FolderPage, unread_runs, value_start},
+    rows::{FolderKey, FolderPage, quota_bar, unread_runs, value_start},
     timeline::FolderTimeline,
 };
 
@@ -272,4 +276,37 @@ fn only_small_values_that_have_changed_are_read() {
 fn the_shared_start_of_two_names_ends_between_characters() {
     assert_eq!(names::shared_start("a/b1", "a/b2/c"), "a/b");
     assert_eq!(names::shared_start("a/ä", "a/ö"), "a/");
+}
+
+#[test]
+fn a_row_has_the_author_of_its_record() {
+    let written = |modified_ms, by: Option<&str>| {
+        let record = Envelope {
+            modified_ms,
+            modified_by: by.map(str::to_owned),
+            ..Envelope::default()
+        };
+        FolderKey::listed(record, &[]).written
+    };
+    assert_eq!(written(Some(5), Some("ada")), Some((5, "ada".into())));
+    assert_eq!(
+        written(Some(5), None),
+        Some((5, "an unnamed client".into()))
+    );
+    assert_eq!(written(None, None), None);
+}
+
+#[test]
+fn the_bar_of_a_quota_ends_at_its_limit() {
+    let bar = |used_bytes, limit_bytes| {
+        let bar = quota_bar(&QuotaInfo {
+            prefix: "a/".into(),
+            limit_bytes,
+            used_bytes,
+        });
+        (bar.percent, bar.amount)
+    };
+    assert_eq!(bar(50, 200), (25, "50 B of 200 B".into()));
+    assert_eq!(bar(300, 200), (100, "Full: 300 B of 200 B".into()));
+    assert_eq!(bar(0, 0).0, 100);
 }

@@ -25,6 +25,8 @@ pub struct TabClaim {
     pub name: String,
     pub owner: String,
     pub ttl_ms: u64,
+    /// The most holders that this claim accepts, itself included.
+    pub limit: u64,
     /// Request id of the acquire request, reused for its retries.
     pub id: String,
     /// The session id, once the node has assigned one.
@@ -70,7 +72,7 @@ pub enum HoldState {
 pub struct LostClaim {
     /// The claim's fencing token; `None` if the claim was still queued.
     pub token: Option<u64>,
-    /// The fencing token of the lock's new holder, if known.
+    /// The fencing token of the lock's new holder, if known and the claim's limit was 1.
     pub newer: Option<u64>,
     /// Time of the loss, milliseconds.
     pub at: u64,
@@ -84,6 +86,7 @@ pub struct ClaimCall {
     pub name: String,
     pub owner: String,
     pub ttl_ms: u64,
+    pub limit: u64,
     /// The request id; set only for the initial acquire request.
     pub id: Option<String>,
     /// The session to renew; `None` creates a new session.
@@ -115,7 +118,7 @@ pub enum ClaimReply {
 }
 
 impl TabClaim {
-    /// Starts acquiring a lock.
+    /// Starts acquiring a lock, with a limit of 1.
     #[must_use]
     pub const fn new(
         number: u64,
@@ -130,6 +133,7 @@ impl TabClaim {
             name,
             owner,
             ttl_ms,
+            limit: 1,
             id,
             session: None,
             state: HoldState::Asking,
@@ -174,6 +178,7 @@ impl TabClaim {
             name: self.name.clone(),
             owner: self.owner.clone(),
             ttl_ms: self.ttl_ms,
+            limit: self.limit,
             id: self.session.is_none().then(|| self.id.clone()),
             session: self.session.clone(),
             timeout_ms: timeout(self.ttl_ms),
@@ -262,6 +267,8 @@ impl TabClaim {
             return;
         }
         let is_own = self.session.as_deref() == Some(change.session.as_str());
+        // Only then does another's grant replace this one.
+        let is_exclusive = self.limit == 1;
         match (&mut self.state, change.change.as_str()) {
             (HoldState::Waiting { .. }, "granted") if is_own => self.due = now,
             (HoldState::Waiting { position }, "granted") => {
@@ -282,12 +289,12 @@ impl TabClaim {
                 self.lose(Some(token), None, now, why);
             }
             (HoldState::Held { token, .. }, "granted")
-                if !is_own && change.token > Some(*token) =>
+                if is_exclusive && !is_own && change.token > Some(*token) =>
             {
                 let token = *token;
                 self.lose(Some(token), change.token, now, "expired");
             }
-            (HoldState::Lost(lost), "granted") if change.token > lost.token => {
+            (HoldState::Lost(lost), "granted") if is_exclusive && change.token > lost.token => {
                 lost.newer = change.token.max(lost.newer);
             }
             _ => {}
@@ -360,7 +367,7 @@ impl TabClaim {
         let at = at.max(0.0) as u64;
         self.state = HoldState::Lost(LostClaim {
             token,
-            newer,
+            newer: newer.filter(|_| self.limit == 1),
             at,
             why,
         });
@@ -585,5 +592,21 @@ mod tests {
         assert!(hold.tick(9_000.0).is_some());
         assert_eq!(hold.answered(reply(), 9_001.0), None);
         assert!(hold.tick(19_001.0).is_some());
+    }
+
+    #[test]
+    fn a_shared_lock_stays_held_when_others_get_it() {
+        let mut hold = held(41);
+        hold.limit = 3;
+        hold.on_change(&news("granted", "8", Some(42)), 100.0);
+        hold.on_change(&news("broken", "8", Some(42)), 100.0);
+        assert!(hold.holds(100.0));
+        assert_eq!(hold.tick(3_000.0).unwrap().limit, 3);
+        hold.answered(ClaimReply::Lost { newer: Some(40) }, 3_001.0);
+        hold.on_change(&news("granted", "9", Some(43)), 3_002.0);
+        assert!(matches!(
+            hold.state,
+            HoldState::Lost(LostClaim { newer: None, .. })
+        ));
     }
 }

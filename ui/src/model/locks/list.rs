@@ -1,6 +1,16 @@
 //! The lock table's data: the newest list wins, and TTLs count down between polls.
 
-use conclave_shared::{LockInfo, LockList};
+use conclave_shared::{LockHolder, LockInfo, LockList};
+
+/// Returns all holders, oldest first. A node of 0.8.0 sends only `holder`.
+#[must_use]
+pub fn holders(lock: &LockInfo) -> &[LockHolder] {
+    if lock.holders.is_empty() {
+        lock.holder.as_slice()
+    } else {
+        &lock.holders
+    }
+}
 
 /// The last list and when it was read.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -33,7 +43,7 @@ impl LockTable {
         self.all.iter().find(|lock| lock.name == name)
     }
 
-    /// Returns the holder's remaining TTL, milliseconds.
+    /// Returns the oldest holder's remaining TTL, milliseconds.
     #[must_use]
     pub fn left(&self, lock: &LockInfo, now: f64) -> Option<u64> {
         let holder = lock.holder.as_ref()?;
@@ -60,9 +70,8 @@ impl LockTable {
 
 #[cfg(test)]
 mod tests {
-    use conclave_shared::LockHolder;
-
     use super::*;
+    use crate::model::locks::words::{after_force, held_by};
 
     fn list(revision: u64, token: u64, ttl_ms: u64) -> LockList {
         let holder = LockHolder {
@@ -107,5 +116,20 @@ mod tests {
         assert_eq!(locks.left(lock, 3_100.0), Some(5_000));
         assert_eq!(locks.left(lock, 60_000.0), Some(0));
         assert_eq!(locks.held(lock, 1_100.0), Some(1_500));
+    }
+
+    #[test]
+    fn a_lock_is_described_by_all_its_holders() {
+        let mut lock = list(10, 1 << 52, 1_000).locks.remove(0);
+        let one = lock.holders.remove(0);
+        assert_eq!(held_by(&lock), "o");
+        assert_eq!(
+            after_force(holders(&lock)),
+            "Token 4503599627370496 is current, held by o."
+        );
+        lock.holders = vec![one; 3];
+        assert_eq!(held_by(&lock), "o and 2 more");
+        assert_eq!(after_force(holders(&lock)), "The lock has 3 holders now.");
+        assert_eq!(after_force(&[]), "Nobody holds the lock now.");
     }
 }

@@ -1,6 +1,8 @@
 //! Messages about locks and claims.
 
-use super::hold::LostClaim;
+use conclave_shared::{LockHolder, LockInfo, limits::LOCK_HOLDERS};
+
+use super::{hold::LostClaim, list::holders};
 use crate::model::{invisible::visible, text::grouped};
 
 /// Formats a queue position: `next in the queue`, `3rd in the queue`.
@@ -55,6 +57,50 @@ pub fn waiting(count: usize) -> String {
     }
 }
 
+/// Names the oldest holder, and counts the others; empty for a free lock.
+#[must_use]
+pub fn held_by(lock: &LockInfo) -> String {
+    match holders(lock) {
+        [] => String::new(),
+        [one] => one.owner.clone(),
+        [oldest, others @ ..] => format!("{} and {} more", oldest.owner, others.len()),
+    }
+}
+
+/// Says who holds a lock after a forced release.
+#[must_use]
+pub fn after_force(holders: &[LockHolder]) -> String {
+    match holders {
+        [] => "Nobody holds the lock now.".to_owned(),
+        [one] => format!("Token {} is current, held by {}.", one.token, one.owner),
+        all => format!("The lock has {} holders now.", grouped(all.len() as u64)),
+    }
+}
+
+/// Describes a claim's limit; empty for the usual limit of 1.
+#[must_use]
+pub fn sharing(limit: u64) -> String {
+    match limit {
+        0 | 1 => String::new(),
+        limit => format!("up to {} holders", grouped(limit)),
+    }
+}
+
+/// Parses a typed limit.
+///
+/// # Errors
+///
+/// With a message, if it is no number that a node accepts.
+pub fn parse_limit(typed: &str) -> Result<u64, String> {
+    let most = u64::from(LOCK_HOLDERS);
+    let limit = typed
+        .trim()
+        .parse()
+        .ok()
+        .filter(|it| (1..=most).contains(it));
+    limit.ok_or_else(|| format!("The limit is a number from 1 to {}.", grouped(most)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,5 +142,14 @@ mod tests {
     fn a_name_with_a_space_at_its_end_is_called_another_lock() {
         assert!(name_warning("deploy ").starts_with("The name is deploy␣."));
         assert_eq!(name_warning("nightly import"), "");
+    }
+
+    #[test]
+    fn a_limit_is_from_one_to_a_thousand() {
+        assert_eq!(["1", " 1000 "].map(parse_limit), [Ok(1), Ok(1_000)]);
+        for typed in ["", "0", "1001", "-1", "2.5"] {
+            assert!(parse_limit(typed).is_err(), "{typed}");
+        }
+        assert_eq!([1, 1_000].map(sharing), ["", "up to 1,000 holders"]);
     }
 }

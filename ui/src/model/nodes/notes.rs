@@ -1,4 +1,4 @@
-//! Texts of a member's details: its problems, its memory and its multi-master keys.
+//! Texts of a member's details: its problems, its memory, its erased history and its multi-master keys.
 
 use conclave_shared::{
     NodeStatus,
@@ -6,7 +6,7 @@ use conclave_shared::{
     verdict::{MemberProblem, is_cut_off},
 };
 
-use crate::model::text::{count, size};
+use crate::model::text::{count, grouped, size};
 
 /// Returns a line with the cause of each problem of a member. A member that rejoins has one row for
 /// its old and its new id.
@@ -55,9 +55,29 @@ pub fn multi(status: &NodeStatus) -> String {
     }
 }
 
+/// Says how far a member has erased the history; empty if nobody has asked for that.
+#[must_use]
+pub fn erasure(status: &NodeStatus) -> String {
+    let Some(erasure) = &status.erasure else {
+        return String::new();
+    };
+    let rest = if erasure.finished < erasure.floor {
+        "; its older files are not deleted yet"
+    } else if erasure.set_aside.is_empty() {
+        ""
+    } else {
+        ", except in folders that a repair has set aside"
+    };
+    format!("before revision {}{rest}", grouped(erasure.floor))
+}
+
 #[cfg(test)]
 mod tests {
-    use conclave_shared::{Role, api::cluster::MemoryStatus, verdict::member_problems};
+    use conclave_shared::{
+        Role,
+        api::{cluster::MemoryStatus, history::ErasureStatus},
+        verdict::member_problems,
+    };
 
     use super::*;
     use crate::model::{seats::tests::status, topology::tests::cluster};
@@ -98,5 +118,23 @@ mod tests {
              The clock of node2 is 9 s ahead of the others."
         );
         assert_eq!(notes(&problems, "node1"), "");
+    }
+
+    #[test]
+    fn an_erasure_says_what_remains() {
+        let text = |finished, set_aside| {
+            let mut own = status(Role::Leader, 3);
+            own.erasure = Some(ErasureStatus {
+                floor: 9,
+                finished,
+                set_aside,
+                obstacle: None,
+            });
+            erasure(&own)
+        };
+        assert_eq!(text(9, vec![]), "before revision 9");
+        assert!(text(0, vec![]).ends_with("not deleted yet"));
+        assert!(text(9, vec!["old".into()]).ends_with("set aside"));
+        assert_eq!(erasure(&status(Role::Leader, 3)), "");
     }
 }

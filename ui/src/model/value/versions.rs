@@ -56,15 +56,15 @@ pub fn replaced_revision(page: &KeyHistory, before: Option<u64>) -> Option<u64> 
 pub fn replaced_version(revision: u64, record: Envelope) -> KeyVersion {
     KeyVersion {
         revision,
-        wall_time_ms: 0,
+        wall_time_ms: record.modified_ms.unwrap_or(0),
         change: REPLACED.to_owned(),
-        origin: String::new(),
-        client: None,
+        origin: record.origin.clone(),
+        client: record.modified_by.clone(),
         record: Some(record),
     }
 }
 
-/// Returns true for a version of [`replaced_version`], whose author and time are unknown.
+/// Returns true for a version of [`replaced_version`]. Its time is 0 if its record has none.
 #[must_use]
 pub fn is_replaced(version: &KeyVersion) -> bool {
     version.change == REPLACED
@@ -150,10 +150,16 @@ mod tests {
     fn a_replaced_value_has_the_revision_that_can_be_read() {
         let record = Envelope {
             mod_revision: 2,
+            modified_ms: Some(77),
+            modified_by: Some("ada".into()),
             ..Envelope::default()
         };
         let version = replaced_version(4, record);
         assert!(is_replaced(&version));
         assert_eq!(version.revision, 4);
+        assert_eq!(
+            (version.wall_time_ms, version.client.as_deref()),
+            (77, Some("ada"))
+        );
     }
 }

@@ -224,7 +224,7 @@ fn Foot(choice: Choice) -> impl IntoView {
             )
         });
         oldest.unwrap_or_default()
-            + "By default, history ends after 90 days or 1 GiB, and earlier on a small disk. It has no leader changes and no multi-master keys."
+            + "By default, history ends after 90 days or 1 GiB, and earlier on a small disk. An administrator can erase it. It has no leader changes and no multi-master keys."
     };
     view! {
         <div class="ev-foot">

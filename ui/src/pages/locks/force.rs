@@ -1,26 +1,30 @@
-//! Force-releasing a held lock.
+//! Force-releasing one holder of a lock.
 
-use conclave_shared::LockList;
+use conclave_shared::{LockHolder, LockList};
 use gloo_net::http::Method;
 use leptos::prelude::*;
 
 use super::LocksScreen;
 use crate::{
     api::{http::FetchRequest, write::ApiWrite},
-    model::{address::escape, failure::UserMessage, invisible::visible},
+    model::{
+        address::escape,
+        failure::UserMessage,
+        invisible::visible,
+        locks::{list::holders, words::after_force},
+    },
     parts::{Button, Dialog, Field, Line, MessageLine},
 };
 
 /// The confirmation, and then the result.
 #[component]
-pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
-    let holder = untrack(|| page.lock(&name)).and_then(|lock| lock.holder);
-    let token = holder.as_ref().map_or(0, |holder| holder.token);
+pub(super) fn ForceDialog(page: LocksScreen, name: String, holder: LockHolder) -> impl IntoView {
+    let token = holder.token;
     let shown = visible(&name);
     let warning = format!(
         "{} is not notified and may act as if it still held {shown}. Only the fencing token protects \
-         your data: writes with the old token are refused, writes without a token are not.",
-        holder.as_ref().map_or("The holder", |holder| &holder.owner)
+         your data: writes with the old token, {token}, are refused, writes without a token are not.",
+        holder.owner
     );
     let (name, typed) = (StoredValue::new(name), RwSignal::new(String::new()));
     let force = Action::new_local(move |(): &()| {
@@ -74,7 +78,7 @@ pub(super) fn ForceDialog(page: LocksScreen, name: String) -> impl IntoView {
     }
 }
 
-/// Breaks the lock if it is still held with `token`, and describes the result.
+/// Ends the holder of `token`, if it still holds, and describes the result.
 async fn release(name: &str, token: u64) -> UserMessage {
     let target = format!("/api/locks?name={}&force=true&token={token}", escape(name));
     let result = ApiWrite::of(Method::DELETE, target).send(|_| ()).await;
@@ -93,14 +97,5 @@ async fn release(name: &str, token: u64) -> UserMessage {
 
 fn holder_now(name: &str, list: &LockList) -> String {
     let lock = list.locks.iter().find(|lock| lock.name == name);
-    match lock.and_then(|lock| lock.holder.as_ref()) {
-        Some(holder) => format!(
-            "Token {} is current, held by {}.",
-            holder.token, holder.owner
-        ),
-        None => format!(
-            "Nobody holds the lock now; the next token is above {}.",
-            list.revision
-        ),
-    }
+    after_force(lock.map(holders).unwrap_or_default())
 }

@@ -7,7 +7,7 @@ mod queue;
 mod table;
 mod take;
 
-use conclave_shared::{LockInfo, LockList};
+use conclave_shared::{LockHolder, LockInfo, LockList};
 use leptos::prelude::*;
 
 use crate::{
@@ -41,8 +41,8 @@ struct LocksScreen {
     now: RwSignal<f64>,
     selected: Memo<Option<String>>,
     prefix: Memo<Option<String>>,
-    /// The lock to force-release.
-    force: RwSignal<Option<String>>,
+    /// The lock and its holder to force-release.
+    force: RwSignal<Option<(String, LockHolder)>>,
 }
 
 #[component]
@@ -101,7 +101,7 @@ pub(super) fn LocksPage() -> impl IntoView {
                 {move || page.selected.get().map(|name| view! { <queue::Queue page name /> })}
             </div>
             <Show when=move || page.selected.read().is_none()><WhyOff denied=take::lacks_locks /></Show>
-            {move || page.force.get().map(|name| view! { <force::ForceDialog page name /> })}
+            {move || page.force.get().map(|(name, holder)| view! { <force::ForceDialog page name holder /> })}
         </div>
     }
 }

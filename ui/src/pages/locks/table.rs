@@ -8,8 +8,12 @@ use super::LocksScreen;
 use crate::{
     api::Login,
     model::{
-        access::ListedNames, invisible::visible, leases::expiry, load::LoadState,
-        locks::words::waiting, text::ago,
+        access::ListedNames,
+        invisible::visible,
+        leases::expiry,
+        load::LoadState,
+        locks::words::{held_by, waiting},
+        text::ago,
     },
     parts::{Icon, Line, LoadStatus, Name, Rows, Span, ViewState},
 };
@@ -83,7 +87,7 @@ fn LockLine(page: LocksScreen, lock: Memo<LockInfo>) -> impl IntoView {
     };
     let acquired = move || page.locks.read().held(&lock.read(), page.now.get());
     let left = move || page.locks.read().left(&lock.read(), page.now.get());
-    let owner = move || lock.get().holder.map(|it| it.owner).unwrap_or_default();
+    let owner = move || held_by(&lock.read());
     view! {
         <tr
             data-testid="lock-row"

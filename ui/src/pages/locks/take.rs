@@ -7,7 +7,10 @@ use super::LocksScreen;
 use crate::{
     api::{Claims, Login, write::USER_NAME},
     browser::{store, stored},
-    model::locks::{hold::TabClaim, words::name_warning},
+    model::locks::{
+        hold::TabClaim,
+        words::{name_warning, parse_limit},
+    },
     parts::{Button, Dialog, Field, Line, WhyOff},
 };
 
@@ -50,9 +53,12 @@ fn TakeDialog(name: String, is_open: RwSignal<bool>) -> impl IntoView {
         RwSignal::new(stored(USER_NAME).unwrap_or_default()),
     );
     let ttl_ms = StoredValue::new(TTLS[1].0);
+    let limit = RwSignal::new("1".to_owned());
     // An empty name is reported only after a submit.
     let is_tried = RwSignal::new(false);
-    let why_not = move || reason(&name.read(), &claims.all.read());
+    let why_not = move || {
+        reason(&name.read(), &claims.all.read()).or_else(|| parse_limit(&limit.read()).err())
+    };
     let hint = move || {
         why_not()
             .filter(|_| is_tried.get() || !name.read().is_empty())
@@ -65,9 +71,11 @@ fn TakeDialog(name: String, is_open: RwSignal<bool>) -> impl IntoView {
     let take = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         is_tried.set(why_not().is_some());
-        if !is_tried.get() {
+        if !is_tried.get()
+            && let Ok(limit) = parse_limit(&limit.get())
+        {
             store(USER_NAME, &who.read());
-            claims.take(&name.get(), owner(&who.read()), ttl_ms.get_value());
+            claims.take(&name.get(), owner(&who.read()), ttl_ms.get_value(), limit);
             close();
         }
     };
@@ -86,6 +94,7 @@ fn TakeDialog(name: String, is_open: RwSignal<bool>) -> impl IntoView {
                         {TTLS.map(option)}
                     </select>
                 </label>
+                <Field label="Limit (most holders at once)" testid="lock-limit" described_by="lk-why-not" value=limit />
                 <Line class="hint" text=HINT />
                 <WhyOff denied />
                 <div class="dialog-actions">

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use conclave_shared::NodeStatus;
+use conclave_shared::{NodeStatus, api::format::FormatSwitch};
 use leptos::prelude::*;
 
 use super::{Nodes, denied};
@@ -13,7 +13,7 @@ use crate::{
         nodes::{
             MemberCommand,
             change::no_leader_hint,
-            notes::{memory, multi},
+            notes::{erasure, memory, multi},
         },
         text::{age, count, grouped, size},
     },
@@ -55,10 +55,21 @@ pub(super) fn NodeDetail(nodes: Nodes, row: Memo<MemberView>, note: Memo<String>
         let ms = nodes.live.now.get().saturating_sub(dated()?.1);
         (ms > OLD_MS).then(|| format!("These facts are {} old.", age(ms)))
     };
+    let switch = Memo::new(move |_| {
+        let switch = nodes
+            .live
+            .cluster
+            .get()
+            .and_then(|it| FormatSwitch::of(&it.members));
+        switch
+            .map(|it| format!("Pending: {it}."))
+            .unwrap_or_default()
+    });
     after(0, || _ = reveal());
     view! {
         <section data-testid="node-detail" data-node=name.clone() aria-label=name.clone()>
             <p class="warn" data-testid="node-note" hidden=move || note.read().is_empty()><Prose text=note /></p>
+            <p class="hint" data-testid="node-switch" hidden=move || switch.read().is_empty()><Prose text=switch /></p>
             <Line class="hint" text=move || outdated().unwrap_or_default() />
             <div class="nodes-facts" data-testid="node-facts">
                 <dl class="properties">
@@ -151,6 +162,7 @@ const LOG_FACTS: &[StatusFact] = &[
     ("Applied", |it| grouped(it.applied_index)),
     ("Snapshot", |it| grouped(it.snapshot_index)),
     ("History since", history_since),
+    ("History erased", erasure),
     ("State hash", |it| {
         format!(
             "{} at {}",

@@ -46,7 +46,7 @@ fn moment(text: &str) -> Option<u64> {
 
 fn reach(timeline: &FolderTimeline) -> String {
     let Some(oldest_ms) = timeline.oldest_ms else {
-        return "This node has no history yet.".to_owned();
+        return "This node keeps no earlier changes.".to_owned();
     };
     let advice = match (timeline.revisions.len(), &timeline.next) {
         (0, None) => "It has no changes of this folder.",

@@ -5,7 +5,7 @@ use leptos::prelude::*;
 
 use super::{editors::KeyEditor, reading, showing::ValueView, write::clock};
 use crate::{
-    api::{Health, Live, LiveResource, multi, values},
+    api::{Health, Live, LiveResource, folders, multi, values},
     browser::{clock_of, day_of},
     model::{
         address::Screen,
@@ -24,15 +24,21 @@ use crate::{
 };
 
 /// The time and the author of the opened version. The outer `None` means that there is nothing to
-/// say yet, the inner one that the history no longer has the change.
+/// say yet, the inner one that neither the history nor the record has them.
 pub(super) type LastChange = Signal<Option<Option<(u64, String)>>>;
 
-/// Looks up the change of a key at a revision. The history may no longer have it.
+/// Looks up the change of a key at a revision. Without it in the history, the record may know it.
 fn version_at(work: KeyEditor, pick: fn(&KeyRecord) -> u64) -> LiveResource<Option<KeyVersion>> {
     let revision = move || work.state.read().opened().map(|it| pick(it).to_string());
     let subject = Signal::derive(move || revision().unwrap_or_default());
     LiveResource::new(subject, async move |revision, _| match revision.parse() {
-        Ok(revision) => values::version(&work.key(), revision).await,
+        Ok(revision) => {
+            let key = work.key();
+            match values::version(&key, revision).await? {
+                None => folders::last_write(&key, revision).await,
+                kept => Ok(kept),
+            }
+        }
         Err(_) => Ok(None),
     })
 }

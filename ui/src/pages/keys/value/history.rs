@@ -127,7 +127,10 @@ fn VersionRow(list: VersionList, version: KeyVersion) -> impl IntoView {
     };
     let size = version.record.as_ref().map(|record| size(length(record)));
     let change = verb(&version);
-    let (is_known, moment_ms) = (!is_replaced(&version), version.wall_time_ms);
+    let (is_known, moment_ms) = (
+        !is_replaced(&version) || version.wall_time_ms > 0,
+        version.wall_time_ms,
+    );
     let when = match is_known {
         true => view! { <Age moment_ms /> }.into_any(),
         false => "unknown".into_any(),
@@ -288,9 +291,7 @@ impl VersionList {
         let history = self.history.read();
         let last = history.as_ref().and_then(|it| it.versions.last());
         let note = match last.is_some_and(is_replaced) {
-            true => {
-                "The last row is the value that the oldest kept change replaced. Its author and time are unknown."
-            }
+            true => "The last row is the value that the oldest kept change replaced.",
             false => "",
         };
         note.to_owned()
