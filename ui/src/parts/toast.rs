@@ -132,10 +132,10 @@ pub(crate) fn ToastList() -> impl IntoView {
         } = toast.get();
         let undo = undo.map(|undo| {
             let run = move || undo();
-            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" writes=true on_click=run /> }
+            view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=run /> }
         });
         view! {
-            <div class="toast" data-testid="toast">
+            <div class="toast" data-testid="toast" data-writes=undo.is_some()>
                 <span>{message(text.into())}</span>
                 {link.map(|(label, href)| view! { <a href=href>{label}</a> })}
                 {undo}
