@@ -120,10 +120,10 @@ impl<'a> MaskedText<'a> {
 fn shows(text: &str, secret: &str) -> bool {
     // A mask may reach beyond its secret, to the end of a list or a line.
     let secret = secret.split([',', ';', '&', ']']).next().unwrap_or(secret);
-    let is_gap = |before: &str| !before.ends_with(char::is_alphabetic) || before.ends_with("-p");
+    let is_within_word = |at: usize| matches!(text.as_bytes()[..at], [.., one, two] if two.is_ascii_alphabetic() && !b"-\\".contains(&one));
     match secret.len() {
         ..4 => false,
-        4..6 => !is_quantity(secret) && text.match_indices(secret).any(|it| is_gap(&text[..it.0])),
-        _ => text.contains(secret),
+        6.. if !secret.chars().all(char::is_alphabetic) => text.contains(secret),
+        _ => !is_quantity(secret) && text.match_indices(secret).any(|it| !is_within_word(it.0)),
     }
 }

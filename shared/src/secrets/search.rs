@@ -5,7 +5,9 @@ use std::ops::Range;
 use super::extent::{LineState, indented, line_length, value_length};
 use super::signs::Certainty::{self, Doubtful, Sure};
 use super::signs::NameKind::{self, Description, Likely, Lookup, Mention, Possible, Secret};
-use super::signs::{is_one_of, is_opaque, is_random, judge, judge_word, name_kind};
+use super::signs::{
+    is_generated_key, is_one_of, is_opaque, is_random, judge, judge_word, name_kind,
+};
 
 /// Looking ahead may read the text this many times, plus [`SPARE_BYTES`], so the time stays linear.
 const MAX_READS: usize = 8;
@@ -79,7 +81,7 @@ impl<'a> SecretSearch<'a> {
 
     fn begin_line(&mut self, start: usize) {
         let (indentation, rest) = indented(&self.text[start..]);
-        (self.line, self.program) = (LineState::default(), "");
+        self.line = LineState::default();
         (self.line.start, self.line.depth) = (start, indentation.len());
         self.is_comment_doubtful &= rest.starts_with(['#', '\n']);
         let is_item = indentation.contains('-') || rest.starts_with('[');
@@ -96,7 +98,12 @@ impl<'a> SecretSearch<'a> {
             parts.next().unwrap_or_default()
         };
         match rest {
-            [b'\r' | b'\n', ..] => self.begin_line(at + 1),
+            [b'\r' | b'\n', ..] => {
+                if !before.ends_with(b"\\") && !before.ends_with(b"\\\r") {
+                    self.program = "";
+                }
+                self.begin_line(at + 1);
+            }
             [b'"', ..] => self.line.is_quoted ^= !before.ends_with(b"\\"),
             [b'{' | b'<', ..] if !self.line.is_quoted => self.pair.1 = None,
             [b'}', ..] | [b'/', b'>', ..] if !self.line.is_quoted => self.pair = (None, None, 0),
@@ -178,14 +185,16 @@ impl<'a> SecretSearch<'a> {
         if let Some(earlier) = spaced.and_then(|it| it.strip_suffix(self.previous_word)) {
             word = &self.text[earlier.len()..before.len() + word.len()];
         }
-        match name_kind(word) {
+        let assigned = self.assigned(word, before, rest);
+        let is_unnamed_key = assigned.is_some_and(|it| is_generated_key(word, it.0));
+        match name_kind(word).or(is_unnamed_key.then_some(Lookup)) {
             Some(kind) if !before.ends_with("</") => self.named((word, kind), before, rest),
             _ => {}
         }
         if !word.ends_with("Value") && !is_one_of(word, "value values val default data string") {
             return;
         }
-        match (self.pair.0, self.assigned(word, before, rest)) {
+        match (self.pair.0, assigned) {
             (Some(name), _) if before.ends_with('<') => {
                 self.element(name, rest, word);
                 self.pair.0 = None;
@@ -202,8 +211,9 @@ impl<'a> SecretSearch<'a> {
         if is_tag && !rest.starts_with(':') {
             self.element(name, rest, name.0);
         } else if let Some(value) = self.assigned(name.0, before, rest) {
-            // The settings below `auth:` are judged by their own names.
-            if name.1 < Possible || !value.0.starts_with(['\r', '\n', '{', '#']) {
+            // The settings below `auth:` have their own names, and `<add key="A"` gives a name.
+            let is_group = value.0.starts_with(['\r', '\n', '{', '#']) || before.ends_with("<add ");
+            if name.1 < Possible || !is_group {
                 self.add_value(name, value);
             }
             return;
@@ -252,11 +262,10 @@ impl<'a> SecretSearch<'a> {
         let (closed, is_option) = (rest.trim_start_matches(QUOTES), name.starts_with('-'));
         let is_gap = |it| " \t,".contains(it) || (is_option && "\r\n\\".contains(it));
         let mut value = closed.trim_start_matches(is_gap);
-        if value.len() == closed.len()
-            || name.ends_with('.')
-            || value.starts_with("--")
-            || value.starts_with("}}")
-        {
+        let is_sign = ["--", "}}", "| ", "&& "]
+            .iter()
+            .any(|it| value.starts_with(it));
+        if value.len() == closed.len() || name.ends_with('.') || is_sign {
             return;
         }
         for link in ["- ", "is ", "BY ", "by "] {

@@ -13,6 +13,9 @@ const LIKELY_ENDINGS: &str = "authorization webhook webhookurl salt pepper psk m
 const LOOKUP_ENDINGS: &str = "cachekey foreignkey groupkey hashkey idempotencykey messagekey mykey \
     objectkey partitionkey primarykey rangekey routingkey shardkey sortkey topologykey";
 const PUBLIC_ENDINGS: &str = "publickey pubkey publishablekey sitekey hostkey authorizedkey";
+/// Parts of the names of random values that are no secret.
+const PUBLIC_PARTS: &str =
+    "pub site host cert bundle authority finger hash sum sha digest integrity";
 /// Last words of names.
 const POSSIBLE_WORDS: &str = "key keys auth bearer cookie community pat pin sig signature";
 const DESCRIBING_WORDS: &str = "name file path dir url uri endpoint ref arn type method mode \
@@ -107,7 +110,7 @@ pub(super) fn judge((name, kind): (&str, NameKind), value: &str) -> Option<Certa
             Secret => !ends_in(&inner.to_ascii_lowercase(), "name file path"),
             _ if is_file || !inner.is_empty() => false,
             Likely => true,
-            Mention | Possible => is_opaque(word),
+            Mention | Possible => scalar.split(' ').take(2).any(is_opaque),
             Lookup => is_random(word) || (has_capital && is_opaque(word)),
             Description => false,
         };
@@ -179,6 +182,21 @@ pub(super) fn is_random(word: &str) -> bool {
     };
     let changes = word.as_bytes().array_windows().filter(is_change).count();
     changes >= 5 && 5 * changes >= word.len()
+}
+
+/// Matches a long random value at the start of `rest`, unless its name marks it as public.
+pub(super) fn is_generated_key(name: &str, rest: &str) -> bool {
+    let mut words = rest
+        .trim_start_matches(['"', '\''])
+        .split(|it: char| !it.is_ascii_alphanumeric() && !"+/_-".contains(it));
+    let (word, name) = (words.next().unwrap_or_default(), name.to_ascii_lowercase());
+    let is_public = || PUBLIC_PARTS.split(' ').any(|it| name.contains(it)) || ends_in(&name, "id");
+    word.len() >= 24
+        && name.len() > 1
+        && !word.starts_with("//")
+        && word.contains(char::is_uppercase)
+        && is_random(word)
+        && !is_public()
 }
 
 /// Judges a word that has no name. Digests and ids have letters of one case.

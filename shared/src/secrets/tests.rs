@@ -39,6 +39,7 @@ fn secrets_are_masked_in_xml() {
         r#"<property name="password" value=«"a"»/><property name="pool" value="5"/>"#,
         r#"<property name="connection.password">«a»</property>"#,
         r#"<add key="ApiKey" value=«"a"»/>"#,
+        r#"<add key="SenderName" value="b"/><add key="MailApiKey" value=«"a"»/>"#,
         r#"<add value=«"a"» key="ApiKey"/>"#,
         r#"<user name="ada" password=«"a b"» roles="admin"/>"#,
         "<name>db.password</name>\n<value>«a»</value>\n<name>pool</name>\n<value>5</value>",
@@ -76,6 +77,9 @@ fn secrets_are_masked_in_lines_of_settings() {
         "CREATE USER ada IDENTIFIED BY «'a'»;",
         "run --password «a» --token=«b» --pool 5",
         "mysql -h db -p«a» shop",
+        "curl \\\r\n  -u «ada:a» \\\r\n  https://db",
+        "monitor auth-pass «main hunter2»",
+        "gossip = «\"q7Rk2mZx9Lp/A4vBn8TcW+e5Yh==\"»",
         "ada:«$apr1$0123456789$abcdefghij»",
         "bot: «ghp_made_up_for_this_test»",
     ]);
@@ -164,6 +168,8 @@ fn harmless_settings_stay_readable_also_beside_a_secret() {
         "env:\n- name: DB_PASSWORD\n  valueFrom: {secretKeyRef: {name: db, key: a}}",
         "token_url: https://a/b\nssl_key: /etc/ssl/app.key",
         "https://db:8443/users/ada@example.org",
+        "client_id: q7Rk2mZx9LpA4vBn8TcWe5Yh\nintegrity: q7Rk2mZx9LpA4vBn8TcWe5Yh",
+        "echo \"$DB_TOKEN\" | login",
         r#"{"required":["password","email"],"title":"Change your password today"}"#,
     ]);
 }
@@ -274,6 +280,29 @@ fn a_large_value_is_read_only_a_few_times() {
     ] {
         assert!(!is_secret("app", large(part).as_bytes()), "{part}");
     }
+}
+
+/// A language model wrote these snippets without seeing the rule. All their secrets are made up.
+#[test]
+fn the_secrets_of_ordinary_files_are_hidden_and_harmless_files_are_readable() {
+    let snippets: Vec<(String, String, Option<String>)> =
+        serde_json::from_str(include_str!("snippets.json")).unwrap();
+    assert_eq!(snippets.len(), 80);
+    let mut partly_masked = Vec::new();
+    for (key, value, secret) in &snippets {
+        let is_masked = is_secret(key, value.as_bytes());
+        let texts = masked_texts([(key, b""), (key, value.as_bytes())]);
+        if let Some(secret) = secret {
+            assert!(
+                is_masked && texts.is_none_or(|it| !it[1].contains(secret)),
+                "{key}"
+            );
+        } else if is_masked {
+            assert!(texts.is_some(), "{key} is hidden whole");
+            partly_masked.push(key);
+        }
+    }
+    assert!(partly_masked.len() <= 6, "{partly_masked:?}");
 }
 
 struct SeededRandom(u64);
