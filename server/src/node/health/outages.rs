@@ -28,13 +28,16 @@ pub(super) struct MemberContacts {
     checked_at: Option<Instant>,
     /// When this node last found that it was cut off, or had been frozen.
     pub(super) isolated_at: Option<Instant>,
+    /// The beginning and the end of a freeze of this node that the timeline lacks so far.
+    pub(super) freeze: Option<(Instant, Instant)>,
 }
 
 impl MemberContacts {
     /// Notices a freeze of this node, and forgets removed members. Call frequently.
     pub(super) fn check(&mut self, facts: &Facts, now: Instant) {
         let last = self.checked_at.replace(now);
-        if last.is_some_and(|at| now.duration_since(at) > FROZEN_AFTER) {
+        if let Some(began) = last.filter(|at| now.duration_since(*at) > FROZEN_AFTER) {
+            self.freeze = Some((began, now));
             self.isolated_at = Some(now);
         }
         self.uptimes.retain(|id, _| facts.members.contains_key(id));
@@ -178,5 +181,7 @@ mod tests {
         }
         assert!(blames(8, &[3], &[1, 2]));
         assert!(!blames(20, &[3], &[1, 2]), "frozen");
+        let [from, until] = [8, 20].map(|at_s| began + Duration::from_secs(at_s));
+        assert_eq!(contacts.freeze, Some((from, until)));
     }
 }

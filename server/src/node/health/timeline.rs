@@ -162,6 +162,21 @@ impl Timeline {
         }
     }
 
+    /// Records the time in which this node, named `name`, was frozen, if it has noticed one.
+    fn note_freeze(&mut self, name: &str) {
+        let Some((began, ended)) = self.contacts.freeze.take() else {
+            return;
+        };
+        let text = format!("{name} was frozen");
+        let change = ClusterChange {
+            time_ms: clock::wall_ms().saturating_sub(clock::millis(clock::since(began))),
+            duration_ms: Some(clock::millis(ended.duration_since(began))),
+            ongoing: false,
+            ..beginning(ClusterChangeKind::Unreachable, Some(name), text)
+        };
+        self.add(change, None, began);
+    }
+
     pub(super) fn note_restart(&mut self, name: &str, started: Instant) {
         let text = format!("{name} restarted");
         let change = ClusterChange {
@@ -240,6 +255,7 @@ impl Node {
         let (now, state) = (clock::now(), self.read_with_age(|_view| ()));
         let mut timeline = self.0.health.timeline.lock();
         timeline.contacts.check(&facts, now);
+        timeline.note_freeze(self.name());
         timeline.note_restarts(&facts, self.0.peers.take_restarts());
         if let Some(at) = state.age.and_then(|age| now.checked_sub(age)) {
             timeline.current_at = Some((at, state.position.applied_index));
@@ -347,6 +363,16 @@ mod tests {
         assert!(!timeline.is_recent(8, period));
         timeline.current_at = clock::now().checked_sub(2 * period).map(|at| (at, 8));
         assert!(!timeline.is_recent(9, period), "catching up");
+    }
+
+    #[test]
+    fn a_freeze_of_this_node_is_one_finished_outage() {
+        let (mut timeline, began) = (Timeline::new(0), clock::now());
+        timeline.contacts.freeze = Some((began, began + Duration::from_secs(12)));
+        timeline.note_freeze("own");
+        timeline.note_freeze("own");
+        assert_eq!(lines(&timeline), [("own was frozen".to_owned(), false)]);
+        assert_eq!(timeline.changes()[0].duration_ms, Some(12_000));
     }
 
     #[test]
