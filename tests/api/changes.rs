@@ -66,6 +66,7 @@ async fn the_history_has_each_change_once_and_needs_no_leader() {
         ["lock b", "delete a/first"]
     );
     assert_eq!(history(node, "client=deploy").await, ["delete a/first"]);
+    assert_eq!(history(node, "client=DEPLOY").await, ["delete a/first"]);
     assert_eq!(history(node, "client=job").await, ["lock b"]);
     let early = format!("{in_a}&before={}", first + 1);
     assert_eq!(history(node, &early).await, ["put a/first"]);

@@ -239,7 +239,14 @@ impl<F: FnMut(&ChangeSet, &Change)> ChangeScan<'_, F> {
             Change::Lock(change) => [Some(&*change.owner), set.breaker_of(change)],
             _ => [set.client.as_deref(), None],
         };
-        let is_by = |text: &str| labels.iter().flatten().any(|label| label.contains(text));
+        let is_by = |text: &str| {
+            let has_text = |label: &&str| {
+                let mut parts = label.as_bytes().windows(text.len());
+                parts.any(|part| part.eq_ignore_ascii_case(text.as_bytes()))
+            };
+            let mut labels = labels.iter().flatten();
+            labels.any(|label| text.is_empty() || has_text(label))
+        };
         query.filter.matches(change)
             && query.times.contains(&set.wall_time_ms)
             && query.client.as_deref().is_none_or(is_by)
