@@ -130,12 +130,13 @@ pub(crate) fn ToastList() -> impl IntoView {
             link,
             undo,
         } = toast.get();
+        let has_undo = undo.is_some();
         let undo = undo.map(|undo| {
             let run = move || undo();
             view! { <Button class="quiet-button" label="Undo" testid="toast-undo" on_click=run /> }
         });
         view! {
-            <div class="toast" data-testid="toast" data-writes=undo.is_some()>
+            <div class="toast" data-testid="toast" data-writes=has_undo>
                 <span>{message(text.into())}</span>
                 {link.map(|(label, href)| view! { <a href=href>{label}</a> })}
                 {undo}
