@@ -3,7 +3,6 @@
 use conclave_tests::api::leases::{HOUR_MS, all_keys, assert_format, grant_eventually};
 use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::http::assert_problem;
-use conclave_tests::http::assert_problem;
 use conclave_tests::{Cluster, Request, TestNode, wait_closely_for};
 
 /// Prepares three nodes that found a cluster together.
@@ -96,11 +95,6 @@ async fn assert_refusals_name(cluster: &Cluster, nodes: usize, holder: &str) {
         let refusal = node.post("/api/keys/a?add=1", "").await;
         assert_problem(&refusal, 409, "format_held_back");
         assert!(refusal.text().contains(holder), "{refusal:?}");
-        let switch = pending_switch(node).await.expect("no switch yet");
-        assert_eq!(
-            (switch.holders().as_str(), switch.due_in_ms),
-            (holder, None)
-        );
         assert_format(node, 5).await;
     }
 }

@@ -14,21 +14,16 @@ use crate::util::encoding;
 
 /// Format of all records, except the header of a snapshot in a later data format.
 pub(super) const FORMAT: u8 = FIRST_FORMAT;
-/// Initial buffer size, enough for most records.
-const USUAL_BYTES: usize = 512;
 
-/// Encodes a record.
-///
-/// # Errors
-///
-/// Serialisation failed, which is a bug.
+/// As [`encode_into`], into a new buffer.
+#[cfg(any(test, feature = "fuzzing"))]
 pub(super) fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
-    let mut record = Vec::with_capacity(USUAL_BYTES);
+    let mut record = Vec::new();
     encode_into(value, &mut record)?;
     Ok(record)
 }
 
-/// As [`encode`], into a buffer that is emptied first.
+/// Encodes a record into a buffer that is emptied first. Fails only because of a bug.
 pub(super) fn encode_into<T: Serialize>(value: &T, record: &mut Vec<u8>) -> io::Result<()> {
     record.clear();
     record.push(FORMAT);

@@ -69,12 +69,9 @@ impl Node {
     /// Returns this node's status without contacting any peer.
     #[must_use]
     pub fn status(&self) -> NodeStatus {
-        let inner = &*self.0;
-        let (facts, progress) = (self.facts(), inner.consensus.progress());
-        let (view, syncs) = (self.state_stats(), inner.consensus.syncs());
-        let age = |duration: Option<Duration>| duration.map(clock::millis);
+        let (inner, facts, view) = (&*self.0, self.facts(), self.state_stats());
+        let (progress, syncs) = (inner.consensus.progress(), inner.consensus.syncs());
         let (state_comparisons, diverged) = self.state_comparisons(&facts);
-        let suspension = inner.suspension.load_full();
         NodeStatus {
             node: inner.name.to_string(),
             id: inner.consensus.id(),
@@ -84,8 +81,8 @@ impl Node {
             term: facts.term,
             leader: self.working_leader(&facts).map(String::from),
             raft_leader: facts.leader.as_ref().map(|leader| leader.name.to_string()),
-            suspended: suspension.as_ref().map(|it| it.text.clone()),
-            suspended_advice: suspension.and_then(|it| it.first_step.clone()),
+            suspended: self.suspension(),
+            suspended_advice: self.suspension_advice(),
             awaiting_data: !self.has_data(),
             behind: self.is_still_behind(),
             last_log_index: progress.last_log,
@@ -142,6 +139,10 @@ impl Node {
             etcd: inner.options.etcd.clone(),
             now_ms: clock::wall_ms(),
         }
+    }
+
+    fn suspension_advice(&self) -> Option<String> {
+        self.0.suspension.load().as_ref()?.first_step.clone()
     }
 
     fn state_stats(&self) -> StateStats {
@@ -305,6 +306,10 @@ impl Node {
             .find(|f| f.id == id)?
             .last_ack
     }
+}
+
+fn age(duration: Option<Duration>) -> Option<u64> {
+    duration.map(clock::millis)
 }
 
 /// Returns the members that are behind, according to the leader of the newest term.
