@@ -283,10 +283,9 @@ pub enum Release {
         session: Option<SessionId>,
         token: Option<u64>,
     },
-    /// The claim of the only holder, regardless of session.
+    /// A holder's claim, regardless of session. If the command has a guard on the same lock, that
+    /// guard's token selects the holder. Otherwise the lock must have only one.
     Break,
-    /// By force, the claim that holds under this token.
-    BreakHolder { token: u64 },
 }
 
 impl Op {

@@ -146,3 +146,6 @@ fn execute(state: &mut State, index: u64, command: &Command) -> ApplyResult {
     let outcome = state.execute(index, command, &mut changes);
     ApplyResult { outcome, changes }
 }
+
+#[cfg(test)]
+mod tests;

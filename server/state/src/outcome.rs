@@ -179,7 +179,7 @@ pub enum Rejection {
     Compacted,
     /// The revision is above the cluster's.
     FutureRevision,
-    /// A break names no token, and the lock has several holders.
+    /// A break has no guard that selects a holder, and the lock has several holders.
     SeveralHolders {
         holders: u64,
     },

@@ -126,7 +126,6 @@ impl Op {
             Self::ReleaseLock { lock, by } => match by {
                 Release::Claim { .. } => one = Some(Effect::ReleaseClaim(lock)),
                 Release::Break => one = Some(Effect::BreakLock(lock)),
-                Release::BreakHolder { .. } => of_format_6 = Some(Effect::BreakLock(lock)),
             },
             Self::GrantLease { .. } => one = Some(Effect::GrantLease),
             Self::RevokeLease(access) => one = Some(Effect::Delete(Deletion::Lease(access.id))),

@@ -9,9 +9,9 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::{
-    Change, Command, Comparison, Expiry, KeyCondition, LeaseAccess, Lifetime, Operand, PutStep,
-    RangeDetail, RangeQuery, Record, Relation, RequestId, Requests, SessionId, SortField, State,
-    apply,
+    Change, Command, Comparison, Expiry, KeyCondition, LeaseAccess, Lifetime, LockLimit, Operand,
+    PutStep, RangeDetail, RangeQuery, Record, Relation, RequestId, Requests, SessionId, SortField,
+    State, apply,
 };
 
 const LEASE: LeaseId = LeaseId(7);
@@ -63,6 +63,26 @@ fn acquire(lock: LockName) -> Op {
         ttl_ms: 40,
         session: None,
         queue: true,
+    }
+}
+
+fn shared_claim(lock: LockName) -> Op {
+    Op::acquire(
+        lock,
+        "me".into(),
+        40,
+        None,
+        true,
+        LockLimit::new(2).unwrap(),
+    )
+}
+
+fn increment(put: Put) -> Op {
+    Op::Increment {
+        key: put.key,
+        by: 1,
+        content_type: put.content_type,
+        lifetime: put.lifetime,
     }
 }
 
@@ -187,6 +207,40 @@ fn each_other_operation_has_one_effect() {
     ];
     for (op, effect) in others {
         assert_eq!((effects(&op), op.is_renewal()), (vec![effect], false));
+    }
+}
+
+#[test]
+fn an_operation_of_format_6_names_that_format_after_its_effect() {
+    let (name, counter, session) = (lock("l"), key("n"), SessionId(3));
+    let renew = Op::RenewLock {
+        lock: name.clone(),
+        session,
+    };
+    let own_release = release(name.clone(), Some(session));
+    let all = [
+        (shared_claim(name.clone()), Effect::Claim(&name)),
+        (renew.naming_owner("me".into()), Effect::RenewClaim(&name)),
+        (
+            own_release.naming_owner("me".into()),
+            Effect::ReleaseClaim(&name),
+        ),
+        (
+            increment(item(&counter, Lifetime::Lease(LEASE))),
+            writes(&counter, Some(LEASE)),
+        ),
+        (
+            Op::SetQuota {
+                prefix: "p".into(),
+                limit_bytes: None,
+            },
+            Effect::SetQuota,
+        ),
+        (Op::EraseHistory, Effect::EraseHistory),
+    ];
+    for (op, effect) in all {
+        assert_eq!(effects(&op), [effect, Effect::NeedFormat(SHARING_FORMAT)]);
+        assert_eq!(op.is_renewal(), effect == Effect::RenewClaim(&name));
     }
 }
 
@@ -328,7 +382,7 @@ impl RandomOps {
         let lock = lock(&self.prefix());
         let holder = state.locks().get(&lock).map(|it| it.oldest().claim.session);
         let session = holder.unwrap_or(SessionId(0));
-        match self.below(21) {
+        match self.below(26) {
             0..=2 => put(self.put()),
             3 => Op::PutMany {
                 puts: vec![self.put(), self.put()],
@@ -360,7 +414,17 @@ impl RandomOps {
                 revision: state.revision(),
             },
             18 => Op::AllocateNode { name: "n".into() },
-            19 => Op::RaiseFormat { format: 5 },
+            19 => Op::RaiseFormat {
+                format: 5 + self.below(2) as u8,
+            },
+            20 => shared_claim(lock),
+            21 => release(lock, Some(session)).naming_owner("me".into()),
+            22 => increment(self.put()),
+            23 => Op::SetQuota {
+                prefix: self.prefix(),
+                limit_bytes: Some(self.below(2_000)),
+            },
+            24 => Op::EraseHistory,
             _ => Op::Tick,
         }
     }
@@ -393,7 +457,15 @@ fn check_covered(op: &Op, before: &State, after: &State, changes: &[Change]) -> 
     for (&key, &record) in &new {
         if before.get(key) != Some(record) {
             changed += 1;
-            assert!(all.contains(&writes(key, record.lease())), "{key}: {op:?}");
+            // An increment keeps the lease that its key has, and attaches it to none.
+            let keeps_lease = matches!(op, Op::Increment { key: own, .. } if own == key)
+                && before
+                    .get(key)
+                    .is_some_and(|it| it.lease() == record.lease());
+            assert!(
+                keeps_lease || all.contains(&writes(key, record.lease())),
+                "{key}: {op:?}"
+            );
         }
     }
     for &key in old.keys().filter(|key| !new.contains_key(*key)) {
@@ -455,6 +527,6 @@ fn the_effects_cover_all_that_apply_changes() {
         let is_variant = decoded != Err(postcard::Error::SerdeDeCustom);
         assert_eq!(ran.contains(&tag), is_variant, "`RandomOps` and tag {tag}");
     }
-    // Both puts, both deletes, both kinds of transactions, the end of a lease, and the tick.
-    assert_eq!(changing.len(), 8);
+    // Both puts, both deletes, both kinds of transactions, the increment, a lease's end, and the tick.
+    assert_eq!(changing.len(), 9);
 }

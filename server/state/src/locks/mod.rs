@@ -169,16 +169,18 @@ impl Locks {
         moment: &mut LockContext<'_>,
         name: &LockName,
         by: &Release,
+        guard: Option<&Guard>,
     ) -> Outcome {
         let Some(lock) = self.get(name) else {
             return Outcome::Rejected(lost(None));
         };
+        let guarded_token = guard.filter(|it| it.lock == *name).map(|it| it.token);
         let (claim, kind) = match *by {
             Release::Claim { session, token } => {
                 (selected(lock, session, token), LockChangeKind::Released)
             }
-            Release::BreakHolder { token } => {
-                (selected(lock, None, Some(token)), LockChangeKind::Broken)
+            Release::Break if guarded_token.is_some() => {
+                (selected(lock, None, guarded_token), LockChangeKind::Broken)
             }
             Release::Break if lock.holders.len() > 1 => {
                 let holders = lock.holders.len() as u64;

@@ -57,7 +57,7 @@ impl LockMachine {
             session: session.map(SessionId),
             token,
         };
-        self.at(0, |locks, moment| locks.release(moment, &name(), &by))
+        self.at(0, |locks, moment| locks.release(moment, &name(), &by, None))
     }
 
     fn expire(&mut self, now_ms: u64) -> usize {
@@ -182,7 +182,9 @@ fn a_waiter_that_is_gone_is_passed_over() {
         session: Some(SessionId(1)),
         token: None,
     };
-    machine.at(1_200, |locks, moment| locks.release(moment, &name(), &by));
+    machine.at(1_200, |locks, moment| {
+        locks.release(moment, &name(), &by, None)
+    });
     assert_eq!(machine.kinds(), [Released, Left, Granted]);
     assert_eq!(machine.holder(), Some(("c".to_owned(), 4)));
     machine.acquire(1_200, "d", true);
@@ -221,7 +223,7 @@ fn a_stale_release_changes_nothing_and_a_break_asks_nobody() {
     assert_eq!(machine.release(None, None), lost(Some(token)));
     machine.kinds();
     machine.at(0, |locks, moment| {
-        locks.release(moment, &name(), &Release::Break)
+        locks.release(moment, &name(), &Release::Break, None)
     });
     assert_eq!(machine.kinds(), [LockChangeKind::Broken]);
     assert_eq!(machine.holder(), None);

@@ -144,7 +144,8 @@ impl State {
             Op::RenewLock { lock, session } => self.locks.renew(now_ms, lock, *session, None),
             Op::KeepClaims { claims } => self.locks.keep(now_ms, claims),
             Op::ReleaseLock { lock, by } => {
-                self.with_locks(step.entry(), |locks, at| locks.release(at, lock, by))
+                let guard = step.command.guard.as_ref();
+                self.with_locks(step.entry(), |locks, at| locks.release(at, lock, by, guard))
             }
             Op::AsOwner(request) => self.act_as_owner(step, request),
             Op::Tick => self.tick(step),
