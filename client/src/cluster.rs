@@ -15,6 +15,7 @@ use crate::connection::Connections;
 use crate::members::Members;
 use crate::nested_locks::{parse_guard, surrounding_guards};
 use crate::tls::Verifier;
+use crate::token::TokenName;
 use crate::{Error, ErrorKind, ReadLevel, Result};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -50,6 +51,10 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
+    pub(crate) fn token_name(&self) -> TokenName {
+        TokenName::of(self.authorization.lock().as_ref())
+    }
+
     /// Asks for the token again after a node has refused one. Returns true if there is another.
     pub(crate) fn renew_token(&self, refused: &HeaderValue) -> bool {
         // A file is empty for a moment while it is written.
@@ -102,7 +107,18 @@ impl Conclave {
     #[must_use]
     pub fn guarded(&self, guard: &str) -> Self {
         let name = |guard: &str| parse_guard(guard).map(|(name, _token)| name);
-        let outer = self.guards.iter().filter(|it| name(it) != name(guard));
+        self.with_guard(guard, |other| name(other) == name(guard))
+    }
+
+    /// As [`guarded`](Self::guarded), but an earlier guard of the same lock still applies too. For a
+    /// lock with several holders.
+    #[must_use]
+    pub fn also_guarded(&self, guard: &str) -> Self {
+        self.with_guard(guard, |other| other == guard)
+    }
+
+    fn with_guard(&self, guard: &str, replaces: impl Fn(&str) -> bool) -> Self {
+        let outer = self.guards.iter().filter(|it| !replaces(it));
         Self {
             shared: self.shared.clone(),
             guards: outer.cloned().chain([guard.to_owned()]).collect(),
@@ -173,6 +189,9 @@ impl Builder {
 
     /// Calls `source` when a node refuses the [`token`](Self::token), for example to read its file
     /// again. If that returns another token, this and all later requests use it.
+    ///
+    /// Request ids belong to the token's name. So a write that may have been applied under another
+    /// name is not repeated, and ends with [`ErrorKind::OutcomeUnknown`].
     pub fn token_source(
         mut self,
         source: impl Fn() -> Option<String> + Send + Sync + 'static,

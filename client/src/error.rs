@@ -122,6 +122,14 @@ impl Error {
     /// Returns true for a refusal by the replicated state, which also has the outcome of every
     /// earlier attempt.
     pub(crate) fn is_decided(&self, request: &crate::Request) -> bool {
+        match self.code() {
+            // The log gives this refusal, unlike the others with status 507.
+            Some("quota_exceeded") => return true,
+            // A node gives this refusal before it proposes the request.
+            Some("format_held_back") => return false,
+            _ => {}
+        }
+
         // A node refuses a plan without the log, and then names no request id.
         let is_from_log = !request.is_plan()
             || self
@@ -139,15 +147,19 @@ impl Error {
 
     /// Returns true if the same call may succeed later: the cluster is away, or its refusal passes,
     /// as that of a full disk does. After [`ErrorKind::OutcomeUnknown`], a write may then count twice.
+    ///
+    /// A full quota passes too. But `quota_exceeded` is final for its request id, so a write that was
+    /// [named](crate::WriteRequest::id) needs a new one.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         let has_code = |code: &ErrorCode| Some(code.as_str()) == self.code();
         matches!(
             self.kind,
             ErrorKind::Unavailable | ErrorKind::OutcomeUnknown
-        ) || ErrorCode::ALL
-            .iter()
-            .any(|code| code.is_retryable() && has_code(code))
+        ) || has_code(&ErrorCode::QuotaExceeded)
+            || ErrorCode::ALL
+                .iter()
+                .any(|code| code.is_retryable() && has_code(code))
     }
 
     /// Returns what is wrong with the server, if the client could tell.

@@ -67,17 +67,24 @@ pub struct Held {
 }
 
 impl Held {
-    pub(crate) fn new(session: Session, token: u64, renewals: Renewals) -> Self {
-        let (cluster, name) = (&session.cluster, &session.name);
+    pub(crate) fn new(session: Session, token: u64, limit: u16, renewals: Renewals) -> Self {
+        let guard = format!("{};token={token}", escape(&session.name));
+        // Only the limit 1 proves that all earlier grants of this lock have ended.
+        let fenced = if limit == 1 {
+            session.cluster.guarded(&guard)
+        } else {
+            session.cluster.also_guarded(&guard)
+        };
         Self {
-            fenced: cluster.guarded(&format!("{};token={token}", escape(name))),
+            fenced,
             session,
             token,
             renewals,
         }
     }
 
-    /// Returns the fencing token. It rises with every grant.
+    /// Returns the fencing token. Each holder has its own, and it rises with every grant. It is not a
+    /// revision.
     #[must_use]
     pub const fn token(&self) -> u64 {
         self.token
@@ -101,7 +108,7 @@ impl Held {
         self.fenced.put(key, value)
     }
 
-    /// Returns the time for which nobody else can get the lock, unless it is broken. Zero after a loss.
+    /// Returns the time for which this client certainly holds the lock, unless it is broken. Zero after a loss.
     #[must_use]
     pub fn time_left(&self) -> Duration {
         self.renewals.time_left()

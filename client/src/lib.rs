@@ -8,6 +8,8 @@ mod binary_key;
 mod clock;
 mod cluster;
 mod connection;
+mod counter;
+mod erasure;
 mod error;
 mod failover;
 mod folders;
@@ -19,11 +21,13 @@ mod lock;
 mod members;
 mod nested_locks;
 mod outage;
+mod quotas;
 mod read;
 mod renewals;
 mod request;
 mod response;
 mod tls;
+mod token;
 mod watch;
 mod write;
 
@@ -34,6 +38,8 @@ pub use conclave_shared::api::folders::{
     Difference, FolderUsage, KeyUsage, PlanSummary, PlannedKey, RevisionOrTime, RollbackResult,
     Usage,
 };
+pub use conclave_shared::api::quotas::QuotaInfo;
+pub use counter::{Increment, Incremented};
 pub use error::{Error, ErrorCause, ErrorKind, Result};
 pub use folders::{Diff, DifferingKey, DifferingKeys, Rollback};
 pub use futures::StreamExt;

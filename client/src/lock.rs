@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use conclave_shared::{LockGrant, LockProblem};
+use conclave_shared::{AcquireLock, LockGrant, LockProblem, limits};
 use serde::Deserialize;
 use serde_json::json;
 use tokio::time::Instant;
@@ -22,7 +22,7 @@ const POLLS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Queued {
-    /// The owner that holds the lock, if the response names it.
+    /// The owner that has held the lock longest, if the response names it.
     pub holder: Option<String>,
     /// The queue position; 1 is next.
     pub position: u64,
@@ -36,6 +36,7 @@ pub struct Acquire {
     cluster: Conclave,
     name: String,
     owner: Option<String>,
+    limit: u16,
     ttl: Duration,
     wait: Duration,
     on_queued: QueueHandler,
@@ -56,6 +57,7 @@ impl Conclave {
             cluster: self.clone(),
             name: name.to_owned(),
             owner: None,
+            limit: 1,
             ttl: DEFAULT_TTL,
             wait: LONGEST,
             on_queued: Box::new(|_| ()),
@@ -80,6 +82,21 @@ impl Acquire {
     pub fn owner(mut self, owner: &str) -> Self {
         self.owner = Some(owner.to_owned());
         self
+    }
+
+    /// Sets the most holders that this client accepts, itself included: 1, the default, to 1,000.
+    /// Above 1, it needs nodes of 0.9.0.
+    ///
+    /// The first waiter gets the lock when there are fewer holders than its own limit, and than the
+    /// limit of every holder. Nobody passes it.
+    pub const fn limit(mut self, limit: u16) -> Self {
+        self.limit = limit;
+        self
+    }
+
+    /// Takes the lock as a reader, with the highest [`limit`](Self::limit). A writer has the default.
+    pub const fn shared(self) -> Self {
+        self.limit(limits::LOCK_HOLDERS)
     }
 
     /// Gives up after this time, with the error `lock_held`. Zero only tries. The default has no limit.
@@ -139,7 +156,7 @@ impl Acquire {
                 origin: self.origin,
             };
             let renewals = Renewals::start(renewal, sent_at, self.outages);
-            return Ok(Some(Held::new(session, token, renewals)));
+            return Ok(Some(Held::new(session, token, self.limit, renewals)));
         }
         // If this fails, the queue position ends with its TTL.
         drop(session.end(patience(self.ttl) * 2).await);
@@ -225,7 +242,14 @@ impl Acquire {
     /// is not used, because a proxy may decode the name in its path.
     fn request(&self, session: Option<&String>, wait: Duration) -> Request {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        let body = json!({"owner": self.owner, "ttl_ms": millis(self.ttl), "wait_ms": millis(wait), "session": session});
+        let body = json!(AcquireLock {
+            owner: self.owner.clone(),
+            ttl_ms: Some(millis(self.ttl)),
+            wait_ms: Some(millis(wait)),
+            session: session.cloned(),
+            // A node of 0.8.0 refuses this field.
+            limit: (self.limit != 1).then_some(self.limit.into()),
+        });
         let request = self
             .cluster
             .request("POST", "/api/locks")

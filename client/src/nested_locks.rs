@@ -135,7 +135,7 @@ async fn check(cluster: &Conclave, guards: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// A request to `/api/keys`.
+/// A put or a delete at `/api/keys`.
 struct KeyWrite {
     /// Only for display if there is a `key_base64`.
     key: String,
@@ -145,6 +145,10 @@ struct KeyWrite {
 
 impl KeyWrite {
     fn of(request: &Request) -> Option<Self> {
+        // A transaction has no operation that adds to a counter.
+        if request.method == "POST" {
+            return None;
+        }
         let query = request.target.strip_prefix("/api/keys?")?;
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
         let mut parameters: BTreeMap<_, _> = pairs

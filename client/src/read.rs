@@ -37,6 +37,10 @@ pub struct Record {
     pub ttl: Option<Duration>,
     /// The lease that the key ends with. Such a key has no `ttl`.
     pub lease: Option<u64>,
+    /// The client label of the last write. `None` if it had none, or was made before data format 6.
+    pub modified_by: Option<String>,
+    /// The leader's clock at the last write, in milliseconds since 1970. `None` before data format 6.
+    pub modified_ms: Option<u64>,
     /// The record as the node has sent it.
     pub json: String,
 }
@@ -70,6 +74,8 @@ impl Record {
             version: envelope.version,
             ttl: envelope.ttl_ms.map(Duration::from_millis),
             lease: envelope.lease.as_deref().map(parse_id).transpose()?,
+            modified_by: envelope.modified_by,
+            modified_ms: envelope.modified_ms,
             json: json.trim_end().to_owned(),
         })
     }

@@ -28,8 +28,8 @@ fn session_of_another() -> Error {
     Error::refused(StatusCode::CONFLICT, "lock_lost", detail)
 }
 
-/// The cluster that a lock's session is from. A cluster that restarts empty gives the same session
-/// ids to other clients, and a node can only notice that by the owner.
+/// The cluster that a lock's session is from. Before data format 6, a cluster that restarts empty gives
+/// the same session ids to other clients, and a node can only notice that by the owner.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum SessionOrigin {
     /// The nodes compare the owner. A lease needs no check either, because its id is random.

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::address::Address;
 use crate::cluster::{LONGEST, header_value};
 use crate::failover::Failover;
+use crate::token::TokenName;
 use crate::{Conclave, Error, ErrorKind, ReadLevel, Response, Result};
 
 /// Time after which the next node gets the request too. A node ends every read within 2.1 s.
@@ -36,6 +37,8 @@ pub struct Request {
     pub(crate) body: Bytes,
     /// Sending the request twice has the same effect as sending it once.
     pub(crate) is_repeatable: bool,
+    /// The name that the request id belongs to. Nothing is sent with a token of another name.
+    pub(crate) token_name: Option<TokenName>,
     is_download: bool,
     /// The request reads a past revision, which one node may lack and another may have.
     pub(crate) needs_history: bool,
@@ -66,6 +69,7 @@ impl Conclave {
             headers: Vec::new(),
             body: Bytes::new(),
             is_repeatable: method == "GET",
+            token_name: None,
             is_download: false,
             needs_history: false,
             patience: PATIENCE,
@@ -230,7 +234,14 @@ impl Request {
         for (name, value) in &self.cluster.shared.headers {
             request = request.header(name, value);
         }
-        if let Some(token) = self.cluster.shared.authorization.lock().clone() {
+        let token = self.cluster.shared.authorization.lock().clone();
+        if let Some(name) = &self.token_name
+            && *name != TokenName::of(token.as_ref())
+        {
+            let text = "the token has got another name, under which the request cannot be repeated";
+            return Err(Error::new(ErrorKind::Invalid, text));
+        }
+        if let Some(token) = token {
             request = request.header(AUTHORIZATION, token);
         }
         for (name, value) in &self.headers {

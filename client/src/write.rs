@@ -88,13 +88,13 @@ impl Conclave {
         WriteRequest::of(request.header("content-type", "application/json"))
     }
 
-    /// Releases a lock, whoever holds it.
+    /// Releases a lock, whoever holds it. If several do, the error is `several_holders`.
     pub fn break_lock(&self, name: &str) -> WriteRequest {
         let request = self.request("DELETE", "/api/locks?force=true");
         WriteRequest::of(request.query("name", name))
     }
 
-    /// Releases a lock only while the grant with this fencing token holds it.
+    /// Ends the grant with this fencing token. Other holders keep the lock.
     pub fn break_grant(&self, name: &str, token: u64) -> WriteRequest {
         let request = self.request("DELETE", "/api/locks?force=true");
         WriteRequest::of(request.query("name", name).query("token", token))
@@ -154,6 +154,8 @@ impl WriteRequest {
     }
 
     /// Names the write, so that a later call can repeat it safely. Such a write is never withdrawn.
+    ///
+    /// The id belongs to the token's name, so a repetition needs a token with the same name.
     pub fn id(mut self, id: &str) -> Self {
         self.id = Some(id.to_owned());
         self
@@ -209,17 +211,25 @@ impl Request {
         request.is_repeatable = true;
         let left = || deadline.saturating_duration_since(Instant::now());
         let is_unknown = |error: &Error| error.kind == ErrorKind::OutcomeUnknown;
-        let first = request
-            .clone()
-            .timeout(request.timeout - request.timeout / SETTLING_PARTS);
-        let mut error = match first.send().await {
-            Err(error) if is_unknown(&error) => error,
-            result => return result,
+        let settling_time = request.timeout / SETTLING_PARTS;
+        let mut error = loop {
+            let name = request.cluster.shared.token_name();
+            request.token_name = Some(name.clone());
+            request.timeout = left().saturating_sub(settling_time);
+            match request.send().await {
+                Err(error) if is_unknown(&error) => break error,
+                // Nothing was applied under the token's old name, so the write may begin anew.
+                Err(error)
+                    if error.kind == ErrorKind::Invalid
+                        && request.cluster.shared.token_name() != name => {}
+                result => return result,
+            }
         };
         if !is_named {
             let path = format!("/api/requests/{}", escape(&id));
             let mut withdrawal = request.cluster.request("DELETE", &path).timeout(left());
             (withdrawal.is_repeatable, withdrawal.patience) = (true, left() / 2);
+            withdrawal.token_name.clone_from(&request.token_name);
             let settled = withdrawal
                 .send()
                 .await
