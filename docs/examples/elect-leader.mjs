@@ -1,5 +1,5 @@
 // @ts-check
-// Elects a leader that writes with its fencing token: node elect-leader.mjs LOCK KEY
+// Elects a leader that writes with its fencing token: node elect-leader.mjs LOCK KEY [LIMIT]
 // Or: import { lead } from './elect-leader.mjs';
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
@@ -79,9 +79,9 @@ async function call(method, path, body, extraHeaders) {
     request.on('response', (response) => text(response).then((it) => resolve([response.statusCode, it]), reject));
     request.on('error', reject).end(JSON.stringify(body));
   }).catch((error) => [0, error.cause?.message || error.message || error.code]);
-  if ([200, 201, 409, 412, 422, 423].includes(status)) return { status, answer: JSON.parse(answer) };
-  const failure = explain(NODES[index], `${status || 'no response:'} ${answer}`);
   const code = codeOf(answer);
+  if ([200, 201, 409, 412, 422, 423].includes(status) && code !== 'format_held_back') return { status, answer: JSON.parse(answer) };
+  const failure = explain(NODES[index], `${status || 'no response:'} ${answer}`);
   if (status < 500 && ![0, 408, 429].includes(status) && code !== 'read_only') throw new Error(failure);
   nodeIndex = (index + 1) % NODES.length;
   return { status: 0, failure, code };
@@ -106,10 +106,11 @@ function troubleOf(action) {
 
 /**
  * Queues for the lock, renews it, and releases it at the end.
- * @param {string} lock escaped for a URL @param {Grant} grant @param {ReturnType<typeof troubleOf>} note @param {AbortSignal} signal
+ * @param {string} lock escaped for a URL @param {number} limit @param {Grant} grant
+ * @param {ReturnType<typeof troubleOf>} note @param {AbortSignal} signal
  */
-async function campaign(lock, grant, note, signal) {
-  // Only the owner tells two sessions apart after a cluster has restarted empty.
+async function campaign(lock, limit, grant, note, signal) {
+  // Before data format 6, only the owner tells two sessions apart after a cluster has restarted empty.
   let owner = OWNER;
   for (let number = 2; ownersInUse.has(`${lock} ${owner}`); number += 1) owner = `${OWNER}#${number}`;
   ownersInUse.add(`${lock} ${owner}`);
@@ -118,7 +119,7 @@ async function campaign(lock, grant, note, signal) {
   let requestId = randomUUID();
   while (!signal.aborted) {
     const sent = performance.now(); // The TTL can start long before the answer arrives.
-    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session };
+    const claim = { owner, ttl_ms: TTL_MS, wait_ms: 1000, session, limit: limit === 1 ? undefined : limit }; // A node of 0.8.0 refuses `limit`.
     // If an answer is lost, Idempotency-Key keeps the retry from creating a second session.
     const { status, answer, failure, code } = await call('POST', `/api/locks/${lock}`, claim, session ? {} : { 'Idempotency-Key': requestId });
     note('claim', failure);
@@ -145,15 +146,17 @@ async function campaign(lock, grant, note, signal) {
 /**
  * Calls `work` twice a second while this process holds the lock, until `signal` aborts. Each call must take less than 4 s.
  * `onChange` gets each new fencing token, and 0 when leading stops. Before the release, each of its promises gets up to 4 s.
+ * `limit` is the most holders that this process accepts, itself included. Each holder has its own fencing token.
  * @param {string} name @param {(token: number, put: FencedPut) => unknown} work
- * @param {{signal?: AbortSignal, onChange?: (token: number) => unknown}} options
+ * @param {{signal?: AbortSignal, onChange?: (token: number) => unknown, limit?: number}} options
  */
-export async function lead(name, work, { signal, onChange } = {}) {
+export async function lead(name, work, { signal, onChange, limit = 1 } = {}) {
+  if (!Number.isInteger(limit) || limit < 1 || limit > 1000) throw new RangeError(`limit is ${limit}; it must be an integer from 1 to 1000`);
   const lock = encodeURIComponent(name);
   const grant = { token: 0, deadline: 0 };
   const note = troubleOf(`use the lock ${name}`);
   const stopping = new AbortController();
-  const election = campaign(lock, grant, note, stopping.signal);
+  const election = campaign(lock, limit, grant, note, stopping.signal);
   election.catch(() => stopping.abort()); // The error is thrown below.
   const validToken = () => (!stopping.signal.aborted && performance.now() < grant.deadline ? grant.token : 0);
 
@@ -215,8 +218,8 @@ export async function lead(name, work, { signal, onChange } = {}) {
 // An import runs nothing.
 const script = process.argv[1] ?? '';
 if (existsSync(script) && realpathSync(script) === realpathSync(new URL(import.meta.url))) {
-  if (process.argv.length !== 4) throw new Error('usage: node elect-leader.mjs LOCK KEY');
-  const [lock, key] = process.argv.slice(2);
+  if (![4, 5].includes(process.argv.length)) throw new Error('usage: node elect-leader.mjs LOCK KEY [LIMIT]');
+  const [lock, key, limit = '1'] = process.argv.slice(2);
   const interrupted = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interrupted.abort());
 
@@ -225,6 +228,7 @@ if (existsSync(script) && realpathSync(script) === realpathSync(new URL(import.m
     if ((await put(key, { owner: OWNER, token })) === 'refused') console.log(`write refused: token ${token} is old`);
   };
   await lead(lock, work, {
+    limit: Number(limit),
     signal: interrupted.signal,
     onChange: (token) => console.log(token ? `leading with token ${token}` : 'stopped leading'),
   });

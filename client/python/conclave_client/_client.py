@@ -86,6 +86,25 @@ class Conclave:
         """Deletes a key, and returns whether it existed."""
         return self._writer(fence, request_id).delete(key, Condition(if_revision, if_value))
 
+    def increment(
+        self,
+        key: str,
+        by: int = 1,
+        *,
+        ttl: float | None = None,
+        fence: Leader | None = None,
+        request_id: str | None = None,
+    ) -> int:
+        """Adds to the decimal 64-bit number in a key, and returns the sum. An absent key counts as 0.
+
+        `ttl` counts only if this call creates the key. A repeated `request_id` returns the first sum.
+        """
+        # Without a number, the request would be a put of an empty value.
+        if not isinstance(by, int) or isinstance(by, bool):
+            raise TypeError(f"`by` is {by!r}; it must be an int")
+        ttl_ms = None if ttl is None else round(ttl * 1000)
+        return self._writer(fence, request_id).increment(key, by, ttl_ms)
+
     def transaction(
         self,
         *,
@@ -122,18 +141,21 @@ class Conclave:
 
     @contextmanager
     def lead(
-        self, lock: str, *, ttl: float = 10, owner: str | None = None, wait: float | None = None
+        self, lock: str, *, ttl: float = 10, owner: str | None = None, wait: float | None = None, limit: int = 1
     ) -> Iterator[Leader]:
         """Waits for a lock, also through outages. Renews it during the block, and releases it afterwards.
 
         Nothing interrupts the block: check `is_leading()` before each step of work. After `wait`,
         the call raises LockHeld, or the error of an outage. `wait=0` tries once.
+
+        `limit` is the most holders that this call accepts, itself included: 1 to 1,000. Readers pass
+        1,000, and writers the default. Each holder has its own fencing token.
         """
         leader, process = Leader(lock), os.getpid()
         job = Job(f"ask for the lock {lock}", self._troubled_locks)
         with (
             nullcontext(owner) if owner else default_owner(lock) as name,
-            holding(Candidate(self._transport, job, leader, name, ttl, checked_wait(wait))),
+            holding(Candidate(self._transport, job, leader, name, ttl, checked_wait(wait), limit)),
         ):
             try:
                 yield leader

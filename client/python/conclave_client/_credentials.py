@@ -2,10 +2,13 @@
 
 import codecs
 import errno
+import json
 import logging
 import os
 import re
 import ssl
+from base64 import urlsafe_b64decode
+from collections.abc import Mapping
 from pathlib import Path
 
 _MAX_TOKEN_FILE_BYTES = 64 << 10  # A token has at most 4 KiB.
@@ -32,6 +35,11 @@ class Login:
         if self._file:
             self._read(self._file)
         return {"Authorization": f"Bearer {self._token}"} if self._token else {}
+
+    def headers_for_repetition(self, earlier: Mapping[str, str]) -> Mapping[str, str]:
+        """Keeps the earlier token if the present one has another name. Request ids belong to the name."""
+        present = self.headers()
+        return present if _token_name(present) == _token_name(earlier) else earlier
 
     def advice(self) -> str | None:
         """Returns why no token is sent, if the user seems to expect one."""
@@ -83,6 +91,15 @@ class Trust:
 def has_secret(text: str) -> bool:
     """Returns whether the text contains a token or a private key."""
     return bool(re.search(r"conclave_eyJ[\w-]{16}", text) or _SECRET.search(text))
+
+
+def _token_name(headers: Mapping[str, str]) -> object:
+    """Returns None without a token, and for one that Conclave has not made."""
+    claims = headers.get("Authorization", "").removeprefix("Bearer conclave_").partition(".")[0]
+    try:
+        return json.loads(urlsafe_b64decode(claims + "=="))["name"]
+    except (ValueError, LookupError, TypeError):
+        return None
 
 
 def _checked(text: str, source: str) -> str:

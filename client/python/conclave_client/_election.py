@@ -25,6 +25,7 @@ from ._jobs import CLEANUP_TIMEOUT, RETRY_PAUSE, Job
 from ._transport import Request, Transport, new_request_id, post_json, target
 
 _LEADING_PART = 0.6  # Of the TTL. The rest is the program's time to stop.
+_MAX_HOLDERS = 1000
 _MAX_POLL_TIME = 1.0
 _MIN_REQUEST_TIMEOUT = 2
 _log = logging.getLogger("conclave_client")
@@ -80,8 +81,12 @@ class Leader:
 class Candidate:
     """Holds the lock of `leader` during a block. `wait` limits the time until the grant."""
 
-    def __init__(self, transport: Transport, job: Job, leader: Leader, owner: str, ttl: float, wait: float) -> None:
-        self.job = job
+    def __init__(
+        self, transport: Transport, job: Job, leader: Leader, owner: str, ttl: float, wait: float, limit: int
+    ) -> None:
+        if not isinstance(limit, int) or not 1 <= limit <= _MAX_HOLDERS:
+            raise ValueError(f"`limit` is {limit!r}; it must be an int from 1 to {_MAX_HOLDERS}")
+        self.job, self._limit = job, limit
         self._transport, self._leader, self._owner, self._ttl = transport, leader, owner, ttl
         self._only_tries = wait == 0
         self._give_up_at = _now() + wait
@@ -96,7 +101,7 @@ class Candidate:
 
     def release(self) -> None:
         """Ends the session. If that fails, the session ends with its TTL."""
-        # A cluster that has restarted empty gives the same session number to somebody else.
+        # Before data format 6, a cluster that has restarted empty gives the same session number to somebody else.
         if self._session is None or self._leader._grant.is_lost():
             return
         path = target("locks", name=self._leader.lock, session=self._session, token=self._leader.token or None)
@@ -187,6 +192,8 @@ class Candidate:
     def _claim(self, poll_time: float, timeout: float) -> Json:
         ttl_ms, wait_ms = round(self._ttl * 1000), round(poll_time * 1000)
         claim = {"owner": self._owner, "ttl_ms": ttl_ms, "wait_ms": wait_ms, "session": self._session}
+        if self._limit != 1:  # A node of 0.8.0 refuses this field.
+            claim["limit"] = self._limit
         # The request id keeps a repetition of the first claim from queueing behind it.
         request = post_json(target("locks", name=self._leader.lock), claim, None if self._session else self._claim_id)
         try:

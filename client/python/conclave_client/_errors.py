@@ -16,7 +16,10 @@ class ConclaveError(Exception):
 
     @property
     def is_retryable(self) -> bool:
-        """Whether the same call may succeed later, as after an outage or with a full disk."""
+        """Whether the same call may succeed later, as after an outage or with a full disk.
+
+        After `quota_exceeded`, a call that names its `request_id` needs a new one.
+        """
         return is_temporary(self) or self.code == "lock_held"
 
 
@@ -55,7 +58,7 @@ _REFUSALS: dict[str, type[Refused]] = {
     "lock_lost": LockLost,
 }
 # The other codes that may succeed later are Unavailable, or `lock_held`.
-_TEMPORARY_REFUSALS = ("disk_full", "memory_full", "membership_conflict")
+_TEMPORARY_REFUSALS = ("disk_full", "memory_full", "membership_conflict", "quota_exceeded")
 
 
 def error_of_response(status: int, message: str, problem: Json) -> ConclaveError:
@@ -63,6 +66,13 @@ def error_of_response(status: int, message: str, problem: Json) -> ConclaveError
     if status in (408, 421, 429, 500, 503, 504) or problem["code"] == "read_only":
         return Unavailable(message, problem)
     return _REFUSALS.get(problem["code"], Refused)(message, problem)
+
+
+def is_decided(refusal: Refused) -> bool:
+    """Returns whether a refusal is from the replicated state, which also has the outcome of earlier attempts."""
+    if refusal.code == "format_held_back":
+        return False
+    return refusal.code == "quota_exceeded" or refusal.problem["status"] in (404, 409, 412, 413, 422, 423)
 
 
 def is_temporary(error: ConclaveError) -> bool:

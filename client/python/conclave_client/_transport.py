@@ -6,7 +6,7 @@ import ssl
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http.client import HTTPException, HTTPResponse
 from itertools import count
 from typing import TypeVar
@@ -22,6 +22,7 @@ from ._errors import (
     Refused,
     Unavailable,
     error_of_response,
+    is_decided,
 )
 from ._jobs import RETRY_PAUSE, Job
 
@@ -39,7 +40,7 @@ class Request:
     method: str
     target: str
     body: bytes | None = None
-    headers: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)  # They may have the token.
     id: str | None = None
 
 
@@ -92,17 +93,19 @@ class Transport:
         deadline, patience = time.monotonic() + timeout, min(PATIENCE, timeout / 2)
         failure: ConclaveError = Unavailable("no node was tried")
         may_be_applied, slowest = False, 0.0
+        login: Mapping[str, str] = {}
         # A write is stopped only between its attempts, because its response names what must be released.
         interrupter = job if job and not request.id else Job("")
         for attempts in count(1):
             node, began, is_sent = self._nodes[self._current], time.monotonic(), False
             try:
+                is_repetition = may_be_applied and request.id is not None
+                login = self._login.headers_for_repetition(login) if is_repetition else self._login.headers()
                 connection = node.connect(max(min(patience, deadline - began), 0.01), interrupter)
                 is_sent = True
-                return attempt(node, connection, request, interrupter)
+                return attempt(node, connection, replace(request, headers={**login, **request.headers}), interrupter)
             except Refused as error:
-                # Only the replicated state also has the outcome of the earlier attempts.
-                if not may_be_applied or error.problem["status"] in (404, 409, 412, 413, 422, 423):
+                if not may_be_applied or is_decided(error):
                     raise
                 failure = error
                 break
@@ -160,7 +163,7 @@ class Transport:
         return node, connection, response
 
     def _respond(self, node: Node, connection: Connection, request: Request) -> HTTPResponse:
-        headers = {**self._login.headers(), **request.headers}
+        headers = dict(request.headers)
         if request.id:
             headers["Idempotency-Key"] = request.id
         # A node can refuse a large body and close the connection before all of it is sent.

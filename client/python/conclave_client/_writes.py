@@ -77,6 +77,12 @@ class Writer:
             return False
         return True
 
+    def increment(self, key: str, by: int, ttl_ms: int | None) -> int:
+        # A transaction has no such operation, so the outer locks cannot be its conditions.
+        self._check_outer_locks()
+        ttl = None if ttl_ms is None else f"{ttl_ms}ms"
+        return int(self._send(Request("POST", target("keys", key=key, add=by, ttl=ttl)))["value"])
+
     def transaction(
         self, conditions: Sequence[Json], then: Sequence[Json], otherwise: Sequence[Json] | None = None
     ) -> Json:

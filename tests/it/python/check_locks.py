@@ -100,7 +100,7 @@ def check_candidates_outlast_a_full_queue() -> None:
 def check_the_examples_outlast_a_refused_write() -> None:
     real_lead, checkout = Conclave.lead, Path(__file__).parent / "../../.."
     for example in "client/python/examples/job.py", "docs/examples/elect_leader.py":
-        refusals = [Refused(code, {"code": code}) for code in ("disk_full", "memory_full", "forbidden")]
+        refusals = [Refused(code, {"code": code}) for code in ("disk_full", "quota_exceeded", "memory_full", "forbidden")]
         with (
             patch.object(Conclave, "put", side_effect=refusals),
             patch.object(Conclave, "lead", lambda client, _, **options: real_lead(client, "checks/d", **options)),
@@ -136,6 +136,7 @@ def write_under_locks(lock_to_break: str) -> None:
         late_writes: list[Callable[[], object]] = [
             lambda: guarded.put("checks/key", "late"),
             lambda: guarded.put("checks/key", "late", fence=leader),
+            lambda: guarded.increment("checks/late"),
             lambda: guarded.delete("checks/key"),
             lambda: guarded.delete("checks/absent"),
             lambda: guarded.transaction(then=PUT),

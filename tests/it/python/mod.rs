@@ -26,6 +26,11 @@ async fn a_wait_for_a_lock_has_a_limit_and_surrounding_locks_fence_writes() {
 }
 
 #[tokio::test]
+async fn counters_limits_and_quotas_work_also_across_lost_responses() {
+    run("check_sharing.py").await;
+}
+
+#[tokio::test]
 async fn connections_are_reused_and_credentials_stay_secret() {
     run("check_connections.py").await;
 }
