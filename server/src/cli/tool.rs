@@ -116,6 +116,8 @@ impl From<conclave_client::Error> for ToolError {
             (ErrorKind::Invalid, _) | (_, Some(400 | 422)) => Status::Usage,
             (ErrorKind::OutcomeUnknown, _) => Status::Busy,
             (ErrorKind::Denied, _) => Status::Denied,
+            // `conclave lock` could not tell this from a failure of its command.
+            _ if error.code() == Some("format_held_back") => Status::Denied,
             (_, Some(413)) => Status::Data,
             (_, Some(507)) => Status::Disk,
             (ErrorKind::Refused, _) => Status::No,

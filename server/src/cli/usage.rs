@@ -16,9 +16,9 @@ use crate::config::cli::Flags;
 pub(super) const OVERVIEW: &str = "\
 Client commands:
   get KEY                   print a value
-  put KEY [VALUE]           store a value
+  put KEY [VALUE], incr     store a value; add to a counter
   del KEY                   delete a key, or all keys of a --prefix
-  ls [PREFIX]               list keys
+  ls, usage [PREFIX]        list keys; show the space that they take
   history KEY, undo KEY     list the changes of a key or a --prefix; take back a key's last one
   diff FOLDER --from N      show what has changed; or compare --with a folder, or a --source
   apply SOURCE FOLDER       store a directory or a file's keys, as one revision
@@ -28,7 +28,7 @@ Client commands:
   env FOLDER [-- CMD]       run a command with a folder's keys as variables
   txn [FILE]                run a transaction
   watch PREFIX [-- CMD]     print changes, or run a command after them
-  lock NAME [-- CMD]        run a command while a lock is held
+  lock NAME [-- CMD]        run a command while a lock is held, alone or up to a --limit
   hold KEY VALUE [-- CMD]   keep a key while a command runs
   locks, unlock, leases     list the locks; break one; list, show or revoke leases
   export, import FILE       copy keys, also from etcd and Consul
@@ -51,9 +51,9 @@ Maintenance commands:
   backup, restore           save the state in a file; create a cluster from it
   recover                   create a cluster from the data directory of a dead member
   reset                     let a stopped node join as a new member; delete its old files
-  format                    print the cluster's data format
+  quota, erase-history      limit the space of a prefix; erase the earlier versions of all keys
   secret, token             create the cluster's secret; create, show or revoke an access token
-  completion SHELL          print a completion script
+  format, completion SHELL  print the cluster's data format; print a completion script
 
 conclave COMMAND --help describes a command, conclave --help all flags of a node.
 If a data directory is named like a command, write it as a path: ./backup.";

@@ -16,9 +16,10 @@ use super::{RunningCommand, SOON, assert_one_trouble};
 const TTL: Duration = Duration::from_secs(6);
 
 /// Restarts the node empty while `owner` holds a lock, and gives its session id to `successor`.
-/// If `successor_waits`, that session is second in the queue.
+/// If `successor_waits`, that session is second in the queue. Only data format 5 repeats sessions.
 async fn loses_its_session(owner: Option<&str>, successor: Option<&str>, successor_waits: bool) {
-    let mut cluster = Cluster::single().await;
+    let builder = Cluster::builder().nodes(1).args(&["-keep-format"]);
+    let mut cluster = builder.start().await;
     let proxy = RefusingProxy::start(&cluster[0]).await;
     while put(&cluster[0], "filler", "").await < 20 {}
     let client = Conclave::builder(&proxy.address).direct().build();

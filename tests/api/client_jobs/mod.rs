@@ -1,21 +1,40 @@
-//! The long-running jobs of the client crate and the commands, with one node. `tests/it/clients` has
-//! the faults of whole clusters.
+//! The calls and long-running jobs of the client crate and the commands, with one node.
+//! `tests/it/clients` has the faults of whole clusters.
 
+mod counters;
 mod credentials;
+mod formats;
 mod guards;
+mod holders;
 mod listings;
 mod locks;
 mod plans;
 mod proxy;
+mod quotas;
 mod registration;
+mod renamed_tokens;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use conclave_tests::cluster::run::Exit;
 use conclave_tests::cluster::{RECOVERED_WITHIN as SOON, conclave};
-use conclave_tests::wait_for;
+use conclave_tests::tools::run;
+use conclave_tests::{Cluster, wait_for};
 use tokio::process::{Child, Command};
+
+/// Runs `conclave` with the words of `line` against the first node, and checks its exit code.
+async fn command(cluster: &Cluster, line: &str, status: i32) -> Exit {
+    let line = format!("-a {} {line}", cluster[0].http_address());
+    run(cluster.folder(), &Vec::from_iter(line.split(' ')), status).await
+}
+
+/// Returns the cells of a table that a command has printed.
+fn cells(exit: &Exit) -> Vec<Vec<&str>> {
+    let lines = exit.stdout.lines();
+    lines.map(|line| line.split('\t').collect()).collect()
+}
 
 /// A command that runs until it is dropped.
 struct RunningCommand {

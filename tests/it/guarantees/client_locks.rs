@@ -39,11 +39,8 @@ async fn a_follower_that_lags_renews_for_the_owner_and_for_nobody_else() {
             .expect_status(200);
     }
     let claim = json!({"owner": "a", "ttl_ms": 60_000}).to_string();
-    let grant = leader
-        .post("/api/locks/l", &claim)
-        .await
-        .expect_status(200)
-        .json();
+    let granted = leader.post("/api/locks/l", &claim).await.expect_status(200);
+    let (grant, revision) = (granted.json(), granted.expect_number("conclave-revision"));
     let renew = async |owner: &str| {
         let body = json!({"owner": owner, "session": grant["session"]});
         follower.post("/api/locks/l", &body.to_string()).await
@@ -51,8 +48,5 @@ async fn a_follower_that_lags_renews_for_the_owner_and_for_nobody_else() {
     renew("a").await.expect_status(200);
     assert_problem(&renew("b").await, 409, "lock_lost");
     let applied = follower.status_number("applied_index").await;
-    assert!(
-        Some(applied) < grant["token"].as_u64(),
-        "the follower has caught up"
-    );
+    assert!(applied < revision, "the follower has caught up");
 }

@@ -33,6 +33,11 @@ async fn leases_and_leading_slashes_work_from_a_shell() {
 }
 
 #[tokio::test]
+async fn erasing_asks_first_and_names_the_members_that_have_not_finished() {
+    run("commands/erasing.sh").await;
+}
+
+#[tokio::test]
 async fn a_registered_service_outlasts_an_outage_but_no_refusal() {
     run("commands/registry.sh").await;
 }

@@ -8,7 +8,7 @@ node 0; conclave ready --wait 30s
 is_absent() { local code=0; conclave get "$1" >/dev/null 2>&1 || code=$?; [ $code = 1 ]; }
 
 prints '' conclave leases
-prints 5 conclave format
+prints 6 conclave format
 exits 64 '' conclave format 5
 
 first=$(conclave put /a slash); conclave put a plain >/dev/null

@@ -31,7 +31,7 @@ pub(in crate::cli) struct CompletionFlags {
 const BASH: &str = r#"
 _conclave_with_keys() {
     local line=${COMP_LINE-${COMP_WORDS[*]}} word name typed=
-    local pattern='^ *[^ ]+ +(get|put|del|ls|history|undo|watch|export|hold|diff|rollback|cp|mv|mirror|env) +((\\.|[^ \\])*)$'
+    local pattern='^ *[^ ]+ +(get|put|del|incr|usage|ls|history|undo|watch|export|hold|diff|rollback|cp|mv|mirror|env) +((\\.|[^ \\])*)$'
     if [[ ${line:0:${COMP_POINT-${#line}}} =~ $pattern && ${BASH_REMATCH[2]} != -* ]]; then
         word=${BASH_REMATCH[2]//\\/} COMPREPLY=()
         # Bash splits a word at : and =, and replaces only the last part.
@@ -52,7 +52,7 @@ complete -F _conclave_with_keys -o bashdefault -o default conclave
 /// Replaces the end of clap's script, which either runs or registers its function.
 const ZSH: &str = r#"
 _conclave_with_keys() {
-    if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|ls|history|undo|watch|export|hold|diff|rollback|cp|mv|mirror|env) && $PREFIX != -* ]]; then
+    if (( CURRENT == 3 )) && [[ $words[2] == (get|put|del|incr|usage|ls|history|undo|watch|export|hold|diff|rollback|cp|mv|mirror|env) && $PREFIX != -* ]]; then
         local -a names=(${(f)"$($words[1] ls --text-only --timeout 300ms --level stale -- ${(Q)PREFIX} 2>/dev/null | head -n 1000)"})
         compset -P '*/'
         compadd -S '' -- ${(M)names:#*/}
@@ -76,7 +76,7 @@ function __conclave_keys
         printf '%s%s\n' $folder $name
     end
 end
-complete -c conclave -f -n '__fish_seen_subcommand_from get put del ls history undo watch export hold diff rollback cp mv mirror env; and test (count (commandline -opc)) = 2' -a '(__conclave_keys)'
+complete -c conclave -f -n '__fish_seen_subcommand_from get put del incr usage ls history undo watch export hold diff rollback cp mv mirror env; and test (count (commandline -opc)) = 2' -a '(__conclave_keys)'
 ";
 
 /// Returns the completion script for bash, zsh or fish.

@@ -7,7 +7,7 @@ use conclave_client::{Conclave, Listing, Page, Record};
 use conclave_shared::api::multi::MultiKey;
 
 use super::connection::ClusterFlags;
-use super::terminal::{Table, print, print_line, seconds};
+use super::terminal::{Table, print, print_line, seconds, wall_time};
 use super::{CommandResult, key_name, multi, say};
 use crate::cli::tool::{Status, ToolError};
 use crate::util::text::escape_controls;
@@ -25,7 +25,7 @@ pub(in crate::cli) struct ListFlags {
     /// List all keys below the prefix, with their whole names.
     #[arg(short, long)]
     recursive: bool,
-    /// Also print revision, size and TTL.
+    /// Also print revision, size and TTL, and after the name the time and author of the last write.
     #[arg(short, long, conflicts_with_all = ["null", "json", "count", "multi"])]
     long: bool,
     /// Print only the number of entries.
@@ -134,13 +134,13 @@ impl PrintedListing {
 struct ListedName {
     name: Vec<u8>,
     json: String,
-    /// Revision, size and TTL.
-    details: [String; 3],
+    /// Revision, size, TTL, time and author.
+    details: [String; 5],
 }
 
 impl ListedName {
     fn bare(name: String, json: String) -> Self {
-        let details = ["-"; 3].map(str::to_owned);
+        let details = ["-"; 5].map(str::to_owned);
         Self {
             name: name.into_bytes(),
             json,
@@ -161,6 +161,8 @@ impl ListedName {
                 record
                     .lease
                     .map_or(seconds(record.ttl), |_| "lease".to_owned()),
+                record.modified_ms.map_or("-".to_owned(), wall_time),
+                record.modified_by.clone().unwrap_or("-".to_owned()),
             ],
             name: record.key_bytes().to_vec(),
             json: record.json,
@@ -170,7 +172,7 @@ impl ListedName {
 
 struct NamePrinter<'a> {
     flags: &'a ListFlags,
-    table: Table<4>,
+    table: Table<6>,
     count: usize,
     has_binary_keys: bool,
 }
@@ -202,8 +204,9 @@ impl NamePrinter<'_> {
         };
         if flags.long {
             return self.table.print(entries.into_iter().map(|entry| {
-                let [revision, size, ttl] = entry.details;
-                [revision, size, ttl, key_name::shown(&short(&entry.name))]
+                let [revision, size, ttl, time, author] = entry.details;
+                let name = key_name::shown(&short(&entry.name));
+                [revision, size, ttl, name, time, author]
             }));
         }
         let line = |entry: ListedName| match (flags.json, flags.null) {
@@ -219,7 +222,7 @@ pub(super) async fn run(flags: ListFlags) -> CommandResult {
     let cluster = flags.connection.open()?;
     let mut printer = NamePrinter {
         flags: &flags,
-        table: Table::new(["REVISION", "SIZE", "TTL", "NAME"]),
+        table: Table::new(["REVISION", "SIZE", "TTL", "NAME", "MODIFIED", "AUTHOR"]),
         count: 0,
         has_binary_keys: false,
     };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use conclave_shared::{LockInfo, LockList};
+use conclave_shared::{LockHolder, LockInfo, LockList};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -45,30 +45,42 @@ pub(super) async fn list(flags: LocksFlags) -> CommandResult {
                 .iter()
                 .try_for_each(|json| print_line(json.get()))?;
         } else {
-            table.print(page.locks.into_iter().filter_map(row))?;
+            table.print(page.locks.iter().flat_map(rows))?;
         }
         next = page.next;
     }
     Ok(0)
 }
 
-fn row(lock: LockInfo) -> Option<[String; 6]> {
-    let holder = lock.holder?;
-    Some([
-        holder.token.to_string(),
-        holder.owner,
-        holder.node,
-        seconds(Some(Duration::from_millis(holder.ttl_ms))),
-        lock.next.len().to_string(),
-        lock.name,
-    ])
+/// Returns all holders, the oldest first.
+pub(super) fn holders(lock: &LockInfo) -> &[LockHolder] {
+    // A node of 0.8.0 sends only `holder`.
+    if lock.holders.is_empty() {
+        lock.holder.as_slice()
+    } else {
+        &lock.holders
+    }
+}
+
+/// Returns one row for each holder.
+fn rows(lock: &LockInfo) -> impl Iterator<Item = [String; 6]> {
+    holders(lock).iter().map(|holder| {
+        [
+            holder.token.to_string(),
+            holder.owner.clone(),
+            holder.node.clone(),
+            seconds(Some(Duration::from_millis(holder.ttl_ms))),
+            lock.next.len().to_string(),
+            lock.name.clone(),
+        ]
+    })
 }
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct UnlockFlags {
     /// The lock's name.
     name: String,
-    /// Break the lock only while it is held with this fencing token, as conclave locks shows it.
+    /// End only the grant with this fencing token, as conclave locks shows it. Required if there are several holders.
     #[arg(long, value_name = "N")]
     if_token: Option<u64>,
     #[command(flatten)]
@@ -89,6 +101,13 @@ pub(super) async fn unlock(flags: UnlockFlags) -> CommandResult {
                 .if_token
                 .map_or(String::new(), |it| format!(" with token {it}"));
             let text = format!("the lock `{}` is not held{grant}", flags.name);
+            return Err(ToolError::new(Status::No, text));
+        }
+        Err(error) if error.code() == Some("several_holders") => {
+            let text = format!(
+                "the lock `{}` has several holders; name one with --if-token N, as `conclave locks` shows it",
+                flags.name
+            );
             return Err(ToolError::new(Status::No, text));
         }
         Err(error) => return Err(error.into()),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use conclave_client::{Conclave, ErrorKind};
 use conclave_shared::api::access::SecurityMode;
+use conclave_shared::api::format::FormatSwitch;
 use conclave_shared::verdict::{HealthVerdict, Tone};
 use conclave_shared::{ClusterStatus, NodeStatus};
 use futures::StreamExt as _;
@@ -13,7 +14,7 @@ use futures::StreamExt as _;
 use super::connection::ClusterFlags;
 use super::members::print_members;
 use super::terminal::print_line;
-use super::{CommandResult, NO, say};
+use super::{CommandResult, NO, erasure, say};
 use crate::cli::tool::ToolError;
 use crate::util::text::escape_controls;
 use crate::util::units::rough_duration;
@@ -91,6 +92,10 @@ pub(super) async fn status(mut flags: StatusFlags) -> CommandResult {
         }
         print_backups(&view)?;
         print_security(&view)?;
+        erasure::print_unfinished(&view)?;
+        if let Some(switch) = FormatSwitch::of(&view.members) {
+            print_line(&escape_controls(&format!("Note: {switch}.")))?;
+        }
     }
     Ok(if has_failed { NO } else { 0 })
 }
