@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use conclave_server::raft::{NodeId, Payload};
-use conclave_server::state::{HIGHEST_FORMAT, Op, StateView};
+use conclave_server::state::{CLUSTER_FORMAT, Op, StateView};
 use conclave_shared::ReadLevel;
 
 use crate::ledger::CommitHistory;
 use crate::workload::{COUNTERS, Notes, Observation, PutOutcome, REGISTERS, RegisterOp};
-use crate::{lease_checks, lock_checks, watch_checks};
+use crate::{execution, lease_checks, lock_checks, switching, tenant_checks, watch_checks};
 
 /// The violation of a read whose value is older than a value that was seen before.
 const OLD_REGISTER: &str = "a register went back";
@@ -40,6 +40,10 @@ pub(crate) fn check(
     }
     wrong.extend(as_the_log_says(view, history));
     wrong.extend(switch_comes_first(history));
+    let log = execution::commands(history);
+    wrong.extend(execution::check(&log));
+    wrong.extend(switching::check(&log));
+    wrong.extend(tenant_checks::check(&notes.tenants, view, &log));
     wrong.extend(lock_checks::check(&notes.locks, history));
     wrong.extend(lease_checks::check(&notes.leases, view, history));
     let watched = notes.watched.iter().enumerate();
@@ -68,7 +72,7 @@ pub(crate) fn switch_comes_first(history: &CommitHistory) -> Option<String> {
         Payload::Normal(command) => Some(&command.op),
         _ => None,
     })?;
-    let is_switch = matches!(first, Op::RaiseFormat { format } if *format == HIGHEST_FORMAT);
+    let is_switch = matches!(first, Op::RaiseFormat { format } if *format == CLUSTER_FORMAT);
     (!is_switch).then(|| format!("a command precedes the switch of the format: {first:?}"))
 }
 

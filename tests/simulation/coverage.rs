@@ -3,6 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use conclave_server::state::Op;
+
+use crate::execution::{self, LoggedCommand};
+use crate::ledger::CommitHistory;
+use crate::lock_checks;
 use crate::raft_checks::RaftCounts;
 use crate::watchers::Delivery;
 use crate::workload::Notes;
@@ -12,7 +17,7 @@ use crate::workload::Notes;
 pub(crate) struct SimCounts(BTreeMap<&'static str, usize>);
 
 impl SimCounts {
-    pub(crate) fn of(notes: &Notes, raft: RaftCounts) -> Self {
+    pub(crate) fn of(notes: &Notes, raft: RaftCounts, history: &CommitHistory) -> Self {
         let deliveries = |counts: fn(&&Delivery) -> bool| {
             notes
                 .watched
@@ -23,12 +28,31 @@ impl SimCounts {
         };
         let leases = &notes.leases.leases;
         let streams: u64 = notes.watched.iter().map(|watched| watched.streams).sum();
+        let log = execution::commands(history);
+        let logged =
+            |counts: fn(&LoggedCommand<'_>) -> bool| log.iter().filter(|it| counts(it)).count();
+        let mut before_switch = log.iter().take_while(|it| !it.is_switched);
+        let is_late_switch = log.last().is_some_and(|it| it.is_switched)
+            && before_switch.any(|it| matches!(it.command.op, Op::AcquireLock { .. }));
         Self(BTreeMap::from([
             ("operations", notes.events.len() + notes.singles.len()),
             ("replays", notes.replays as usize),
             ("settled requests", notes.settled as usize),
             ("lock grants", notes.locks.grants.len()),
             ("guarded writes", notes.locks.guarded.len()),
+            ("shared tenures", lock_checks::shared_tenures(&notes.locks)),
+            ("switches after a claim", usize::from(is_late_switch)),
+            ("increments", notes.tenants.numbers.len()),
+            (
+                "repeated increments",
+                logged(|it| !it.is_executed && matches!(it.command.op, Op::Increment { .. })),
+            ),
+            (
+                "named request ids",
+                logged(|it| it.command.request_id.caller().is_some()),
+            ),
+            ("quota refusals", notes.tenants.quota_refusals),
+            ("erasures", notes.tenants.erasures),
             ("leases", leases.len()),
             ("renewals", notes.leases.renewals as usize),
             (

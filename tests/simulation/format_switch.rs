@@ -1,12 +1,12 @@
-//! The switch to the newest data format. A simulated cluster begins in the first format, so its first
-//! leader switches it.
+//! The switch to the lowest data format that takes writes. A simulated cluster begins in the first
+//! format, so its first leader switches it.
 
 use std::time::Duration;
 
 use conclave_server::node::{PeerHandler as _, PeerRequest, Proposal, ServiceError, WriteRequest};
 use conclave_server::raft::{NodeId, Payload, RaftOptions};
 use conclave_server::runtime;
-use conclave_server::state::{FIRST_FORMAT, HIGHEST_FORMAT, Op, RequestId};
+use conclave_server::state::{CLUSTER_FORMAT, FIRST_FORMAT, Op, RequestId};
 
 use crate::assumptions::{ELECTION_TIMEOUT, STEP_TIMEOUT, from_the_start};
 use crate::cluster::SimCluster;
@@ -20,7 +20,7 @@ fn before_the_switch(script: impl AsyncFnOnce(&SimCluster)) {
         cluster.calm_down();
         runtime::sleep(2 * ELECTION_TIMEOUT).await;
         for id in cluster.ids() {
-            assert_eq!(cluster.node(id).format(), HIGHEST_FORMAT, "node {id}");
+            assert_eq!(cluster.node(id).format(), CLUSTER_FORMAT, "node {id}");
             cluster.node(id).write(grant()).await.unwrap();
         }
         let history = cluster.context.ledger.history().await;
@@ -68,6 +68,7 @@ fn a_leader_proposes_no_write_before_the_switch() {
             client: None,
             guard: None,
             op: grant().op,
+            caller: None,
         });
         let leader = cluster.node(1);
         let (own, forwarded) = tokio::join!(leader.write(grant()), leader.handle(2, forwarded));
@@ -91,7 +92,7 @@ fn a_follower_passes_writes_on_once_its_leader_has_confirmed_the_switch() {
         cluster.set_disks(&[3], DiskCondition::ApplyHung);
         // The follower cannot ask. A write that it tried to send would have an unknown outcome.
         cluster.network.wall_in(3);
-        wait_until(|| cluster.node(1).format() == HIGHEST_FORMAT).await;
+        wait_until(|| cluster.node(1).format() == CLUSTER_FORMAT).await;
         runtime::sleep(STEP_TIMEOUT).await;
         let refusal = follower.write(grant()).await.err();
         assert!(
@@ -111,7 +112,7 @@ fn a_dead_member_does_not_delay_the_switch() {
     before_the_switch(async |cluster| {
         cluster.crash(3).await;
         assert!(liveness::writes_resume(cluster, &[2], ELECTION_TIMEOUT).await);
-        assert_eq!(cluster.node(1).format(), HIGHEST_FORMAT);
+        assert_eq!(cluster.node(1).format(), CLUSTER_FORMAT);
         cluster.boot(3).await;
     });
 }

@@ -6,13 +6,13 @@ use conclave_server::node::WriteRequest;
 use conclave_server::node::locks::{ClaimState, Hold, KeyTurn, QueuedKey};
 use conclave_server::runtime::{self, Task};
 use conclave_server::state::{
-    Batch, KeyCondition, LockName, Op, RangeQuery, Release, Span, Step, StepResult,
+    Batch, KeyCondition, LockLimit, LockName, Op, RangeQuery, Release, Span, Step, StepResult,
 };
 use futures::future::{join, join_all};
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
 
-use crate::assumptions::with_cluster;
+use crate::assumptions::{with_cluster, with_newest_format};
 use crate::cluster::SimCluster;
 use crate::disk::DiskCondition;
 use crate::workload::put;
@@ -55,7 +55,9 @@ async fn standby(cluster: &SimCluster, number: usize) -> Hold {
     };
     write(cluster, active).await;
     let node = cluster.node(3);
-    node.hold(lock(number), "standby".into()).await.unwrap()
+    node.hold(lock(number), "standby".into(), LockLimit::ONE)
+        .await
+        .unwrap()
 }
 
 /// Returns the new state of a claim, if it changes in time.
@@ -132,7 +134,7 @@ async fn read_queue(cluster: &SimCluster) {
 #[test]
 fn the_waiters_of_more_locks_than_one_question_has_all_hear_within_3_s() {
     const LOCKS: usize = 1_100;
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         let mut holds = Vec::new();
         for first in (0..LOCKS).step_by(100) {
             let numbers = first..first + 100;
@@ -147,7 +149,7 @@ fn the_waiters_of_more_locks_than_one_question_has_all_hear_within_3_s() {
 
 #[test]
 fn asking_writes_nothing_to_the_log() {
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         stop_applying(cluster);
         let _hold = standby(cluster, 0).await;
         let _key = KeyWaiter::second(cluster).await;
@@ -166,7 +168,7 @@ fn asking_writes_nothing_to_the_log() {
 
 #[test]
 fn a_slow_sync_of_another_member_delays_no_grant() {
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         cluster.set_disks(&[2], DiskCondition::Slow(Duration::from_secs(3)));
         let mut hold = standby(cluster, 0).await;
         let mut key = KeyWaiter::second(cluster).await;
@@ -185,7 +187,7 @@ fn a_slow_sync_of_another_member_delays_no_grant() {
 
 #[test]
 fn a_grant_in_the_leaders_answer_is_reported_only_after_a_commit() {
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         let mut hold = standby(cluster, 0).await;
         let mut key = KeyWaiter::second(cluster).await;
         stop_applying(cluster);
@@ -203,7 +205,7 @@ fn a_grant_in_the_leaders_answer_is_reported_only_after_a_commit() {
 
 #[test]
 fn a_holder_and_a_later_waiter_hear_of_their_ends() {
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         let node = cluster.node(3);
         stop_applying(cluster);
         let mut second = KeyWaiter::second(cluster).await;
@@ -213,7 +215,10 @@ fn a_holder_and_a_later_waiter_hear_of_their_ends() {
         assert_eq!(second.news().await, None);
 
         // The first renewal of this claim comes too late to show the end.
-        let mut hold = node.hold(lock(0), "holder".into()).await.unwrap();
+        let mut hold = node
+            .hold(lock(0), "holder".into(), LockLimit::ONE)
+            .await
+            .unwrap();
         let holds = news(&mut hold, ClaimState::Waiting).await.unwrap();
         break_lock(cluster, 0).await;
         assert_eq!(news(&mut hold, holds).await, Some(ClaimState::Lost));
@@ -222,7 +227,7 @@ fn a_holder_and_a_later_waiter_hear_of_their_ends() {
 
 #[test]
 fn a_node_that_cannot_ask_reports_a_grant_once_it_has_caught_up() {
-    with_cluster(3, async |cluster| {
+    with_newest_format(3, async |cluster| {
         let mut hold = standby(cluster, 0).await;
         stop_applying(cluster);
         cluster.network.wall_in(3);

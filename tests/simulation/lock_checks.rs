@@ -3,13 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use conclave_server::raft::Entry;
 use conclave_server::state::{
-    Change, ChangeSet, ClaimChange, Command, LockChangeKind, LockName, Op, Release, RequestId,
-    SessionId,
+    Change, ChangeSet, ClaimChange, LockChangeKind, LockName, Op, OwnerAction, Release, SessionId,
 };
-use openraft::EntryPayload;
 
+use crate::execution::{self, LoggedCommand};
 use crate::ledger::CommitHistory;
 use crate::lockers::{FencedWrite, LONGEST_TTL_MS, LockNotes, Tenure};
 use crate::workload::PutOutcome;
@@ -25,14 +23,14 @@ const STEP_MS: u64 = 100;
 /// Checks the lock history and the clients' observations. Returns the violations.
 pub(crate) fn check(notes: &LockNotes, history: &CommitHistory) -> Vec<String> {
     let mut model = Model::default();
-    for (index, entry) in &history.entries {
-        let changes = history.changes.get(index);
-        model.leader_applied = history.leader_applied.get(index).copied().unwrap_or(*index);
-        model.apply(*index, entry, changes.map(|entry| entry.set()));
+    for logged in execution::commands(history) {
+        let applied = history.leader_applied.get(&logged.index);
+        model.leader_applied = applied.copied().unwrap_or(logged.index);
+        model.apply(&logged);
     }
     let mut wrong = model.finish();
     wrong.extend(told_of_grants(notes, &model));
-    wrong.extend(one_at_a_time(&notes.tenures));
+    wrong.extend(within_limits(&notes.tenures));
     let guarded = notes.guarded.iter();
     wrong.extend(guarded.filter_map(|guarded| guarded_write(guarded, history)));
     wrong
@@ -48,14 +46,27 @@ struct ModelClaim {
     overdue_ms: u64,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct ModelHolder {
+    session: SessionId,
+    token: u64,
+    limit: usize,
+}
+
 /// A lock in the model.
 #[derive(Debug, Default)]
 struct ModelLock {
-    /// Session and token.
-    holder: Option<(SessionId, u64)>,
-    /// Waiting sessions, oldest claim first.
-    queue: VecDeque<SessionId>,
-    newest_token: u64,
+    holders: Vec<ModelHolder>,
+    /// Waiting sessions with their limits, oldest claim first.
+    queue: VecDeque<(SessionId, usize)>,
+}
+
+impl ModelLock {
+    /// The number of holders must be below the claim's own limit, and below that of every holder.
+    fn admits(&self, limit: usize) -> bool {
+        let count = self.holders.len();
+        count < limit && self.holders.iter().all(|holder| count < holder.limit)
+    }
 }
 
 /// The reference model of locks.
@@ -72,19 +83,17 @@ struct Model {
     step_ms: u64,
     lines: BTreeMap<LockName, ModelLock>,
     claims: BTreeMap<SessionId, ModelClaim>,
-    /// Request ids, for deduplication.
-    used: BTreeSet<RequestId>,
+    /// The highest session or token so far.
+    last_number: u64,
     /// Tokens and the sessions they were granted to. One tick may grant several locks.
     grants: BTreeSet<(u64, SessionId)>,
     wrong: Vec<String>,
 }
 
 impl Model {
-    /// Applies an entry to the model and checks its changes.
-    fn apply(&mut self, index: u64, entry: &Entry, changes: Option<&ChangeSet>) {
-        let EntryPayload::Normal(command) = &entry.payload else {
-            return;
-        };
+    /// Applies a command to the model and checks its changes.
+    fn apply(&mut self, logged: &LoggedCommand<'_>) {
+        let (index, command) = (logged.index, logged.command);
         let now_ms = self.now_ms.max(command.log_time_ms);
         self.now_ms = now_ms;
         self.times.insert(index, now_ms);
@@ -95,15 +104,13 @@ impl Model {
         let known_ms = applied.map_or(0, |(_, at)| *at).max(self.known_ms);
         self.step_ms = (known_ms - self.known_ms).min(STEP_MS);
         self.known_ms = known_ms;
-        if self.counts(command) {
+        if logged.is_executed {
             self.renew(&command.op);
-            self.check_guard(index, command, changes);
-        } else if let Some(changes) = changes {
-            self.complain(index, &format!("a duplicate request changed {changes:?}"));
+            self.check_guard(logged);
         }
-        for change in changes.into_iter().flat_map(|set| &set.changes) {
+        for change in logged.changes {
             if let Change::Lock(change) = change
-                && let Err(what) = self.change(index, command, change)
+                && let Err(what) = self.change(logged, change)
             {
                 self.complain(index, &format!("{what}: {change:?} by {command:?}"));
             }
@@ -115,18 +122,6 @@ impl Model {
         self.wrong.push(format!("locks at {index}: {what}"));
     }
 
-    /// Returns whether a command is executed. Duplicate and withdrawn requests are not.
-    fn counts(&mut self, command: &Command) -> bool {
-        match &command.op {
-            Op::RenewLock { .. } | Op::KeepClaims { .. } | Op::Tick => true,
-            Op::SettleRequest { id } => {
-                self.used.insert(id.clone());
-                true
-            }
-            _ => self.used.insert(command.request_id.clone()),
-        }
-    }
-
     fn renew(&mut self, op: &Op) {
         match op {
             Op::AcquireLock {
@@ -136,6 +131,13 @@ impl Model {
                 ..
             } => self.restart(lock, *session, Some(*ttl_ms)),
             Op::RenewLock { lock, session } => self.restart(lock, *session, None),
+            Op::AsOwner(request) => match request.action {
+                OwnerAction::Renew => self.restart(&request.lock, request.session, None),
+                OwnerAction::Reacquire { ttl_ms, .. } => {
+                    self.restart(&request.lock, request.session, Some(ttl_ms));
+                }
+                OwnerAction::Release { .. } => {}
+            },
             Op::KeepClaims { claims } => {
                 for (lock, session) in claims {
                     self.restart(lock, *session, None);
@@ -154,58 +156,64 @@ impl Model {
         }
     }
 
-    /// A fenced write is applied if and only if its token is the holder's.
-    fn check_guard(&mut self, index: u64, command: &Command, changes: Option<&ChangeSet>) {
+    /// A fenced write is applied if and only if its token is a holder's.
+    fn check_guard(&mut self, logged: &LoggedCommand<'_>) {
+        let command = logged.command;
         let Some(guard) = &command.guard else {
             return;
         };
-        let holder = self.lines.get(&guard.lock).and_then(|line| line.holder);
-        let holds = holder.is_some_and(|(_, token)| token == guard.token);
-        if holds != changes.is_some() {
+        let holders = self
+            .lines
+            .get(&guard.lock)
+            .map_or(&[][..], |it| &it.holders);
+        let holds = holders.iter().any(|holder| holder.token == guard.token);
+        if holds == logged.changes.is_empty() {
             let what = match holds {
                 true => format!("a write of the holder was refused: {command:?}"),
-                false => format!("holder {holder:?}, but a wrong token wrote: {command:?}"),
+                false => format!("holders {holders:?}, but a wrong token wrote: {command:?}"),
             };
-            self.complain(index, &what);
+            self.complain(logged.index, &what);
         }
+    }
+
+    fn line(&mut self, lock: &LockName) -> &mut ModelLock {
+        self.lines.entry(lock.clone()).or_default()
     }
 
     fn change(
         &mut self,
-        index: u64,
-        command: &Command,
+        logged: &LoggedCommand<'_>,
         change: &ClaimChange,
     ) -> Result<(), &'static str> {
-        let (session, now_ms) = (change.session, self.now_ms);
+        let (op, session, now_ms) = (&logged.command.op, change.session, self.now_ms);
         let is_due = |claim: &ModelClaim| claim.deadline_ms <= now_ms;
-        let line = self.lines.entry(change.lock.clone()).or_default();
         match change.kind {
             LockChangeKind::Queued => {
-                if line.holder.is_none() {
-                    return Err("queued for a lock that is free");
-                }
-                line.queue.push_back(session);
-                self.enter(index, command, change)
+                let limit = self.enter(logged, change)?;
+                self.line(&change.lock).queue.push_back((session, limit));
+                Ok(())
             }
-            LockChangeKind::Granted => self.grant(index, command, change),
+            LockChangeKind::Granted => self.grant(logged, change),
             LockChangeKind::Left => {
-                let place = line.queue.iter().position(|waiter| *waiter == session);
-                line.queue.remove(place.ok_or("the session is not queued")?);
+                let queue = &mut self.line(&change.lock).queue;
+                let place = queue.iter().position(|(waiter, _)| *waiter == session);
+                queue.remove(place.ok_or("the session is not queued")?);
                 let claim = self.claims.remove(&session).ok_or("unknown session")?;
-                match releases(&command.op, change) || is_due(&claim) {
+                match releases(op, change) || is_due(&claim) {
                     true => Ok(()),
                     false => Err("a waiter was dropped without release or expiry"),
                 }
             }
             LockChangeKind::Released | LockChangeKind::Expired => {
-                let (holder, token) = line.holder.take().ok_or("the lock has no holder")?;
+                let holders = &mut self.line(&change.lock).holders;
+                let ends =
+                    |it: &ModelHolder| it.session == session && Some(it.token) == change.token;
+                let place = holders.iter().position(ends);
+                holders.remove(place.ok_or("the session or token is not a holder's")?);
                 let claim = self.claims.remove(&session).ok_or("unknown session")?;
-                if holder != session || change.token != Some(token) {
-                    return Err("the session or token is not the holder's");
-                }
                 let is_right = match change.kind {
                     LockChangeKind::Expired => is_due(&claim),
-                    _ => releases(&command.op, change),
+                    _ => releases(op, change),
                 };
                 match is_right {
                     true => Ok(()),
@@ -216,65 +224,87 @@ impl Model {
         }
     }
 
-    /// Records the claim that a command makes.
+    /// Checks a new session or token. Before the switch, it is the index of its entry. Afterwards no
+    /// number repeats, on any lock.
+    fn take_number(&mut self, logged: &LoggedCommand<'_>, number: u64) -> Result<(), &'static str> {
+        let last = std::mem::replace(&mut self.last_number, number);
+        if !logged.is_switched && number != logged.index {
+            return Err("the session or token is not the index of its entry");
+        }
+        if logged.is_switched && (number <= last || number < logged.index) {
+            return Err("the session or token is not above all earlier numbers");
+        }
+        Ok(())
+    }
+
+    /// Records the claim that a command makes, and returns its limit.
     fn enter(
         &mut self,
-        index: u64,
-        command: &Command,
+        logged: &LoggedCommand<'_>,
         change: &ClaimChange,
-    ) -> Result<(), &'static str> {
-        let Op::AcquireLock {
-            lock,
-            ttl_ms,
-            session: None,
-            ..
-        } = &command.op
-        else {
-            return Err("the command makes no new claim");
+    ) -> Result<usize, &'static str> {
+        let (lock, ttl_ms, limit) = match &logged.command.op {
+            Op::AcquireLock {
+                lock,
+                ttl_ms,
+                session: None,
+                ..
+            } => (lock, *ttl_ms, 1),
+            Op::AcquireShared {
+                lock,
+                ttl_ms,
+                limit,
+                ..
+            } => (lock, *ttl_ms, limit.get()),
+            _ => return Err("the command makes no new claim"),
         };
+        if *lock != change.lock {
+            return Err("the lock does not match the command");
+        }
         let claim = ModelClaim {
             lock: lock.clone(),
-            ttl_ms: *ttl_ms,
+            ttl_ms,
             deadline_ms: self.now_ms + ttl_ms,
             overdue_ms: 0,
         };
         self.claims.insert(change.session, claim);
-        match change.session == SessionId(index) && *lock == change.lock {
-            true => Ok(()),
-            false => Err("the session or lock does not match the command"),
-        }
+        self.take_number(logged, change.session.0)?;
+        Ok(limit.into())
     }
 
-    /// A free lock goes to the first waiter, and to a new claim only if the queue is empty.
+    /// The lock goes to the first waiter, and to a new claim only if the queue is empty.
     fn grant(
         &mut self,
-        index: u64,
-        command: &Command,
+        logged: &LoggedCommand<'_>,
         change: &ClaimChange,
     ) -> Result<(), &'static str> {
-        let line = self.lines.entry(change.lock.clone()).or_default();
+        let session = change.session;
         let token = change.token.ok_or("a grant without a token")?;
-        if line.holder.replace((change.session, token)).is_some() {
-            return Err("the lock has two holders");
-        }
-        if token <= line.newest_token {
-            return Err("the token is not above the previous token");
-        }
-        line.newest_token = token;
-        self.grants.insert((token, change.session));
-        match line.queue.pop_front() {
-            None => self.enter(index, command, change),
-            Some(first) if first == change.session => {
+        self.grants.insert((token, session));
+        let limit = match self.line(&change.lock).queue.pop_front() {
+            None => self.enter(logged, change)?,
+            Some((first, limit)) if first == session => {
                 let claim = self.claims.get_mut(&first).ok_or("unknown session")?;
                 claim.deadline_ms = self.now_ms + claim.ttl_ms;
                 claim.overdue_ms = 0;
-                Ok(())
+                limit
             }
-            Some(_) => Err("another session was the first to wait"),
+            Some(_) => return Err("another session was the first to wait"),
+        };
+        let line = self.line(&change.lock);
+        let is_admitted = line.admits(limit);
+        line.holders.push(ModelHolder {
+            session,
+            token,
+            limit,
+        });
+        if !is_admitted {
+            return Err("the lock has more holders than a limit allows");
         }
+        self.take_number(logged, token)
     }
 
-    /// A free lock has no waiters. Ticks arrive in time and end all expired claims.
+    /// The first waiter waits no longer than the limits demand. Ticks arrive in time and end all expired claims.
     fn check_deadlines(&mut self, index: u64, op: &Op) {
         let (now_ms, known_ms, step_ms) = (self.now_ms, self.known_ms, self.step_ms);
         let mut late = Vec::new();
@@ -294,9 +324,9 @@ impl Model {
             let what = format!("at log time {now_ms}, overdue session {session}: {claim:?}");
             self.complain(index, &what);
         }
-        let waited_for = |line: &ModelLock| line.holder.is_none() && !line.queue.is_empty();
+        let waited_for = |line: &ModelLock| line.queue.front().is_some_and(|it| line.admits(it.1));
         if self.lines.values().any(waited_for) {
-            self.complain(index, "a free lock has waiters");
+            self.complain(index, "a lock has room for its first waiter");
         }
     }
 
@@ -331,28 +361,29 @@ fn told_of_grants(notes: &LockNotes, model: &Model) -> Vec<String> {
         .collect()
 }
 
-/// The real-time intervals in which clients were certain to hold a lock must not overlap.
-fn one_at_a_time(tenures: &[Tenure]) -> Vec<String> {
-    let mut tenures: Vec<_> = tenures.iter().filter(|one| one.from < one.until).collect();
-    tenures.sort_by_key(|tenure| (tenure.lock, tenure.from));
-    let mut wrong = Vec::new();
-    let mut last: Option<&Tenure> = None;
-    for tenure in tenures {
-        if let Some(last) = last
-            && last.lock == tenure.lock
-            && last.token != tenure.token
-            && tenure.from < last.until
-        {
-            wrong.push(format!(
-                "locks: overlapping holders: {last:?} and {tenure:?}"
-            ));
-        }
-        let is_longer = |last: &Tenure| last.lock != tenure.lock || last.until < tenure.until;
-        if last.is_none_or(is_longer) {
-            last = Some(tenure);
-        }
-    }
-    wrong
+/// For each tenure, returns the limits of all holders of its lock at its start, by token.
+fn holders_at_starts(tenures: &[Tenure]) -> impl Iterator<Item = (&Tenure, BTreeMap<u64, u64>)> {
+    tenures.iter().map(move |tenure| {
+        let lasts = |it: &&Tenure| (it.from..it.until).contains(&tenure.from);
+        let holders = tenures.iter().filter(|it| it.lock == tenure.lock);
+        let limits = holders.filter(lasts).map(|it| (it.token, it.limit));
+        (tenure, limits.collect())
+    })
+}
+
+/// Returns how often a client was certain to hold a lock while another was too.
+pub(crate) fn shared_tenures(notes: &LockNotes) -> usize {
+    let starts = holders_at_starts(&notes.tenures);
+    starts.filter(|(_, limits)| limits.len() > 1).count()
+}
+
+/// In real time too, the clients that are certain to hold a lock stay within each one's limit.
+fn within_limits(tenures: &[Tenure]) -> Option<String> {
+    let (tenure, limits) = holders_at_starts(tenures)
+        .find(|(_, limits)| limits.values().any(|limit| *limit < limits.len() as u64))?;
+    Some(format!(
+        "locks: overlapping holders with the limits {limits:?}, at the start of {tenure:?}"
+    ))
 }
 
 /// Acknowledged fenced writes must be in the history, and refused ones must not.
@@ -383,11 +414,20 @@ mod tests {
     use conclave_server::runtime::clock;
 
     use super::*;
-    use crate::story::{self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, WRITTEN};
+    use crate::story::{
+        self, EXPIRY, LAST, LOCK, REFUSED, RELEASE, SECOND_CLAIM, THIRD_CLAIM, WRITTEN,
+    };
 
     /// Checks a modified copy of the example log and expects a violation.
     fn assert_wrong(complaint: &str, change: impl FnOnce(&mut CommitHistory)) {
-        let mut history = story::history();
+        assert_wrong_in(story::history(), complaint, change);
+    }
+
+    fn assert_wrong_in(
+        mut history: CommitHistory,
+        complaint: &str,
+        change: impl FnOnce(&mut CommitHistory),
+    ) {
         change(&mut history);
         let wrong = check(&LockNotes::default(), &history);
         let is_seen = wrong.iter().any(|wrong| wrong.contains(complaint));
@@ -405,13 +445,42 @@ mod tests {
 
     #[test]
     fn what_the_state_machine_does_is_right() {
-        let wrong = check(&LockNotes::default(), &story::history());
-        assert_eq!(wrong, [""; 0]);
+        for history in [story::history(), story::shared_history()] {
+            assert_eq!(check(&LockNotes::default(), &history), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn a_grant_beyond_a_limit_and_a_needless_wait_are_noticed() {
+        let story = story::shared_history;
+        // The claim's own limit, and the first holder's.
+        assert_wrong_in(story(), "more holders than a limit", |history| {
+            history.command(SECOND_CLAIM).op = story::acquire_with(1);
+        });
+        assert_wrong_in(story(), "more holders than a limit", |history| {
+            history.alter(THIRD_CLAIM, |set| {
+                let change = lock_change(set, LockChangeKind::Queued);
+                (change.kind, change.token) = (LockChangeKind::Granted, Some(u64::MAX));
+            });
+        });
+        assert_wrong_in(story(), "room for its first waiter", |history| {
+            history.command(SECOND_CLAIM - 1).op = story::acquire_with(3);
+        });
+    }
+
+    #[test]
+    fn a_number_that_repeats_is_noticed() {
+        assert_wrong_in(story::shared_history(), "not above", |history| {
+            history.alter(SECOND_CLAIM, |set| {
+                let change = lock_change(set, LockChangeKind::Granted);
+                change.token = Some(change.session.0);
+            });
+        });
     }
 
     #[test]
     fn a_second_holder_is_noticed() {
-        assert_wrong("the lock has two holders", |history| {
+        assert_wrong("more holders than a limit", |history| {
             history.alter(EXPIRY, |set| {
                 set.changes.retain(|change| {
                 !matches!(change, Change::Lock(change) if change.kind == LockChangeKind::Expired)
@@ -422,7 +491,7 @@ mod tests {
 
     #[test]
     fn a_token_that_does_not_rise_is_noticed() {
-        assert_wrong("not above", |history| {
+        assert_wrong("not the index", |history| {
             history.alter(RELEASE, |set| {
                 lock_change(set, LockChangeKind::Granted).token = Some(EXPIRY);
             });
@@ -473,7 +542,7 @@ mod tests {
             history.entries.remove(&LAST);
             history.changes.remove(&LAST);
         });
-        assert_wrong("a free lock has waiters", |history| {
+        assert_wrong("room for its first waiter", |history| {
             history.alter(EXPIRY, |set| drop(set.changes.pop()));
         });
     }
@@ -517,13 +586,16 @@ mod tests {
         let start = clock::now();
         let tenure = |token, from: u64, until: u64| Tenure {
             lock: LOCK,
+            limit: 1,
             token,
             from: start + Duration::from_millis(from),
             until: start + Duration::from_millis(until),
         };
         let apart = [tenure(1, 0, 10), tenure(1, 5, 20), tenure(2, 20, 30)];
-        assert_eq!(one_at_a_time(&apart), [""; 0]);
+        assert_eq!(within_limits(&apart), None);
         let together = [tenure(1, 0, 21), tenure(1, 5, 10), tenure(2, 20, 30)];
-        assert_eq!(one_at_a_time(&together).len(), 1);
+        assert!(within_limits(&together).is_some());
+        let shared = together.map(|it| Tenure { limit: 2, ..it });
+        assert_eq!(within_limits(&shared), None);
     }
 }

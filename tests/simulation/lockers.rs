@@ -1,5 +1,5 @@
-//! Lock clients. They acquire locks with or without queueing, then renew, release or let their
-//! claims expire. They write with current and outdated fencing tokens, and record when they were
+//! Lock clients. They acquire locks with mixed limits, with or without queueing, then renew, release or
+//! let their claims expire. They write with current and outdated fencing tokens, and record when they were
 //! certain to hold a lock.
 
 use std::time::{Duration, Instant};
@@ -9,14 +9,14 @@ use conclave_server::node::locks::{ClaimRequest, ClaimState, Hold};
 use conclave_server::raft::NodeId;
 use conclave_server::runtime::{self, clock};
 use conclave_server::state::{
-    Guard, KeyCondition, LockName, Op, Outcome, Release, RequestId, SessionId,
+    Guard, KeyCondition, LockLimit, LockName, Op, Outcome, Release, RequestId, SessionId,
 };
 
 use crate::random;
 use crate::workload::{ATTEMPTS, PutOutcome, RequestEnd, SimClient, fate, put};
 
-/// The locks that the clients compete for.
-const LOCKS: [&str; 2] = ["lock/a", "lock/b"];
+/// The locks that the clients compete for, and the limits of their claims.
+const LOCKS: [(&str, &[u64]); 2] = [("lock/a", &[1]), ("lock/b", &[1, 2, 2, 3, 1_000])];
 /// Claim TTLs, in milliseconds. Short, so that every claim ends within a run.
 const TTLS_MS: [u64; 3] = [500, 800, LONGEST_TTL_MS];
 /// Longest TTL of a claim that is not tied to a connection, in milliseconds.
@@ -26,6 +26,7 @@ pub(crate) const LONGEST_TTL_MS: u64 = 1_500;
 #[derive(Debug, Clone)]
 pub(crate) struct Tenure {
     pub(crate) lock: &'static str,
+    pub(crate) limit: u64,
     pub(crate) token: u64,
     pub(crate) from: Instant,
     pub(crate) until: Instant,
@@ -58,6 +59,7 @@ pub(crate) struct Locker {
 /// A lock that was granted.
 struct SimGrant {
     lock: &'static str,
+    limit: u64,
     session: SessionId,
     token: u64,
     ttl: Duration,
@@ -69,6 +71,7 @@ impl SimGrant {
     fn confirm(&mut self, asked: Instant) {
         self.tenures.push(Tenure {
             lock: self.lock,
+            limit: self.limit,
             token: self.token,
             from: clock::now(),
             until: asked + self.ttl,
@@ -86,6 +89,10 @@ impl SimGrant {
 
 fn name(lock: &str) -> LockName {
     LockName::try_from(lock).expect("a lock's name")
+}
+
+fn lock_limit(limit: u64) -> LockLimit {
+    LockLimit::new(limit).expect("a limit")
 }
 
 async fn rest(longest_ms: u64) {
@@ -108,26 +115,28 @@ impl Locker {
             if !self.goes_on() {
                 continue;
             }
-            let lock = random::pick(&LOCKS);
+            let (lock, limits) = random::pick(&LOCKS);
+            let limit = random::pick(limits);
             if random::once_in(5) {
-                self.hold(lock).await;
+                self.hold(lock, limit).await;
             } else {
-                self.claim(lock).await;
+                self.claim(lock, limit).await;
             }
         }
     }
 
     /// Requests a lock until it is granted or the client gives up.
-    async fn claim(&mut self, lock: &'static str) {
+    async fn claim(&mut self, lock: &'static str, limit: u64) {
         let ttl_ms = random::pick(&TTLS_MS);
         let wait_ms = if random::once_in(3) { 0 } else { 1_000 };
-        let mut claimed = self.acquire(lock, ttl_ms, None, wait_ms).await;
+        let mut claimed = self.acquire(lock, limit, ttl_ms, None, wait_ms).await;
         while let Some((asked, outcome)) = claimed {
             match outcome {
                 Outcome::LockGranted { session, token, .. } => {
                     self.note_grant(token, session);
                     let mut held = SimGrant {
                         lock,
+                        limit,
                         session,
                         token,
                         ttl: Duration::from_millis(ttl_ms),
@@ -141,7 +150,11 @@ impl Locker {
                     0 => return,
                     1 => return self.release(lock, session).await,
                     _ if !self.goes_on() => return,
-                    _ => claimed = self.acquire(lock, ttl_ms, Some(session), 1_000).await,
+                    _ => {
+                        claimed = self
+                            .acquire(lock, limit, ttl_ms, Some(session), 1_000)
+                            .await
+                    }
                 },
                 Outcome::Rejected(_) => return,
                 other => panic!("unexpected claim outcome: {other:?}"),
@@ -153,13 +166,14 @@ impl Locker {
     async fn acquire(
         &mut self,
         lock: &str,
+        limit: u64,
         ttl_ms: u64,
         session: Option<SessionId>,
         longest_wait_ms: u64,
     ) -> Option<(Instant, Outcome)> {
         let id = self.client.next_id();
         let wait = Duration::from_millis(random::below(longest_wait_ms));
-        let asked = clock::now();
+        let (asked, names_owner) = (clock::now(), random::once_in(2));
         for _ in 0..ATTEMPTS {
             let claim = ClaimRequest {
                 lock: name(lock),
@@ -167,6 +181,8 @@ impl Locker {
                 ttl_ms,
                 session,
                 wait,
+                limit: lock_limit(limit),
+                names_owner,
             };
             let frame = framed(&id);
             let answer = self
@@ -219,7 +235,11 @@ impl Locker {
             session: held.session,
         };
         let asked = clock::now();
-        let request = WriteRequest::own(op);
+        let request = WriteRequest::own(if random::once_in(2) {
+            op.naming_owner(self.owner())
+        } else {
+            op
+        });
         let answer = self
             .client
             .ask(|node| async move { node.write(request).await });
@@ -269,11 +289,11 @@ impl Locker {
     }
 
     /// Holds a lock that is tied to a connection to one node.
-    async fn hold(&mut self, lock: &'static str) {
+    async fn hold(&mut self, lock: &'static str, limit: u64) {
         let (wanted, owner) = (name(lock), self.owner());
         let answer = self
             .client
-            .ask(|node| async move { node.hold(wanted, owner).await });
+            .ask(|node| async move { node.hold(wanted, owner, lock_limit(limit)).await });
         let Some((node, Ok(mut hold))) = answer.await else {
             return;
         };
@@ -286,6 +306,7 @@ impl Locker {
             self.note_grant(token, hold.session());
             let mut tenure = Tenure {
                 lock,
+                limit,
                 token,
                 from: clock::now(),
                 until: clock::now(),

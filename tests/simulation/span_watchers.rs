@@ -62,6 +62,10 @@ impl SpanWatcher {
                 self.cluster.network.clone(),
             );
             if let Some(process) = network.process(id) {
+                let applied = process.consensus.published().position().applied_index;
+                for log in &mut self.notes.lock().watched[self.first_log..] {
+                    log.told.push(Delivery::Opened(applied));
+                }
                 tokio::select! {
                     biased;
                     () = network.ended(id, process.number) => {}

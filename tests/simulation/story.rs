@@ -1,14 +1,16 @@
-//! A short example log. Tests modify it to show that every check can fail.
+//! Short example logs. Tests modify them to show that every check can fail.
 
 use std::sync::Arc;
 
 use conclave_server::events;
 use conclave_server::raft::{Entry, LogId, Payload};
 use conclave_server::state::{
-    ChangeSet, Command, Guard, KeyCondition, LockName, Op, Release, RequestId, SessionId,
+    ChangeSet, Command, Guard, KeyCondition, LockLimit, LockName, Op, Release, RequestId, SessionId,
 };
 
+use crate::execution::NEWEST_FORMAT;
 use crate::ledger::{CommitHistory, Ledger};
+use crate::tenants::{increment, set_quota};
 use crate::workload::put;
 
 /// The only lock in the log.
@@ -23,6 +25,16 @@ pub(crate) const RELEASE: u64 = 10;
 /// Index of the tick that ends the last claim.
 pub(crate) const LAST: u64 = 11;
 
+/// Indexes in [`shared_history`]: the switch, and the claims of a second and a third holder.
+pub(crate) const SWITCH: u64 = 1;
+pub(crate) const SECOND_CLAIM: u64 = 3;
+pub(crate) const THIRD_CLAIM: u64 = 4;
+pub(crate) const COUNTED: u64 = 5;
+/// A put that fills a quota, and one that needs a byte more.
+pub(crate) const FITS: u64 = 7;
+pub(crate) const TOO_LARGE: u64 = 8;
+pub(crate) const ERASURE: u64 = 9;
+
 fn name() -> LockName {
     LockName::try_from(LOCK).expect("a lock's name")
 }
@@ -35,6 +47,11 @@ fn acquire(owner: &str) -> Op {
         session: None,
         queue: true,
     }
+}
+
+pub(crate) fn acquire_with(limit: u64) -> Op {
+    let limit = LockLimit::new(limit).expect("a limit");
+    Op::acquire(name(), "sharer".into(), 1_000, None, true, limit)
 }
 
 fn renew(session: u64) -> Op {
@@ -79,12 +96,7 @@ fn entry(index: u64, log_time_ms: u64, op: Op, token: Option<u64>) -> Entry {
 /// Returns the example log and its changes. It has three claims: the first is renewed and then
 /// expires, the second is released, and the third expires.
 pub(crate) fn history() -> CommitHistory {
-    let blank = Entry {
-        log_id: LogId::new_term_index(1, 0),
-        payload: Payload::Blank,
-    };
-    let story = [
-        blank,
+    history_of(&[
         entry(1, 100, acquire("a"), None),
         entry(2, 110, acquire("b"), None),
         entry(3, 120, acquire("c"), None),
@@ -96,9 +108,36 @@ pub(crate) fn history() -> CommitHistory {
         entry(REFUSED, 1_910, write(), Some(1)),
         entry(RELEASE, 1_950, release(2), None),
         entry(LAST, 3_000, Op::Tick, None),
-    ];
+    ])
+}
+
+/// Returns a log in the newest data format. Two claims hold the lock. A third has to wait, because
+/// of the first one's limit.
+pub(crate) fn shared_history() -> CommitHistory {
+    let format = NEWEST_FORMAT;
+    let fill = |value| put("quota/a", value, KeyCondition::default());
+    history_of(&[
+        entry(SWITCH, 100, Op::RaiseFormat { format }, None),
+        entry(2, 100, acquire_with(2), None),
+        entry(SECOND_CLAIM, 100, acquire_with(3), None),
+        entry(THIRD_CLAIM, 100, acquire_with(3), None),
+        entry(COUNTED, 100, increment(), None),
+        entry(6, 100, set_quota("quota/", Some(7 + 1 + 320)), None),
+        entry(FITS, 100, fill("1"), None),
+        entry(TOO_LARGE, 100, fill("12"), None),
+        entry(ERASURE, 100, Op::EraseHistory, None),
+        entry(10, 2_000, Op::Tick, None),
+        entry(11, 4_000, Op::Tick, None),
+    ])
+}
+
+fn history_of(story: &[Entry]) -> CommitHistory {
+    let blank = Entry {
+        log_id: LogId::new_term_index(1, 0),
+        payload: Payload::Blank,
+    };
     let ledger = Ledger::default();
-    for entry in &story {
+    for entry in [&blank].into_iter().chain(story) {
         ledger.enter(entry, entry.log_id.index());
     }
     crate::virtual_time::run(0, ledger.history())

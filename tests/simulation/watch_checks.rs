@@ -1,19 +1,21 @@
 //! Watch invariants. Each matching change is delivered exactly once, complete and in log order. Any
-//! gap is reported to the watcher.
+//! gap is reported to the watcher. No stream begins with a change that its node has erased.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
 use conclave_server::events::{ChangeKind, Filter, RingEntry};
 use conclave_server::node::watch::StatePart;
-use conclave_server::state::{Change, Key, LockChangeKind, LockName, Record, SessionId};
+use conclave_server::state::{Change, Key, LockChangeKind, LockName, Op, Record, SessionId};
 
+use crate::execution;
 use crate::ledger::CommitHistory;
 use crate::watchers::{Delivery, DeliveryLog};
 
 /// The violation of a stream that skips a change.
 pub(crate) const LEFT_OUT: &str = "is left out";
+const ERASED: &str = "an erased change was delivered";
 
 /// Returns the first violation in a watcher's deliveries. The watcher had time to receive
 /// everything up to revision `last`.
@@ -33,16 +35,40 @@ pub(crate) fn check(
         .told
         .iter()
         .try_for_each(|told| replay.take(told))
-        .and_then(|()| replay.finish(last));
+        .and_then(|()| replay.finish(last))
+        .and_then(|()| check_erasures(&watched.told, history));
     judged.err().map(|what| format!("watcher {number}: {what}"))
+}
+
+/// Only a stream that was open during an erasure may still get the changes before it.
+fn check_erasures(told: &[Delivery], history: &CommitHistory) -> Result<(), String> {
+    let mut erasures = execution::commands(history);
+    erasures.retain(|it| it.is_executed && it.command.op == Op::EraseHistory);
+    let mut floor = 0;
+    for delivery in told {
+        let first = match delivery {
+            Delivery::Opened(applied) => {
+                let last = erasures.iter().rfind(|it| it.index <= *applied);
+                floor = last.map_or(0, |it| it.index);
+                None
+            }
+            Delivery::Changes(entries) => entries.first().map(|entry| entry.revision()),
+            Delivery::Selected(revision, _) => Some(*revision),
+            _ => None,
+        };
+        if let Some(revision) = first.filter(|revision| *revision < floor) {
+            return Err(format!("{ERASED}: {revision} is below {floor}"));
+        }
+    }
+    Ok(())
 }
 
 /// Keys and locks as a watcher sees them.
 #[derive(Debug, Default, PartialEq)]
 struct WatcherState {
     keys: BTreeMap<Key, Arc<Record>>,
-    /// Holder and token.
-    locks: BTreeMap<LockName, (SessionId, u64)>,
+    /// The lock, session and token of each holder.
+    holders: BTreeSet<(LockName, SessionId, u64)>,
 }
 
 /// Replays a watcher's deliveries.
@@ -58,6 +84,7 @@ struct SimReplay<'a> {
 impl SimReplay<'_> {
     fn take(&mut self, told: &Delivery) -> Result<(), String> {
         match told {
+            Delivery::Opened(_) => Ok(()),
             Delivery::Changes(entries) => entries.iter().try_for_each(|entry| self.change(entry)),
             Delivery::Selected(revision, changes) => self.selected(*revision, changes),
             Delivery::UpTo(revision) => self.move_to(*revision),
@@ -148,10 +175,11 @@ impl SimReplay<'_> {
             .as_mut()
             .ok_or("a state that was not announced")?;
         state.keys.extend(part.keys.iter().cloned());
-        let locks = part.locks.iter();
-        state
-            .locks
-            .extend(locks.map(|(name, lock)| (name.clone(), (lock.holder.session, lock.token))));
+        for (name, lock) in &part.locks {
+            let holders = lock.holders.iter();
+            let holders = holders.map(|it| (name.clone(), it.claim.session, it.token));
+            state.holders.extend(holders);
+        }
         Ok(())
     }
 
@@ -185,11 +213,12 @@ impl SimReplay<'_> {
                 }
                 Change::Lock(change) => match (change.kind, change.token) {
                     (LockChangeKind::Granted, Some(token)) => {
-                        let holder = (change.session, token);
-                        seen.locks.insert(change.lock.clone(), holder);
+                        let holder = (change.lock.clone(), change.session, token);
+                        seen.holders.insert(holder);
                     }
-                    (_, Some(_)) => {
-                        seen.locks.remove(&change.lock);
+                    (_, Some(token)) => {
+                        let holder = (change.lock.clone(), change.session, token);
+                        seen.holders.remove(&holder);
                     }
                     (_, None) => {}
                 },
@@ -199,8 +228,8 @@ impl SimReplay<'_> {
         let filter = self.filter;
         seen.keys
             .retain(|key, _| filter.has(ChangeKind::Put) && filter.has_name(key));
-        seen.locks
-            .retain(|lock, _| filter.has(ChangeKind::Lock) && filter.has_name(lock.as_bytes()));
+        seen.holders
+            .retain(|(lock, ..)| filter.has(ChangeKind::Lock) && filter.has_name(lock.as_bytes()));
         seen
     }
 
@@ -214,7 +243,7 @@ impl SimReplay<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::story::{self, EXPIRY, LAST, RELEASE, WRITTEN};
+    use crate::story::{self, ERASURE, EXPIRY, LAST, RELEASE, WRITTEN};
 
     /// Checks the deliveries of an unfiltered watcher.
     fn judge(history: &CommitHistory, told: Vec<Delivery>) -> Option<String> {
@@ -280,6 +309,17 @@ mod tests {
     }
 
     #[test]
+    fn an_erased_change_is_noticed_only_on_a_later_stream() {
+        let history = story::shared_history();
+        let opened_at = |applied| {
+            let told = [Delivery::Opened(applied), Delivery::Changes(all(&history))];
+            check_erasures(&told, &history)
+        };
+        assert_eq!(opened_at(ERASURE - 1), Ok(()));
+        assert!(opened_at(ERASURE).unwrap_err().contains(ERASED));
+    }
+
+    #[test]
     fn a_state_of_another_revision_is_noticed() {
         let history = story::history();
         let seen = |revision| {
@@ -292,7 +332,7 @@ mod tests {
             replay.state_at(revision)
         };
         let before = seen(RELEASE - 1);
-        let token = |seen: &WatcherState| seen.locks.values().next().map(|(_, token)| *token);
+        let token = |seen: &WatcherState| seen.holders.first().map(|(.., token)| *token);
         assert_eq!(token(&before), Some(EXPIRY));
         assert_eq!(before.keys.len(), 1);
         assert_eq!(token(&seen(LAST)), None, "the lock must be free");

@@ -30,6 +30,8 @@ const SLOWNESS_MS: u64 = 1_500;
 /// An event that a watcher received.
 #[derive(Debug)]
 pub(crate) enum Delivery {
+    /// A stream begins, on a node that has applied this log index.
+    Opened(u64),
     Changes(Vec<Arc<RingEntry>>),
     /// The matching changes of one revision.
     Selected(u64, Vec<Change>),
@@ -122,8 +124,10 @@ impl SimWatcher {
             requires_leader: false,
             heartbeat: None,
         };
+        let applied = process.consensus.published().position().applied_index;
         match process.node.watch(request).await {
             Ok(watch) => {
+                self.note(Delivery::Opened(applied));
                 self.notes.lock().watched[self.number].streams += 1;
                 let network = self.cluster.network.clone();
                 tokio::select! {

@@ -20,6 +20,7 @@ use crate::cluster::SimCluster;
 use crate::leasers::LeaseNotes;
 use crate::lockers::LockNotes;
 use crate::random;
+use crate::tenants::TenantNotes;
 use crate::transactors::TransactionNotes;
 use crate::visibility::Visibility;
 use crate::watchers::DeliveryLog;
@@ -91,6 +92,7 @@ pub(crate) struct Notes {
     pub(crate) settled: u64,
     pub(crate) visibility: Visibility,
     pub(crate) transactions: TransactionNotes,
+    pub(crate) tenants: TenantNotes,
     pub(crate) locks: LockNotes,
     pub(crate) leases: LeaseNotes,
     /// The deliveries to each watcher.
@@ -104,6 +106,8 @@ pub(crate) struct SimClient {
     pub(crate) number: u64,
     pub(crate) cluster: SimCluster,
     pub(crate) notes: Arc<Mutex<Notes>>,
+    /// The name of the client's token.
+    pub(crate) caller: Option<Arc<str>>,
     written: u64,
 }
 
@@ -121,6 +125,7 @@ impl SimClient {
             number,
             cluster: cluster.clone(),
             notes: notes.clone(),
+            caller: None,
             written: 0,
         }
     }
@@ -206,6 +211,7 @@ impl SimClient {
                 Err(
                     ServiceError::NoLeader { .. }
                     | ServiceError::Overloaded
+                    | ServiceError::FormatHeldBack { .. }
                     | ServiceError::NotCaughtUp { .. },
                 ),
             )) => AttemptResult::NotApplied,
@@ -224,8 +230,19 @@ impl SimClient {
     /// unknown.
     pub(crate) async fn send(&mut self, op: Op, guard: Option<Guard>) -> RequestEnd {
         let id = self.next_id();
+        self.send_under(id, op, guard).await
+    }
+
+    /// As [`Self::send`], with an id of the caller's choice.
+    pub(crate) async fn send_under(
+        &self,
+        id: RequestId,
+        op: Op,
+        guard: Option<Guard>,
+    ) -> RequestEnd {
         let request = WriteRequest {
             request_id: Some(id.clone()),
+            caller: self.caller.clone(),
             guard,
             ..WriteRequest::own(op)
         };
@@ -250,6 +267,7 @@ impl SimClient {
     }
 
     async fn settle(&self, id: RequestId) -> RequestEnd {
+        let id = id.of_caller(self.caller.as_deref());
         let asked = self.ask(|node| async move { node.settle(id, Routing::Forward).await });
         let Some((_, Ok(answer))) = asked.await else {
             return RequestEnd::Open;

@@ -25,10 +25,16 @@ pub fn since(earlier: Instant) -> Duration {
     now().saturating_duration_since(earlier)
 }
 
+/// The simulation's wall clock stands still, because the state depends on it and a run must repeat.
+const SIMULATED_WALL_MS: u64 = 1_800_000_000_000;
+
 /// Returns the wall clock, milliseconds since 1970; 0 for a clock set before that.
 #[expect(clippy::disallowed_methods, reason = "the one reader of the clock")]
 #[must_use]
 pub fn wall_ms() -> u64 {
+    if cfg!(feature = "simulation") {
+        return SIMULATED_WALL_MS;
+    }
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .unwrap_or(Duration::ZERO);
