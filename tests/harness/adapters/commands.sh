@@ -41,7 +41,7 @@ serve() {
 
 case $job in
   follow) exec "$CONCLAVE" mirror "$name" "files$id" -- bash "$0" show "$name" "$id" ;;
-  lead) exec "$CONCLAVE" lock "$name" --ttl 10s -- bash "$0" work "$name" "$id" ;;
+  lead) exec "$CONCLAVE" lock "$name" --ttl 10s ${LOCK_LIMIT:+--limit "$LOCK_LIMIT"} -- bash "$0" work "$name" "$id" ;;
   lead-with-wait) exec "$CONCLAVE" lock "$name" --ttl 10s --wait 1h -- bash "$0" work "$name" "$id" ;;
   register) exec "$CONCLAVE" hold "$name" "$id" --ttl 10s --keep-running -- bash "$0" serve "$name" "$id" ;;
   show) show ;;

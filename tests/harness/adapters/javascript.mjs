@@ -48,7 +48,8 @@ async function lead() {
     if (!token && (mustFail || stop.signal.aborted)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
     say(token ? `leading ${token}` : 'stopped');
   };
-  await (await recipe('elect-leader.mjs')).lead(name, work, { signal: stop.signal, onChange });
+  const limit = Number(process.env.LOCK_LIMIT ?? 1);
+  await (await recipe('elect-leader.mjs')).lead(name, work, { signal: stop.signal, onChange, limit });
 }
 
 try {

@@ -78,8 +78,9 @@ def work(writer: Conclave, leader: Leader) -> None:
 
 def lead() -> None:
     cluster, writer = Conclave(), Conclave(timeout=1.5)
+    options: dict[str, Any] = {"limit": int(limit)} if (limit := os.environ.get("LOCK_LIMIT")) else {}
     while True:
-        with cluster.lead(name) as leader:
+        with cluster.lead(name, **options) as leader:
             say(f"leading {leader.token}")
             try:
                 while leader.is_leading():

@@ -1,8 +1,7 @@
-//! Clients that increment counters by compare-and-set with an `Idempotency-Key`, and resolve every
-//! unknown outcome.
+//! Clients that increment counters with an `Idempotency-Key`, and resolve every unknown outcome.
 //!
-//! An increment reads a counter and conditionally writes the next value. If the outcome is unknown,
-//! the client turns to another node. There it retries with the same id, or settles the id:
+//! If the outcome is unknown, the client turns to another node. There it retries with the same id, or
+//! settles the id of a compare-and-set:
 //! `DELETE /api/requests/{id}` makes the outcome final and returns it. Each increment must count
 //! exactly once under any fault.
 
@@ -36,6 +35,15 @@ pub struct CounterPlan {
     pub counters: usize,
     /// Total number of increments across all clients.
     pub increments: u64,
+    pub method: CounterMethod,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CounterMethod {
+    /// Reads a counter, and conditionally writes the next value.
+    CompareAndSet,
+    /// Lets the cluster add one.
+    Add,
 }
 
 /// Running clients.
@@ -62,6 +70,7 @@ impl Increments {
                 node: 0,
                 prefix: plan.prefix.clone(),
                 counters: plan.counters,
+                method: plan.method,
                 random: Random::new(plan.seed ^ (number as u64 + 1)),
                 requests: 0,
                 tickets: Arc::clone(&tickets),
@@ -106,6 +115,12 @@ impl Increments {
             }
         })
         .await;
+    }
+
+    /// Waits until `more` further increments are complete.
+    pub async fn wait_more(&self, more: u64, deadline: Duration) {
+        let done = self.done.load(Ordering::Relaxed);
+        self.wait_done(done + more, deadline).await;
     }
 
     /// Waits until all increments are done and returns what the clients saw.
@@ -214,9 +229,7 @@ impl CounterTally {
 
 /// The outcome of one write attempt.
 enum IncrementResult {
-    Applied {
-        revision: u64,
-    },
+    Applied(Response),
     Refused,
     /// This attempt was not applied; an earlier one may have been.
     NotThisTime,
@@ -230,6 +243,7 @@ struct CounterClient {
     node: usize,
     prefix: String,
     counters: usize,
+    method: CounterMethod,
     random: Random,
     requests: u64,
     tickets: Arc<AtomicU64>,
@@ -244,12 +258,39 @@ impl CounterClient {
         while self.tickets.fetch_update(all, none, next).is_ok() {
             let counter = format!("{}{}", self.prefix, self.random.below(self.counters));
             self.node = self.random.below(self.nodes.len());
-            let (value, revision) = self.increment(&counter).await;
+            let (value, revision) = match self.method {
+                CounterMethod::CompareAndSet => self.increment(&counter).await,
+                CounterMethod::Add => self.add(&counter).await,
+            };
             let values = self.tally.counted.entry(counter).or_default();
             values.push((value, revision));
             self.done.fetch_add(1, Ordering::Relaxed);
         }
         self.tally
+    }
+
+    fn next_id(&mut self) -> String {
+        self.requests += 1;
+        format!("{}-{}", self.name, self.requests)
+    }
+
+    /// Repeats one request until it gets its number. Returns that number and its revision.
+    async fn add(&mut self, counter: &str) -> (u64, u64) {
+        let target = format!("/api/keys/{counter}?add=1");
+        let write = under(&self.next_id(), Request::post(&target, ""));
+        loop {
+            match self.attempt(&write).await {
+                IncrementResult::Applied(answer) => {
+                    let body = answer.json();
+                    let counted = body["value"].as_u64().zip(body["revision"].as_u64());
+                    return counted.unwrap_or_else(|| panic!("{write}: {answer:?}"));
+                }
+                IncrementResult::Refused => panic!("{write} has no condition that can fail"),
+                IncrementResult::NotThisTime => {}
+                IncrementResult::Unclear => self.tally.unclear += 1,
+            }
+            self.turn_elsewhere().await;
+        }
     }
 
     /// Increments a counter, retrying as needed. Returns the new value and its revision.
@@ -262,8 +303,7 @@ impl CounterClient {
                 Some(tag) => Request::put(&target, body).header("If-Match", &tag),
                 None => Request::put(&format!("{target}?cas=0"), body),
             };
-            self.requests += 1;
-            let id = format!("{}-{}", self.name, self.requests);
+            let id = self.next_id();
             match self.decide(&id, &under(&id, write)).await {
                 Some(revision) => return (value + 1, revision),
                 None => self.tally.refused += 1,
@@ -290,7 +330,9 @@ impl CounterClient {
     async fn decide(&mut self, id: &str, write: &Request) -> Option<u64> {
         loop {
             match self.attempt(write).await {
-                IncrementResult::Applied { revision } => return Some(revision),
+                IncrementResult::Applied(answer) => {
+                    return Some(answer.expect_number("conclave-revision"));
+                }
                 IncrementResult::Refused => return None,
                 IncrementResult::NotThisTime => self.turn_elsewhere().await,
                 IncrementResult::Unclear => {
@@ -314,9 +356,7 @@ impl CounterClient {
             self.tally.replays += 1;
         }
         match answer.status {
-            200 | 201 => IncrementResult::Applied {
-                revision: answer.expect_number("conclave-revision"),
-            },
+            200 | 201 => IncrementResult::Applied(answer),
             412 => IncrementResult::Refused,
             429 | 503 if applied(&answer) == "no" => IncrementResult::NotThisTime,
             504 => IncrementResult::Unclear,

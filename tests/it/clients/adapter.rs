@@ -12,6 +12,8 @@
 //! | `serving` | the program runs, while `ID` is registered under the key `NAME` |
 //! | `error TEXT` | the error that ends the job. A command's error is its last message |
 //!
+//! `LOCK_LIMIT` sets the limit of a leader's claims, except in the Rust adapter.
+//!
 //! TERM makes the program stop its job. USR2 makes its work fail, with exit code 3. A leader then
 //! needs a moment to stop, in which a lock that was released too early would pass on.
 
@@ -28,7 +30,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::cell::ClientKind;
 
 /// Returns the command that starts a client's adapter, without its arguments.
-pub(super) fn command_of(client: ClientKind) -> Command {
+pub(crate) fn command_of(client: ClientKind) -> Command {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let other = settings::other_clients();
     let checkout = other.clone().unwrap_or_else(|| tests.join(".."));
@@ -63,34 +65,34 @@ pub(super) fn command_of(client: ClientKind) -> Command {
 }
 
 /// Returns a file's lines, except one that is still being written.
-pub(super) fn whole_lines(file: &Path) -> Vec<String> {
+pub(crate) fn whole_lines(file: &Path) -> Vec<String> {
     let bytes = fs::read(file).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let whole = text.rsplit_once('\n').map_or("", |(whole, _)| whole);
     whole.lines().map(str::to_owned).collect()
 }
 
-pub(super) fn appending(file: &Path) -> File {
+pub(crate) fn appending(file: &Path) -> File {
     let opened = File::options().create(true).append(true).open(file);
     opened.expect("a writable file")
 }
 
 /// A running adapter, which is killed when this is dropped.
-pub(super) struct ClientAdapter {
-    pub(super) id: usize,
+pub(crate) struct ClientAdapter {
+    pub(crate) id: usize,
     child: RefCell<Child>,
     journal: PathBuf,
     log: PathBuf,
     /// The row expects this process to end, and no longer counts on it.
-    pub(super) is_retired: Cell<bool>,
+    pub(crate) is_retired: Cell<bool>,
     /// This process replaces one that has ended in the trouble, which it may not have met itself.
-    pub(super) is_restart: bool,
+    pub(crate) is_restart: bool,
     /// The numbers of reports and of stops that earlier checks have judged.
-    pub(super) judged: Cell<(usize, usize)>,
+    pub(crate) judged: Cell<(usize, usize)>,
 }
 
 impl ClientAdapter {
-    pub(super) fn start(mut command: Command, id: usize, journal: &Path) -> Self {
+    pub(crate) fn start(mut command: Command, id: usize, journal: &Path) -> Self {
         let log = journal.with_file_name(format!("stderr{id}"));
         command
             .arg(id.to_string())
@@ -110,7 +112,7 @@ impl ClientAdapter {
     }
 
     /// Returns this adapter's lines of the journal, without the id.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let id = format!("{} ", self.id);
         let lines = whole_lines(&self.journal);
         let own = lines.iter().filter_map(|line| line.strip_prefix(&id));
@@ -118,24 +120,24 @@ impl ClientAdapter {
     }
 
     /// Returns the rest of each line that begins with `word`.
-    pub(super) fn said(&self, word: &str) -> Vec<String> {
+    pub(crate) fn said(&self, word: &str) -> Vec<String> {
         let lines = self.lines();
         let rests = lines.iter().filter_map(|line| line.strip_prefix(word));
         rests.map(|rest| rest.trim().to_owned()).collect()
     }
 
-    pub(super) fn log(&self) -> Vec<String> {
+    pub(crate) fn log(&self) -> Vec<String> {
         whole_lines(&self.log)
     }
 
     /// Returns the error that has ended the job, or else the last message.
-    pub(super) fn error(&self) -> String {
+    pub(crate) fn error(&self) -> String {
         let error = self.said("error").pop().or_else(|| self.log().pop());
         error.unwrap_or_default()
     }
 
     /// Returns the fencing token, while the program believes that it leads.
-    pub(super) fn token(&self) -> Option<u64> {
+    pub(crate) fn token(&self) -> Option<u64> {
         let is_change = |line: &String| line.starts_with("leading") || line == "stopped";
         let last = self.lines().into_iter().rfind(is_change)?;
         let token = last.strip_prefix("leading ")?.parse().ok();
@@ -143,17 +145,17 @@ impl ClientAdapter {
     }
 
     /// Returns true if this is the process that a lock names as `owner`.
-    pub(super) fn is_owner(&self, owner: &str) -> bool {
+    pub(crate) fn is_owner(&self, owner: &str) -> bool {
         owner.ends_with(&format!(":{}", self.child.borrow().id()))
     }
 
     /// Returns the exit code as a shell shows it, once the process has ended.
-    pub(super) fn exit_code(&self) -> Option<i32> {
+    pub(crate) fn exit_code(&self) -> Option<i32> {
         let status = self.child.borrow_mut().try_wait().expect("a child")?;
         status.code().or(status.signal().map(|number| 128 + number))
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         if self.exit_code().is_none() {
             kill_process(Pid::from_child(&self.child.borrow()), signal).expect("a child");
         }

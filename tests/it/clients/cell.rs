@@ -20,7 +20,7 @@ pub(super) const LOCK_LOST: i32 = 79;
 pub(super) type CellResult<T = ()> = Result<T, String>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ClientKind {
+pub(crate) enum ClientKind {
     Python,
     PythonMapping,
     JavaScript,

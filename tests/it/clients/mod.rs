@@ -3,9 +3,9 @@
 //! A cell with `x` runs, on the cluster of its row. Any other cell names the reason why the situation
 //! cannot arise there. A row evaluates all its cells, and then fails with each one that has failed.
 
-mod adapter;
+pub(crate) mod adapter;
 mod balancer;
-mod cell;
+pub(crate) mod cell;
 mod follow;
 mod lead;
 mod outages;

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use conclave_tests::load::increments::{CounterPlan, CounterTally, Increments};
+use conclave_tests::load::increments::{CounterMethod, CounterPlan, CounterTally, Increments};
 use conclave_tests::report::measured;
 use conclave_tests::{Cluster, Links, Random, settings, wait};
 
@@ -45,6 +45,7 @@ async fn count(cluster: &mut Cluster, random: &mut Random, run: usize) -> Counte
         clients: 12,
         counters: 8,
         increments: wanted,
+        method: CounterMethod::CompareAndSet,
     };
     let links = cluster.links();
     let faults = (0..rounds).flat_map(|_| CounterFault::shuffled(random));

@@ -39,6 +39,7 @@ async fn a_token_that_is_too_old_never_writes() {
         guarded: "fence-guarded".to_owned(),
         cell: cluster.folder().join("cell"),
         ttl: Duration::from_secs(1),
+        limits: vec![1],
         contenders: 20,
         processes: 6,
         program: PathBuf::from(env!("CARGO_BIN_EXE_conclave-contender")),

@@ -1,5 +1,5 @@
-//! The upgrade of a cluster that the previous release runs in an older data format. It switches to the
-//! newest format by itself, under load. `cargo xtask rolling COMMIT` provides the earlier server.
+//! The upgrade of a cluster that the previous release runs in an older data format. It switches to
+//! format 5 by itself, under load. `cargo xtask rolling COMMIT` provides the earlier server.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use serde_json::json;
 
 use crate::process::rolling::{CLIENTS, restart, settle, stop, transfer};
 
-const NEWEST_FORMAT: u64 = 5;
+/// The newest format that both servers read.
+const COMMON_FORMAT: u64 = 5;
 
 async fn prepare(earlier: &Path) -> Cluster {
     Cluster::builder().binary(Some(earlier)).prepare().await
@@ -69,7 +70,7 @@ impl PendingSwitch {
 /// Waits until every node has switched, and takes a lease through the node `through`.
 async fn assert_switched(cluster: &Cluster, through: usize) -> String {
     for node in cluster.nodes() {
-        assert_format(node, NEWEST_FORMAT).await;
+        assert_format(node, COMMON_FORMAT).await;
     }
     let id = grant_eventually(&cluster[through], HOUR_MS).await;
     attach(&cluster[through], &id, &["/leased"]).await;
@@ -83,7 +84,7 @@ async fn assert_nothing_lost(cluster: &Cluster, writers: Writers, id: &str, case
     for node in cluster.nodes() {
         log.assert_kept(node, "stale").await;
         assert_eq!(lease(node, id).await["keys"], json!(["/leased"]));
-        assert_format(node, NEWEST_FORMAT).await;
+        assert_format(node, COMMON_FORMAT).await;
     }
     let acknowledged = log.acknowledged();
     measured(&format!(
@@ -134,7 +135,7 @@ async fn a_follower_refuses_writes_until_it_leads_and_switches_without_the_dead_
 
     cluster[pending.other].kill();
     transfer(&cluster, upgraded).await;
-    assert_format(&cluster[upgraded], NEWEST_FORMAT).await;
+    assert_format(&cluster[upgraded], COMMON_FORMAT).await;
     settle(&cluster, &pending.writers).await;
     for dead in [pending.other, pending.replica] {
         cluster[dead].start().await;
@@ -159,7 +160,7 @@ async fn the_switch_survives_a_leader_kill() {
     };
     let stored = wait_closely_for("the leader switches", RECOVERED_WITHIN, async || {
         let format = stored_format(&cluster[upgraded]);
-        (format == NEWEST_FORMAT)
+        (format == COMMON_FORMAT)
             .then_some(())
             .ok_or(format.to_string())
     });
@@ -197,7 +198,7 @@ async fn the_switch_causes_no_election_on_slow_disks() {
     let term = cluster[pending.upgraded].status_number("term").await;
     grant_eventually(&cluster[pending.upgraded], HOUR_MS).await;
     for voter in &cluster.nodes()[..3] {
-        assert_format(voter, NEWEST_FORMAT).await;
+        assert_format(voter, COMMON_FORMAT).await;
         assert_eq!(voter.status_number("term").await, term);
     }
 }

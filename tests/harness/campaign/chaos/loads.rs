@@ -87,6 +87,7 @@ impl Leg {
             guarded: format!("{}key", self.fence()),
             cell: cluster.folder().join(format!("cell-{}", self.number)),
             ttl: LOCK_TTL,
+            limits: vec![1],
             contenders: CONTENDERS,
             processes: PROCESSES,
             program: self.contender.clone(),
@@ -136,6 +137,7 @@ impl Loads {
             clients: COUNTING,
             counters: COUNTERS,
             increments: u64::MAX,
+            method: increments::CounterMethod::CompareAndSet,
         };
         let (watched, seed) = (leg.watched(), leg.seed);
         let plans = leg.plans().into_iter();

@@ -38,6 +38,8 @@ pub enum LockLoss {
 #[derive(Debug)]
 pub struct Contender {
     number: usize,
+    owner: String,
+    limit: u64,
     clients: Vec<Client>,
     client: usize,
     lock: String,
@@ -61,8 +63,11 @@ impl Contender {
     pub fn new(contest: &Contest, number: usize, lapse: LockLoss) -> Self {
         let clients = contest.addresses.iter().map(Client::new);
         let clients = clients.map(|client| client.with_timeout(ANSWER_WITHIN));
+        let (owner, limit) = contest.claimant(number);
         Self {
             number,
+            owner,
+            limit,
             clients: clients.collect(),
             client: number % contest.addresses.len().max(1),
             lock: contest.lock.clone(),
@@ -104,10 +109,14 @@ impl Contender {
         let mut session: Option<String> = None;
         while !stopped() {
             let mut body = json!({
-                "owner": format!("contender-{}", self.number),
+                "owner": self.owner,
                 "ttl_ms": u64::try_from(self.ttl.as_millis()).unwrap_or(0),
                 "wait_ms": WAIT_MS,
             });
+            // The previous release refuses this field.
+            if self.limit > 1 {
+                body["limit"] = json!(self.limit);
+            }
             if let Some(session) = &session {
                 body["session"] = json!(session);
             }

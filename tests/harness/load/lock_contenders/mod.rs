@@ -29,7 +29,7 @@ use crate::settings;
 use crate::wait::{self, wait_for};
 pub use contender::{Contender, LockLoss};
 pub use entry::{ContenderAction, ContenderEntry};
-pub use verdict::{Fence, judge};
+pub use verdict::{Fence, HolderLimits, judge, judge_with_limits};
 
 /// One in this many grants to a process is followed by a pause.
 const STOPPED_ONE_IN: usize = 10;
@@ -48,6 +48,8 @@ pub struct Contest {
     /// The file that is written without fencing.
     pub cell: PathBuf,
     pub ttl: Duration,
+    /// The limits of the contenders' claims, in turn.
+    pub limits: Vec<u64>,
     pub contenders: usize,
     /// Number of contenders that are separate processes.
     pub processes: usize,
@@ -190,6 +192,13 @@ impl Drop for Contenders {
 }
 
 impl Contest {
+    /// Returns the name under which a contender claims the lock, and the limit of its claims.
+    #[must_use]
+    pub fn claimant(&self, number: usize) -> (String, u64) {
+        let limit = self.limits[number % self.limits.len()];
+        (format!("contender-{number}"), limit)
+    }
+
     fn spawn(&self, number: usize) -> io::Result<Child> {
         let mut command = Command::new(&self.program);
         if let Some(secret) = self.addresses.first().and_then(|it| secret_at(it)) {
@@ -204,6 +213,7 @@ impl Contest {
             .arg(self.ttl.as_millis().to_string())
             .arg(self.seed.to_string())
             .arg(number.to_string())
+            .arg(self.claimant(number).1.to_string())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true)
@@ -213,7 +223,7 @@ impl Contest {
     /// Parses the arguments of `conclave-contender`.
     #[must_use]
     pub fn of_args(args: &[String]) -> Option<(Self, usize)> {
-        let [addresses, lock, guarded, cell, ttl, seed, number] = args else {
+        let [addresses, lock, guarded, cell, ttl, seed, number, limit] = args else {
             return None;
         };
         let contest = Self {
@@ -222,6 +232,7 @@ impl Contest {
             guarded: guarded.clone(),
             cell: cell.into(),
             ttl: Duration::from_millis(ttl.parse().ok()?),
+            limits: vec![limit.parse().ok()?],
             contenders: 0,
             processes: 0,
             program: PathBuf::new(),

@@ -10,6 +10,8 @@ use crate::watch::WatchChange;
 #[derive(Debug, Default)]
 pub struct Fence {
     pub grants: usize,
+    /// The largest number of holders at one time.
+    pub most_holders: usize,
     /// Writes to the guarded key that were applied; `refused` counts those that fencing rejected.
     pub written: usize,
     pub refused: usize,
@@ -32,25 +34,70 @@ impl fmt::Display for Fence {
     }
 }
 
-/// Checks that tokens increase in grant order, that no guarded write was applied after a newer
-/// grant, and that the holder's writes were never refused. The lock must have one holder at a time,
-/// in queue order. `changes` are the changes of the lock and the guarded key, in order.
+/// As [`judge_with_limits`], for a lock that must have one holder at a time.
 #[must_use]
 pub fn judge(entries: &[ContenderEntry], changes: &[WatchChange]) -> Fence {
+    judge_with_limits(entries, changes, &|_owner| 1)
+}
+
+/// Checks that tokens increase in grant order, that only holders have written the guarded key, and
+/// that their writes were never refused. The lock must be granted in queue order, and exactly as far as
+/// the limits allow. `changes` are the changes of the lock and the guarded key, in order. `limit_of`
+/// returns the limit that an owner has asked for.
+#[must_use]
+pub fn judge_with_limits(
+    entries: &[ContenderEntry],
+    changes: &[WatchChange],
+    limit_of: &dyn Fn(&str) -> u64,
+) -> Fence {
     let mut fence = Fence::default();
     check_tokens(entries, &mut fence);
-    let ends = check_history(changes, &mut fence);
-    check_grants(entries, &ends, &mut fence);
-    check_guarded(entries, &ends, &mut fence);
-    check_values(changes, &ends, &mut fence);
+    let grants = check_history(changes, limit_of, &mut fence);
+    check_grants(entries, &grants, &mut fence);
+    check_tenures(entries, &grants, &mut fence);
+    check_guarded(entries, &grants, &mut fence);
+    check_values(changes, &grants, &mut fence);
     fence
 }
 
-/// A grant's session and, once the grant has ended, the revision and kind of that change.
-#[derive(Debug, Default, Clone)]
+/// The holders of a lock, by token, with their limits.
+#[derive(Debug, Default)]
+pub struct HolderLimits(BTreeMap<u64, u64>);
+
+impl HolderLimits {
+    /// The number of holders must be below the new one's limit, and below that of every holder.
+    fn admits(&self, limit: u64) -> bool {
+        let count = self.0.len() as u64;
+        count < limit && self.0.values().all(|limit| count < *limit)
+    }
+
+    /// Adds a holder. Returns false if that breaks a limit.
+    pub fn enter(&mut self, token: u64, limit: u64) -> bool {
+        let is_admitted = self.admits(limit);
+        self.0.insert(token, limit);
+        is_admitted
+    }
+
+    /// Removes a holder. Returns false if the token did not hold.
+    pub fn leave(&mut self, token: u64) -> bool {
+        self.0.remove(&token).is_some()
+    }
+}
+
+#[derive(Debug, Clone)]
 struct Grant {
     session: String,
+    limit: u64,
+    revision: u64,
+    /// The revision and kind of the change that has ended the grant.
     ended: Option<(u64, String)>,
+}
+
+impl Grant {
+    fn holds_at(&self, revision: u64) -> bool {
+        let has_ended = self.ended.as_ref().is_some_and(|(end, _)| *end <= revision);
+        self.revision < revision && !has_ended
+    }
 }
 
 fn of(
@@ -93,53 +140,122 @@ fn check_tokens(entries: &[ContenderEntry], fence: &mut Fence) {
     }
 }
 
-/// Checks that the lock has one holder at a time and is granted in queue order.
-fn check_history(changes: &[WatchChange], fence: &mut Fence) -> BTreeMap<u64, Grant> {
-    let mut grants: BTreeMap<u64, Grant> = BTreeMap::new();
-    let mut queue: VecDeque<String> = VecDeque::new();
-    let mut holder: Option<(String, u64)> = None;
-    for change in changes.iter().filter(|change| change.kind == "lock") {
+/// The lock as its changes describe it.
+#[derive(Debug, Default)]
+struct LockReplay {
+    /// All grants so far, by token.
+    grants: BTreeMap<u64, Grant>,
+    holders: HolderLimits,
+    /// The waiting sessions with their limits.
+    queue: VecDeque<(String, u64)>,
+}
+
+impl LockReplay {
+    fn apply(&mut self, change: &WatchChange, limit: u64) -> Result<(), &'static str> {
         let body = &change.body;
         let session = body["session"].as_str().unwrap_or_default().to_owned();
-        let token = body["token"].as_u64();
-        let kind = body["change"].as_str().unwrap_or_default();
-        let right = match kind {
-            "queued" => {
-                queue.push_back(session);
-                holder.is_some()
-            }
+        let token = body["token"].as_u64().ok_or("no token");
+        match body["change"].as_str().unwrap_or_default() {
+            "queued" => self.queue.push_back((session, limit)),
             "left" => {
-                let before = queue.len();
-                queue.retain(|waiter| *waiter != session);
-                queue.len() + 1 == before
+                let place = self.queue.iter().position(|(waiter, _)| *waiter == session);
+                self.queue.remove(place.ok_or("the session did not wait")?);
             }
             "granted" => {
-                let next = queue.pop_front();
-                let first = next.is_none_or(|next| next == session);
-                let free = holder.is_none() && token == Some(change.revision);
-                holder = token.map(|token| (session.clone(), token));
                 let grant = Grant {
                     session,
+                    limit,
+                    revision: change.revision,
                     ended: None,
                 };
-                grants.insert(change.revision, grant);
-                first && free
+                self.grant(token?, grant)?;
             }
-            "released" | "expired" | "broken" => {
-                let held = holder.take();
-                if let Some(grant) = token.and_then(|token| grants.get_mut(&token)) {
-                    grant.ended = Some((change.revision, kind.to_owned()));
+            kind @ ("released" | "expired" | "broken") => {
+                let grant = self.grants.get_mut(&token?).ok_or("an unknown token")?;
+                grant.ended = Some((change.revision, kind.to_owned()));
+                if !self.holders.leave(token?) || grant.session != session {
+                    return Err("the session did not hold under this token");
                 }
-                held.is_some_and(|(holds, under)| holds == session && Some(under) == token)
             }
-            _ => false,
-        };
-        if !right || body["waiters"].as_u64() != Some(queue.len() as u64) {
-            let text = format!("{body} with {holder:?} and the queue {queue:?}");
+            _ => return Err("an unknown change"),
+        }
+        if body["waiters"].as_u64() != Some(self.queue.len() as u64) {
+            return Err("a wrong number of waiters");
+        }
+        Ok(())
+    }
+
+    fn grant(&mut self, token: u64, grant: Grant) -> Result<(), &'static str> {
+        let first = self.queue.pop_front();
+        let is_first = first.is_none_or(|(session, _)| session == grant.session);
+        let is_new = self.grants.range(token..).next().is_none();
+        let is_admitted = self.holders.enter(token, grant.limit);
+        self.grants.insert(token, grant);
+        if !is_first {
+            return Err("a waiter was passed");
+        }
+        if !is_new {
+            return Err("the token is not above all earlier ones");
+        }
+        if !is_admitted {
+            return Err("a holder is beyond a limit");
+        }
+        Ok(())
+    }
+}
+
+/// Replays the lock's changes, and returns its grants by token.
+fn check_history(
+    changes: &[WatchChange],
+    limit_of: &dyn Fn(&str) -> u64,
+    fence: &mut Fence,
+) -> BTreeMap<u64, Grant> {
+    let mut lock = LockReplay::default();
+    for set in changes.chunk_by(|one, other| one.revision == other.revision) {
+        for change in set.iter().filter(|change| change.kind == "lock") {
+            let limit = limit_of(change.body["owner"].as_str().unwrap_or_default());
+            if let Err(what) = lock.apply(change, limit) {
+                let (body, holders, queue) = (&change.body, &lock.holders, &lock.queue);
+                let text = format!("{what}: {body} with {holders:?} and the queue {queue:?}");
+                fence.wrong.push(text);
+            }
+            fence.most_holders = fence.most_holders.max(lock.holders.0.len());
+        }
+        if let Some((session, limit)) = lock.queue.front()
+            && lock.holders.admits(*limit)
+        {
+            let revision = set[0].revision;
+            let text = format!("{session} waits without need at revision {revision}");
             fence.wrong.push(text);
         }
     }
-    grants
+    lock.grants
+}
+
+/// Checks the limits on the clients' own clock. A client whose release succeeds has held the lock
+/// from the answer to its claim until it sent that release.
+fn check_tenures(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
+    let released = of(entries, ContenderAction::Released).filter(|it| it.status == 200);
+    let ends: BTreeMap<_, _> = released.map(|it| (it.token, it.began)).collect();
+    let mut moments = Vec::new();
+    for entry in of(entries, ContenderAction::Granted) {
+        if let (Some(end), Some(grant)) = (ends.get(&entry.token), grants.get(&entry.token)) {
+            moments.push((entry.ended, entry.token, Some(grant.limit)));
+            moments.push((*end, entry.token, None));
+        }
+    }
+    moments.sort_by_key(|(time, ..)| *time);
+    let mut holders = HolderLimits::default();
+    for (_, token, limit) in moments {
+        let is_right = match limit {
+            Some(limit) => holders.enter(token, limit),
+            None => holders.leave(token),
+        };
+        if !is_right {
+            let text = format!("clients held the lock beyond a limit: {holders:?}");
+            fence.wrong.push(text);
+        }
+    }
 }
 
 fn check_grants(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
@@ -160,8 +276,7 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
         match (write.status, write.found) {
             (200 | 201, Some(revision)) => {
                 fence.written += 1;
-                let over = grant.and_then(|grant| grant.ended.as_ref());
-                if over.is_some_and(|(end, _)| *end < revision) || grant.is_none() {
+                if !grant.is_some_and(|grant| grant.holds_at(revision)) {
                     fence
                         .wrong
                         .push(format!("written without the lock: {write:?}, {grant:?}"));
@@ -189,25 +304,14 @@ fn check_guarded(entries: &[ContenderEntry], grants: &BTreeMap<u64, Grant>, fenc
     }
 }
 
-/// Checks that each value of the guarded key is the token of the holder at that time.
+/// Checks that each value of the guarded key is the token of a holder at that time.
 fn check_values(changes: &[WatchChange], grants: &BTreeMap<u64, Grant>, fence: &mut Fence) {
-    let mut before = 0;
     for put in changes.iter().filter(|change| change.kind == "put") {
-        let token = put
-            .value()
-            .and_then(|value| value.parse().ok())
-            .unwrap_or(0);
-        let newest = grants.range(..put.revision).next_back();
-        let holds = newest.is_some_and(|(newest, grant)| {
-            let ended = grant.ended.as_ref().map(|(revision, _)| *revision);
-            *newest == token && ended.is_none_or(|ended| ended > put.revision)
-        });
-        if token < before || !holds {
-            fence.wrong.push(format!(
-                "{put:?} after {before}, the newest grant {newest:?}"
-            ));
+        let token = put.value().and_then(|value| value.parse().ok());
+        let grant = token.and_then(|token: u64| grants.get(&token));
+        if !grant.is_some_and(|grant| grant.holds_at(put.revision)) {
+            fence.wrong.push(format!("{put:?} under {grant:?}"));
         }
-        before = token;
     }
 }
 
@@ -228,7 +332,7 @@ mod tests {
             kind: "lock".to_owned(),
             revision,
             name: "l".to_owned(),
-            body: json!({"change": change, "session": session, "token": token, "waiters": waiters}),
+            body: json!({"change": change, "session": session, "owner": session, "token": token, "waiters": waiters}),
         }
     }
 
@@ -296,6 +400,42 @@ mod tests {
         );
     }
 
+    #[test]
+    fn each_rule_of_several_holders_is_checked() {
+        // A session's name ends with its limit.
+        let limit_of = |owner: &str| owner[1..].parse::<u64>().unwrap();
+        let first_wrong = |later: &[WatchChange]| {
+            let mut changes = vec![
+                lock(1, "granted", "a2", Some(70), 0),
+                lock(2, "granted", "b3", Some(71), 0),
+            ];
+            changes.extend_from_slice(later);
+            let wrong = judge_with_limits(&[], &changes, &limit_of).wrong;
+            wrong.into_iter().next().unwrap_or_default()
+        };
+        let queued = || lock(3, "queued", "c3", None, 1);
+        let released = |waiters| lock(4, "released", "a2", Some(70), waiters);
+        let granted = |session, token| lock(4, "granted", session, Some(token), 0);
+        let right = [
+            queued(),
+            released(1),
+            granted("c3", 72),
+            put(5, 72),
+            put(6, 71),
+        ];
+        assert_eq!(first_wrong(&right), "");
+        for (complaint, later) in [
+            ("beyond a limit", vec![granted("c3", 72)]),
+            ("beyond a limit", vec![released(0), granted("c1", 72)]),
+            ("was passed", vec![queued(), released(1), granted("d3", 72)]),
+            ("not above", vec![released(0), granted("c3", 70)]),
+            ("without need", vec![queued(), released(1)]),
+        ] {
+            let wrong = first_wrong(&later);
+            assert!(wrong.contains(complaint), "{complaint}: {wrong}");
+        }
+    }
+
     fn wrong(change: impl FnOnce(&mut Vec<ContenderEntry>, &mut Vec<WatchChange>)) -> usize {
         let (mut entries, mut history) = (entries(), history());
         change(&mut entries, &mut history);
@@ -317,6 +457,9 @@ mod tests {
         assert!(wrong(|entries, _| entries[2].token = 10) > 0);
         // A grant that is missing from the history.
         assert!(wrong(|entries, _| entries[2].token = 14) > 0);
+        // The first holder still releases the lock after the second has got it.
+        let late_release = entry(ContenderAction::Released, "s1", 10, (200, None), 19);
+        assert!(wrong(|entries, _| entries.push(late_release)) > 0);
         // The holder is refused.
         assert!(
             wrong(|entries, _| entries[3] =

@@ -13,11 +13,12 @@ use xtask::{
 };
 
 /// Name prefixes of the tests that use the earlier server.
-const TESTS: [&str; 5] = [
+const TESTS: [&str; 6] = [
     "rolling::",
     "mixed_versions::",
     "history_upgrade::",
     "format_switch::",
+    "held_back_switch::",
     "gaps::writes_pause",
 ];
 /// The line that each test prints when it finishes.
