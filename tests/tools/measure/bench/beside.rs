@@ -112,7 +112,7 @@ pub(crate) fn run(runtime: &Runtime, options: &Options, other: &Path) -> Result<
 }
 
 /// Measures both systems in pairs, alternating which runs first.
-fn in_turns(
+pub(crate) fn in_turns(
     runtime: &Runtime,
     options: &Options,
     targets: &mut [Target; 2],
@@ -217,7 +217,7 @@ impl BuildComparison {
 }
 
 /// Returns operations per second.
-fn rate(measured: &RowResult) -> f64 {
+pub(crate) fn rate(measured: &RowResult) -> f64 {
     let total = u32::try_from(measured.outcome.latencies.total()).unwrap_or(u32::MAX);
     f64::from(total) / measured.outcome.took.as_secs_f64().max(1e-9)
 }

@@ -23,6 +23,7 @@ mod profile;
 mod read_replicas;
 mod restart;
 mod rows;
+mod sharing;
 mod stalled;
 mod stamped;
 mod stamps;
@@ -71,6 +72,9 @@ pub fn main() -> Result<()> {
     }
     if options.read_replicas {
         return read_replicas::run(&runtime, &options);
+    }
+    if let Some(etcd) = options.etcd.as_ref().filter(|_| options.sharing) {
+        return sharing::run(&runtime, &options, etcd);
     }
     if options.growth {
         return runtime.block_on(growth::run(&options));

@@ -43,6 +43,16 @@ impl fmt::Display for Estimate {
     }
 }
 
+/// Returns the medians of both sides, and of their ratios.
+pub(crate) fn of_pairs(pairs: &[[f64; 2]]) -> [f64; 3] {
+    let figures: [fn(&[f64; 2]) -> f64; 3] = [|it| it[0], |it| it[1], |it| it[0] / it[1]];
+    figures.map(|figure| {
+        let mut all = Vec::from_iter(pairs.iter().map(figure));
+        all.sort_by(f64::total_cmp);
+        all[all.len() / 2]
+    })
+}
+
 /// Returns the rank `k` of the interval's bounds, or `None` if `count` ratios are too few.
 fn rank(count: usize) -> Option<usize> {
     let count = u32::try_from(count).ok()?;

@@ -25,11 +25,12 @@ pub(crate) struct Options {
     /// Measure running nodes instead, as `host:port` or URLs. The leader is detected.
     #[arg(long = "url", value_name = "LIST", value_delimiter = ',', value_parser = address)]
     pub(crate) urls: Vec<String>,
-    /// Duration of each measurement; 2 with --rtt, 3 with --everyday, or else 1 with --beside.
+    /// Duration of each measurement; 2 with --rtt, 3 with --everyday or --sharing, or else 1 with --beside.
     #[arg(long, default_value = "10", value_parser = seconds)]
     #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "2"))]
     #[arg(default_value_if("beside", ArgPredicate::IsPresent, "1"))]
     #[arg(default_value_if("everyday", "true", "3"))]
+    #[arg(default_value_if("sharing", "true", "3"))]
     pub(crate) seconds: Duration,
     /// Number of keys that the requests are spread over.
     #[arg(long, default_value = "100000", value_parser = at_least::<usize>(1))]
@@ -72,6 +73,11 @@ pub(crate) struct Options {
     #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]
     #[arg(conflicts_with_all = ["rtt", "streams", "keys", "value_bytes", "read_replicas"])]
     pub(crate) everyday: bool,
+    /// Measure increments against compare-and-swap in --etcd, a semaphore against a mutex, and puts with
+    /// 1,000 quotas against puts without. Exits with 1 if a median ratio is below its bar.
+    #[arg(long, requires = "etcd", conflicts_with_all = ["urls", "secure", "profile", "growth"])]
+    #[arg(conflicts_with_all = ["rtt", "streams", "keys", "read_replicas", "everyday", "etcd_api"])]
+    pub(crate) sharing: bool,
     /// Compare with another server build, and print each row's median ratio with its 95 % interval.
     /// Exits with 1 if a whole interval is below 0.98. Takes about 13 minutes on two cores.
     #[arg(long, value_name = "PATH", conflicts_with_all = ["urls", "etcd", "streams"])]
@@ -86,12 +92,13 @@ pub(crate) struct Options {
     #[arg(long, conflicts_with_all = ["urls", "etcd", "consul", "beside", "rtt", "restart"])]
     #[arg(conflicts_with_all = ["keys", "only", "inmem", "profile", "secure", "plain", "streams"])]
     pub(crate) read_replicas: bool,
-    /// Measurements of each row per system, of which the median counts; 5 with --everyday, and
+    /// Measurements of each row per system, of which the median counts; 5 with --everyday or --sharing, and
     /// 60 with --beside unless --rtt is given.
     #[arg(long, default_value = "1", value_parser = at_least::<u64>(1))]
     #[arg(default_value_if("rtt", ArgPredicate::IsPresent, "1"))]
     #[arg(default_value_if("beside", ArgPredicate::IsPresent, "60"))]
     #[arg(default_value_if("everyday", "true", "5"))]
+    #[arg(default_value_if("sharing", "true", "5"))]
     pub(crate) repeat: u64,
     /// Also print the processor time of a put by thread.
     #[arg(long, conflicts_with_all = ["urls", "beside", "streams"])]

@@ -78,7 +78,7 @@ pub(super) const JOBS: [EverydayJob; 12] = {
     ]
 };
 
-const fn job(
+pub(super) const fn job(
     name: &'static str,
     call: EverydayCall,
     clients: usize,

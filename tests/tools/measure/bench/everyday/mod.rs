@@ -15,9 +15,9 @@ use tokio::task::JoinSet;
 
 use crate::options::Options;
 use crate::target::Target;
-use crate::{SETTLE, etcd};
+use crate::{SETTLE, etcd, median};
 use client::JobClient;
-use jobs::{EverydayJob, JOBS, VALUE_BYTES};
+use jobs::{EverydayCall, EverydayJob, JOBS, VALUE_BYTES};
 
 /// The columns of the table, in the order of [`measure`]'s figures.
 const FIGURES: [&str; 7] = [
@@ -93,6 +93,22 @@ async fn in_turns(
     Ok(rounds)
 }
 
+/// Returns the increments a second that clients achieve on one key by compare-and-swap, over gRPC.
+///
+/// # Errors
+///
+/// A node has ended.
+pub(crate) async fn swaps_per_second(
+    target: &Target,
+    clients: usize,
+    length: Duration,
+) -> Result<f64> {
+    let job = jobs::job("", EverydayCall::Increment, clients, 0);
+    job.prepare(&target.addresses[0]).await;
+    let [rate, ..] = measure(target, job, length).await?;
+    Ok(rate)
+}
+
 async fn measure(target: &Target, job: EverydayJob, length: Duration) -> Result<RoundFigures> {
     let mut clients = Vec::new();
     for number in 0..job.clients {
@@ -127,19 +143,10 @@ async fn measure(target: &Target, job: EverydayJob, length: Duration) -> Result<
 
 /// Shows both systems' medians of a figure, and the median of the rounds' ratios.
 fn cell(rounds: &[[RoundFigures; 2]], figure: usize) -> String {
-    let median = |of: fn(f64, f64) -> f64| {
-        let pairs = rounds.iter();
-        let mut all = Vec::from_iter(pairs.map(|[ours, theirs]| of(ours[figure], theirs[figure])));
-        all.sort_by(f64::total_cmp);
-        all[all.len() / 2]
-    };
+    let pairs = Vec::from_iter(rounds.iter().map(|round| round.map(|it| it[figure])));
+    let [ours, theirs, ratio] = median::of_pairs(&pairs);
     let shown = |number: f64| format!("{number:.*}", if number < 10.0 { 2 } else { 0 });
-    let ratio = median(|ours, theirs| ours / theirs);
-    let both = format!(
-        "{} / {}",
-        shown(median(|ours, _| ours)),
-        shown(median(|_, theirs| theirs))
-    );
+    let both = format!("{} / {}", shown(ours), shown(theirs));
     if ratio.is_finite() {
         format!("{both} ({ratio:.2})")
     } else {
