@@ -1,5 +1,5 @@
 //! Data directories and a backup of a three-node cluster, written by a released server. The server
-//! under test must read them without loss, and raise them to the newest data format.
+//! under test must read them without loss, and raise them to data format 5.
 //!
 //! The directories store the members' Raft addresses. So each node has a fixed, otherwise unused
 //! Raft address in 127.0.0.0/8, and only one such cluster runs at a time. HTTP addresses change on
@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use conclave_tests::api::leases::{assert_format, stored_format};
+use conclave_tests::api::requests::answered;
 use conclave_tests::cluster::run::run_in;
 use conclave_tests::tools::{DONE_WITHIN, run, text};
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
@@ -19,8 +20,10 @@ use serde_json::{Map, Value, json};
 use crate::recording::{self, RecordedFacts};
 use crate::turn::Turn;
 
-/// The data format in which every recorded directory and backup must end.
-pub(crate) const NEWEST_FORMAT: u8 = 5;
+/// The data format in which every recorded directory and backup must end. Only a request or a day
+/// without `-keep-format` raises it further.
+pub(crate) const OPENED_FORMAT: u8 = 5;
+const NEWEST_FORMAT: u64 = 6;
 const NODES: usize = 3;
 /// Timeout for a quick operation on a busy machine.
 pub(crate) const SOON: Duration = Duration::from_secs(30);
@@ -54,7 +57,7 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     }
     cluster.wait_voters(NODES).await;
     for node in cluster.nodes() {
-        assert_newest_format(node).await;
+        assert_opened_format(node).await;
     }
     wait_expired(&cluster[0]).await;
     cluster.assert_converged().await;
@@ -65,14 +68,42 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
         .put("/api/keys/new", "1")
         .await
         .expect_status(201);
+    assert_switch_keeps_all(&mut cluster).await;
     drop(cluster);
     facts.insert("backup".to_owned(), restored(&from.join(BACKUP)).await);
     facts
 }
 
-/// Waits until the node has the newest data format, in its status and in `node.json`.
-pub(crate) async fn assert_newest_format(node: &TestNode) {
-    assert_format(node, NEWEST_FORMAT.into()).await;
+/// Waits until the node has that data format, in its status and in `node.json`.
+pub(crate) async fn assert_opened_format(node: &TestNode) {
+    assert_format(node, OPENED_FORMAT.into()).await;
+}
+
+/// Switches to the newest data format. Nothing may change, also after a start from a new snapshot.
+async fn assert_switch_keeps_all(cluster: &mut Cluster) {
+    // A release that is being recorded may not know that format.
+    if recording::target().is_some() {
+        return;
+    }
+    let stored = async |node: &TestNode| {
+        let keys = node.get("/api/keys?limit=1000").await.expect_status(200);
+        let locks = node.get("/api/locks").await.expect_status(200);
+        [
+            named(&keys.json()["keys"], "key"),
+            named(&locks.json()["locks"], "name"),
+        ]
+    };
+    let before = stored(&cluster[0]).await;
+    let quota = Request::put("/api/quotas?prefix=", r#"{"limit_bytes": 1000000000}"#);
+    answered(&cluster[0], quota).await;
+    for node in cluster.nodes() {
+        assert_format(node, NEWEST_FORMAT).await;
+        let snapshot = node.post("/api/cluster/snapshot", "").await;
+        snapshot.expect_status(200);
+    }
+    cluster.restart_all().await;
+    cluster.assert_converged().await;
+    assert_eq!(stored(&cluster[0]).await, before);
 }
 
 async fn prepare() -> Cluster {
@@ -106,7 +137,7 @@ async fn tools(cluster: &Cluster) -> Value {
         }
         let recovered = fs::read(folder.join("recover/node.json")).expect("a recovered directory");
         let recovered: Value = serde_json::from_slice(&recovered).expect("JSON");
-        assert_eq!(recovered["format"], NEWEST_FORMAT, "{recovered}");
+        assert_eq!(recovered["format"], OPENED_FORMAT, "{recovered}");
     }
     codes.into()
 }
@@ -190,13 +221,13 @@ fn lasting(value: &Value) -> Value {
     }
 }
 
-/// Restores a backup as the node's directory, which must have the newest data format before any start.
+/// Restores a backup as the node's directory, which must have data format 5 before any start.
 pub(crate) async fn restore(backup: &Path, node: &TestNode, flags: &[&str]) {
     let (from, to) = (text(backup), text(&node.data_dir()));
     let mut words = vec!["restore", "--in", &from, "--out", &to, "--id", node.name()];
     words.extend_from_slice(flags);
     run(&node.working_dir(), &words, 0).await;
-    assert_eq!(stored_format(node), u64::from(NEWEST_FORMAT), "{from}");
+    assert_eq!(stored_format(node), u64::from(OPENED_FORMAT), "{from}");
 }
 
 /// Restores the backup into a new cluster and returns its keys and locks.
@@ -205,7 +236,7 @@ pub(crate) async fn restored(backup: &Path) -> Value {
     let node = &mut cluster[0];
     restore(backup, node, &[]).await;
     node.start().await;
-    assert_newest_format(node).await;
+    assert_opened_format(node).await;
     wait_expired(node).await;
     let keys = node.get("/api/keys?limit=1000").await.expect_status(200);
     let locks = node.get("/api/locks").await.expect_status(200);

@@ -8,7 +8,7 @@ use conclave_tests::cluster::RECOVERED_WITHIN;
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::json;
 
-use crate::directories::{self, NEWEST_FORMAT, assert_newest_format};
+use crate::directories::{self, OPENED_FORMAT, assert_opened_format};
 use crate::recording;
 use crate::turn::Turn;
 
@@ -25,7 +25,7 @@ fn recorded(name: &str) -> PathBuf {
 }
 
 async fn assert_whole(node: &TestNode) {
-    assert_newest_format(node).await;
+    assert_opened_format(node).await;
     wait_for("the short lease expires", RECOVERED_WITHIN, async || {
         let read = node.get("/api/keys/short-lived").await;
         (read.status == 404).then_some(()).ok_or(read.text())
@@ -34,7 +34,7 @@ async fn assert_whole(node: &TestNode) {
     // Only the etcd API shows the compaction. A backup's header ends with it and the lease count.
     let backup = node.get("/api/cluster/snapshot").await.expect_status(200);
     let length = u32::from_be_bytes(*backup.body.first_chunk().expect("a header"));
-    assert!(backup.body[..8 + length as usize].ends_with(&[NEWEST_FORMAT, COMPACTED, 2]));
+    assert!(backup.body[..8 + length as usize].ends_with(&[OPENED_FORMAT, COMPACTED, 2]));
     for (id, part) in LEASES {
         let keys = [format!("/batch-{part}"), format!("leased-{part}")];
         let shown = lease(node, id).await;

@@ -7,7 +7,7 @@ use conclave_tests::TestNode;
 use conclave_tests::api::leases::lease;
 use conclave_tests::etcd::json::encode;
 
-use crate::directories::{self, assert_newest_format};
+use crate::directories::{self, assert_opened_format};
 use crate::format4::prepare;
 use crate::recording;
 use crate::turn::Turn;
@@ -19,7 +19,7 @@ fn recorded(name: &str) -> PathBuf {
 }
 
 async fn assert_whole(node: &TestNode) {
-    assert_newest_format(node).await;
+    assert_opened_format(node).await;
     let leased = lease(node, "1").await;
     for (at, part) in ["log", "snapshot"].into_iter().enumerate() {
         let [kept, deleted] = [0xff, 0xfe].map(|byte| encode(&[&[byte], part.as_bytes()].concat()));

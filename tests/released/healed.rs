@@ -9,7 +9,7 @@ use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::{Value, json};
 
 use crate::directories::{
-    SOON, assert_newest_format, copy, multi_master_keys, named, prepare_in, restored, save,
+    SOON, assert_opened_format, copy, multi_master_keys, named, prepare_in, restored, save,
 };
 use crate::recording::{self, RecordedFacts};
 use crate::turn::Turn;
@@ -49,7 +49,7 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     cluster[0].delete("/api/keys/new").await.expect_status(200);
     cluster.assert_converged().await;
     for node in cluster.nodes() {
-        assert_newest_format(node).await;
+        assert_opened_format(node).await;
         facts.insert(node.name().to_owned(), contents(node).await);
     }
     assert_roles(&cluster).await;

@@ -23,7 +23,7 @@ async fn a_history_of_format_3_is_opened_whole() {
     let node = &mut cluster[0];
     node.start().await;
     assert!(!node.data_dir().join("history.broken-1").exists());
-    directories::assert_newest_format(node).await;
+    directories::assert_opened_format(node).await;
     // Every key was deleted, and remains only in the history.
     assert_eq!(node.status_number("keys").await, 0);
 

@@ -9,7 +9,7 @@ use conclave_tests::{Request, TestNode};
 use serde_json::json;
 
 use crate::directories::{
-    assert_newest_format, contents, copy, is_allocated, named, restored, save,
+    assert_opened_format, contents, copy, is_allocated, named, restored, save,
 };
 use crate::format4::prepare;
 use crate::recording::{self, RecordedFacts};
@@ -43,7 +43,7 @@ pub(crate) async fn facts(from: &Path) -> RecordedFacts {
     run(&folder, &backup, 0).await;
     node.start().await;
     assert!(!node.stderr().contains("torn end"), "{}", node.log_tail());
-    assert_newest_format(node).await;
+    assert_opened_format(node).await;
     let mut started = contents(node).await;
     // The node has other addresses in each run.
     started["members"].take();

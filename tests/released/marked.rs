@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::commands::Shell;
 use crate::directories::{
-    SOON, assert_newest_format, copy, multi_master_keys, named, prepare_in, restored, save,
+    SOON, assert_opened_format, copy, multi_master_keys, named, prepare_in, restored, save,
 };
 use crate::recording::{self, RecordedFacts};
 use crate::shape::Shape;
@@ -72,7 +72,7 @@ async fn of_copy(saved: &Path) -> Value {
     ];
     shell.run_all(&lines).await;
     node.start().await;
-    assert_newest_format(node).await;
+    assert_opened_format(node).await;
     json!({"commands": shell.facts, "id": node.status().await["id"], "keys": keys(node).await})
 }
 
@@ -93,7 +93,7 @@ async fn of_reset(saved: &Path) -> Value {
     node.add_args(["-join", &join]);
     node.start().await;
     cluster.wait_voters(2).await;
-    assert_newest_format(&cluster[1]).await;
+    assert_opened_format(&cluster[1]).await;
     wait_for("the reset node's multi-master key", SOON, async || {
         let read = cluster[0].get("/api/multi/keys/order").await;
         (read.status == 200).then_some(()).ok_or(read.text())
@@ -118,7 +118,7 @@ async fn of_ahead(saved: &Path) -> Value {
     cluster[1].spawn();
     cluster[1].wait_logs(&WAITING).await;
     cluster[0].start().await;
-    assert_newest_format(&cluster[0]).await;
+    assert_opened_format(&cluster[0]).await;
     let replica = &mut cluster[1];
     let healed = wait_for("a healed replica", SOON * 2, async || {
         let status = replica.try_status().await?;
@@ -127,7 +127,7 @@ async fn of_ahead(saved: &Path) -> Value {
     })
     .await;
     replica.wait_ready().await;
-    assert_newest_format(replica).await;
+    assert_opened_format(replica).await;
     json!({
         "ahead": healed["ahead"],
         "healed": {"json": Shape::of(&healed).to_json()},

@@ -40,7 +40,7 @@ async fn a_padded_backup_is_read_whole() {
     let node = &mut cluster[0];
     directories::restore(&folder.join("snapshot.db"), node, &["--keep-revisions"]).await;
     node.start().await;
-    directories::assert_newest_format(node).await;
+    directories::assert_opened_format(node).await;
     assert_eq!(all_keys(node).await, ["greeting"]);
     assert_eq!(node.get("/api/keys/greeting").await.text(), "hello");
     assert_eq!(node.get("/api/multi/keys/order").await.text(), "7");

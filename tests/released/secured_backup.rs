@@ -23,7 +23,7 @@ async fn a_secured_clusters_backup_restores_whole_and_starts_open_only_on_reques
     refused.assert_refused(&["-secret", "-insecure"]);
     node.add_args(["-insecure"]);
     node.start().await;
-    directories::assert_newest_format(node).await;
+    directories::assert_opened_format(node).await;
     assert_eq!(node.get("/api/keys/greeting").await.text(), "hello");
     assert_eq!(node.get("/api/multi/keys/order").await.text(), "lamp");
 }
