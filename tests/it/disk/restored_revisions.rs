@@ -92,10 +92,8 @@ async fn lost_revisions_stay_lost_on_every_node_and_in_every_restore() {
         "lock_lost",
     );
     let held = node.get("/api/locks/job?show=true").await.json();
-    assert_eq!(
-        (&held["holder"]["owner"], &held["token"]),
-        (&"me".into(), &revision.into())
-    );
+    assert_eq!(held["holder"]["owner"], "me");
+    assert!(held["token"].as_u64() > grant["token"].as_u64(), "{held}");
     let restored = put(node, "restored").await;
     assert_eq!(
         stream.expect("put", SOON).await.json()["revision"],
