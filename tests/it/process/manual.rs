@@ -67,7 +67,7 @@ async fn examples_for_keys_and_locks() {
 
 #[tokio::test]
 async fn examples_for_operators() {
-    run_examples("cluster backup monitoring compatibility upgrading security etcd").await;
+    run_examples("cluster backup monitoring compatibility upgrading security etcd quotas").await;
 }
 
 #[tokio::test]
