@@ -73,6 +73,18 @@ async fn one_member_holds_the_switch_back_until_it_runs_without_its_flag() {
     assert!(cluster[0].status().await["format_switch"].is_null());
 }
 
+/// The others may have switched without it, and applied an earlier attempt of the request.
+#[tokio::test]
+async fn a_leader_without_a_quorum_does_not_say_that_the_switch_is_held_back() {
+    let mut cluster = Cluster::builder().args(&["-keep-format"]).start().await;
+    let leader = cluster.leader().await;
+    for follower in cluster.followers().await {
+        cluster[follower].kill();
+    }
+    let answer = cluster[leader].post("/api/keys/a?add=1", "").await;
+    assert_problem(&answer, 503, "no_leader");
+}
+
 #[tokio::test]
 async fn founders_switch_before_the_first_write() {
     let mut cluster = founders().await;

@@ -105,10 +105,16 @@ impl Node {
                 return self.check_leaders_release(leader).await;
             }
             let (asked, switch) = self.ask_about_switch().await?;
-            match switch.filter(|it| !it.held_by.is_empty()) {
-                Some(switch) => Err(held_back(switch.holders())),
-                None => self.switch_to_highest(&asked).await,
+            let Some(switch) = switch.filter(|it| !it.held_by.is_empty()) else {
+                return self.switch_to_highest(&asked).await;
+            };
+
+            // Another leader may have switched, and applied an earlier attempt of this request.
+            let refusal = self.refused(&asked, held_back(switch.holders())).await;
+            if self.format() >= HIGHEST_FORMAT {
+                return Ok(());
             }
+            Err(refusal)
         })
     }
 
