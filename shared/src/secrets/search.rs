@@ -14,6 +14,8 @@ const MAX_READS: usize = 8;
 const SPARE_BYTES: usize = 1 << 20;
 /// Programs, each with its option for a password.
 const PASSWORD_OPTIONS: &str = "mysql-p mysqladmin-p mysqldump-p sshpass-p redis-cli-a curl-u";
+/// The longest password with spaces in a login, bytes.
+const SPACED_BYTES: usize = 256;
 const QUOTES: [char; 3] = ['"', '\'', '\\'];
 const BLANKS: [char; 2] = [' ', '\t'];
 
@@ -35,6 +37,10 @@ struct SecretSearch<'a> {
     pair: (Option<JudgedName<'a>>, Option<ValueStart<'a>>, usize),
     /// The position after the last space, double quote or `://`, where a login may begin.
     login_start: usize,
+    /// The position after the colon of a login that may have spaces, and how sure its password is.
+    password_start: Option<(usize, Certainty)>,
+    /// The value of the last field or list item, which may be a sentence about a secret.
+    field: Option<ValueStart<'a>>,
     /// The entry of [`PASSWORD_OPTIONS`] for this line's program.
     program: &'static str,
     is_comment_doubtful: bool,
@@ -84,6 +90,10 @@ impl<'a> SecretSearch<'a> {
         self.line = LineState::default();
         (self.line.start, self.line.depth) = (start, indentation.len());
         self.is_comment_doubtful &= rest.starts_with(['#', '\n']);
+        self.password_start = None;
+        if indentation.contains('-') {
+            self.field = Some((rest, self.line, b""));
+        }
         let is_item = indentation.contains('-') || rest.starts_with('[');
         let is_outside = indentation.len() < self.pair.2 + usize::from(is_item);
         if is_outside && !rest.starts_with(['\r', '\n', '#']) {
@@ -104,7 +114,10 @@ impl<'a> SecretSearch<'a> {
                 }
                 self.begin_line(at + 1);
             }
-            [b'"', ..] => self.line.is_quoted ^= !before.ends_with(b"\\"),
+            [b'"', ..] if !before.ends_with(b"\\") => {
+                self.password_start.take_if(|_| self.line.is_quoted);
+                self.line.is_quoted ^= true;
+            }
             [b'{' | b'<', ..] if !self.line.is_quoted => self.pair.1 = None,
             [b'}', ..] | [b'/', b'>', ..] if !self.line.is_quoted => self.pair = (None, None, 0),
             [b'@', ..] => self.login(&text[self.login_start..at], &text[at + 1..]),
@@ -114,11 +127,17 @@ impl<'a> SecretSearch<'a> {
                 self.add("", &text[at..], hash.len(), judge_word(hash));
             }
             [b':', b'/', b'/', ..] => {
-                self.login_start = at + 3;
+                (self.login_start, self.password_start) = (at + 3, None);
                 let url = word(at + 3, ',');
                 let is_hook = url.contains("hook") && url.rsplit('/').take(2).any(is_random);
                 let is_hook = is_hook || url.starts_with("hooks.") || url.contains("org/bot");
                 self.add("", &text[at + 3..], url.len(), is_hook.then_some(Sure));
+            }
+            [b':', next, ..] if self.password_start.is_none() && !b" \"".contains(next) => {
+                let (scheme, user) = text[..at].split_at(self.login_start.min(at));
+                let is_url = scheme.ends_with("://") && !user.contains(['/', '[', '{', '@']);
+                let is_sure = is_url && next.is_ascii_alphabetic();
+                self.password_start = Some((at + 1, if is_sure { Sure } else { Doubtful }));
             }
             _ => {}
         }
@@ -145,6 +164,14 @@ impl<'a> SecretSearch<'a> {
     /// and `jdbc:oracle:thin:scott/a@db`. A password may have any sign, also a further `@`.
     fn login(&mut self, login: &'a str, host: &str) {
         self.read += login.len();
+        let end = self.login_start + login.len();
+        if let Some((start, certainty)) = self.password_start
+            && start < self.login_start
+            && end - start <= SPACED_BYTES
+            && self.text[start..end].contains([' ', '"'])
+        {
+            self.add("@", &self.text[start..], end - start, Some(certainty));
+        }
         let before = &self.text[..self.login_start];
         let has_scheme = before.ends_with("://");
         let sign = [':', '/'][usize::from(login.contains("jdbc:oracle:"))];
@@ -153,7 +180,8 @@ impl<'a> SecretSearch<'a> {
         let is_port = password.len() > after_digits.len() + 1 && after_digits.starts_with('/');
         let is_web = before.ends_with("https://") || before.ends_with("http://");
         let kind = match () {
-            () if host.starts_with("sha256:") || is_one_of(user, "mailto sip npm") => return,
+            () if host.starts_with("sha256:") => return,
+            () if !has_scheme && is_one_of(user, "mailto sip npm") => return,
             () if user.contains('/') || (user.contains('<') && !user.contains('>')) => return,
             () if password == login && (!has_scheme || login.contains('/')) => {
                 self.login_start += login.len();
@@ -186,6 +214,9 @@ impl<'a> SecretSearch<'a> {
             word = &self.text[earlier.len()..before.len() + word.len()];
         }
         let assigned = self.assigned(word, before, rest);
+        if rest.starts_with(": ") || rest.starts_with("\":") {
+            self.field = assigned;
+        }
         let is_unnamed_key = assigned.is_some_and(|it| is_generated_key(word, it.0));
         match name_kind(word).or(is_unnamed_key.then_some(Lookup)) {
             Some(kind) if !before.ends_with("</") => self.named((word, kind), before, rest),
@@ -220,6 +251,7 @@ impl<'a> SecretSearch<'a> {
         } else if before.ends_with("name=\"") || before.ends_with("key=\"") {
             self.element(name, rest, "");
         } else {
+            self.sentence(name, before.len());
             self.unassigned(name, before, rest);
         }
         let is_label = rest.starts_with(['"', '\'', '\\', ',', '}', '<', '\r', '\n']);
@@ -228,6 +260,23 @@ impl<'a> SecretSearch<'a> {
                 self.add_value(name, value);
             }
             self.pair = (Some(name), None, self.line.depth);
+        }
+    }
+
+    /// Masks all of a field that mentions a secret at `at`, as in `note: a is the password`.
+    fn sentence(&mut self, (name, kind): JudgedName<'a>, at: usize) {
+        let is_mention = kind < Possible && !name.starts_with('-') && !self.line.has_comment;
+        let Some((rest, line, stops)) = self.field.take_if(|_| is_mention) else {
+            return;
+        };
+        let (length, read) = value_length(rest, line, stops);
+        self.read += read;
+        let words = rest[..length].split(" #").next().unwrap_or_default();
+        if at < self.text.len() - rest.len() + length
+            && words.trim_end().contains(' ')
+            && !words.starts_with(['\r', '\n', '{', '[', '#'])
+        {
+            self.add_value((name, Description), (rest, line, stops));
         }
     }
 

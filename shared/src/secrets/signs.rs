@@ -106,7 +106,10 @@ pub(super) fn judge((name, kind): (&str, NameKind), value: &str) -> Option<Certa
         let is_file = word.starts_with(['/', '.', '~']) && word.contains('.');
         let has_capital = word.contains(char::is_uppercase);
         let is_sure = match kind {
-            _ if is_quantity(scalar) && (is_count || !inner.is_empty()) => return None,
+            _ if is_quantity(scalar) && (is_count || !inner.is_empty()) => {
+                let is_pin = scalar.len() >= 4 && scalar.bytes().all(|it| it.is_ascii_digit());
+                return (is_pin && kind < Possible && !name.ends_with("okens")).then_some(Doubtful);
+            }
             Secret => !ends_in(&inner.to_ascii_lowercase(), "name file path"),
             _ if is_file || !inner.is_empty() => false,
             Likely => true,

@@ -94,6 +94,10 @@ fn secrets_are_masked_in_addresses() {
         "jdbc:oracle:thin:scott/«a»@db",
         "postgres://app:«a/9+k»@db",
         "https://«a»@host/repo.git",
+        "https://npm:«a»@registry",
+        "url: redis://u:«my open sesame»@db",
+        "url: redis://:«a #b@c d»@db",
+        r#"{"a": "redis://u:«b c»@db", "d": "e f@g.org"}"#,
         "url: redis://u:«secret»@db:1/b?c=d",
         r#"{"a": "redis://:«p@s/s:#?»@db", "b": "c@d.org"}"#,
         "a: [redis://:«b,c»@db]",
@@ -142,6 +146,14 @@ fn doubtful_parts_are_masked_only_beside_a_secret() {
         "key: «Swordfish»",
         "license: «q7Rk2mZx9LpA4vBn8TcW»",
         "a: u:«b»@db",
+        "a: u:«b c»@tcp(db)",
+        "a: redis://u:«1 b»@db",
+        "note: «swordfish is the password»",
+        "note: «|\n  swordfish\n  opens all, says the password list»",
+        "notes:\n- «swordfish is the password»",
+        r#"{"note": «"swordfish is the password"», "pool": 5}"#,
+        "token: «482913»",
+        "credentials:«\n  code: 4711»",
     ] {
         let plain = text.replace(['«', '»'], "");
         assert_masks(&[&plain, &format!("{text}\npw: «z»")]);
@@ -156,6 +168,7 @@ fn harmless_settings_stay_readable_also_beside_a_secret() {
         "password: ${DB}\ntoken: \"{{ vault.token }}\"\nsecret: $APP_SECRET",
         "https://db:8443/users\nssh://git@host:22/repository\nmailto:ada1@example.org",
         "image: app:1.2@sha256:0a1b2c3d4e5f6a7b8c9d0a1b2c3d4e5f",
+        r#"{"url": "http://db:80", "owner": "Ada ada@example.org"}"#,
         "sort_key: created_at\nkey: app\nauth: oauth2",
         "proxy_pass http://web;\nfastcgi_pass 127.0.0.1:9000;",
         "-----BEGIN CERTIFICATE-----",
