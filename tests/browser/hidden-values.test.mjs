@@ -1,7 +1,7 @@
 // The switch "Hide all values", in the views outside the Keys screen.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
-import { launch, live, open } from './browser.mjs';
+import { FAULTS, launch, live, open } from './browser.mjs';
 import { at, shows } from './jobs.mjs';
 import { call, eventually, startNode } from './node.mjs';
 import { test } from './test.mjs';
@@ -51,6 +51,25 @@ test('the switch takes the values out of every view, and is remembered', async (
   await page.getByTestId('command').filter({ hasText: 'Stop hiding all values' }).click();
   await shows(page, 'etcd-contender', VALUE);
   assert.deepEqual(complaints.filter((text) => !/ERR_ABORTED/.test(text)), []);
+});
+
+test('links to another member pass the switch on, also after a failover', async (t) => {
+  const first = await startNode('node0');
+  t.after(first.stop);
+  const second = await startNode('node1', ['-non-voter', '-join', `localhost:${first.port}`]);
+  t.after(second.stop);
+  const { page, close } = await open(browser, `${first.url}/ui/nodes`, { allow: FAULTS });
+  t.after(close);
+  await page.locator('[data-testid=node-row][data-node=node1][data-reachable=true]').waitFor();
+  await page.getByTestId('hide-values').click();
+  await page.locator(`[data-testid=node-dashboard][href="${second.url}/ui/nodes#hide-values"]`).waitFor();
+  await first.kill();
+  await page.getByTestId('go-on').click();
+  await page.waitForURL(`${second.url}/ui/nodes`);
+  await page.locator('[data-testid=hide-values][aria-pressed=true]').waitFor();
+  await page.getByTestId('hide-values').click();
+  await page.reload();
+  await page.locator('[data-testid=hide-values][aria-pressed=false]').waitFor();
 });
 
 test('another tab of the same node follows the switch', async (t) => {

@@ -57,6 +57,8 @@ test('only the conflicts that the token may list are counted', async (t) => {
   assert.doesNotMatch(await page.getByTestId('space-multi').textContent(), /conflict/);
   await conflict('prod/cart');
   await shows(page, 'space-multi', /\D1 conflict$/);
+  await page.getByTestId('nav-overview').click();
+  await shows(page, 'total-conflicts', '2 keys in all prefixes');
 });
 
 test('a revision is restored as far as the token may write', async (t) => {

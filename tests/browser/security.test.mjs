@@ -77,6 +77,14 @@ async function logIn(page, text) {
   await live(page);
 }
 
+/** Logs in under another name than that of the tab's drafts. */
+async function takeOver(page, text) {
+  await paste(page, text);
+  await page.getByTestId('take-drafts').click();
+  await page.getByTestId('login').waitFor({ state: 'detached' });
+  await live(page);
+}
+
 async function save(page, key, value) {
   await page.getByTestId('key-save').click();
   await eventually(`${key} is saved`, async () => (await api('GET', `/api/keys/${key}`)) === value);
@@ -146,8 +154,26 @@ test('the log-in screen says why a token is refused, and a revocation keeps an u
   await eventually('the token has expired', () => Date.now() > expiry);
   await paste(page, brief);
   await shows(page, 'login-reason', 'token brief expired');
-  await logIn(page, admin);
+  await takeOver(page, admin);
   await save(page, 'draft', 'unsaved');
+});
+
+test('a draft waits for a token of the same name, and no other sees it unasked', async (t) => {
+  await api('PUT', '/api/keys/owned', 'old');
+  const { page } = await visit(t, `${https(nodes[0])}/ui/keys?key=owned`);
+  await logIn(page, token('bea', 'admin'));
+  await page.getByTestId('value-editor').fill('half a thought');
+  await page.waitForFunction(() => document.title.startsWith('●'));
+  // Another tab logs out, and the user keeps this one from reloading.
+  page.on('dialog', (dialog) => dialog.dismiss());
+  const other = await page.context().newPage();
+  await other.goto(`${https(nodes[0])}/ui/`);
+  await other.getByTestId('log-out').click();
+  await paste(page, admin);
+  await shows(page, 'login-drafts', 'drafts of “bea”');
+  assert.equal(await page.locator('main').textContent(), '');
+  await logIn(page, token('bea', 'write:owned'));
+  await save(page, 'owned', 'half a thought');
 });
 
 test('"Log out" asks once before it drops a draft', async (t) => {
@@ -185,6 +211,15 @@ test('what a token may not read is called refused, and not empty', async (t) => 
   await page.getByText('There may be some that this token cannot see').waitFor();
 });
 
+test('a token for the status is not told that nothing has changed, and sees when a certificate ends', async (t) => {
+  const origin = https(nodes[0]);
+  const { page } = await visit(t, `${origin}/ui/`, storing(origin, token('monitor', 'status')));
+  await shows(page, 'recent-problem', 'read access to all keys');
+  assert.equal(await page.getByText('No changes are kept').count(), 0);
+  await page.goto(`${origin}/ui/nodes?node=node0`);
+  await shows(page, 'node-facts', /Certificate valid until.*\d/);
+});
+
 test('a token for one folder searches without a refusal', async (t) => {
   for (const name of ['host', 'pool']) await api('PUT', `/api/keys/prod/db/${name}`, '1');
   const { page, complaints } = await visit(t, `${https(nodes[0])}/ui/keys`);
@@ -212,7 +247,7 @@ test('a value leaves the page when a token logs in that may not read it', async 
   await page.getByTestId('value-editor').fill('confidential draft');
   conclave('token', 'revoke', 'wide', '-at', `localhost:${nodes[0].port}`, '-secret', secret);
   await shows(page, 'login-reason', 'revoked');
-  await logIn(page, token('narrow', 'read:prod/'));
+  await takeOver(page, token('narrow', 'read:prod/'));
   await page.getByTestId('value-editor').waitFor({ state: 'detached' });
   await shows(page, 'value-denied', 'read:pay/ada');
 });

@@ -25,6 +25,8 @@ thread_local! {
         prompt: RwSignal::new(None),
         is_checking: RwSignal::new(false),
         drops_drafts: StoredValue::new(false),
+        has_drafts: StoredValue::new(false),
+        drafts_owner: RwSignal::new(None),
         narrowings: RwSignal::new(0),
     };
 }
@@ -40,6 +42,10 @@ pub(crate) struct Login {
     is_checking: RwSignal<bool>,
     /// The user has agreed that a log-out drops the drafts of this tab.
     drops_drafts: StoredValue<bool>,
+    /// The tab has drafts, listed or not. They belong to the name of [`Self::token`].
+    pub(crate) has_drafts: StoredValue<bool>,
+    /// That name, while a token of another name waits behind the log-in screen.
+    pub(crate) drafts_owner: RwSignal<Option<String>>,
     /// How often the token was replaced by one that may read less.
     pub(crate) narrowings: RwSignal<u32>,
 }
@@ -137,12 +143,25 @@ impl Login {
         Ok(())
     }
 
+    /// Lets the stored token continue the drafts. A revocation bans a name, so the same person may
+    /// return under another.
+    pub(crate) fn take_over_drafts(self) {
+        self.has_drafts.set_value(false);
+        self.recheck();
+    }
+
     fn accept(self, token: Option<BrowserToken>) {
-        if let (Some(old), Some(new)) = (self.token.get_untracked(), &token)
-            && !new.reads_all_of(&old)
-        {
-            *self.narrowings.write() += 1;
+        if let (Some(old), Some(new)) = (self.token.get_untracked(), &token) {
+            if self.has_drafts.get_value() && old.claims.name != new.claims.name {
+                self.drafts_owner.set(Some(old.claims.name));
+                self.prompt.set(Some(UserMessage::default()));
+                return;
+            }
+            if !new.reads_all_of(&old) {
+                *self.narrowings.write() += 1;
+            }
         }
+        self.drafts_owner.set(None);
         self.token.set(token);
         self.prompt.set(None);
     }

@@ -42,7 +42,7 @@ pub(crate) use rows::Rows;
 pub(crate) use search::{KeySearch, MatchText};
 pub(crate) use secret::{
     SecretGate, SecretSwitch, SecretsShown, follow_hidden_values, hide_all_values,
-    hides_all_values, secret_shown, unless_hidden,
+    hides_all_values, secret_shown, unless_hidden, with_hiding,
 };
 pub(crate) use security::CertificateHint;
 pub(crate) use tabs::Tabs;

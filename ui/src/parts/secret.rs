@@ -11,6 +11,8 @@ use crate::{
 const HIDDEN: &str = "Secrets are hidden.";
 /// Local storage key of the switch "Hide all values".
 const VALUES: &str = "conclave.values";
+/// Ends a link to another address, whose local storage does not have the switch.
+const HIDING_MARK: &str = "#hide-values";
 
 thread_local! {
     // Not a context, so that tasks and plain functions can ask too.
@@ -39,8 +41,19 @@ pub(crate) fn hide_all_values(is_on: bool) {
     set_hiding(is_on);
 }
 
-/// Follows the switch of the other tabs; called once, by the app.
+/// Makes a link to another address pass the switch on while it is on, with reactive tracking.
+pub(crate) fn with_hiding(link: String) -> String {
+    link + if hides_all_values() { HIDING_MARK } else { "" }
+}
+
+/// Follows the switch of the page that linked here, and of the other tabs; called once, by the app.
 pub(crate) fn follow_hidden_values() {
+    let link = window().location().href().unwrap_or_default();
+    if let (Some(plain), Ok(history)) = (link.strip_suffix(HIDING_MARK), window().history()) {
+        hide_all_values(true);
+        // Otherwise a reload would turn the switch on again.
+        drop(history.replace_state_with_url(&wasm_bindgen::JsValue::NULL, "", Some(plain)));
+    }
     listen(
         &window(),
         "storage",

@@ -110,5 +110,5 @@ pub(crate) fn link_to(screen: Screen, name: &str, value: &str) -> String {
 
 /// Returns the link to an address in the dashboard of the member at `http`.
 pub(crate) fn member_href(http: &str, address: &Address) -> String {
-    member_origin(http) + &address.href("/ui/")
+    super::with_hiding(member_origin(http) + &address.href("/ui/"))
 }

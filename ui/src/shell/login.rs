@@ -6,7 +6,7 @@ use super::{BrandMark, overlays::Overlays};
 use crate::{
     api::{Login, http::page_origin},
     model::access::is_private,
-    parts::{Button, Command, Dialog, Field, Line, MessageLine, Name, UnsavedDrafts},
+    parts::{Button, Command, Dialog, Field, Line, MessageLine, Name, UnsavedDrafts, with_hiding},
 };
 
 #[component]
@@ -21,10 +21,10 @@ pub(super) fn LoginScreen() -> impl IntoView {
         .unwrap_or_default()
         .replacen("http:", "https:", 1);
     let body = match is_private(&page_origin()) {
-        true => view! { <LoginForm /> }.into_any(),
+        true => view! { <LoginForm /> {drafts_question} }.into_any(),
         false => view! {
             <p>"This page uses plain HTTP, so others could read the token."</p>
-            <a class="button primary" href=over_https>"Continue with HTTPS"</a>
+            <a class="button primary" href=with_hiding(over_https)>"Continue with HTTPS"</a>
         }
         .into_any(),
     };
@@ -107,6 +107,20 @@ fn LoginForm() -> impl IntoView {
             </p>
         </div>
     }
+}
+
+/// Says whose drafts keep a token of another name out of this tab.
+fn drafts_question() -> Option<AnyView> {
+    let login = Login::of_tab();
+    let text = format!(
+        "This tab has drafts of “{}”. If they are not yours, use a new tab, or reload to drop them.",
+        login.drafts_owner.get()?
+    );
+    let question = view! {
+        <Line testid="login-drafts" role="status" text />
+        <Button label="They are mine: continue" testid="take-drafts" on_click=move || login.take_over_drafts() />
+    };
+    Some(question.into_any())
 }
 
 /// Names the drafts that a log-out drops.

@@ -8,13 +8,13 @@ use super::{
     cluster::{role_label, short_names},
 };
 use crate::{
-    api::http::member_origin,
     model::{
+        address::{Address, Screen},
         member::{LogSpan, MemberView},
         overview::words,
         text::grouped,
     },
-    parts::{Mark, Rows, Span},
+    parts::{Mark, Rows, Span, member_href},
 };
 
 /// The width for a name in pixels. It fits the narrowest telephone.
@@ -76,7 +76,7 @@ fn MemberLine(
         shared
             .is_table
             .get()
-            .then(|| member_origin(&member.read().http) + "/ui/")
+            .then(|| member_href(&member.read().http, &Address::of(Screen::Overview)))
     };
     view! {
         <tr

@@ -61,8 +61,12 @@ pub(in crate::pages) fn start() {
     Effect::new(move || {
         let mut all = editors.drafts();
         all.extend(forms.drafts());
-        // A draft stays through a new log-in, but only a token that may read its key sees it.
         let login = Login::of_tab();
+        login.token.track();
+        login
+            .has_drafts
+            .set_value(forms.has_aside.get() || !all.is_empty());
+        // A draft stays through a new log-in, but only a token that may read its key sees it.
         all.retain(|(it, _)| {
             it.kind == DraftKind::NewKey || login.allows(Permission::Read(&it.id))
         });
@@ -70,7 +74,10 @@ pub(in crate::pages) fn start() {
     });
     let ask = move |event: web_sys::Event| {
         let is_writing = |(work, _): &(KeyEditor, Owner)| work.state.read().is_writing();
-        if untrack(|| drafts.is_any() || editors.kept.read().values().any(is_writing)) {
+        let has_unlisted = Login::of_tab().has_drafts.get_value();
+        if has_unlisted
+            || untrack(|| drafts.is_any() || editors.kept.read().values().any(is_writing))
+        {
             event.prevent_default();
             event
                 .unchecked_ref::<BeforeUnloadEvent>()

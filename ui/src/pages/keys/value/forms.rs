@@ -36,6 +36,8 @@ pub(in crate::pages::keys) struct FormDrafts {
     pub(in crate::pages::keys) multi: RwSignal<Vec<MultiDraft>>,
     /// The discarded drafts of multi-master keys, oldest first.
     pub(in crate::pages::keys) discarded: RwSignal<Vec<MultiDraft>>,
+    /// A new key is set aside, because the token may not read it.
+    pub(super) has_aside: RwSignal<bool>,
     /// The scope of their writes, which must end a draft even after its screen was left.
     pub(in crate::pages::keys) scope: TaskScope,
 }
@@ -46,6 +48,7 @@ impl FormDrafts {
             new_key: Default::default(),
             multi: RwSignal::default(),
             discarded: RwSignal::default(),
+            has_aside: RwSignal::new(false),
             scope: TaskScope::current(),
         };
         provide_context(drafts);
@@ -70,6 +73,7 @@ impl FormDrafts {
         for (field, text) in self.new_key.into_iter().zip(shown.unwrap_or_default()) {
             field.set(text);
         }
+        self.has_aside.set(!aside.is_empty());
         aside
     }
 
