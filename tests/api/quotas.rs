@@ -4,6 +4,8 @@ use conclave_tests::api::metrics::{SOON, scrape};
 use conclave_tests::etcd::ServedCluster;
 use conclave_tests::etcd::json::encode;
 use conclave_tests::http::assert_problem;
+use conclave_tests::secured::secret_at;
+use conclave_tests::sse::EventStream;
 use conclave_tests::{Cluster, Request, TestNode, wait_for};
 use futures::future::join_all;
 use serde_json::{Value, json};
@@ -128,9 +130,40 @@ async fn a_prefix_lists_the_quotas_around_and_below_it() {
 }
 
 #[tokio::test]
-async fn the_status_names_the_largest_folder_once_the_memory_is_full() {
+async fn the_metrics_name_only_the_quotas_that_a_token_may_read() {
+    let cluster = Cluster::builder().nodes(1).secured().start().await;
+    let node = &cluster[0];
+    for (prefix, limit_bytes) in [("a/", 1_000), ("b/", 2_000), ("c/", 9_000)] {
+        node.put(&format!("/api/keys/{prefix}1"), "1")
+            .await
+            .expect_status(201);
+        set(node, prefix, limit_bytes).await;
+    }
+    let secret = secret_at(&node.http_address()).expect("a secret");
+    let hidden = "conclave/hidden";
+    for (allowed, expected) in [
+        ("status", vec![(hidden, 1_000)]),
+        ("write:a/", vec![("a/", 1_000), (hidden, 2_000)]),
+        ("read:", vec![("a/", 1_000), ("b/", 2_000), ("c/", 9_000)]),
+    ] {
+        let token = secret.token(&format!("create t {allowed}"));
+        let answer = node.send(&Request::get("/metrics").token(&token)).await;
+        let page = answer.expect_status(200).text();
+        let limits: Vec<_> = page
+            .lines()
+            .filter_map(|it| it.strip_prefix("conclave_quota_limit_bytes"))
+            .collect();
+        let line = |(prefix, bytes)| format!("{{prefix=\"{prefix}\"}} {bytes}");
+        let expected: Vec<_> = expected.into_iter().map(line).collect();
+        assert_eq!(limits, expected, "{allowed}");
+    }
+}
+
+#[tokio::test]
+async fn the_status_names_the_largest_folder_to_readers_once_the_memory_is_full() {
     let cluster = Cluster::builder()
         .nodes(1)
+        .secured()
         .args(&["-memory-limit", "64MiB"])
         .start()
         .await;
@@ -148,4 +181,18 @@ async fn the_status_names_the_largest_folder_once_the_memory_is_full() {
             .ok_or(memory.to_string())
     })
     .await;
+
+    let secret = secret_at(&node.http_address()).expect("a secret");
+    for (allowed, is_named) in [("read:", true), ("write:app/", false)] {
+        let token = secret.token(&format!("create t {allowed}"));
+        let get = |target: &str| Request::get(target).token(&token);
+        for target in ["/api/status", "/api/cluster"] {
+            let answer = node.send(&get(target)).await.expect_status(200);
+            assert_eq!(answer.text().contains("jobs/"), is_named, "{target}");
+        }
+        let request = get("/api/events?types=leader&heartbeat=1s");
+        let mut stream = EventStream::expect_open(&node.http_address(), &request).await;
+        let events = stream.expect_until("hb", SOON, |it| it.name == "hb").await;
+        assert_eq!(format!("{events:?}").contains("jobs/"), is_named);
+    }
 }

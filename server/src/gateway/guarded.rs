@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use conclave_shared::api::access::Permission;
 use conclave_shared::{ReadLevel, limits};
 
 use super::{Caller, Gateway, GatewayError, Need, suspension};
@@ -79,6 +80,16 @@ impl Gateway {
                 .inspect_err(|_| self.note_refusal(need)),
             None if !self.shared.is_secured => Ok(()),
             None => Err(GatewayError::NoToken),
+        }
+    }
+
+    /// Returns whether the caller may learn the names with this prefix. Only for what the status and the
+    /// metrics leave out: it does not check that the token is still valid.
+    pub(crate) fn may_see_names(&self, prefix: &str) -> bool {
+        match (self.token(), self.caller()) {
+            (Some(token), _) => token.claims.allows(Permission::Read(prefix)),
+            (None, Some(caller)) => caller.is_open,
+            (None, None) => !self.shared.is_secured,
         }
     }
 

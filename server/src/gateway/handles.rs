@@ -30,12 +30,34 @@ use crate::state::{
 
 type ReadResult<T> = Result<Answer<T>, ServiceError>;
 
+/// Takes the largest folder out of a status, unless the caller may list all folders.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StatusFilter {
+    pub(super) shows_folders: bool,
+}
+
+impl StatusFilter {
+    pub(crate) fn node(self, mut status: NodeStatus) -> NodeStatus {
+        if !self.shows_folders {
+            status.memory.largest_folder = None;
+        }
+        status
+    }
+
+    pub(crate) fn cluster(self, mut cluster: ClusterStatus) -> ClusterStatus {
+        for member in &mut cluster.members {
+            member.status = member.status.take().map(|it| self.node(it));
+        }
+        cluster
+    }
+}
+
 /// What every token may see: no key and no lock.
-pub(crate) struct StatusView(pub(super) Arc<Node>);
+pub(crate) struct StatusView(pub(super) Arc<Node>, pub(super) StatusFilter);
 
 impl StatusView {
     pub(crate) fn status(&self) -> NodeStatus {
-        self.0.status()
+        self.1.node(self.0.status())
     }
 
     pub(crate) fn working_leader_id(&self) -> Option<u64> {
@@ -47,7 +69,7 @@ impl StatusView {
     }
 
     pub(crate) async fn cluster(&self) -> ClusterStatus {
-        self.0.cluster().await
+        self.1.cluster(self.0.cluster().await)
     }
 
     pub(crate) fn timeline(&self) -> ClusterTimeline {

@@ -33,7 +33,7 @@ use crate::runtime::clock;
 
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
-pub(crate) use handles::DataReader;
+pub(crate) use handles::{DataReader, StatusFilter};
 pub(crate) use need::{Need, ReadNeed};
 pub(crate) use quotas::{quota_info, quota_refusal};
 pub(crate) use readiness::HealthCheck;

@@ -7,7 +7,9 @@ use std::time::Duration;
 use conclave_shared::ReadLevel;
 use conclave_shared::api::cluster::MemberPlan;
 
-use super::handles::{Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusView};
+use super::handles::{
+    Admin, CleanupWrite, DataReader, LockAccess, MultiStatusView, StatusFilter, StatusView,
+};
 use super::{Gateway, GatewayError, Need, ReadNeed, suspension, wide_deletes};
 use crate::multi::{MultiOutcome, MultiState, MultiWrite};
 use crate::node::locks::ClaimRequest;
@@ -25,7 +27,13 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Gateway {
     pub(crate) fn status_view(&self) -> Result<StatusView, GatewayError> {
-        self.node(Need::Status).map(StatusView)
+        Ok(StatusView(self.node(Need::Status)?, self.status_filter()))
+    }
+
+    pub(crate) fn status_filter(&self) -> StatusFilter {
+        StatusFilter {
+            shows_folders: self.may_see_names(""),
+        }
     }
 
     /// Returns the handle for a read with these options.

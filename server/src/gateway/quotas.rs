@@ -5,11 +5,24 @@ use conclave_shared::api::quotas::QuotaInfo;
 use super::Gateway;
 use crate::state::Quota;
 
+/// Stands for a prefix that the caller may not read. No quota below `conclave/` can be set.
+const HIDDEN_PREFIX: &str = "conclave/hidden";
+
 impl Gateway {
-    /// Returns all quotas, for the metrics. A node that is starting has none.
+    /// Returns the quotas for the metrics. Of those that the caller may not read, it has only the
+    /// fullest, without its prefix, so that the alert works with every token. A starting node has none.
     pub(crate) fn quotas(&self) -> Vec<QuotaInfo> {
         let quotas = self.unchecked_node().map(|node| node.quotas());
-        quotas.iter().flatten().map(quota_info).collect()
+        let quotas = quotas.iter().flatten().map(quota_info);
+        let (mut shown, hidden): (Vec<_>, Vec<_>) =
+            quotas.partition(|it| self.may_see_names(&it.prefix));
+        let fullness =
+            |it: &QuotaInfo| (u128::from(it.used_bytes) << 64) / u128::from(it.limit_bytes.max(1));
+        shown.extend(hidden.into_iter().max_by_key(fullness).map(|it| QuotaInfo {
+            prefix: HIDDEN_PREFIX.to_owned(),
+            ..it
+        }));
+        shown
     }
 }
 

@@ -11,6 +11,7 @@ use conclave_shared::api::events;
 use conclave_shared::{MemberAddress, limits};
 
 use crate::events::{ChangeKind, Filter, Rendering};
+use crate::gateway::StatusFilter;
 use crate::http::error::Failure;
 use crate::http::render::{ListDetail, envelope_ref};
 use crate::http::request::extract;
@@ -35,13 +36,16 @@ pub(crate) async fn events(
     request: Request,
 ) -> Result<Response, Failure> {
     let patience = WaitPolicy::of(request.headers());
-    let (request, shape) = watch_request(&request)?;
+    let (request, shape) = watch_request(&request, edge.status_filter())?;
     let open = sse::open(edge.clone(), patience, request, shape);
     patience.answer(edge, open).await
 }
 
 /// Parses the watch options and the event format.
-fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Failure> {
+fn watch_request(
+    request: &Request,
+    statuses: StatusFilter,
+) -> Result<(WatchRequest, NativeFormat), Failure> {
     let mut params = Params::parse(request.uri().query())?;
     let (kinds, leader) = types(params.take("types")?.as_deref())?;
     let prefixes = prefixes(&mut params)?;
@@ -78,7 +82,7 @@ fn watch_request(request: &Request) -> Result<(WatchRequest, NativeFormat), Fail
     } else {
         ListDetail::KeysOnly
     };
-    Ok((request, NativeFormat { show }))
+    Ok((request, NativeFormat { show, statuses }))
 }
 
 pub(super) fn types(text: Option<&str>) -> Result<(Vec<ChangeKind>, bool), Failure> {
@@ -143,6 +147,7 @@ pub(super) fn prefixes(params: &mut Params<'_>) -> Result<Vec<String>, Failure> 
 #[derive(Debug, Clone, Copy)]
 struct NativeFormat {
     show: ListDetail,
+    statuses: StatusFilter,
 }
 
 impl sse::EventFormat for NativeFormat {
@@ -228,7 +233,8 @@ impl sse::EventFormat for NativeFormat {
                 sse::event(out, "leader", None, &data);
             }
             WatchEvent::Heartbeat(status, heartbeat) => {
-                let cluster = &heartbeat.cluster;
+                let status = self.statuses.node((**status).clone());
+                let cluster = self.statuses.cluster(heartbeat.cluster.clone());
                 sse::event(out, "hb", None, &events::Heartbeat { status, cluster });
             }
             WatchEvent::Lagged { resume, oldest } => sse::lagged(out, *resume, *oldest),
