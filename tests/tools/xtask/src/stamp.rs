@@ -14,13 +14,14 @@ use crate::{
     workspace::Workspace,
 };
 
-const SOURCES: [&str; 6] = [
+const SOURCES: [&str; 7] = [
     "ui",
     "shared",
     "assets",
     "Trunk.toml",
     ".cargo/config.toml",
     "tests/tools/xtask/compress.mjs",
+    "tests/tools/xtask/reorder.mjs",
 ];
 
 /// Returns the digest of the present sources, dependencies, profile and tools. It uses FNV-1a, which

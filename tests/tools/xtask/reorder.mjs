@@ -1,0 +1,80 @@
+// Puts similar functions of the dashboard's program side by side, so that brotli makes it smaller.
+// This script only chooses the order. It gives each function its rank as a name, and wasm-opt sorts by name.
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const CODE_SECTION = 10;
+// Functions are similar when they share runs of this many bytes.
+const RUN_BYTES = 6;
+// A run in more functions than this says little, and takes long to count.
+const MOST_OWNERS = 300;
+
+/** Returns the contents of the length-prefixed item at `start`, and where it ends. */
+function readItem(bytes, start) {
+  const [length, from] = readNumber(bytes, start);
+  return [bytes.subarray(from, from + length), from + length];
+}
+
+function readNumber(bytes, start) {
+  let [value, at] = [0, start];
+  do value |= (bytes[at] & 127) << (7 * (at - start));
+  while (bytes[at++] > 127);
+  return [value, at];
+}
+
+const number = (value) => (value < 128 ? [value] : [(value & 127) | 128, ...number(value >> 7)]);
+const item = (bytes) => [...number(bytes.length), ...bytes];
+
+function functionBodies(program) {
+  let [at, id, section] = [8];
+  while (id !== CODE_SECTION) [id, [section, at]] = [program[at], readItem(program, at + 1)];
+  let [count, next] = readNumber(section, 0);
+  return Array.from({ length: count }, () => {
+    const [body, end] = readItem(section, next);
+    next = end;
+    return body;
+  });
+}
+
+/** Returns the rank of each function. Each is followed by the most similar one that is left. */
+function ranksOf(bodies) {
+  const owners = new Map();
+  const runs = bodies.map((body, index) => {
+    const lists = [];
+    for (let at = 0; at + RUN_BYTES <= body.length; at++) {
+      const run = body.readUIntLE(at, RUN_BYTES);
+      const list = owners.get(run) ?? owners.set(run, []).get(run);
+      if (list.at(-1) === index) continue;
+      list.push(index);
+      lists.push(list);
+    }
+    return lists;
+  });
+  const ranks = new Int32Array(bodies.length).fill(-1);
+  const shared = new Int32Array(bodies.length);
+  for (let rank = 0, last = 0; rank < bodies.length; rank++) {
+    ranks[last] = rank;
+    shared.fill(0);
+    for (const list of runs[last]) if (list.length <= MOST_OWNERS) for (const other of list) shared[other]++;
+    let [best, bestScore] = [0, -1];
+    for (let step = 1; step < bodies.length; step++) {
+      const other = (last + step) % bodies.length;
+      if (ranks[other] >= 0) continue;
+      const score = shared[other] / (runs[last].length + runs[other].length + 1);
+      if (score > bestScore) [best, bestScore] = [other, score];
+    }
+    last = best;
+  }
+  return ranks;
+}
+
+const dist = process.argv[2];
+const path = join(dist, readdirSync(dist).find((name) => name.endsWith('.wasm')));
+const program = readFileSync(path);
+const imported = WebAssembly.Module.imports(new WebAssembly.Module(program)).filter((it) => it.kind === 'function').length;
+const ranks = [...ranksOf(functionBodies(program))];
+const names = ranks.flatMap((rank, index) => [...number(imported + index), ...item(Buffer.from(`f${1e6 + rank}`))]);
+const nameSection = [...item(Buffer.from('name')), 1, ...item([...number(ranks.length), ...names])];
+appendFileSync(path, Buffer.from([0, ...item(nameSection)]));
+execFileSync('wasm-opt', [path, '--output', path, '--reorder-functions-by-name', '--strip-producers'], { stdio: 'inherit' });
