@@ -4,40 +4,49 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
+const HEADER_BYTES = 8;
 const CODE_SECTION = 10;
 // Functions are similar when they share runs of this many bytes.
 const RUN_BYTES = 6;
 // A run in more functions than this says little, and takes long to count.
 const MOST_OWNERS = 300;
 
-/** Returns the contents of the length-prefixed item at `start`, and where it ends. */
-function readItem(bytes, start) {
-  const [length, from] = readNumber(bytes, start);
-  return [bytes.subarray(from, from + length), from + length];
-}
-
+/** Returns the LEB128 number at `start`, and where it ends. @param {Buffer} bytes @param {number} start */
 function readNumber(bytes, start) {
-  let [value, at] = [0, start];
-  do value |= (bytes[at] & 127) << (7 * (at - start));
-  while (bytes[at++] > 127);
-  return [value, at];
+  let value = 0;
+  for (let at = start; ; at++) {
+    value |= (bytes[at] & 127) << (7 * (at - start));
+    if (bytes[at] < 128) return { value, end: at + 1 };
+  }
 }
 
+/** Returns the length-prefixed item at `start`, and where it ends. @param {Buffer} bytes @param {number} start */
+function readItem(bytes, start) {
+  const length = readNumber(bytes, start);
+  const end = length.end + length.value;
+  return { contents: bytes.subarray(length.end, end), end };
+}
+
+/** @type {(value: number) => number[]} */
 const number = (value) => (value < 128 ? [value] : [(value & 127) | 128, ...number(value >> 7)]);
+/** @param {Buffer | number[]} bytes */
 const item = (bytes) => [...number(bytes.length), ...bytes];
 
+/** @param {Buffer} program */
 function functionBodies(program) {
-  let [at, id, section] = [8];
-  while (id !== CODE_SECTION) [id, [section, at]] = [program[at], readItem(program, at + 1)];
-  let [count, next] = readNumber(section, 0);
-  return Array.from({ length: count }, () => {
-    const [body, end] = readItem(section, next);
-    next = end;
-    return body;
+  let at = HEADER_BYTES;
+  while (program.readUInt8(at) !== CODE_SECTION) at = readItem(program, at + 1).end;
+  const section = readItem(program, at + 1).contents;
+  const count = readNumber(section, 0);
+  let next = count.end;
+  return Array.from({ length: count.value }, () => {
+    const body = readItem(section, next);
+    next = body.end;
+    return body.contents;
   });
 }
 
-/** Returns the rank of each function. Each is followed by the most similar one that is left. */
+/** Returns the rank of each function. Each is followed by the most similar one that is left. @param {Buffer[]} bodies */
 function ranksOf(bodies) {
   const owners = new Map();
   const runs = bodies.map((body, index) => {
@@ -70,9 +79,12 @@ function ranksOf(bodies) {
 }
 
 const dist = process.argv[2];
-const path = join(dist, readdirSync(dist).find((name) => name.endsWith('.wasm')));
+const file = readdirSync(dist).find((name) => name.endsWith('.wasm'));
+if (!file) throw new Error(`${dist} has no .wasm file`);
+const path = join(dist, file);
 const program = readFileSync(path);
-const imported = WebAssembly.Module.imports(new WebAssembly.Module(program)).filter((it) => it.kind === 'function').length;
+const imports = WebAssembly.Module.imports(new WebAssembly.Module(program));
+const imported = imports.filter((it) => it.kind === 'function').length;
 const ranks = [...ranksOf(functionBodies(program))];
 const names = ranks.flatMap((rank, index) => [...number(imported + index), ...item(Buffer.from(`f${1e6 + rank}`))]);
 const nameSection = [...item(Buffer.from('name')), 1, ...item([...number(ranks.length), ...names])];
