@@ -66,13 +66,15 @@ type ReceivedGrants = RefCell<Vec<(&'static str, u64)>>;
 
 async fn use_crate(addresses: &[String], client: (&'static str, u64), grants: &ReceivedGrants) {
     let (owner, limit) = client;
-    let limit = u16::try_from(limit).unwrap();
-    let cluster = Conclave::builder(&addresses.join(",")).build().unwrap();
+    let limit = u16::try_from(limit).expect("a small limit");
+    let cluster = Conclave::builder(&addresses.join(","))
+        .build()
+        .expect("valid addresses");
     loop {
         let request = cluster.lock(LOCK).owner(owner).limit(limit);
         let held = Box::pin(request.wait_for_cluster().acquire())
             .await
-            .unwrap();
+            .expect("a grant");
         grants.borrow_mut().push((owner, held.token()));
         // Both may fail in a fault. The history shows whether the write was fenced.
         drop(Box::pin(held.put(LOCK, held.token().to_string()).send()).await);
@@ -163,15 +165,10 @@ fn owners_by_token(changes: &[WatchChange]) -> BTreeMap<u64, &str> {
         .collect()
 }
 
-#[tokio::test]
-async fn twenty_clients_keep_all_limits_through_kills_freezes_and_full_disks() {
-    if let Some(what) = missing() {
-        return skipped(&format!("clients of all kinds with full disks need {what}"));
-    }
-    let mut cluster = Cluster::builder().disks(DISK_MIB).start().await;
-    let addresses = cluster.addresses();
-    let contest = Contest {
-        addresses: addresses.clone(),
+/// Returns the settings of the clients that use sessions.
+fn contest_in(cluster: &Cluster) -> Contest {
+    Contest {
+        addresses: cluster.addresses(),
         lock: LOCK.to_owned(),
         guarded: format!("{LOCK}-guarded"),
         cell: cluster.folder().join("cell"),
@@ -181,7 +178,17 @@ async fn twenty_clients_keep_all_limits_through_kills_freezes_and_full_disks() {
         processes: 3,
         program: PathBuf::from(env!("CARGO_BIN_EXE_conclave-contender")),
         seed: seed(),
-    };
+    }
+}
+
+#[tokio::test]
+async fn twenty_clients_keep_all_limits_through_kills_freezes_and_full_disks() {
+    if let Some(what) = missing() {
+        return skipped(&format!("clients of all kinds with full disks need {what}"));
+    }
+    let mut cluster = Cluster::builder().disks(DISK_MIB).start().await;
+    let addresses = cluster.addresses();
+    let contest = contest_in(&cluster);
     let contenders = Contenders::start(&contest);
     let programs = RefCell::new(LockPrograms::start(&addresses, cluster.folder()));
     let grants = ReceivedGrants::default();
