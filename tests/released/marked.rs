@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::Path;
 
+use conclave_tests::api::leases::assert_format;
 use conclave_tests::tools::{run, text};
 use conclave_tests::{Cluster, TestNode, wait_for};
 use serde_json::{Value, json};
@@ -93,7 +94,8 @@ async fn of_reset(saved: &Path) -> Value {
     node.add_args(["-join", &join]);
     node.start().await;
     cluster.wait_voters(2).await;
-    assert_opened_format(&cluster[1]).await;
+    let joined = cluster[0].status().await["format"].as_u64();
+    assert_format(&cluster[1], joined.expect("a format")).await;
     wait_for("the reset node's multi-master key", SOON, async || {
         let read = cluster[0].get("/api/multi/keys/order").await;
         (read.status == 200).then_some(()).ok_or(read.text())
