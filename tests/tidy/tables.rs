@@ -112,6 +112,8 @@ pub(super) const MODULES: &[(&str, &[&str])] = &[
         &["bucket", "multi", "security", "storage"],
     ),
     ("cli/restore_input", &["backup", "bucket", "runtime"]),
+    // Revisions after a restore and fencing tokens count the same clock.
+    ("cli/revisions", &["runtime", "state", "storage"]),
     ("cli/from_etcd", &["config", "etcd", "security", "storage"]),
     // An export of a backup has the JSON of the API.
     ("cli/client/export", &["http"]),

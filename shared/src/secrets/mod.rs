@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use search::{Finding, search};
+use search::{SecretSpan, search};
 use signs::{Certainty::Sure, is_all_secret, is_data, is_quantity, scalars};
 
 /// Stands in place of a secret.
@@ -80,7 +80,7 @@ impl<'a> MaskedText<'a> {
             return None;
         }
         let (mut findings, mut masked) = (search(text)?, Self::default());
-        for Finding(_, certainty, range) in &findings {
+        for SecretSpan(_, certainty, range) in &findings {
             let all = scalars(&text[range.clone()]).filter(|it| is_data(it.1));
             let all = all.map(|(name, it)| (it, *certainty == Sure && name.is_empty()));
             masked.scalars.extend(all);
@@ -91,7 +91,7 @@ impl<'a> MaskedText<'a> {
         }
         findings.sort_by_key(|it| it.2.start);
         let (mut findings, mut end) = (findings.into_iter().peekable(), 0);
-        while let Some(Finding(name, _, range)) = findings.next() {
+        while let Some(SecretSpan(name, _, range)) = findings.next() {
             masked.shown.push(&text[end..range.start]);
             end = range.end;
             while let Some(next) = findings.next_if(|it| it.2.start <= end) {

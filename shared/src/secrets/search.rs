@@ -19,8 +19,8 @@ const SPACED_BYTES: usize = 256;
 const QUOTES: [char; 3] = ['"', '\'', '\\'];
 const BLANKS: [char; 2] = [' ', '\t'];
 
-/// A part of the text to mask, with its name. Findings may overlap.
-pub(super) struct Finding<'a>(pub &'a str, pub Certainty, pub Range<usize>);
+/// A part of the text to mask, with its name. Spans may overlap.
+pub(super) struct SecretSpan<'a>(pub &'a str, pub Certainty, pub Range<usize>);
 type JudgedName<'a> = (&'a str, NameKind);
 /// The text from a value to the end, its line, and the signs that end it early.
 type ValueStart<'a> = (&'a str, LineState, &'static [u8]);
@@ -28,7 +28,7 @@ type ValueStart<'a> = (&'a str, LineState, &'static [u8]);
 #[derive(Default)]
 struct SecretSearch<'a> {
     text: &'a str,
-    findings: Vec<Finding<'a>>,
+    findings: Vec<SecretSpan<'a>>,
     /// Bytes that looking ahead has read.
     read: usize,
     line: LineState,
@@ -47,7 +47,7 @@ struct SecretSearch<'a> {
 }
 
 /// Returns `None` if the text is too tangled to search in linear time.
-pub(super) fn search(text: &str) -> Option<Vec<Finding<'_>>> {
+pub(super) fn search(text: &str) -> Option<Vec<SecretSpan<'_>>> {
     let (mut search, mut at) = (SecretSearch::default(), 0);
     search.text = text;
     search.begin_line(0);
@@ -75,7 +75,7 @@ impl<'a> SecretSearch<'a> {
         let start = self.text.len() - rest.len();
         let range = start..start + rest[..length].trim_ascii_end().len();
         if let Some(certainty) = certainty.filter(|_| !range.is_empty()) {
-            self.findings.push(Finding(name, certainty, range));
+            self.findings.push(SecretSpan(name, certainty, range));
         }
     }
 
