@@ -236,17 +236,17 @@ async fn a_revocation_written_over_http_survives_a_restart_without_a_quorum() {
 }
 
 #[tokio::test]
-async fn history_names_the_token_and_a_write_can_be_repeated_under_another() {
+async fn history_names_the_token_and_each_name_has_its_request_ids() {
     let cluster = Cluster::builder().nodes(1).secured().start().await;
     let node = &cluster[0];
     let secret = secret_at(&node.http_address()).unwrap();
     let [old, new] =
         ["create jobs write:", "create jobs2 write:"].map(|arguments| secret.token(arguments));
     let put = || Request::put("/api/keys/a", "1");
-    for token in [&old, &new] {
+    for (token, status) in [(&old, 201), (&new, 200), (&old, 201)] {
         node.send(&put().header("Idempotency-Key", "once").token(token))
             .await
-            .expect_status(201);
+            .expect_status(status);
     }
     let mut numbers = Vec::new();
     for label in ["worker".to_owned(), "ä".repeat(32)] {
@@ -279,7 +279,12 @@ async fn history_names_the_token_and_a_write_can_be_repeated_under_another() {
         .collect();
     assert_eq!(
         clients,
-        [&format!("jobs/{}", "ä".repeat(29)), "jobs/worker", "jobs"]
+        [
+            &format!("jobs/{}", "ä".repeat(29)),
+            "jobs/worker",
+            "jobs2",
+            "jobs"
+        ]
     );
 }
 

@@ -226,11 +226,7 @@ async fn twenty_clients_keep_all_limits_through_kills_freezes_and_full_disks() {
     let changes = history.select(&Subscription::all().prefix(LOCK));
     let named = [CRATE_CLIENTS, CONNECTIONS].concat();
     let mut limits = BTreeMap::from_iter((0..contest.contenders).map(|it| contest.claimant(it)));
-    limits.extend(
-        named
-            .iter()
-            .map(|(owner, limit)| ((*owner).to_owned(), *limit)),
-    );
+    limits.extend(named.iter().map(|it| (it.0.to_owned(), it.1)));
     let limit_of = |owner: &str| {
         let limit = limits
             .get(owner)
