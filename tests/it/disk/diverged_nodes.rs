@@ -156,20 +156,22 @@ async fn assert_gone(node: &TestNode, target: &str) {
 #[tokio::test]
 async fn no_history_is_taken_from_a_diverged_member() {
     let mut cluster = with_one_history(Cluster::builder()).await;
-    let written = cluster[0].put("/api/keys/a", WRITTEN).await;
+    let write = Request::put("/api/keys/a", "first").header("Conclave-Client", WRITTEN);
+    let written = cluster[0].send(&write).await;
     let written = written.expect_number("conclave-revision");
     trim(&cluster[0], written).await;
     trim(&cluster[1], written).await;
     let earlier = format!("/api/keys/a?revision={written}");
-    assert_eq!(cluster[0].get(&earlier).await.text(), WRITTEN);
+    assert_eq!(cluster[0].get(&earlier).await.text(), "first");
 
+    // This damages the author. A damaged value would also stay in its request's fingerprint.
     cluster[2].kill();
     damage_log(&cluster[2]);
     start_diverged(&mut cluster[2]).await;
     assert_eq!(cluster[2].status_number("oldest_revision").await, 1);
     assert_gone(&cluster[0], &earlier).await;
 
-    // A write repairs the state, and moves the wrong value into the history.
+    // A write repairs the state, and moves the wrong record into the history.
     let repaired = put(&cluster[0], "a", "repaired").await;
     wait_for("a history that starts over", RECOVERED_WITHIN, async || {
         put(&cluster[0], "filler", "1").await;

@@ -38,8 +38,8 @@ fn push_text(frame: &mut Vec<u8>, text: &str) {
 /// Adds what the member with this status reports about itself, up to its process report.
 fn push_introduction(frame: &mut Vec<u8>, status: &Value) {
     push_text(frame, raft_address(status));
-    // A round trip of 50 ms, no memory limit, the mark of the data format, format 5, and "may vote".
-    frame.extend([50, 0, 0x01, 0xff, 5, 0]);
+    // A round trip of 50 ms, no memory limit, the mark of the data format, format 6, and "may vote".
+    frame.extend([50, 0, 0x01, 0xff, 6, 0]);
 }
 
 /// Builds a handshake between the members with these statuses, without the process report.
