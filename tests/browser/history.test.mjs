@@ -89,7 +89,7 @@ test('a creation has replaced no value', async () => {
 });
 
 test("the node's part of a history does not pass for all while a member is busy", async () => {
-  const atDefaultLevel = /history=true&limit=\d+$/;
+  const atDefaultLevel = /history=true&limit=\d+&$/;
   allow(/status of 503/);
   await put('busy', 'new');
   await page.route(atDefaultLevel, (route) => route.fulfill({ status: 503, body: 'busy' }));
