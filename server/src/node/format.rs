@@ -43,7 +43,8 @@ fn is_new(state: &State) -> bool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Founders {
     Decided,
-    Unreachable,
+    /// A founder is unreachable, or lacks the disk space for the switch.
+    Undecided,
 }
 
 /// The gates for writes.
@@ -228,7 +229,7 @@ impl Node {
             return Ok(Founders::Decided);
         };
         if (switch.held_by.iter()).all(|it| it.cause == HoldCause::Unreachable) {
-            return Ok(Founders::Unreachable);
+            return Ok(Founders::Undecided);
         }
         tracing::info!("{switch}");
         Ok(Founders::Decided)
@@ -241,7 +242,7 @@ impl Node {
     pub(super) async fn keep_format_current(self) {
         let mut founders = self.settle_format().await;
         self.0.is_format_settled.store(true, Ordering::Relaxed);
-        while founders == Founders::Unreachable && self.leading().is_ok() {
+        while founders == Founders::Undecided && self.leading().is_ok() {
             runtime::sleep(FOUNDER_CHECK_INTERVAL).await;
             founders = self.switch_with_founders().await.unwrap_or(founders);
         }
@@ -263,11 +264,15 @@ impl Node {
             };
             match attempt {
                 Ok(Founders::Decided) => break,
-                Ok(Founders::Unreachable) => {
+                Ok(Founders::Undecided) => {
                     if clock::since(*missed_since.get_or_insert_with(clock::now)) >= FOUNDER_WAIT {
-                        return Founders::Unreachable;
+                        return Founders::Undecided;
                     }
                     runtime::sleep(LEADER_PAUSE).await;
+                }
+                // Space may never come, and a node with a full disk is ready for reads.
+                Err(ServiceError::DiskFull) if self.format() >= CLUSTER_FORMAT => {
+                    return Founders::Undecided;
                 }
                 // Only a leader of 0.8.0 refuses: it waits until all members answer.
                 Err(refusal @ ServiceError::SwitchRefused(_)) => {
