@@ -10,13 +10,13 @@ import { test } from '../test.mjs';
 import { timeAppearance } from '../timing.mjs';
 
 const WRITES = 500;
-/** Each screen, and a text that it shows once it has its data. */
+/** Each screen, and a text that it shows on a node that is cut off. An old list is not called empty. */
 const SCREENS = {
   overview: 'walk/',
   nodes: 'node2',
   keys: 'walk/',
-  locks: 'No locks are held',
-  leases: 'No leases',
+  locks: 'may be out of date',
+  leases: 'may be out of date',
   events: 'walk/',
   lab: 'Choose a key',
   metrics: 'Measured on',
