@@ -62,6 +62,7 @@ test('only the conflicts that the token may list are counted', async (t) => {
 });
 
 test('a revision is restored as far as the token may write', async (t) => {
+  // biome-ignore lint/suspicious/noThenProperty: the API's name for a transaction's operations
   const write = (value) => api('POST', '/api/txn', JSON.stringify({ then: ['prod/a', 'other/a'].map((key) => ({ op: 'put', key, value })) }));
   await write('old');
   await write('new');
