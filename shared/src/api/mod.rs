@@ -18,6 +18,7 @@ pub mod keys;
 pub mod lease;
 pub mod listing;
 pub mod lock;
+pub mod login;
 mod membership;
 pub mod metrics;
 pub mod multi;
