@@ -40,6 +40,49 @@ impl Permission {
             _ => false,
         }
     }
+
+    /// Returns true if this permission allows all that `other` does.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        match other {
+            Self::Status => true,
+            Self::Read(prefix) => self.includes(Permission::Read(prefix)),
+            Self::Write(prefix) => self.includes(Permission::Write(prefix)),
+            Self::Lock(prefix) => self.includes(Permission::Lock(prefix)),
+            Self::Admin => *self == Self::Admin,
+        }
+    }
+
+    /// Returns true if this permission allows `wanted`, or a part of it: `write:prod/db/` allows a
+    /// part of `write:prod/`.
+    #[must_use]
+    pub fn allows_part_of(&self, wanted: &Self) -> bool {
+        match (self, wanted) {
+            (_, Self::Write(prefix)) if prefix.starts_with(ADMIN_KEYS) => *self == Self::Admin,
+            (Self::Read(own) | Self::Write(own), Self::Read(prefix))
+            | (Self::Write(own), Self::Write(prefix))
+            | (Self::Lock(own), Self::Lock(prefix))
+                if own.starts_with(prefix.as_str()) =>
+            {
+                true
+            }
+            _ => self.covers(wanted),
+        }
+    }
+}
+
+#[cfg(feature = "schema")]
+impl schemars::JsonSchema for Permission {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Permission".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({
+            "type": "string",
+            "description": "`status`, `read:PREFIX`, `write:PREFIX`, `lock:PREFIX` or `admin`.",
+        })
+    }
 }
 
 impl<S: fmt::Display> fmt::Display for Permission<S> {

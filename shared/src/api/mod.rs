@@ -25,4 +25,5 @@ pub mod multi;
 pub mod quotas;
 pub mod requests;
 pub mod timeline;
+pub mod tokens;
 pub mod txn;
