@@ -1,5 +1,5 @@
-//! The table in `docs/configuration.md` lists exactly the program's flags, environment variables
-//! and configuration keys.
+//! The table in `docs/configuration.md` lists exactly the program's flags. The environment
+//! variables and configuration keys follow from those flags, as the page says.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,10 +11,10 @@ use conclave_tests::tools::run;
 
 const PAGE: &str = "docs/configuration.md";
 
-/// Returns the names in a column of the table, without the dashes of flags.
-fn column(page: &str, number: usize) -> BTreeSet<String> {
+/// Returns the flags in the table's first column, without their dashes.
+fn documented_flags(page: &str) -> BTreeSet<String> {
     let rows = page.lines().filter(|line| line.starts_with("| `-"));
-    let cells = rows.filter_map(|row| row.split('|').nth(number));
+    let cells = rows.filter_map(|row| row.split('|').nth(1));
     let names = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
     let names = names.filter_map(|name| name.split(' ').next());
     names
@@ -60,15 +60,14 @@ async fn the_table_of_settings_is_complete() {
     let folder = TempDir::new().expect("a temporary folder");
     let help = run(folder.path(), &["--help"], 0).await.stdout;
     let configuration = run(folder.path(), &["config"], 0).await.stdout;
-    assert_eq!(column(&page.text, 1), flags(&help), "flags in {PAGE}");
-    assert_eq!(
-        column(&page.text, 2),
-        variables(&help),
-        "variables in {PAGE}"
-    );
-    assert_eq!(
-        column(&page.text, 3),
-        keys(&configuration),
-        "keys in {PAGE}"
-    );
+    let mut names = documented_flags(&page.text);
+    assert_eq!(names, flags(&help), "flags in {PAGE}");
+
+    names.retain(|name| name.len() > 1 && name != "help" && name != "version");
+    let variable = |name: &String| format!("CONCLAVE_{}", name.to_uppercase().replace('-', "_"));
+    let expected: BTreeSet<String> = names.iter().map(variable).collect();
+    assert_eq!(expected, variables(&help), "variables by {PAGE}");
+
+    names.remove("config");
+    assert_eq!(names, keys(&configuration), "keys by {PAGE}");
 }
