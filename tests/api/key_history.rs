@@ -109,6 +109,23 @@ async fn a_value_is_read_as_it_was_at_a_time() {
     }
 }
 
+#[tokio::test]
+async fn a_value_is_read_as_it_was_at_an_age() {
+    let cluster = Cluster::single().await;
+    let (node, address) = (&cluster[0], cluster[0].http_address());
+    put(node, "k", "one").await;
+    // The cluster's first entry is younger than an hour.
+    for (age, value) in [("0s", "one"), ("1h", "absent")] {
+        let words = ["get", "k", "--at", age, "--or", "absent", "-a", &address];
+        assert_eq!(run(cluster.folder(), &words, 0).await.stdout, value);
+    }
+    let listing = node.get("/api/keys?at=0s").await.expect_status(200);
+    assert_eq!(listing.json()["keys"][0]["value"], "one");
+    let words = ["get", "k", "--at", "soon", "-a", &address];
+    let refused = run(cluster.folder(), &words, 64).await;
+    assert!(refused.stderr.contains("an age such as"), "{refused:?}");
+}
+
 async fn wall_time(node: &TestNode, key: &str) -> u64 {
     history(node, key).await["versions"][0]["wall_time_ms"]
         .as_u64()

@@ -11,8 +11,10 @@ use crate::http::render;
 use crate::http::request::extract;
 use crate::http::request::params::Params;
 use crate::node::read::history::HistoryPoint;
+use crate::runtime::clock;
 use crate::serving::Edge;
 use crate::state::Key;
+use crate::util::units;
 
 /// `GET /api/keys/{key}?history=true[&before=<rev>][&limit=]`: its changes, newest first.
 pub(super) async fn history(
@@ -65,11 +67,24 @@ pub(super) fn moment(params: &mut Params<'_>) -> Result<Option<HistoryPoint>, Fa
     match (revision, at) {
         (None, None) => Ok(None),
         (Some(revision), None) => Ok(Some(HistoryPoint::Revision(revision))),
-        (None, Some(text)) => wall_time("at", &text).map(|ms| Some(HistoryPoint::WallTime(ms))),
+        (None, Some(text)) => {
+            let ms = time_or_age("at", &text).ok_or_else(|| {
+                Failure::invalid(format!(
+                    "`at` is `{text:.64}`; expected a time such as 2026-01-31T12:00:00Z, or an age such as 10m"
+                ))
+            })?;
+            Ok(Some(HistoryPoint::WallTime(ms)))
+        }
         (Some(_), Some(_)) => Err(Failure::invalid(
             "`revision` and `at` contradict each other; give one",
         )),
     }
+}
+
+/// Parses a time, or an age such as `10m` by this node's clock, into Unix milliseconds.
+pub(super) fn time_or_age(name: &str, text: &str) -> Option<u64> {
+    let ago = units::duration(text).map(|age| clock::wall_ms().saturating_sub(clock::millis(age)));
+    ago.or_else(|| wall_time(name, text).ok())
 }
 
 /// Parses an RFC 3339 time into Unix milliseconds. Accepts a space for the offset's `+`, because
@@ -112,6 +127,7 @@ mod tests {
             "revision=x",
             "revision=-1",
             "at=yesterday",
+            "at=7",
             "at=2026-01-01",
             "at=1900-01-01T00:00:00Z",
             "revision=7&at=2026-01-01T00:00:00Z",

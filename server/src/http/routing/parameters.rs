@@ -173,7 +173,7 @@ pub(crate) const KEY_READ: &[Parameter] = &[
     query(
         "at",
         Text,
-        "Read the value or the listing as it was at this time (RFC 3339).",
+        "Read the value or the listing as it was at this time (RFC 3339), or at an age such as `10m`.",
     ),
     query(
         "stream",

@@ -15,7 +15,6 @@ use crate::node::read::history::{ChangeCursor, ChangeQuery, HistoryPoint};
 use crate::node::{Answer, ReadOptions, ServiceError, StateView};
 use crate::runtime::clock;
 use crate::state::Span;
-use crate::util::units;
 
 /// How far a client's or a leader's clock may be ahead of this node's.
 const CLOCK_DIFFERENCE_MS: u64 = 5 * 60 * 1_000;
@@ -40,10 +39,8 @@ pub(super) fn parse(name: &str, text: &str) -> Result<HistoryPoint, Failure> {
     if let Ok(revision) = number(name, text) {
         return Ok(HistoryPoint::Revision(revision));
     }
-    let now_ms = clock::wall_ms();
-    let ago = units::duration(text).map(|age| now_ms.saturating_sub(clock::millis(age)));
-    let time = ago.or_else(|| history::wall_time(name, text).ok());
-    if time.is_some_and(|ms| ms > now_ms + CLOCK_DIFFERENCE_MS) {
+    let time = history::time_or_age(name, text);
+    if time.is_some_and(|ms| ms > clock::wall_ms() + CLOCK_DIFFERENCE_MS) {
         return Err(Failure::invalid(format!(
             "`{name}` is `{text:.64}`, which is in the future; check its time zone"
         )));
