@@ -1,4 +1,4 @@
-//! The site's navigation has every page, alerts lead to existing sections, and the guides stay short.
+//! Every page can be found, alerts lead to existing sections, and the guides stay short.
 //!
 //! The limits are in `guides.txt`, and the sections that released alerts name in `alert-pages.txt`.
 
@@ -10,10 +10,12 @@ use super::links::{exists, pages, prose, targets};
 use super::{SourceFile, assert_none, read_source};
 
 const SUMMARY: &str = "docs/SUMMARY.md";
+/// The only page of the site that links to the pages for developers, which the site does not have.
+const DEVELOPERS: &str = "docs/developers.md";
 const GUIDES: &str = "tests/tidy/guides.txt";
 /// The parts of the navigation that hold guides.
 const GUIDE_PARTS: [&str; 4] = ["Start", "Use", "Deploy", "Operate"];
-/// The part of the navigation with the changelog, the measurements and the pages for contributors.
+/// The part of the navigation with the changelog and the measurements.
 const PROJECT_PART: &str = "The project";
 
 fn root() -> PathBuf {
@@ -69,12 +71,17 @@ fn words(page: &str) -> usize {
 }
 
 #[test]
-fn the_navigation_lists_every_page() {
-    let listed = navigation();
+fn the_navigation_or_the_page_for_developers_lists_every_page() {
+    let developers = read(DEVELOPERS);
+    let links = prose(&developers.text).flat_map(|(_, line)| targets(line));
+    let mut listed: BTreeSet<PathBuf> = navigation().into_keys().collect();
+    listed.extend(links.filter_map(|it| linked_path(&developers.path, it)));
+    listed.insert(SUMMARY.into());
     let mut violations = Vec::new();
     for page in pages().iter().filter(|it| it.path.starts_with("docs")) {
-        if !listed.contains_key(&page.path) {
-            violations.push(page.violation(1, format!("add the page to {SUMMARY}")));
+        if !listed.contains(&page.path) {
+            let rule = format!("add the page to {SUMMARY} or to {DEVELOPERS}");
+            violations.push(page.violation(1, rule));
         }
     }
     assert_none(&violations);
@@ -86,14 +93,16 @@ fn pages_of_the_site_link_only_to_what_the_site_can_show() {
     let listed = navigation();
     let mut violations = Vec::new();
     for page in pages().iter().filter(|it| listed.contains_key(&it.path)) {
+        let may_leave = page.path == Path::new(DEVELOPERS);
         for (line, text) in prose(&page.text) {
             for path in targets(text).filter_map(|it| linked_path(&page.path, it)) {
                 let is_page = path.extension().is_some_and(|it| it == "md");
                 let name = path.display();
                 if root().join(&path).is_dir() {
                     violations.push(page.violation(line, format!("link to a file in `{name}`")));
-                } else if is_page && !listed.contains_key(&path) {
-                    violations.push(page.violation(line, format!("{SUMMARY} lacks `{name}`")));
+                } else if is_page && !listed.contains_key(&path) && !may_leave {
+                    let rule = format!("the site lacks `{name}`: link to {DEVELOPERS} instead");
+                    violations.push(page.violation(line, rule));
                 }
             }
         }

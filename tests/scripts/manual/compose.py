@@ -54,7 +54,7 @@ def main() -> None:
     Path("conclave").symlink_to(os.environ["CONCLAVE"])
     os.environ.update(PATH=f"{os.getcwd()}:{PATH}", no_proxy="*")
     Path("compose.yaml").write_text((REPOSITORY / "packaging/compose.yaml").read_text())
-    commands = dict(blocks("containers.md", "sh") + blocks("docker.md", "sh"))
+    commands = dict(blocks("docker.md", "sh"))
     # Stands in for `docker run --rm -u USER -v "$PWD:/w" IMAGE`.
     shell('docker() { shift 7; conclave "${@#/w/}"; }\n' + commands["Create a secret"])
     before, after = commands["Start with Compose"].split("docker compose up --wait\n")

@@ -17,7 +17,7 @@ IMAGE = re.findall(r"image: (\S+)", (REPOSITORY / "packaging/compose.yaml").read
 OLD_IMAGE, OLD_COMMIT = "conclave:0.8.0", "7773492a"
 BUSYBOX = "busybox:1.37-musl"
 COMMAND_LIMIT_S = 600
-PAGES = ("containers.md", "docker.md", "kubernetes.md")
+PAGES = ("docker.md", "kubernetes.md")
 
 
 class Shell:

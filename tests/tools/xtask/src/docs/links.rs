@@ -33,6 +33,14 @@ pub(super) fn paths_in_markdown(text: &str) -> Vec<Range<usize>> {
     paths
 }
 
+/// Replaces the Markdown link that has this path by its text. Returns `None` if it is no such link.
+pub(super) fn unlink(text: &mut String, path: Range<usize>) -> Option<()> {
+    let (before, label) = text[..path.start].strip_suffix("](")?.rsplit_once('[')?;
+    let (_, after) = text[path.end..].split_once(')')?;
+    *text = format!("{before}{label}{after}");
+    Some(())
+}
+
 /// Returns the values of an attribute in all tags of a page.
 pub(super) fn attributes<'a>(html: &'a str, name: &str) -> Vec<&'a str> {
     let start = format!(" {name}=\"");
@@ -89,6 +97,14 @@ mod tests {
                     ```js\ng[0](h)\n```\n![i](../j.svg)";
         let paths = paths_in_markdown(text).into_iter().map(|it| &text[it]);
         assert_eq!(Vec::from_iter(paths), ["é.png", "b.md", "../j.svg"]);
+    }
+
+    #[test]
+    fn a_link_is_reduced_to_its_text() {
+        let mut text = "[a](b.md), [`é`](c.md#d) (e)".to_owned();
+        let last = paths_in_markdown(&text).pop().unwrap();
+        unlink(&mut text, last).unwrap();
+        assert_eq!(text, "[a](b.md), `é` (e)");
     }
 
     #[test]

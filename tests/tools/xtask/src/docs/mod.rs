@@ -1,7 +1,8 @@
 //! Copies the manual into one self-contained folder, for the site and for the packages.
 //!
-//! The folder has all of `docs/`. A linked file from elsewhere in the repository goes below
-//! `docs/repository/`, and the links are adjusted. No link may lead out of the folder.
+//! The folder has the pages that `docs/SUMMARY.md` lists, and the pictures and examples of `docs/`.
+//! A linked file from elsewhere in the repository goes below `docs/repository/`, and the links are
+//! adjusted. No link may lead out of the folder, so one to any other page is reduced to its text.
 
 mod links;
 pub(crate) mod site;
@@ -15,6 +16,7 @@ use std::{
 use anyhow::{Context, Result, ensure};
 
 pub(crate) const FOLDER: &str = "docs";
+const SUMMARY: &str = "docs/SUMMARY.md";
 const OTHER_FILES: &str = "docs/repository";
 
 /// Copies the manual of the repository at `root` to `docs/` in `folder`.
@@ -24,6 +26,8 @@ const OTHER_FILES: &str = "docs/repository";
 /// When a link does not lead to a file of the repository, or a file cannot be copied.
 pub(crate) fn copy(root: &Path, folder: &Path) -> Result<()> {
     let mut pending = files_below(root, Path::new(FOLDER))?;
+    // The summary's links add the other pages.
+    pending.retain(|file| !has_extension(file, "md") || file == Path::new(SUMMARY));
     let mut copied = BTreeSet::new();
     while let Some(file) = pending.pop() {
         if copied.insert(file.clone()) {
@@ -49,6 +53,7 @@ pub(crate) fn copy_file(
     let mut content = fs::read(root.join(file)).with_context(name)?;
     let mut linked = Vec::new();
     if has_extension(file, "md") {
+        let pages = listed_pages(root)?;
         let mut text = String::from_utf8(content).with_context(name)?;
         // The last link comes first, so that a replacement does not move the remaining ones.
         for range in links::paths_in_markdown(&text).into_iter().rev() {
@@ -56,8 +61,12 @@ pub(crate) fn copy_file(
             let target = links::resolve(file, link).filter(|it| root.join(it).is_file());
             let target =
                 target.with_context(|| format!("{}: `{link}` is not a file", file.display()))?;
-            text.replace_range(range, &links::relative(copy, &path_of_copy(&target)));
-            linked.push(target);
+            if has_extension(&target, "md") && !pages.contains(&target) {
+                links::unlink(&mut text, range).with_context(name)?;
+            } else {
+                text.replace_range(range, &links::relative(copy, &path_of_copy(&target)));
+                linked.push(target);
+            }
         }
         content = text.into_bytes();
     }
@@ -78,7 +87,7 @@ pub(crate) fn check_packaged(folder: &Path) -> Result<()> {
             .with_context(|| format!("cannot read {} of the package", file.display()))
     };
     // This page links to every other one.
-    read(&Path::new(FOLDER).join("SUMMARY.md"))?;
+    read(Path::new(SUMMARY))?;
     let mut broken = Vec::new();
     for file in files_below(folder, Path::new(""))? {
         let mut check = |link: &str| {
@@ -103,6 +112,14 @@ pub(crate) fn check_packaged(folder: &Path) -> Result<()> {
     }
     ensure!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
     Ok(())
+}
+
+/// Returns the manual's pages, as paths in the repository.
+fn listed_pages(root: &Path) -> Result<BTreeSet<PathBuf>> {
+    let text = fs::read_to_string(root.join(SUMMARY)).context(SUMMARY)?;
+    let paths = links::paths_in_markdown(&text).into_iter();
+    let pages = paths.filter_map(|range| links::resolve(Path::new(SUMMARY), &text[range]));
+    Ok(pages.collect())
 }
 
 fn path_of_copy(file: &Path) -> PathBuf {
@@ -159,5 +176,23 @@ mod tests {
         let report = incomplete.unwrap_err().to_string();
         assert!(report.contains("docs/SUMMARY.md: disks.md"), "{report}");
         assert!(report.contains("alerts.yml: docs/disks.md"), "{report}");
+    }
+
+    #[test]
+    fn the_copied_manual_names_the_pages_for_developers_but_does_not_have_them() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+        let folder = env::temp_dir().join(format!("conclave-manual-pages-{}", process::id()));
+        copy(&root, &folder).unwrap();
+        let files = files_below(&folder, Path::new("")).unwrap();
+        let page = fs::read_to_string(folder.join("docs/developers.md")).unwrap();
+        fs::remove_dir_all(&folder).unwrap();
+
+        let mut expected = listed_pages(&root).unwrap();
+        expected.insert(SUMMARY.into());
+        let expected: BTreeSet<_> = expected.iter().map(|it| path_of_copy(it)).collect();
+        let pages = files.into_iter().filter(|it| has_extension(it, "md"));
+        assert_eq!(pages.collect::<BTreeSet<_>>(), expected);
+        assert!(!expected.contains(Path::new("docs/architecture.md")));
+        assert!(page.contains("| `docs/architecture.md` |"), "{page}");
     }
 }
