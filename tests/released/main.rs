@@ -32,6 +32,7 @@ mod folder_commands;
 mod folder_routes;
 mod format4;
 mod format5;
+mod format6;
 mod healed;
 mod history3;
 mod killed;

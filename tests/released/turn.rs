@@ -15,6 +15,7 @@ const TURN_WITHIN: Duration = Duration::from_secs(180);
 /// Each kind of recorded directory, with the last byte of the address that locks it.
 #[derive(Clone, Copy)]
 pub(crate) enum Turn {
+    Format6 = 247,
     History3 = 248,
     Marked = 249,
     Format4 = 250,
