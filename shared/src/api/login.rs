@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::access::REVOCATION_KEYS;
+
 /// The address at which `conclave login` receives a person's code.
 pub const COMMAND_REDIRECT: &str = "http://localhost:11900/callback";
 /// A dashboard receives a person's code at its address followed by this.
@@ -34,6 +36,15 @@ pub fn readable_name(name: &str) -> &str {
         Some((hint, _)) if !hint.is_empty() => hint,
         _ => name,
     }
+}
+
+/// Returns the key that revokes all names with the hash of `name`, whatever their hints. `name` may
+/// also be its own revocation key. That key counts too, because an offline token of the previous
+/// release can have such a name.
+#[must_use]
+pub fn hash_revocation_key(name: &str) -> Option<String> {
+    let (_, hash) = split_login_name(name)?;
+    Some(format!("{REVOCATION_KEYS}{NAME_SEPARATOR}{hash}"))
 }
 
 /// `GET /api/login`: how to log in at this node.
