@@ -6,6 +6,7 @@
 
 pub use crate::etcd::fuzzing::etcd;
 pub use crate::http::fuzzing::http;
+pub use crate::login::fuzzing::login;
 pub use crate::network::fuzzing::peer_frame;
 pub use crate::storage::fuzzing::{log_entry, snapshot};
 
@@ -20,12 +21,13 @@ mod tests {
 
     type Target = fn(&[u8]);
 
-    const TARGETS: [(&str, Target); 5] = [
+    const TARGETS: [(&str, Target); 6] = [
         ("log_entry", log_entry),
         ("snapshot", snapshot),
         ("peer_frame", peer_frame),
         ("http", http),
         ("etcd", etcd),
+        ("login", login),
     ];
     /// Generated inputs per target, in addition to the seed corpus.
     const INPUTS: usize = 2_000;
@@ -111,8 +113,8 @@ mod tests {
         }
     }
 
-    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. Those of `http` and
-    /// `etcd` have no format of ours.
+    /// After a format change, `CONCLAVE_WRITE_SEEDS=1` regenerates the corpus. Those of `http`,
+    /// `etcd` and `login` have no format of ours.
     #[test]
     fn the_seeds_are_what_this_version_writes() {
         #[expect(clippy::disallowed_methods, reason = "a switch for developers")]

@@ -45,6 +45,8 @@ pub mod history;
 pub mod http;
 #[cfg(not(feature = "simulation"))]
 mod identity;
+#[cfg(not(feature = "simulation"))]
+mod login;
 pub mod metrics;
 #[cfg(not(feature = "simulation"))]
 pub mod multi;

@@ -24,6 +24,7 @@ const CASES: &str = r#"
 public GET,OPTIONS /
 public GET,OPTIONS /livez
 public GET,OPTIONS /readyz
+public GET,POST /api/login
 public GET /ui
 public GET /ui/
 public GET /ui/{path}

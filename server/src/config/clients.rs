@@ -1,4 +1,5 @@
-//! The settings for clients that have moved over from etcd: their certificates and their leases.
+//! The settings for clients without a token from `conclave token create`: those that log in, and
+//! those that have moved over from etcd with their certificates and leases.
 
 use std::path::PathBuf;
 
@@ -11,6 +12,11 @@ use crate::security::{AllowedName, AuthorityFile, client_name};
 /// Access that a secured node gives by name.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ClientAccessFlags {
+    /// Let people and machines log in by the identity providers and rules in this TOML file. The
+    /// file is read again every 10 s.
+    #[arg(long, env = "CONCLAVE_LOGIN", value_name = "FILE")]
+    pub login: Option<PathBuf>,
+
     /// On the etcd port, also accept client certificates of the authorities in this PEM file.
     #[arg(
         long,
@@ -36,6 +42,9 @@ pub struct ClientAccessFlags {
 impl ClientAccessFlags {
     pub(super) fn check(&self, is_secured: bool) -> Result<(), ConfigError> {
         let text = match self.etcd_client_ca {
+            _ if self.login.is_some() && !is_secured => {
+                "-login needs a secured node: add -secure or -secret FILE"
+            }
             Some(_) if !is_secured => {
                 "-etcd-client-ca needs a secured node: add -secure or -secret FILE"
             }

@@ -9,6 +9,7 @@ mod error;
 mod guarded;
 mod handles;
 mod lease_access;
+mod login;
 mod need;
 mod operations;
 mod quotas;
@@ -26,6 +27,7 @@ use conclave_shared::{NodeStatus, Role};
 use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+use crate::login::Login;
 use crate::multi::Multi;
 use crate::node::read::listing::Pins;
 use crate::node::{JoinOutcome, Node, NodeStamp, Reason, ServiceError};
@@ -34,6 +36,7 @@ use crate::runtime::clock;
 pub(crate) use caller::Caller;
 pub(crate) use error::GatewayError;
 pub(crate) use handles::{DataReader, StatusFilter};
+pub(crate) use login::LoginFailure;
 pub(crate) use need::{Need, ReadNeed};
 pub(crate) use quotas::{quota_info, quota_refusal};
 pub(crate) use readiness::HealthCheck;
@@ -85,6 +88,8 @@ struct GatewayInner {
     waiting: ArcSwapOption<String>,
     mover: ArcSwapOption<mpsc::Sender<Move>>,
     multi: OnceLock<Multi>,
+    /// Empty without `-login`.
+    login: OnceLock<Arc<Login>>,
     ownerless_lease_users: OnceLock<Vec<String>>,
     draining: CancellationToken,
     pins: Pins,
@@ -124,6 +129,7 @@ impl Gateway {
             waiting: ArcSwapOption::empty(),
             mover: ArcSwapOption::empty(),
             multi: OnceLock::new(),
+            login: OnceLock::new(),
             ownerless_lease_users: OnceLock::new(),
             draining: CancellationToken::new(),
             pins: Pins::default(),

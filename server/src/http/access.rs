@@ -192,7 +192,7 @@ fn unauthenticated(detail: &'static str) -> Failure {
     Failure::new(ErrorCode::Unauthenticated, detail)
 }
 
-fn tls_required(edge: &Edge, headers: &HeaderMap) -> Failure {
+pub(super) fn tls_required(edge: &Edge, headers: &HeaderMap) -> Failure {
     let mut detail = format!("this node is secured: use {}", https_origin(edge, headers));
     if headers.contains_key(AUTHORIZATION) {
         detail += " instead. The token was sent in clear text and must be revoked: conclave token revoke NAME";

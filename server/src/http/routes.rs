@@ -6,12 +6,12 @@
 use std::sync::LazyLock;
 
 use conclave_shared::ErrorScope::{
-    Backup, Counter, History, Key, Lease, Listing, Lock, Members, Multi, Quota, Read, Snapshot,
-    Stream, Transaction, Write,
+    Backup, Counter, History, Key, Lease, Listing, Lock, Login, Members, Multi, Quota, Read,
+    Snapshot, Stream, Token, Transaction, Write,
 };
 use conclave_shared::api::{
-    cluster, compat, events, folders, history, keys, lease, listing, lock, metrics, multi, quotas,
-    requests, timeline, txn,
+    cluster, compat, events, folders, history, keys, lease, listing, lock, login, metrics, multi,
+    quotas, requests, timeline, txn,
 };
 use serde_json::Value;
 
@@ -38,6 +38,7 @@ pub(crate) static ROUTER: LazyLock<Router> = LazyLock::new(|| {
         lock_routes(),
         multi_master_routes(),
         cluster_routes(),
+        login_routes(),
         node_routes(),
         compatibility_routes(),
         yzma_routes(),
@@ -358,6 +359,20 @@ fn cluster_routes() -> Vec<RouteRow> {
             .about(Cluster, Needs::Admin, "Take a snapshot on this node")
             .returns(200, json::<cluster::SnapshotResult>())
             .errors(&[Snapshot]),
+    ]
+}
+
+fn login_routes() -> Vec<RouteRow> {
+    vec![
+        get("/api/login", api::login::offer)
+            .about(Other, Needs::Nothing, "Show how people log in")
+            .returns(200, json::<login::LoginOffer>())
+            .errors(&[Login, Token]),
+        post("/api/login", api::login::log_in)
+            .about(Other, Needs::Nothing, "Log in by an identity provider")
+            .body(json::<login::LoginRequest>())
+            .returns(200, json::<login::LoginGrant>())
+            .errors(&[Login, Token, Write]),
     ]
 }
 

@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 
 use conclave_shared::api::cluster::CertificateValidity;
 use conclave_shared::api::cluster::FollowerProgress;
+use conclave_shared::api::login::{LoginRule, LoginStatus};
 use conclave_shared::{ErrorCode, MarkKind, MetricsSeries, NodeStatus};
 use parking_lot::Mutex;
 
@@ -81,6 +82,14 @@ impl SlowClient {
     const LABELS: [&str; 3] = ["not_reading", "not_sending", "sent_ahead"];
 }
 
+/// What a node reports about its `-login` file.
+pub trait LoginReport: std::fmt::Debug + Send + Sync {
+    /// Returns the state of the file and of its providers.
+    fn status(&self) -> LoginStatus;
+    /// Returns the rules in force, which are none while the file is unusable.
+    fn rules(&self) -> Vec<LoginRule>;
+}
+
 /// Handle to one node's metrics; clones share them.
 #[derive(Debug, Clone)]
 pub struct Metrics(Arc<MetricsInner>);
@@ -110,6 +119,7 @@ struct MetricsInner {
     certificate_expires: Mutex<Option<u64>>,
     certificate_error: Mutex<Option<String>>,
     certificate_validity: Mutex<Option<CertificateValidity>>,
+    login: OnceLock<Arc<dyn LoginReport>>,
     abandoned_writes: AtomicU64,
     open_requests: AtomicU64,
     open_clients: AtomicI64,
@@ -140,6 +150,7 @@ impl Default for Metrics {
             certificate_expires: Mutex::default(),
             certificate_error: Mutex::default(),
             certificate_validity: Mutex::default(),
+            login: OnceLock::new(),
             abandoned_writes: AtomicU64::new(0),
             open_requests: AtomicU64::new(0),
             open_clients: AtomicI64::new(0),
@@ -245,6 +256,17 @@ impl Metrics {
     /// Changes the number of connections that have sent a request without credentials.
     pub fn open_clients_changed(&self, by: i64) {
         self.0.open_clients.fetch_add(by, Ordering::Relaxed);
+    }
+
+    /// Sets the source of [`Self::login`]. Later calls are ignored.
+    pub fn report_login(&self, login: Arc<dyn LoginReport>) {
+        drop(self.0.login.set(login));
+    }
+
+    /// Returns `None` without `-login`.
+    #[must_use]
+    pub fn login(&self) -> Option<&dyn LoginReport> {
+        self.0.login.get().map(Arc::as_ref)
     }
 
     /// Sets the function that counts dropped log lines.

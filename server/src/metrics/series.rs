@@ -407,6 +407,7 @@ mod tests {
             behind: false,
             certificate_error: None,
             certificate: None,
+            login: None,
             format: None,
             highest_format: None,
             leases: 0,

@@ -99,6 +99,23 @@ impl Node {
         self.switch_for_request().await
     }
 
+    /// Switches the cluster for a request that is no write. After the switch, it needs no leader.
+    ///
+    /// # Errors
+    ///
+    /// `FormatHeldBack`, `NoLeader`, `DiskFull`, `Overloaded`.
+    pub async fn require_highest_format(&self) -> Result<(), ServiceError> {
+        if self.format() >= HIGHEST_FORMAT {
+            return Ok(());
+        }
+        let facts = self.facts();
+        let Some(leader) = facts.remote_leader(self.0.consensus.id()) else {
+            return self.switch_for_request().await;
+        };
+        self.check_leaders_release(leader).await?;
+        self.request_switch(leader, HIGHEST_FORMAT).await.map(drop)
+    }
+
     /// Boxed, because the switch is a write itself, and must not enlarge the future of every write.
     fn switch_for_request(&self) -> BoxFuture<'_, Result<(), ServiceError>> {
         Box::pin(async move {
@@ -137,7 +154,10 @@ impl Node {
     }
 
     /// Answers a follower's question for a format with a log index that includes the switch.
-    pub(super) fn format_for_peer(&self, format: u8) -> Result<u64, ServiceError> {
+    pub(super) async fn format_for_peer(&self, format: u8) -> Result<u64, ServiceError> {
+        if format == HIGHEST_FORMAT && self.format() < format {
+            self.switch_for_request().await?;
+        }
         let published = self.0.consensus.published();
         let (applied, index) = published.read(|view| (view.state.format(), view.applied_index));
         if applied >= format && self.has_cluster_format() {
@@ -259,7 +279,7 @@ impl Node {
         let (mut logged, mut missed_since) = (None, None);
         while !self.has_cluster_format() {
             let attempt = match self.facts().remote_leader(self.0.consensus.id()) {
-                Some(leader) => self.request_switch(leader).await,
+                Some(leader) => self.request_switch(leader, CLUSTER_FORMAT).await,
                 None => self.propose_switch().await,
             };
             match attempt {
@@ -289,8 +309,8 @@ impl Node {
     }
 
     /// The leader's answer suffices, so a node that lags or is empty can pass writes on.
-    async fn request_switch(&self, leader: &Leader) -> Result<Founders, ServiceError> {
-        let request = PeerRequest::RaiseFormatTo(CLUSTER_FORMAT);
+    async fn request_switch(&self, leader: &Leader, format: u8) -> Result<Founders, ServiceError> {
+        let request = PeerRequest::RaiseFormatTo(format);
         let limit = self.timeouts().forwarded_write();
         let reply = self.forward_read(leader.id, request, limit).await;
         let reply = reply.map_err(|_unanswered| self.awaits_switch())?;

@@ -14,6 +14,7 @@ use http_body::Body;
 
 use super::request::{ExchangeError, ResponseChunks, exchange};
 use super::socket::{ProgressWatch, ServerUrl, WatchedSocket};
+use crate::runtime;
 use crate::security::{MaybeTls, WebTls};
 
 const AGENT: &str = concat!("conclave/", env!("CARGO_PKG_VERSION"));
@@ -50,7 +51,6 @@ pub(crate) struct WebClient {
 
 impl WebClient {
     /// Sends a request that has a whole URL, and returns once the response's headers have arrived.
-    /// Blocks while it reads the authorities.
     pub(crate) async fn send<B>(
         &self,
         request: Request<B>,
@@ -70,7 +70,11 @@ impl WebClient {
     }
 
     async fn open(&self, server: &ServerUrl) -> Result<MaybeTls<WatchedSocket>, WebFault> {
-        let tls = server.is_https.then(|| self.tls()).transpose()?;
+        let tls = if server.is_https {
+            Some(self.tls().await?)
+        } else {
+            None
+        };
         let socket = WatchedSocket::connect(server, self.watch.clone()).await;
         let socket = socket.map_err(|error| WebFault::Unreachable {
             server: server.to_string(),
@@ -95,8 +99,11 @@ impl WebClient {
         })
     }
 
-    fn tls(&self) -> Result<WebTls, WebFault> {
-        WebTls::trusting(self.bundle.as_deref()).map_err(|error| WebFault::Bundle {
+    /// Reads the authorities on another thread, because this one may serve clients or Raft.
+    async fn tls(&self) -> Result<WebTls, WebFault> {
+        let bundle = self.bundle.clone();
+        let read = runtime::blocking(move || WebTls::trusting(bundle.as_deref()));
+        read.await.flatten().map_err(|error| WebFault::Bundle {
             path: self.bundle.clone().unwrap_or_default(),
             reason: error.to_string(),
         })

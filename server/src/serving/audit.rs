@@ -1,5 +1,5 @@
-//! Writes the log target `audit`: requests that need `admin`, backups, forced lock releases and
-//! refusals, also those inside a stream.
+//! Writes the log target `audit`: requests that need `admin`, backups, forced lock releases,
+//! log-ins and refusals, also those inside a stream.
 //!
 //! Of a query string, only the name of a key, prefix or lock is logged: other parameters can contain
 //! the values of keys.
@@ -11,11 +11,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use conclave_shared::ErrorCode;
+use conclave_shared::api::login::LoginGrant;
 use http::{HeaderName, Method, Request};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 
 use crate::gateway::Caller;
+use crate::login::{Entitlement, LoginError};
 use crate::metrics::ACCESS_REFUSALS;
 use crate::runtime::clock;
 use crate::serving::Edge;
@@ -145,6 +147,36 @@ impl Edge {
             self.record_stream_refusal(ErrorCode::Unauthenticated);
         }
         has_ended
+    }
+
+    /// Logs who has got a token by a log-in, and why.
+    pub(crate) fn record_login(&self, entitlement: &Entitlement, grant: &LoginGrant) {
+        let (Some(caller), Some(request)) = (self.caller(), self.audited_request()) else {
+            return;
+        };
+        let shown = |text: &str| escape_controls(&shortened(text));
+        tracing::info!(
+            target: "audit",
+            token = %grant.name, issuer = %entitlement.issuer, subject = shown(&entitlement.subject),
+            email = entitlement.email.as_deref().map(shown), rules = ?entitlement.rules,
+            allow = ?grant.allow, expires = grant.expires, from = %caller.address,
+            forwarded_for = request.forwarded_for.as_deref().map(shown),
+            "audit: log-in"
+        );
+    }
+
+    /// Logs why a log-in has failed, once a minute for each address and cause. The line takes the
+    /// place of the one that any refusal gets.
+    pub(crate) fn record_failed_login(&self, error: &LoginError) {
+        let (Some(caller), Some(request)) = (self.caller(), self.audited_request()) else {
+            return;
+        };
+        let (code, cause) = (error.code(), error.to_string());
+        let refused = (token_name(caller).to_owned(), caller.address, code);
+        let action = format!("refused as {code} ({cause})");
+        if self.refusals().is_due(refused, Some(cause), clock::now()) {
+            request.log(caller, &action, Some(code.status()), None);
+        }
     }
 
     fn record_refusal(&self, code: ErrorCode, status: u16) {

@@ -287,6 +287,9 @@ pub struct NodeStatus {
     pub certificate_error: Option<String>,
     /// When the certificate of `-tls-cert` that clients see is valid. Null if they see none.
     pub certificate: Option<CertificateValidity>,
+    /// Absent if the node was started without `-login`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<super::login::LoginStatus>,
     /// Set after this node has healed from its peers, until its old files are removed. Null
     /// otherwise.
     pub healed: Option<HealingStatus>,

@@ -45,6 +45,8 @@ pub enum ErrorScope {
     /// Changes of quotas.
     Quota,
     Members,
+    /// Log-in by an identity provider.
+    Login,
     /// Multi-master keys.
     Multi,
     Snapshot,
@@ -145,6 +147,8 @@ error_codes! {
     LockLost = "lock_lost", 409, retry: false, [Lock];
     /// The lock that guards the write is not held under its token.
     LockNotHeld = "lock_not_held", 423, retry: false, [Write];
+    /// The node's `-login` file is unusable, or its identity provider does not work. `conclave status` shows why.
+    LoginUnavailable = "login_unavailable", 503, retry: true, [Login];
     /// There is no such member.
     MemberNotFound = "member_not_found", 404, retry: false, [Members];
     /// Another membership change is under way, or this one is not possible now.

@@ -68,6 +68,11 @@ fn no_verdict_is_healthy_while_a_member_needs_a_person() {
         (backup(Some("why")), ProblemKind::BackupFailing, false),
         (backup(None), ProblemKind::BackupOverdue, false),
         (
+            json!({"login": {"fingerprint": null, "problems": ["why"]}}),
+            ProblemKind::LoginFailing,
+            false,
+        ),
+        (
             json!({"certificate_error": "why"}),
             ProblemKind::Certificate,
             false,
@@ -87,6 +92,15 @@ fn no_verdict_is_healthy_while_a_member_needs_a_person() {
         let shown = format!("{} {}", found.headline(), found.details.join(" "));
         assert_eq!(shown.matches(&problem.cause).count(), 1, "{found:?}");
     }
+}
+
+#[test]
+fn differing_login_files_are_a_warning() {
+    let all = with_fields(&json!({"login": {"fingerprint": "0a1b", "problems": []}}));
+    let found = verdict(&all, &[]);
+    assert_eq!(found.tone, Tone::Warn);
+    let shown = format!("{} {}", found.headline(), found.details.join(" "));
+    assert!(shown.contains("the file 0a1b on node1"), "{found:?}");
 }
 
 #[test]

@@ -33,6 +33,8 @@ pub enum ProblemKind {
     /// The files of `-tls-cert` are not in use.
     Certificate,
     CertificateExpiring,
+    /// The file of `-login` is unusable, or the keys of a provider cannot be renewed.
+    LoginFailing,
     BackupFailing,
     BackupOverdue,
     StillVoter,
@@ -56,7 +58,7 @@ pub(super) struct ProblemWords {
 /// their number, `[one|several]` for words that depend on it, `~` for [`Reader::down`], and `%` for
 /// [`HOW_TO_REJOIN`].
 #[rustfmt::skip]
-const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
+const TEMPLATES: [(ProblemKind, &str, &str, &str); 32] = [
     (ProblemKind::Diverged, "Replicas differ",
         "The data on @ differs from the majority's.",
         "Remove @ from the cluster, and stop each removed node. %"),
@@ -135,6 +137,9 @@ const TEMPLATES: [(ProblemKind, &str, &str, &str); 31] = [
     (ProblemKind::CertificateExpiring, "Certificate expiring",
         "The [certificate|certificates] of @ [expires|expire] soon.",
         "Renew the files of -tls-cert and -tls-key on @. No restart is needed."),
+    (ProblemKind::LoginFailing, "Log-in failing",
+        "Log-ins at @ can fail.",
+        "Check the file of -login on @, and its identity providers. No restart is needed."),
     (ProblemKind::BackupFailing, "Backups failing",
         "The backups of @ are failing.",
         "Check -backup-dir or -backup-url on @."),

@@ -231,6 +231,10 @@ fn own_problems(status: &NodeStatus, found: &mut Vec<Finding>) {
         found.push((ProblemKind::Certificate, Some(cause)));
     }
     found.extend(certificate_problem(status));
+    if let Some(login) = status.login.as_ref().filter(|it| !it.problems.is_empty()) {
+        let cause = format!("Log-ins at {node} can fail: {}.", login.problems.join("; "));
+        found.push((ProblemKind::LoginFailing, Some(cause)));
+    }
     if let Some(backup) = &status.backup {
         if let Some(error) = &backup.error {
             let cause = format!("The backups of {node} are failing: {error}.");

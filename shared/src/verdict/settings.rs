@@ -3,6 +3,8 @@
 use super::{HealthVerdict, MemberViews, Statement, listed};
 use crate::api::cluster::{DEFAULT_ENV, NodeStatus};
 
+const BY_RESTART: &str = "one restart at a time";
+
 impl MemberViews<'_> {
     /// Adds differing settings to the verdict on a cluster that takes writes.
     pub(super) fn warn_of_settings(self, verdict: &mut HealthVerdict) {
@@ -11,12 +13,22 @@ impl MemberViews<'_> {
             true => "not set",
             false => DEFAULT_ENV,
         };
-        self.compare(verdict, "-env", |it| {
+        self.compare(verdict, ("-env", BY_RESTART), |it| {
             Some(if it.env.is_empty() { unset } else { &it.env }.to_owned())
         });
         // A distant read replica has its own value.
-        self.compare(verdict, "-round-trip", |it| {
+        self.compare(verdict, ("-round-trip", BY_RESTART), |it| {
             (!it.is_read_replica()).then(|| format!("{}ms", it.round_trip_ms))
+        });
+        // An unusable file is a problem of its own.
+        self.compare(verdict, ("-login", "with the same rules"), |it| {
+            match &it.login {
+                Some(login) => login
+                    .fingerprint
+                    .as_ref()
+                    .map(|it| format!("the file {it}")),
+                None => Some("not set".to_owned()),
+            }
         });
         // Serving etcd's API on only some nodes can be intended, so this is no warning.
         let without = self.reporting(&|it| it.etcd.is_none());
@@ -36,7 +48,7 @@ impl MemberViews<'_> {
     fn compare(
         self,
         verdict: &mut HealthVerdict,
-        flag: &str,
+        (flag, how): (&str, &str),
         setting: impl Fn(&NodeStatus) -> Option<String>,
     ) {
         let mut groups = Vec::new();
@@ -52,7 +64,7 @@ impl MemberViews<'_> {
             return;
         }
         let problem = format!("The setting {flag} is {}.", groups.join(", but "));
-        let advice = format!("Give all nodes the same {flag}, one restart at a time.");
+        let advice = format!("Give all nodes the same {flag}, {how}.");
         verdict.warn(
             "Settings differ",
             Statement::problem(&problem),

@@ -13,6 +13,7 @@ pub(super) mod leases;
 mod list;
 mod lock_connection;
 pub(super) mod locks;
+pub(super) mod login;
 pub(super) mod multi;
 pub(super) mod quotas;
 pub(super) mod requests;

@@ -127,6 +127,7 @@ impl Node {
             secret_ids: inner.options.secret_ids.clone(),
             certificate_error: inner.options.metrics.certificate_error(),
             certificate: inner.options.metrics.certificate_validity(),
+            login: inner.options.metrics.login().map(|it| it.status()),
             healed: inner.healed.load().as_deref().cloned(),
             demo: inner.options.is_demo,
             joint: facts.joint,
