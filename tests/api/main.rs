@@ -28,6 +28,7 @@ mod lock_connections;
 mod lock_limits;
 mod lock_owners;
 mod locks;
+mod login;
 mod meaning;
 mod metrics;
 mod mirror_command;

@@ -16,6 +16,7 @@
 //! - [`api`], [`tools`]: helpers for the tests of routes and of commands.
 //! - [`python`]: runs scripts that use the Python client.
 //! - [`buckets`]: S3 servers for backups, and a proxy that adds faults.
+//! - [`identity_provider`]: an imitated provider for log-ins.
 //! - [`faults`]: fault injection: links, clocks, power.
 //! - [`load`]: client workloads, each with its check.
 //! - [`campaign`]: runs client load under random faults and records the operation history.
@@ -35,6 +36,7 @@ pub mod cluster;
 pub mod etcd;
 pub mod faults;
 pub mod http;
+pub mod identity_provider;
 pub mod linearizability;
 pub mod load;
 pub mod python;

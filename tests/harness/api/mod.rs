@@ -4,6 +4,7 @@ pub mod backups;
 pub mod key_history;
 pub mod leases;
 pub mod locks;
+pub mod login;
 pub mod metrics;
 pub mod requests;
 pub mod watch;

@@ -2,6 +2,7 @@
 
 mod commands;
 mod failed_export;
+mod login;
 mod lost_log_lines;
 pub(crate) mod manual;
 mod memory_limit;

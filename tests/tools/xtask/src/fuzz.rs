@@ -11,7 +11,14 @@ use crate::{
 };
 
 /// The fuzz targets, each with a folder in `tests/fuzz/seeds`.
-const TARGETS: [&str; 5] = ["log_entry", "snapshot", "peer_frame", "http", "etcd"];
+const TARGETS: [&str; 6] = [
+    "log_entry",
+    "snapshot",
+    "peer_frame",
+    "http",
+    "etcd",
+    "login",
+];
 /// Default run time per target.
 pub(crate) const SECONDS: u64 = 60;
 /// Timeout for one fuzz input.
