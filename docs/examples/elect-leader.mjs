@@ -2,6 +2,7 @@
 // Elects a leader that writes with its fencing token: node elect-leader.mjs LOCK KEY [LIMIT]
 // Or: import { lead } from './elect-leader.mjs';
 import { randomUUID } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -21,10 +22,13 @@ const TROUBLE_AFTER_MS = 3000; // An election or a move to another node is short
 const OWNER = `${hostname().slice(0, 50)}:${process.pid}`;
 const TTL_MS = 10_000;
 const TIMEOUT_MS = 3000;
+const HEAD_START_MS = 150;
 const MARGIN_MS = 4000; // Leading stops this long before the TTL ends. One step of work must take less.
 
 const ownersInUse = new Set();
-let nodeIndex = 0;
+let untried = NODES; // A node that has failed would win against a more distant one that works.
+/** @type {Promise<string> | undefined} The node in use. */
+let choice;
 let accessToken = '';
 login();
 
@@ -67,23 +71,57 @@ function codeOf(answer) {
 }
 
 /**
- * Returns the status and the answer. After a `failure` the outcome is unknown, and the next node is used.
- * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [extraHeaders]
+ * Returns the status and the text of the response, or 0 and the reason why there is none.
+ * @param {string} url @param {http.RequestOptions} options @param {unknown} [body]
  */
-async function call(method, path, body, extraHeaders) {
-  const index = nodeIndex;
-  const headers = { 'Content-Type': 'application/json', ...login(), ...extraHeaders };
-  const options = { method, headers, ca, signal: AbortSignal.timeout(TIMEOUT_MS) };
-  const [status, answer] = await new Promise((resolve, reject) => {
-    const request = (NODES[index].startsWith('https:') ? https : http).request(NODES[index] + path, options);
+function send(url, options, body) {
+  return new Promise((resolve, reject) => {
+    const request = (url.startsWith('https:') ? https : http).request(url, { ...options, ca });
     request.on('response', (response) => text(response).then((it) => resolve([response.statusCode, it]), reject));
     request.on('error', reject).end(JSON.stringify(body));
   }).catch((error) => [0, error.cause?.message || error.message || error.code]);
+}
+
+/** Returns the first node that answers, or else `nodes[0]`. Each has a head start over the next. @param {string[]} nodes */
+async function firstToAnswer(nodes) {
+  if (nodes.length === 1) return nodes[0];
+  const race = new AbortController();
+  const { signal } = race;
+  setMaxListeners(0, signal);
+  const timer = setTimeout(() => race.abort(), TIMEOUT_MS / 2);
+  const answers = nodes.map(async (node, position) => {
+    await sleep(position * HEAD_START_MS, null, { signal });
+    const [status, reason] = await send(`${node}/api/status`, { headers: login(), signal });
+    if (!status) throw new Error(reason);
+    return node;
+  });
+  const first = await Promise.any(answers).catch(() => nodes[0]);
+  clearTimeout(timer);
+  race.abort();
+  return first;
+}
+
+/**
+ * Returns the status and the answer. After a `failure` the outcome is unknown, and another node is used.
+ * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [extraHeaders]
+ */
+async function call(method, path, body, extraHeaders) {
+  choice ??= firstToAnswer(untried);
+  const used = choice;
+  const node = await used;
+  const headers = { 'Content-Type': 'application/json', ...login(), ...extraHeaders };
+  const [status, answer] = await send(node + path, { method, headers, signal: AbortSignal.timeout(TIMEOUT_MS) }, body);
   const code = codeOf(answer);
-  if ([200, 201, 409, 412, 422, 423].includes(status) && code !== 'format_held_back') return { status, answer: JSON.parse(answer) };
-  const failure = explain(NODES[index], `${status || 'no response:'} ${answer}`);
+  if ([200, 201, 409, 412, 422, 423].includes(status) && code !== 'format_held_back') {
+    untried = NODES;
+    return { status, answer: JSON.parse(answer) };
+  }
+  const failure = explain(node, `${status || 'no response:'} ${answer}`);
   if (status < 500 && ![0, 408, 429].includes(status) && code !== 'read_only') throw new Error(failure);
-  nodeIndex = (index + 1) % NODES.length;
+  if (choice === used) {
+    const others = untried.filter((it) => it !== node);
+    [choice, untried] = [undefined, others.length > 0 ? others : NODES];
+  }
   return { status: 0, failure, code };
 }
 

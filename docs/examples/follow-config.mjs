@@ -1,6 +1,7 @@
 // @ts-check
 // Follows a folder of configuration in Conclave: node follow-config.mjs app/
 // Or: import { follow } from './follow-config.mjs';
+import { setMaxListeners } from 'node:events';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
@@ -17,6 +18,7 @@ const NODES = ADDRESSES.map((it) => (it.includes('://') ? it : `${TOKEN_FILE ? '
 const ca = CONCLAVE_CACERT ? readText(CONCLAVE_CACERT) : undefined;
 const TROUBLE_AFTER_MS = 3000; // An election or a move to another node is shorter.
 const TIMEOUT_MS = 8000; // A healthy stream sends `progress` every 5 s.
+const HEAD_START_MS = 150;
 
 let accessToken = '';
 login();
@@ -50,12 +52,12 @@ const explain = (node, reason) => `${shown(node)}: ${reason.trim()}${TOKEN_FILE 
 /** @typedef {Map<string, string | Buffer>} Config A value that is not UTF-8 is a Buffer. */
 
 /**
- * @param {string} url @param {Record<string, string>} query @param {AbortSignal} [signal]
+ * @param {string} url @param {Record<string, string>} query @param {AbortSignal} [signal] @param {Record<string, string>} [headers]
  * @returns {Promise<http.IncomingMessage>}
  */
-async function get(url, query, signal) {
+async function get(url, query, signal, headers) {
   const response = await new Promise((resolve, reject) => {
-    const options = { headers: login(), ca, timeout: TIMEOUT_MS, agent: false, signal };
+    const options = { headers: { ...login(), ...headers }, ca, timeout: TIMEOUT_MS, agent: false, signal };
     const request = (url.startsWith('https:') ? https : http).get(`${url}?${new URLSearchParams(query)}`, options, resolve);
     request.on('error', reject).on('timeout', () => request.destroy(new Error('timed out')));
     // Node.js can double `timeout` during a TLS handshake.
@@ -66,29 +68,78 @@ async function get(url, query, signal) {
   throw Object.assign(new Error(`${response.statusCode} ${await text(response)}`), { status: response.statusCode });
 }
 
+/** @param {string} url @param {Record<string, string>} query @param {AbortSignal} [signal] */
+const getJson = async (url, query, signal) => JSON.parse(await text(await get(url, query, signal)));
+
+/**
+ * Returns the first node that reports its status. Each has a head start over the next, so a silent one costs little.
+ * @param {string[]} nodes @param {AbortSignal} [signal]
+ * @returns {Promise<{node: string, cluster: string}>}
+ */
+async function firstToAnswer(nodes, signal) {
+  const race = new AbortController();
+  const end = () => race.abort();
+  setMaxListeners(0, race.signal);
+  signal?.addEventListener('abort', end);
+  const answers = nodes.map(async (node, position) => {
+    await sleep(position * HEAD_START_MS, null, { signal: race.signal });
+    return { node, cluster: (await getJson(`${node}/api/status`, {}, race.signal)).cluster_id };
+  });
+  try {
+    return await Promise.any(answers).catch(() => answers[0]);
+  } finally {
+    signal?.removeEventListener('abort', end);
+    end();
+  }
+}
+
+/** Yields the parts of a stream that each end with `separator`. @param {AsyncIterable<string>} stream @param {string} separator */
+async function* split(stream, separator) {
+  let rest = '';
+  for await (const chunk of stream) {
+    const parts = `${rest}${chunk}`.split(separator);
+    rest = parts.pop() ?? '';
+    yield* parts;
+  }
+  if (rest) throw new Error('the stream has broken off');
+}
+
 /** @param {{value?: string, value_base64: string}} record */
 const decode = (record) => record.value ?? Buffer.from(record.value_base64, 'base64');
 
-/**
- * @param {string} node @param {string} prefix @param {string} level @param {AbortSignal} [signal]
- * @returns {Promise<{cluster: string, revision: number, config: Config}>}
- */
-async function listFolder(node, prefix, level, signal) {
-  /** @param {string} route @param {Record<string, string>} query */
-  const read = async (route, query) => JSON.parse(await text(await get(`${node}/api/${route}`, query, signal)));
-  const cluster = (await read('status', {})).cluster_id;
+/** @typedef {(node: string, prefix: string, level: string, signal?: AbortSignal) => Promise<{revision: number, config: Config}>} List */
+
+/** Lists a folder with one request. @type {List} */
+async function listStream(node, prefix, level, signal) {
+  const stream = await get(`${node}/api/keys`, { prefix, level }, signal, { Accept: 'application/x-ndjson' });
+  const config = new Map();
+  let lines = 0;
+  for await (const line of split(stream, '\n')) {
+    const record = JSON.parse(line);
+    config.set(record.key, decode(record));
+    lines += 1;
+  }
+  // Behind a proxy that uses HTTP/1.0, only the count shows a break. A node of 0.8.0 sends none.
+  const { 'conclave-revision': revision, 'conclave-count': count = lines } = stream.headers;
+  if (!revision || lines !== Number(count)) throw new Error('the listing is incomplete');
+  return { revision: Number(revision), config };
+}
+
+/** Lists a folder with one request for each page, for a link on which streams break. @type {List} */
+async function listPages(node, prefix, level, signal) {
   const config = new Map();
   /** @type {Record<string, string>} */
   const query = { prefix, level, limit: '1000' };
-  for (let page = await read('keys', query); ; ) {
+  const read = () => getJson(`${node}/api/keys`, query, signal);
+  for (let page = await read(); ; ) {
     for (const record of page.keys) config.set(record.key, decode(record));
-    if (!page.next) return { cluster, revision: page.revision, config };
+    if (!page.next) return { revision: page.revision, config };
     query.cursor = page.next;
-    page = await read('keys', query).catch((error) => {
+    page = await read().catch((error) => {
       if (error.status !== 410 || query.revision) throw error;
       // Behind a load balancer, another node continues from its history.
       query.revision = `${page.revision}`;
-      return read('keys', query);
+      return read();
     });
   }
 }
@@ -96,15 +147,9 @@ async function listFolder(node, prefix, level, signal) {
 /** @param {string} node @param {string} prefix @param {number} since @param {AbortSignal} [signal] */
 async function* events(node, prefix, since, signal) {
   const query = { prefix, since: `${since}`, types: 'put,delete,expire', require_leader: 'true' };
-  const stream = await get(`${node}/api/events`, query, signal);
-  let rest = '';
-  for await (const chunk of stream) {
-    const blocks = `${rest}${chunk}`.split('\n\n');
-    rest = blocks.pop() ?? '';
-    for (const block of blocks) {
-      const { event, id, data } = Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s)));
-      if (data) yield { event, id, data: JSON.parse(data) };
-    }
+  for await (const block of split(await get(`${node}/api/events`, query, signal), '\n\n')) {
+    const { event, id, data } = Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s)));
+    if (data) yield { event, id, data: JSON.parse(data) };
   }
   throw new Error('the stream has ended');
 }
@@ -137,18 +182,26 @@ export async function* follow(prefix, { signal } = {}) {
   let followed;
   let state; // Unset to force a new listing.
   let hasResult = false;
+  let list = listStream;
+  let untried = NODES; // A node that has failed would win against a more distant one that works.
   for (let attempt = 0; !signal?.aborted; attempt += 1) {
-    const index = attempt % NODES.length;
+    let [node] = untried;
     try {
+      const first = await firstToAnswer(untried, signal);
+      node = first.node;
       if (!state) {
         // Old values are better than none, but a later listing must not go back in time.
         const level = hasResult || attempt < NODES.length ? 'consistent' : 'stale';
-        state = await listFolder(NODES[index], prefix, level, signal);
-        hasResult = true;
+        const listing = await list(node, prefix, level, signal).catch((error) => {
+          if (!error.status) list = listPages;
+          throw error;
+        });
+        state = { cluster: first.cluster, ...listing };
+        [hasResult, list] = [true, listStream];
         yield { revision: state.revision, config: new Map(state.config) };
       }
       const changes = []; // Dropped if the stream ends inside a revision.
-      for await (const { event, id, data } of events(NODES[index], prefix, state.revision, signal)) {
+      for await (const { event, id, data } of events(node, prefix, state.revision, signal)) {
         if (signal?.aborted) return;
         if (event === 'lagged' || (event === 'hello' && data.cluster_id !== state.cluster)) {
           state = undefined;
@@ -156,8 +209,8 @@ export async function* follow(prefix, { signal } = {}) {
         }
         if (event === 'hello') {
           trouble.noteSuccess();
-          if (followed !== index) console.error(`following ${shown(NODES[index])}`);
-          followed = index;
+          if (followed !== node) console.error(`following ${shown(node)}`);
+          [followed, untried] = [node, NODES];
         }
         if (['put', 'delete', 'expire'].includes(event)) changes.push(data);
         if (id) state.revision = Number(id); // Only the last change of a revision has its own `id` line.
@@ -171,11 +224,13 @@ export async function* follow(prefix, { signal } = {}) {
     } catch (error) {
       if (signal?.aborted) return;
       const { status, code, message } = /** @type {NodeJS.ErrnoException & {status?: number}} */ (error);
-      const reason = explain(NODES[index], message || `${code}`);
+      const reason = explain(node, message || `${code}`);
       if (status === 410) state = undefined;
       else if (status && status < 500 && ![408, 429].includes(status)) throw new Error(reason);
       trouble.noteFailure(reason);
     }
+    untried = untried.filter((it) => it !== node);
+    if (untried.length === 0) untried = NODES;
     await sleep(500, null, { signal }).catch(() => {});
   }
 }

@@ -1,5 +1,6 @@
 """The connections to one address. Each is used by one thread at a time, and by one process only."""
 
+import math
 import os
 import socket
 import ssl
@@ -62,9 +63,11 @@ class Node:
     def __init__(self, url: SplitResult, trust: Trust) -> None:
         self.url = url.geturl()
         self.base_path = url.path
-        self._trust = trust if url.scheme == "https" else None
+        self.answered_at = -math.inf
+        self._tls = trust.context() if url.scheme == "https" else None
         self._host = url.hostname or ""
-        self._port = url.port or (443 if self._trust else 80)
+        self._certified_name = trust.node_name or self._host
+        self._port = url.port or (443 if self._tls else 80)
         self._idle: deque[Connection] = deque()
         weakref.finalize(self, _close_all, self._idle)
 
@@ -76,9 +79,8 @@ class Node:
                 return connection
             connection.close()
         sock = self._dial(timeout, job)
-        if self._trust:
-            name = self._trust.node_name or self._host
-            sock = self._trust.context.wrap_socket(sock, server_hostname=name, do_handshake_on_connect=False)
+        if self._tls:
+            sock = self._tls.wrap_socket(sock, server_hostname=self._certified_name, do_handshake_on_connect=False)
             _sockets.add(sock)
             try:
                 with job.waiting_on(sock):

@@ -76,16 +76,22 @@ class Trust:
     """The certificates to trust, and the name that a node's certificate must have."""
 
     def __init__(self, cacert: str | Path | None) -> None:
-        cacert = cacert or os.getenv("CONCLAVE_CACERT") or None
-        # OpenSSL reads no file with a byte order mark.
-        if marked := _marked_text(cacert or os.getenv("SSL_CERT_FILE")):
-            self.context = ssl.create_default_context(cadata=marked)
-        else:
-            self.context = ssl.create_default_context(cafile=cacert)
+        self._cacert = cacert or os.getenv("CONCLAVE_CACERT") or None
+        self._context: ssl.SSLContext | None = None
         # A node's certificate always has this name, but may lack the address that the client uses.
-        subjects = [str(it["subject"]) for it in self.context.get_ca_certs()] if cacert else []
+        subjects = [str(it["subject"]) for it in self.context().get_ca_certs()] if self._cacert else []
         is_of_secret = subjects and all(re.search("'conclave [0-9a-f]{16}'", it) for it in subjects)
         self.node_name = "conclave.internal" if is_of_secret else None
+
+    def context(self) -> ssl.SSLContext:
+        """Loads the certificates at the first call. Those of the system take as long as many requests."""
+        if self._context is None:
+            # OpenSSL reads no file with a byte order mark.
+            if marked := _marked_text(self._cacert or os.getenv("SSL_CERT_FILE")):
+                self._context = ssl.create_default_context(cadata=marked)
+            else:
+                self._context = ssl.create_default_context(cafile=self._cacert)
+        return self._context
 
 
 def has_secret(text: str) -> bool:

@@ -22,12 +22,15 @@ class Feed:
     """The revisions of a prefix. `is_current` is set while a node that has a leader sends its changes.
 
     With `skips_missed`, a lost stream is followed by the newest state instead of each missed change.
+    The keys are yielded without `folder`, which is a start of the prefix.
     """
 
-    def __init__(self, transport: Transport, prefix: str, *, skips_missed: bool, has_result: bool = False) -> None:
+    def __init__(
+        self, transport: Transport, prefix: str, *, skips_missed: bool, has_result: bool = False, folder: str = ""
+    ) -> None:
         self.job = Job(f"follow {prefix or 'all keys'}")
         self.is_current = Event()
-        self._transport, self._prefix = transport, prefix
+        self._transport, self._prefix, self._name_start = transport, prefix, len(folder)
         self._skips_missed, self._has_result = skips_missed, has_result
 
     def updates(self) -> Generator[Update, None, None]:
@@ -46,7 +49,7 @@ class Feed:
                     self.job.pause(RETRY_PAUSE)
                     continue
                 is_newest, level, self._has_result = level == "consistent", "consistent", True
-                yield revision, dict(values)
+                yield revision, values.copy()
                 yield from self._watch(cluster_id, revision, values, is_newest=is_newest)
 
     def _list(self, level: Level) -> tuple[object, int, dict[str, Value]]:
@@ -55,14 +58,14 @@ class Feed:
             timeout = min(timeout, _FIRST_LISTING_TIMEOUT)
         status = self._transport.send(Request("GET", target("status")), timeout, self.job)
         revision, records = list_prefix(self._transport, self._prefix, level, timeout, self.job)
-        return status.get("cluster_id"), revision, {record.key: record.value for record in records}
+        return status.get("cluster_id"), revision, {it.key[self._name_start :]: it.value for it in records}
 
     def _watch(
         self, cluster_id: object, revision: int, values: dict[str, Value], *, is_newest: bool
     ) -> Iterator[Update]:
         """Yields the keys after each change. Ends when only a new listing can continue."""
         while True:
-            draft = dict(values)  # Dropped if the stream ends inside a revision.
+            changes: dict[str, Value | None] = {}  # Dropped if the stream ends inside a revision.
             # With `require_leader`, a node that is cut off ends the stream.
             path = target("events", prefix=self._prefix, since=revision, types="put,delete,expire", require_leader="true")
             try:
@@ -78,14 +81,14 @@ class Feed:
                         elif event == "lagged":
                             break
                         elif event == "put":
-                            draft[data["key"]] = parse_record(data["record"]).value
+                            changes[data["key"][self._name_start :]] = parse_record(data["record"]).value
                         elif event in ("delete", "expire"):
-                            draft.pop(data["key"], None)
+                            changes[data["key"][self._name_start :]] = None
                         if event_id:  # Only the last change of a revision has its own `id` line.
                             revision = int(event_id)
-                            if draft != values:
-                                values = dict(draft)
-                                yield revision, dict(values)
+                            if _apply(changes, values):
+                                yield revision, values.copy()
+                            changes.clear()
                 needs_listing = True
             except ConclaveError as error:
                 needs_listing = error.code == "revision_gone"
@@ -98,6 +101,17 @@ class Feed:
             self.job.pause(_RECONNECT_PAUSE)
             if needs_listing:
                 return
+
+
+def _apply(changes: dict[str, Value | None], values: dict[str, Value]) -> bool:
+    """Returns whether the values differ afterwards. None deletes a key."""
+    effective = {key: value for key, value in changes.items() if values.get(key) != value}
+    for key, value in effective.items():
+        if value is None:
+            del values[key]
+        else:
+            values[key] = value
+    return bool(effective)
 
 
 class Follower(Generator[Update, None, None]):

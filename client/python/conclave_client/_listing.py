@@ -1,4 +1,4 @@
-"""Reads one key, or all pages of a prefix."""
+"""Reads one key, or all keys of a prefix."""
 
 from ._errors import Json, Refused, Unavailable
 from ._jobs import Job
@@ -22,6 +22,14 @@ def list_prefix(
     transport: Transport, prefix: str, level: Level, timeout: float | None = None, job: Job | None = None
 ) -> tuple[int, list[Record]]:
     """Returns a revision, and all keys of the prefix as of that revision."""
+    streamed = transport.lines(target("keys", prefix=prefix, level=level), parse_record, timeout, job)
+    return streamed or _read_pages(transport, prefix, level, timeout, job)
+
+
+def _read_pages(
+    transport: Transport, prefix: str, level: Level, timeout: float | None, job: Job | None
+) -> tuple[int, list[Record]]:
+    """Takes a round trip for each page, but goes on after a failure."""
 
     def read_page(cursor: str | None, revision: int | None) -> Json:
         path = target("keys", prefix=prefix, level=level, limit=_PAGE_KEYS, cursor=cursor, revision=revision)

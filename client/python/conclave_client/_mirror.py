@@ -146,7 +146,7 @@ class _Updater:
     ) -> None:
         self.process = os.getpid()
         self.successors: dict[int, _Updater] = {}
-        self.feed = Feed(transport, prefix, skips_missed=True, has_result=known is not None)
+        self.feed = Feed(transport, prefix, skips_missed=True, has_result=known is not None, folder=prefix)
         self.snapshot = Snapshot(0, {}) if known is None else known
         self._prefix = prefix
         self._reported = self.snapshot
@@ -189,7 +189,7 @@ class _Updater:
                 for revision, values in self.feed.updates():
                     if self._is_over():
                         return
-                    self._publish(Snapshot(revision, {key[len(self._prefix) :]: it for key, it in values.items()}))
+                    self._publish(Snapshot(revision, values))
             except Exception as error:  # noqa: BLE001 - raised or logged below
                 if not self._has_result.is_set():
                     self._error = error
@@ -214,7 +214,8 @@ class _Updater:
             if self._is_over():
                 return
             previous, self._reported = self._reported, self.snapshot
-            if self._reported != previous:
+            # Comparing the snapshots would copy both, key by key.
+            if self._reported._values != previous._values:
                 try:
                     on_change(self._reported)
                 except Exception:  # noqa: BLE001 - logged with its traceback

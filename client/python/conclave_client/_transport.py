@@ -2,11 +2,13 @@
 
 import json
 import logging
+import math
 import ssl
 import time
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
 from http.client import HTTPException, HTTPResponse
 from itertools import count
 from typing import TypeVar
@@ -25,9 +27,12 @@ from ._errors import (
     is_decided,
 )
 from ._jobs import RETRY_PAUSE, Job
+from ._race import first_to_answer
 
 PATIENCE = 2.5  # The next node is tried after this time. A node ends every read within 2.1 s.
 _MAX_SILENCE = 8  # A healthy stream sends `progress` every 5 s.
+_ANSWER_AGE = 10  # A node that has not answered for this long may have become silent.
+_BLOCK_BYTES = 256 << 10
 _NETWORK_ERRORS = (OSError, HTTPException, json.JSONDecodeError, UnicodeDecodeError)
 _Result = TypeVar("_Result")
 _log = logging.getLogger("conclave_client")
@@ -74,6 +79,25 @@ class Transport:
         """Returns the response's JSON. A `job` can stop the request, and learns of each failed attempt."""
         return self._fail_over(request, self._exchange, timeout or self.timeout, job)
 
+    def lines(
+        self, path: str, parse: Callable[[Json], _Result], timeout: float | None, job: Job | None
+    ) -> tuple[int, list[_Result]] | None:
+        """Returns the revision and the lines of an NDJSON listing, or None if it has broken off."""
+        request = Request("GET", path, headers={"Accept": "application/x-ndjson"})
+        node, connection, response = self._fail_over(request, self._open, timeout or self.timeout, job)
+        try:
+            with closing(response), (job or Job("")).waiting_on(connection.socket):
+                listing = int(response.headers.get("Conclave-Revision", "")), list(map(parse, _parse_lines(response)))
+        except BaseException as error:
+            connection.close()
+            if not isinstance(error, (*_NETWORK_ERRORS, ValueError)):
+                raise
+            _log.info("%s: %s", node.url, error)
+            self._leave(node)
+            return None
+        node.keep(connection)
+        return listing
+
     def events(self, path: str, job: Job) -> Generator[tuple[str, str | None, Json], None, None]:
         """Yields the name, the id and the data of each event. When the stream ends, raises Unavailable."""
         node, connection, response = self._fail_over(Request("GET", path), self._open, self.timeout, job)
@@ -94,6 +118,7 @@ class Transport:
         failure: ConclaveError = Unavailable("no node was tried")
         may_be_applied, slowest = False, 0.0
         login: Mapping[str, str] = {}
+        tried: set[Node] = set()
         # A write is stopped only between its attempts, because its response names what must be released.
         interrupter = job if job and not request.id else Job("")
         for attempts in count(1):
@@ -101,7 +126,8 @@ class Transport:
             try:
                 is_repetition = may_be_applied and request.id is not None
                 login = self._login.headers_for_repetition(login) if is_repetition else self._login.headers()
-                connection = node.connect(max(min(patience, deadline - began), 0.01), interrupter)
+                node = self._choose(node, tried, login, min(patience, deadline - began), job or interrupter)
+                connection = node.connect(max(min(patience, deadline - time.monotonic()), 0.01), interrupter)
                 is_sent = True
                 return attempt(node, connection, replace(request, headers={**login, **request.headers}), interrupter)
             except Refused as error:
@@ -118,6 +144,7 @@ class Transport:
                 may_be_applied |= is_sent
                 if not failure.code:  # A node's response explains more than a failed connection.
                     failure = Unavailable(self._with_advice(f"{node.url}: {error}"))
+            tried.add(node)
             self._leave(node)
             pause = 0.0
             if attempts % len(self._nodes) == 0:
@@ -136,7 +163,35 @@ class Transport:
             raise unknown
         raise failure
 
+    def _choose(self, node: Node, tried: set[Node], login: Mapping[str, str], seconds: float, job: Job) -> Node:
+        """Returns `node` if it has answered lately, and else the first node that answers a request for its status."""
+        if time.monotonic() - node.answered_at < _ANSWER_AGE or node in tried:
+            return node
+        # A node that has failed this request would win against a more distant one that can serve it.
+        position = self._nodes.index(node)
+        rivals = [it for it in self._nodes[position:] + self._nodes[:position] if it not in tried]
+        if len(rivals) == 1:
+            return node
+        try:
+            node = first_to_answer(rivals, partial(self._ask_status, login, seconds), seconds, job)
+        except _NETWORK_ERRORS:
+            tried.update(rivals)
+            raise
+        self._current = self._nodes.index(node)
+        return node
+
+    def _ask_status(self, login: Mapping[str, str], timeout: float, node: Node, job: Job) -> None:
+        """Any response will do. Its connection is kept for the request that follows."""
+        self._read(node, node.connect(timeout, job), Request("GET", target("status"), headers=login), job)
+
     def _exchange(self, node: Node, connection: Connection, request: Request, job: Job) -> Json:
+        status, body = self._read(node, connection, request, job)
+        if status not in (200, 201):
+            raise self._error_of(node, status, body)
+        answer: Json = json.loads(body)
+        return answer
+
+    def _read(self, node: Node, connection: Connection, request: Request, job: Job) -> tuple[int, bytes]:
         try:
             with job.waiting_on(connection.socket), self._respond(node, connection, request) as response:
                 body = response.read()
@@ -144,10 +199,7 @@ class Transport:
             connection.close()
             raise
         node.keep(connection)
-        if response.status not in (200, 201):
-            raise self._error_of(node, response.status, body)
-        answer: Json = json.loads(body)
-        return answer
+        return response.status, body
 
     def _open(
         self, node: Node, connection: Connection, request: Request, job: Job
@@ -169,7 +221,9 @@ class Transport:
         # A node can refuse a large body and close the connection before all of it is sent.
         with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
             connection.http.request(request.method, node.base_path + request.target, request.body, headers)
-        return connection.http.getresponse()
+        response = connection.http.getresponse()
+        node.answered_at = time.monotonic()
+        return response
 
     def _error_of(self, node: Node, status: int, body: bytes) -> ConclaveError:
         try:
@@ -188,9 +242,23 @@ class Transport:
     def _leave(self, node: Node) -> None:
         """Moves on from a node that has failed, unless another thread has done so."""
         node.close_idle()  # Behind a load balancer, they may lead to the same failed node.
+        node.answered_at = -math.inf
         current = self._current
         if self._nodes[current] is node:
             self._current = (current + 1) % len(self._nodes)
+
+
+def _parse_lines(response: HTTPResponse) -> Iterator[Json]:
+    rest, lines = b"", 0
+    while block := response.read(_BLOCK_BYTES):
+        whole, _, rest = (rest + block).rpartition(b"\n")
+        # One call for a block is much faster than one for each line.
+        objects = json.loads(b"[%b]" % whole.replace(b"\n", b","))
+        lines += len(objects)
+        yield from objects
+    # Behind a proxy that uses HTTP/1.0, only the count shows a break. A node of 0.8.0 sends none.
+    if rest or response.length or lines != int(response.headers.get("Conclave-Count", lines)):
+        raise HTTPException("the listing has broken off")
 
 
 def _parse_events(response: HTTPResponse) -> Iterator[tuple[str, str | None, Json]]:

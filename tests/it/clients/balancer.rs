@@ -27,6 +27,8 @@ pub(super) struct BalancerState {
     pub(super) changes: Option<Arc<Notify>>,
     /// Refuses the first page of a pinned listing, as a node does that has trimmed its history.
     pub(super) trims_once: bool,
+    /// Ends each NDJSON listing after its head, so that the client needs pages.
+    pub(super) cuts_streams: bool,
     pub(super) pages: Vec<BalancedPage>,
     turn: usize,
 }
@@ -131,6 +133,8 @@ impl RequestBalancer {
             changes.notified().await;
         }
 
+        let wants_lines = |line: &String| header(line, "accept") == Some("application/x-ndjson");
+        let is_cut = self.state().cuts_streams && head.iter().any(wants_lines);
         let address = self.next_node();
         let mut node = BufReader::new(connect(&address).await?);
         let (head, login) = (forwarded(head), authorization(&address));
@@ -138,8 +142,12 @@ impl RequestBalancer {
         node.write_all(&[head.as_bytes(), body].concat()).await?;
         let head = read_head(&mut node).await?;
         note(head[0].contains(" 410 "));
+        let is_cut = is_cut && head[0].contains(" 200 ");
         let head = forwarded(&head) + "\r\n";
         client.write_all(head.as_bytes()).await?;
+        if is_cut {
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
         copy(&mut node, client).await.map(drop)
     }
 }

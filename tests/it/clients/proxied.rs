@@ -49,6 +49,7 @@ pub(super) async fn busy_behind_a_balancer(plan: RowPlan) {
         let balancer = RequestBalancer::start(cluster.addresses()).await;
         balancer.state().changes = Some(changes.clone());
         balancer.state().trims_once = true;
+        balancer.state().cuts_streams = true;
         cell.addresses.clone_from(&balancer.url);
         balancers.push(balancer);
         cell.begin();

@@ -34,6 +34,19 @@ def check_values_and_close() -> None:
     assert mirror["text"] == "new"
 
 
+def check_only_a_real_change_is_yielded_and_earlier_results_stay() -> None:
+    cluster.put("checks/e/a", "1")
+    with cluster.follow("checks/e/") as updates:
+        _, first = next(updates)
+        cluster.put("checks/e/a", "1")
+        revision = cluster.put("checks/e/b", "")
+        second = next(updates)
+        assert second == (revision, {"checks/e/a": "1", "checks/e/b": ""})
+        second[1].clear()
+        cluster.delete("checks/e/b")
+        assert next(updates)[1] == first == {"checks/e/a": "1"}
+
+
 def check_every_read_is_one_revision() -> None:
     def write(round_number: int) -> None:
         puts = [{"op": "put", "key": f"checks/b/{round_number}/{it}", "value": str(round_number)} for it in range(100)]

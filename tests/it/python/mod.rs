@@ -36,6 +36,11 @@ async fn connections_are_reused_and_credentials_stay_secret() {
 }
 
 #[tokio::test]
+async fn a_silent_node_is_passed_over_and_a_listing_is_one_request() {
+    run("check_links.py").await;
+}
+
+#[tokio::test]
 async fn a_registration_follows_its_check_and_ends_before_a_signal_is_handled() {
     run("check_register.py").await;
 }
