@@ -1,8 +1,8 @@
 //! Runs the scripts in `tests/scripts/manual/`, which follow the manual's lessons as a reader does.
 
-use conclave_tests::Cluster;
 use conclave_tests::cluster::conclave;
-use conclave_tests::report::skipped;
+use conclave_tests::report::{left_out, skipped};
+use conclave_tests::{Cluster, settings};
 use tokio::process::Command;
 
 /// Time limit of one script, in seconds.
@@ -67,7 +67,17 @@ async fn examples_for_keys_and_locks() {
 
 #[tokio::test]
 async fn examples_for_operators() {
-    run_examples("cluster backup monitoring compatibility upgrading security etcd quotas").await;
+    run_examples("cluster backup monitoring compatibility upgrading security etcd quotas teams")
+        .await;
+}
+
+#[tokio::test]
+async fn every_example_of_python_and_javascript_runs() {
+    if settings::web_python().is_none() {
+        return left_out("cargo xtask test --only faults");
+    }
+    let probe = "node --experimental-eventsource --experimental-websocket --eval 0";
+    follow("programs.py", "-rnp", probe).await;
 }
 
 #[tokio::test]
