@@ -74,6 +74,11 @@ async fn assert_keys(node: &TestNode, part: &str) {
     let add = Request::post(&format!("/api/keys/{part}/count?add=1"), "");
     let sum = node.send(&with_token(part, add)).await.expect_status(200);
     assert_eq!(sum.json()["value"], 6);
+    let target = format!("/api/keys/{part}/count?history=true");
+    let versions = &get(node, part, &target).await["versions"];
+    assert_eq!(versions[1]["record"]["value"], "5", "{versions}");
+    let request = get(node, part, "/api/requests/once").await;
+    assert_eq!(request["outcome"]["revision"], versions[1]["revision"]);
 
     let quotas = get(node, part, &format!("/api/quotas?prefix={part}/")).await;
     assert_eq!(fields(&quotas["quotas"], "limit_bytes"), json!([1024]));
@@ -105,16 +110,10 @@ async fn assert_whole(node: &TestNode) {
     assert_problem(&erased, 410, "revision_gone");
 }
 
-/// Checks what a restore does not keep: fencing tokens, queues, request ids and the history.
+/// Checks what a restore does not keep: fencing tokens and queues.
 async fn assert_continues(node: &TestNode, part: &str) {
-    let target = format!("/api/keys/{part}/count?history=true");
-    let versions = &get(node, part, &target).await["versions"];
-    assert_eq!(versions[1]["record"]["value"], "5", "{versions}");
-    let request = get(node, part, "/api/requests/once").await;
-    assert_eq!(request["outcome"]["revision"], versions[1]["revision"]);
-
     let lock = get(node, part, &format!("/api/locks/{part}%2Fpool?show=true")).await;
-    assert_eq!(fields(&lock["waiters"], "owner"), json!(["waiter"]));
+    assert_eq!(fields(&lock["next"], "owner"), json!(["waiter"]));
     let grant = recorded_text(&format!("{part}-grant.json"));
     let grant: Value = serde_json::from_str(&grant).expect("JSON");
     let guard = format!("{part}/pool;token={}", grant["token"]);

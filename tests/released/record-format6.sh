@@ -12,12 +12,13 @@ node=$!
 trap 'kill "$node"; wait "$node"' EXIT
 curl -fsS -o /dev/null --retry 30 --retry-connrefused --retry-delay 1 "http://$http/readyz"
 "$conclave" token create ops admin -secret "$folder/node0/secret" >"$folder/ops.token"
+"$conclave" secret certificate "$folder/node0/secret" >"$folder/ca.pem"
 
 # Each function takes the name of a token first. A node takes plain HTTP from a loopback address.
 run() {
     name=$1
     shift
-    "$conclave" "$@" --addr "http://$http" --token "$folder/$name.token"
+    "$conclave" "$@" --addr "$http" --cacert "$folder/ca.pem" --token "$folder/$name.token"
 }
 send() { curl -fsS -H "Authorization: Bearer $(cat "$folder/$1.token")" -X "$2" "http://$http/api/$3" -d "${4:-}"; }
 claim() { send "$1" POST "locks/$1%2Fpool" "{\"owner\":\"$2\",\"limit\":$3,\"ttl_ms\":3600000,\"wait_ms\":1}"; }
@@ -57,4 +58,5 @@ fill log
 trap - EXIT
 kill "$node"
 wait "$node"
+rm "$folder/ca.pem"
 "$conclave" backup --data-dir "$folder/node0" --out "$folder/backup.snap"
