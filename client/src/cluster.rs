@@ -9,10 +9,11 @@ use std::time::Duration;
 use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderValue};
 use parking_lot::Mutex;
+use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::address::Address;
 use crate::connection::Connections;
-use crate::members::Members;
+use crate::members::{Members, SearchProgress};
 use crate::nested_locks::{parse_guard, surrounding_guards};
 use crate::tls::Verifier;
 use crate::token::TokenName;
@@ -37,6 +38,9 @@ pub struct Conclave {
 
 pub(crate) struct SharedState {
     pub(crate) members: Mutex<Members>,
+    pub(crate) search: watch::Sender<SearchProgress>,
+    /// Held during a race for a node that answers.
+    pub(crate) race: AsyncMutex<()>,
     pub(crate) connections: Connections,
     /// The headers of every request.
     pub(crate) headers: HeaderMap,
@@ -245,6 +249,8 @@ impl Builder {
         let guards = surrounding_guards(|name| env::var(name).ok().filter(|_| self.is_guarded))?;
         let shared = SharedState {
             members: Mutex::new(Members::new(given)),
+            search: watch::Sender::default(),
+            race: AsyncMutex::default(),
             connections: Connections::new(verifiers),
             headers,
             authorization: Mutex::new(self.token.as_deref().map(bearer).transpose()?),

@@ -1,7 +1,8 @@
 //! Sends a request to one node after the other, until it is served or the time is over.
 //!
 //! A node that stays silent keeps its attempt while the next one is tried: it may be frozen, or the
-//! cluster's disks may be slow.
+//! cluster's disks may be slow. The next one is tried early only if it wins a [race](crate::race). A
+//! write that cannot be repeated begins with such a race.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -56,10 +57,23 @@ impl<'a> Failover<'a> {
 
     pub(crate) async fn run(mut self) -> Result<Response> {
         let (request, deadline) = (self.request, self.deadline);
-        let mut attempts = FuturesUnordered::new();
+        let (mut attempts, mut race) = (FuturesUnordered::new(), FuturesUnordered::new());
         loop {
             if self.may_start() && self.next_at <= Instant::now() {
-                attempts.extend(self.start().map(async |address| {
+                self.fill_round();
+                if let Some(first) = self.must_answer_first() {
+                    if Box::pin(self.find_answering(first)).await {
+                        break;
+                    }
+                    continue;
+                }
+                let address = self.start();
+                race.clear();
+                if let Some(silent) = address.as_ref().filter(|it| self.may_replace(it)) {
+                    let (silent, others) = (silent.clone(), self.round.clone().into());
+                    race.push(request.cluster.replace_silent(silent, others, deadline));
+                }
+                attempts.extend(address.map(async |address| {
                     let (began, attempt) =
                         (Instant::now(), request.attempt(&address, deadline).await);
                     (address, began, attempt)
@@ -68,9 +82,14 @@ impl<'a> Failover<'a> {
             let (address, began, attempt) = tokio::select! {
                 biased;
                 Some(ended) = attempts.next() => ended,
+                Some(Some(winner)) = race.next() => {
+                    self.try_next(winner);
+                    continue;
+                }
                 () = sleep_until(self.next_at), if self.may_start() => continue,
                 else => break,
             };
+            race.clear();
             let result = request.finish(attempt, deadline).await;
             // A refusal shows a working node too. A waiter for a lock gets nothing else.
             let is_served = match &result {
@@ -89,16 +108,19 @@ impl<'a> Failover<'a> {
                 }
             }
         }
+        Err(self.into_error())
+    }
+
+    fn into_error(self) -> Error {
+        let request = self.request;
         let error = self
             .error
             .unwrap_or_else(|| Error::unavailable("no time was left for a request"));
         let is_unsure = self.is_unsure || !self.waiting.is_empty();
-        Err(
-            match is_unsure && !request.is_read() && !error.is_decided(request) {
-                true => Error::new(ErrorKind::OutcomeUnknown, error.message),
-                false => error,
-            },
-        )
+        if is_unsure && !request.is_read() && !error.is_decided(request) {
+            return Error::new(ErrorKind::OutcomeUnknown, error.message);
+        }
+        error
     }
 
     fn may_start(&self) -> bool {
@@ -118,9 +140,9 @@ impl<'a> Failover<'a> {
                 .any(|given| !self.useless.contains(given))
     }
 
-    /// Chooses the address of the next attempt.
-    fn start(&mut self) -> Option<Address> {
-        let (cluster, shared) = (&self.request.cluster, &self.request.cluster.shared);
+    /// Begins a new round if this one is over.
+    fn fill_round(&mut self) {
+        let shared = &self.request.cluster.shared;
         self.round.retain(|address| !self.useless.contains(address));
         if self.round.is_empty() {
             self.round = shared.members.lock().in_order().into();
@@ -134,6 +156,57 @@ impl<'a> Failover<'a> {
                 self.round.retain(|address| !self.waiting.contains(address));
             }
         }
+    }
+
+    /// Returns true if a node that answers sooner than this one gets the request too.
+    fn may_replace(&self, address: &Address) -> bool {
+        let cluster = &self.request.cluster;
+        self.request.is_repeatable
+            && !cluster.shared.is_direct
+            && !self.round.is_empty()
+            && !cluster.has_answered(address)
+    }
+
+    /// Returns the next address if it must answer before it gets the request. A write that cannot be
+    /// repeated would stay at a frozen node, with an unknown outcome.
+    fn must_answer_first(&self) -> Option<Address> {
+        let shared = &self.request.cluster.shared;
+        if self.request.is_repeatable || shared.is_direct {
+            return None;
+        }
+        let (next, members) = (self.round.front()?, shared.members.lock());
+        (members.count() > 1 && !members.has_answered(next)).then(|| next.clone())
+    }
+
+    /// Lets a node that answers come next, or notes the failure of `first`. Returns true if that ends
+    /// the request.
+    async fn find_answering(&mut self, first: Address) -> bool {
+        let (request, shared) = (self.request, &self.request.cluster.shared);
+        let mut others = shared.members.lock().in_order();
+        others.retain(|it| *it != first && !self.useless.contains(it));
+        let until = Instant::now() + request.time_per_address();
+        let race = (request.cluster).first_to_answer(&first, others, until.min(self.deadline));
+        let probe = race.await;
+        let Some(error) = probe.failure else {
+            shared.members.lock().current = probe.address.clone();
+            self.try_next(probe.address);
+            return false;
+        };
+        self.round.pop_front();
+        self.error.iter().for_each(&shared.on_retry);
+        let is_unsure = false;
+        self.note(&first, Duration::ZERO, FailedAttempt { error, is_unsure })
+    }
+
+    fn try_next(&mut self, address: Address) {
+        self.round.retain(|it| *it != address);
+        self.round.push_front(address);
+        self.next_at = Instant::now();
+    }
+
+    /// Takes the address of the next attempt.
+    fn start(&mut self) -> Option<Address> {
+        let (cluster, shared) = (&self.request.cluster, &self.request.cluster.shared);
         let address = self.round.pop_front()?;
         self.waiting
             .iter()

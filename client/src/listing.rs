@@ -1,11 +1,16 @@
 //! Lists the keys of a prefix, page by page.
+//!
+//! The present keys come as one [stream](crate::key_stream). Folders, searches, the past and the rest
+//! of a broken stream take a request for each page.
 
 use conclave_shared::plan::is_reserved;
 use conclave_shared::{Folder, KeyPage, limits};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use tokio::time::Instant;
 
 use crate::binary_key::decode_key;
+use crate::key_stream::{KeyStream, NDJSON};
 use crate::{Conclave, Record, Request, Response, Result};
 
 /// A part of a listing, in the order of the keys' bytes.
@@ -22,17 +27,20 @@ pub struct Page {
 
 /// The keys of a prefix.
 ///
-/// All pages show one revision. If the node fails or the reader pauses for a minute, the rest is read
+/// All pages show one revision. If the node fails or the reader pauses for long, the rest is read
 /// from the history. If that no longer has the revision, the listing continues after its last key, at
 /// a later one. A reader that needs one revision starts over when [`Page::revision`] changes.
 #[derive(Debug)]
 #[must_use]
 pub struct Listing {
     request: Request,
+    /// The listing has not begun, and can be one stream.
+    may_stream: bool,
+    stream: Option<Box<KeyStream>>,
     /// The cursor of the next page, and its revision.
     cursor: Option<(String, u64)>,
-    /// A node has lacked the cursor's revision in memory, so the pages come from the history.
-    is_pinned: bool,
+    /// The listing's revision once no node keeps it in memory. The pages then come from the history.
+    pinned: Option<u64>,
     /// The last key or folder that was returned, and its page's revision.
     last: Option<(Vec<u8>, u64)>,
     /// The key at which a search continues.
@@ -58,11 +66,12 @@ struct PageBody<'a> {
 impl Conclave {
     /// Lists the keys that start with `prefix`.
     pub fn list(&self, prefix: &str) -> Listing {
-        let request = self.request("GET", "/api/keys").query("prefix", prefix);
         Listing {
-            request: request.query("limit", limits::PAGE_ENTRIES),
+            request: self.request("GET", "/api/keys").query("prefix", prefix),
+            may_stream: true,
+            stream: None,
             cursor: None,
-            is_pinned: false,
+            pinned: None,
             last: None,
             search_start: None,
             revision: None,
@@ -91,6 +100,7 @@ impl Listing {
     /// Shows everything below the next `/` as one folder.
     pub fn folders(mut self) -> Self {
         self.request = self.request.query("delimiter", "/");
+        self.may_stream = false;
         self
     }
 
@@ -103,6 +113,7 @@ impl Listing {
     /// Lists the keys as they were at this revision. Any node can continue such a listing.
     pub fn revision(mut self, revision: u64) -> Self {
         (self.revision, self.point) = (Some(revision), None);
+        self.may_stream = false;
         self
     }
 
@@ -110,6 +121,7 @@ impl Listing {
     /// at a revision. An extra request resolves the text, and refuses a point in the future at once.
     pub fn at(mut self, time: &str) -> Self {
         self.point = Some(time.to_owned());
+        self.may_stream = false;
         self
     }
 
@@ -117,6 +129,7 @@ impl Listing {
     /// empty, and each shows a revision of its own.
     pub fn value_contains(mut self, text: &str) -> Self {
         self.request = self.request.query("value_contains", text);
+        self.may_stream = false;
         self
     }
 
@@ -150,26 +163,31 @@ impl Listing {
         self.request.needs_history = self.revision.is_some();
         let level = self.request.cluster.shared.level;
         loop {
-            let mut request = self.request.clone();
-            let pinned = self.cursor.as_ref().filter(|_| self.is_pinned);
-            if let Some(revision) = self.revision.or(pinned.map(|(_, revision)| *revision)) {
+            let mut request = self.request.clone().query("limit", limits::PAGE_ENTRIES);
+            if let Some(revision) = self.revision.or(self.pinned) {
                 request = request.query("revision", revision);
             }
             let request = match (&self.search_start, &self.cursor, &self.last) {
                 (Some(start), ..) => request.query_key("start", start).at_level(level, 0),
                 (None, Some((cursor, _)), _) => request.query("cursor", cursor),
+                (None, None, Some((name, _))) if self.pinned.is_some() => {
+                    request.query_key("start", name).query("level", level)
+                }
                 (None, None, Some((name, revision))) => {
                     request.query_key("start", name).at_level(level, *revision)
                 }
                 (None, None, None) => request.at_level(level, 0),
             };
+            let is_continued = self.cursor.is_some() || self.pinned.is_some();
             let error = match request.send().await {
-                Err(error) if self.cursor.is_some() && self.revision.is_none() => error,
+                Err(error) if is_continued && self.revision.is_none() => error,
                 result => return result,
             };
             match error.code() {
-                Some("cursor_expired") if !self.is_pinned => self.is_pinned = true,
-                Some("revision_gone") => (self.cursor, self.is_pinned) = (None, false),
+                Some("cursor_expired") if self.pinned.is_none() => {
+                    self.pinned = self.cursor.as_ref().map(|(_, revision)| *revision);
+                }
+                Some("revision_gone") => (self.cursor, self.pinned) = (None, None),
                 _ => return Err(error),
             }
         }
@@ -184,6 +202,50 @@ impl Listing {
         if self.is_done {
             return Ok(None);
         }
+        let page = match self.streamed_page().await? {
+            // A stream's end may arrive after its last key.
+            Some(page) if page.records.is_empty() && self.last.is_some() => return Ok(None),
+            Some(page) => page,
+            None => self.requested_page().await?,
+        };
+        let last_key = page.records.last().map(Record::key_bytes);
+        if let Some(last) = last_key.max(page.folders.last().map(String::as_bytes)) {
+            self.last = Some((last.to_vec(), page.revision));
+        }
+        Ok(Some(page))
+    }
+
+    /// Returns `None` if there is no stream, or if it has broken.
+    async fn streamed_page(&mut self) -> Result<Option<Page>> {
+        let shared = &self.request.cluster.shared;
+        if self.may_stream {
+            let request = self.request.clone().header("accept", NDJSON).download();
+            let response = request.at_level(shared.level, 0).send().await?;
+            (self.stream, self.may_stream) = (KeyStream::of(response).map(Box::new), false);
+        }
+        let Some(stream) = &mut self.stream else {
+            return Ok(None);
+        };
+        let deadline = Instant::now() + self.request.timeout;
+        let error = match stream
+            .next_page(self.request.body_silence(), deadline)
+            .await
+        {
+            Ok(page) => {
+                self.is_done = stream.is_done();
+                return Ok(Some(page));
+            }
+            Err(error) => error,
+        };
+        (shared.on_retry)(&error);
+        shared.members.lock().leave(stream.node());
+        shared.connections.forget(stream.node());
+        self.stream = None;
+        self.pinned = self.last.as_ref().map(|(_, revision)| *revision);
+        Ok(None)
+    }
+
+    async fn requested_page(&mut self) -> Result<Page> {
         let response = self.fetch().await?;
         let body: PageBody<'_> = response.json()?;
         let search_start = match body.next_start_base64 {
@@ -202,17 +264,9 @@ impl Listing {
             page.folders
                 .retain(|folder| folder.as_bytes() > last.as_slice());
         }
-        if let Some(last) = page
-            .records
-            .last()
-            .map(Record::key_bytes)
-            .max(page.folders.last().map(String::as_bytes))
-        {
-            self.last = Some((last.to_vec(), page.revision));
-        }
         self.is_done = body.next.is_none() && search_start.is_none();
         self.cursor = body.next.map(|cursor| (cursor, page.revision));
         self.search_start = search_start;
-        Ok(Some(page))
+        Ok(page)
     }
 }

@@ -153,6 +153,11 @@ impl Request {
         self.timeout.saturating_sub(self.poll_time) / turns
     }
 
+    /// Returns the longest wait for each part of the response's body.
+    pub(crate) fn body_silence(&self) -> Duration {
+        PATIENCE.min(self.timeout / 2)
+    }
+
     /// Sends the request to one address, and waits for the response's headers.
     pub(crate) async fn attempt(&self, address: &Address, deadline: Instant) -> AttemptResult {
         let shared = &self.cluster.shared;
@@ -191,6 +196,10 @@ impl Request {
         let broken = |error| Error::unavailable(format!("{address}: {error}"));
         let (head, body) = response.map_err(broken).map_err(failed(true))?.into_parts();
         connections.keep(address, connection);
+        // Such an error may be a proxy's, whose node is dead.
+        if !head.status.is_server_error() {
+            self.cluster.shared.members.lock().note_answer(address);
+        }
         Ok(Response {
             from: address.clone(),
             sent_at,
@@ -206,9 +215,7 @@ impl Request {
         let mut response = attempt?;
         let status = response.status;
         if !(self.is_download && status.is_success()) {
-            let read = response
-                .read_whole(PATIENCE.min(self.timeout / 2), deadline)
-                .await;
+            let read = response.read_whole(self.body_silence(), deadline).await;
             read.map_err(|error| FailedAttempt {
                 error,
                 is_unsure: true,

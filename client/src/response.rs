@@ -14,7 +14,7 @@ use crate::error::parse;
 use crate::{Error, Result};
 
 /// Largest body that is read whole. A page has 8 MiB of values, and JSON needs up to six bytes for one.
-const WHOLE_BYTES: usize = 128 << 20;
+pub(crate) const WHOLE_BYTES: usize = 128 << 20;
 /// Longest wait for the next part of a download.
 const DOWNLOAD_SILENCE: Duration = Duration::from_secs(30);
 

@@ -1,11 +1,11 @@
-//! Listings whose cursor expires, or whose revision is gone, while the keys change.
+//! Listings whose stream breaks, whose cursor expires, or whose revision is gone, while the keys change.
 
 use conclave_client::{Conclave, StreamExt as _, Update};
 use conclave_tests::Cluster;
 use conclave_tests::tools::run;
 use serde_json::json;
 
-use super::proxy::{Refusal, RefusingProxy};
+use super::proxy::{Refusal, RefusingProxy, StreamCut};
 
 /// More keys than fit on one page.
 const KEYS: usize = 1_100;
@@ -32,8 +32,12 @@ async fn start() -> (Cluster, RefusingProxy, Conclave) {
 }
 
 fn lose_revision_once(proxy: &RefusingProxy) {
-    let mut refusals = vec![REVISION_GONE, CURSOR_EXPIRED];
-    proxy.refuse(move |line| refusals.pop_if(|_| line.contains("cursor=")));
+    let (mut expired, mut gone) = (Some(CURSOR_EXPIRED), Some(REVISION_GONE));
+    proxy.refuse(move |line| {
+        let expired = expired.take_if(|_| line.contains("cursor=") && gone.is_some());
+        expired.or_else(|| gone.take_if(|_| line.contains("&revision=")))
+    });
+    proxy.cut_stream(StreamCut::Broken);
 }
 
 /// Runs a reader, whose first listing loses its revision after one page.
@@ -60,7 +64,7 @@ async fn a_listing_pins_its_revision_only_after_its_cursor_has_expired() {
             let is_unpinned = line.contains("cursor=") && !line.contains("revision=");
             (expires && is_unpinned).then_some(CURSOR_EXPIRED)
         });
-        let mut listing = client.list("a/");
+        let mut listing = client.list("a/").folders();
         let first = listing.next_page().await.unwrap().unwrap();
         write_all(&client, 1).await;
         let second = listing.next_page().await.unwrap().unwrap();
@@ -73,12 +77,59 @@ async fn a_listing_pins_its_revision_only_after_its_cursor_has_expired() {
 }
 
 #[tokio::test]
+async fn a_stream_is_of_one_revision_and_needs_the_history_only_after_a_break() {
+    let (_cluster, proxy, client) = start().await;
+    for cut in [None, Some(StreamCut::Broken), Some(StreamCut::Hidden)] {
+        let revision = write_all(&client, 1).await;
+        proxy.pass_all();
+        cut.into_iter().for_each(|cut| proxy.cut_stream(cut));
+        let (mut listing, mut sizes) = (client.list("a/"), Vec::new());
+        while let Some(page) = listing.next_page().await.unwrap() {
+            assert_eq!(page.revision, revision, "{cut:?}");
+            assert!(page.records.iter().all(|it| it.value == "1"), "{cut:?}");
+            sizes.push(page.records.len());
+            client.put("a/k1099", "2").send().await.unwrap();
+        }
+        assert_eq!(sizes, [1_000, KEYS - 1_000], "{cut:?}");
+        let requests = proxy.requests("GET /api/keys");
+        let pinned = Vec::from_iter(requests.iter().map(|it| it.contains("&revision=")));
+        assert_eq!(pinned, [false, true][..=usize::from(cut.is_some())]);
+    }
+}
+
+#[tokio::test]
+async fn a_stream_that_breaks_within_its_first_page_begins_again() {
+    let (_cluster, proxy, client) = start().await;
+    proxy.cut_stream(StreamCut::Broken);
+    let page = client.list("a/k000").next_page().await.unwrap().unwrap();
+    assert_eq!(page.records.len(), 10);
+    let requests = proxy.requests("GET /api/keys");
+    let pinned = Vec::from_iter(requests.iter().map(|it| it.contains("revision=")));
+    assert_eq!(pinned, [false, false]);
+}
+
+#[tokio::test]
+async fn a_page_of_a_stream_is_bounded_in_bytes() {
+    let cluster = Cluster::single().await;
+    let client = Conclave::new(&cluster[0].http_address()).unwrap();
+    for n in 0..10 {
+        let large = client.put(&n.to_string(), vec![b'x'; 1 << 20]);
+        large.send().await.unwrap();
+    }
+    let (mut listing, mut sizes) = (client.list(""), Vec::new());
+    while let Some(page) = listing.next_page().await.unwrap() {
+        sizes.push(page.records.len());
+    }
+    assert!(matches!(sizes[..], [7, 3] | [8, 2]), "{sizes:?}");
+}
+
+#[tokio::test]
 async fn pages_that_were_returned_are_not_repeated_when_the_revision_is_gone() {
     let (_cluster, proxy, client) = start().await;
+    lose_revision_once(&proxy);
     let mut listing = client.list("a/");
     let first = listing.next_page().await.unwrap().unwrap();
     let revision = write_all(&client, 1).await;
-    lose_revision_once(&proxy);
     let second = listing.next_page().await.unwrap().unwrap();
     assert_eq!(second.revision, revision);
     assert_eq!(first.records.len() + second.records.len(), KEYS);

@@ -1,6 +1,7 @@
 //! The calls and long-running jobs of the client crate and the commands, with one node.
 //! `tests/it/clients` has the faults of whole clusters.
 
+mod bulk;
 mod counters;
 mod credentials;
 mod formats;
@@ -13,6 +14,7 @@ mod proxy;
 mod quotas;
 mod registration;
 mod renamed_tokens;
+mod silent_nodes;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -1,9 +1,12 @@
-//! A proxy that records requests, and answers chosen ones with an error of the API.
+//! A proxy that records requests, delays them, breaks off listings, and answers chosen requests with
+//! an error of the API.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use conclave_tests::cluster::RECOVERED_WITHIN;
+use conclave_tests::wait::keep_fault_for;
 use conclave_tests::{TestNode, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
@@ -13,12 +16,24 @@ use tokio::sync::Mutex as AsyncMutex;
 /// An HTTP status and an error code. With a 429 or 503, a client would turn to the node's own address.
 pub(super) type Refusal = (u16, &'static str);
 type RefusalRule = Box<dyn FnMut(&str) -> Option<Refusal> + Send>;
+type DelayRule = Box<dyn Fn(&str) -> Duration + Send>;
+
+/// How the response to a streamed listing loses its end.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum StreamCut {
+    /// The connection closes within the body.
+    Broken,
+    /// The last line is missing from a body that ends properly, as behind a proxy with HTTP/1.0.
+    Hidden,
+}
 
 pub(super) const DISK_FULL: Refusal = (507, "disk_full");
 
 #[derive(Default)]
 struct ProxyState {
     rule: Option<RefusalRule>,
+    delay: Option<DelayRule>,
+    cut: Option<StreamCut>,
     /// The first line of each request.
     requests: Vec<String>,
 }
@@ -56,8 +71,19 @@ impl RefusingProxy {
     pub(super) fn refuse(&self, rule: impl FnMut(&str) -> Option<Refusal> + Send + 'static) {
         *self.state() = ProxyState {
             rule: Some(Box::new(rule)),
-            requests: Vec::new(),
+            ..ProxyState::default()
         };
+    }
+
+    /// Lets each request wait for the time that `rule` returns for its first line, until the next
+    /// [`Self::refuse`].
+    pub(super) fn delay(&self, rule: impl Fn(&str) -> Duration + Send + 'static) {
+        self.state().delay = Some(Box::new(rule));
+    }
+
+    /// Cuts the next streamed listing, unless [`Self::refuse`] comes first.
+    pub(super) fn cut_stream(&self, cut: StreamCut) {
+        self.state().cut = Some(cut);
     }
 
     pub(super) fn refuse_writes(&self, refusal: Refusal) {
@@ -95,11 +121,17 @@ impl RefusingProxy {
             .find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
         let mut body = vec![0; length.unwrap_or(0)];
         client.read_exact(&mut body).await?;
-        let refusal = {
+        let (refusal, delay, cut) = {
             let mut state = self.state();
             state.requests.push(first.clone());
-            state.rule.as_mut().and_then(|rule| rule(&first))
+            let refusal = state.rule.as_mut().and_then(|rule| rule(&first));
+            let delay = state.delay.as_ref().map(|rule| rule(&first));
+            let cut = state.cut.take_if(|_| headers.contains("x-ndjson"));
+            (refusal, delay, cut)
         };
+        if let Some(delay) = delay {
+            keep_fault_for(delay).await;
+        }
         if let Some((status, code)) = refusal {
             drop(self.refusal_gate.lock().await);
             let body = json!({"status": status, "code": code, "detail": code});
@@ -107,8 +139,21 @@ impl RefusingProxy {
             return client.write_all(response.as_bytes()).await;
         }
         let mut node = TcpStream::connect(node).await?;
+        if matches!(cut, Some(StreamCut::Hidden)) {
+            first = first.replace("HTTP/1.1", "HTTP/1.0");
+        }
         let head = format!("{first}connection: close\r\n{headers}");
         node.write_all(&[head.as_bytes(), &body].concat()).await?;
-        tokio::io::copy(&mut node, &mut client).await.map(drop)
+        let Some(cut) = cut else {
+            return tokio::io::copy(&mut node, &mut client).await.map(drop);
+        };
+        let mut response = String::new();
+        node.read_to_string(&mut response).await?;
+        let last_line = response.rfind("\n{").expect("a listing with keys") + 1;
+        let length = match cut {
+            StreamCut::Broken => last_line + 1,
+            StreamCut::Hidden => last_line,
+        };
+        client.write_all(&response.as_bytes()[..length]).await
     }
 }

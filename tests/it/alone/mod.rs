@@ -9,5 +9,6 @@ mod python_speed;
 mod read_ages;
 mod removed_leader;
 mod round_trips;
+mod silent_node;
 mod stopped_leader;
 pub(crate) mod unreachable_leader;

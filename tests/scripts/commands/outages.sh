@@ -12,7 +12,8 @@ three_nodes -log info
 ends 0 $waiter; logs lock 'the cluster is back'; logs watch 'the cluster is back'
 logs watch "put $(conclave put w/old 1) w/old"
 conclave watch w/ --now --first --state state >/dev/null
-prints 3 eval 'conclave lock a -- printenv CONCLAVE_ADDR | tr , "\n" | wc -l'
+# The command gets a majority of the addresses at least.
+conclave lock a -- printenv CONCLAVE_ADDR | grep , >/dev/null
 
 conclave members lead n0 >/dev/null
 kill -STOP "${pids[n2]}"
