@@ -35,7 +35,7 @@ const WARNING: &str = "this erases the earlier versions of ALL keys for good, so
 const REMAINS: &str = "Not erased: present values, multi-master keys, earlier backups and exports, \
     folders that a repair has set aside, and the data directories of former members.";
 
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_ANSWER_BYTES: u64 = 256;
 
 #[derive(Debug, Args)]
@@ -108,7 +108,8 @@ async fn wait_for_members(
         if !view.members.iter().any(is_working) || clock::since(began) >= limit {
             return Ok(view);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        // A small history is erased at once.
+        tokio::time::sleep(clock::since(began).min(MAX_POLL_INTERVAL)).await;
     }
 }
 

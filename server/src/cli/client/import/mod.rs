@@ -1,13 +1,15 @@
-//! `conclave import`: checks the whole input while it turns it into transactions in a temporary file,
-//! and then sends them.
+//! `conclave import`: checks the whole input while it turns it into operations in a temporary file,
+//! and then sends them in transactions.
 
 mod entry;
 mod formats;
+mod transactions;
 mod unchanged;
 
 use std::collections::HashSet;
 use std::fs::File;
-use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, Write as _};
+use std::io::{self, BufReader, BufWriter, Seek as _, Write as _};
+use std::iter;
 use std::path::PathBuf;
 
 use base64::Engine as _;
@@ -19,6 +21,7 @@ use conclave_shared::plan::source::is_content_type;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::entry::ImportedKey;
+use self::transactions::{ImportTransactions, json_of};
 use super::connection::{ClusterFlags, GuardFlags};
 use super::keys::open_input;
 use super::terminal::{print_line, progress};
@@ -30,8 +33,8 @@ pub(super) use self::entry::ExportFormat;
 pub(super) use self::formats::{USE_APPLY, read, shorten};
 
 pub(super) const HELP: &str = "\
-The whole input is checked first. Then keys are written in transactions of up to 128, and replace
-existing keys. Keys with a lease are skipped. Prints the number of keys.
+The whole input is checked first. Then keys are written in transactions of up to 10,000, and
+replace existing keys. Keys with a lease are skipped. Prints the number of keys.
 
 Examples:
   conclave export app/ | conclave import - --under copy/
@@ -41,9 +44,6 @@ Examples:
 Exit codes: 0 done, 64 invalid command line, 65 invalid input (nothing was written),
 66 no such file, 69 no node or no leader, 74 no space, 75 the outcome is unknown, 77 refused,
 78 invalid -c file.";
-
-/// Size of a transaction's JSON at which it is complete. One more key still fits in a request.
-const TRANSACTION_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct ImportFlags {
@@ -83,13 +83,11 @@ pub(in crate::cli) struct ImportFlags {
     connection: ClusterFlags,
 }
 
-/// The checked keys. Each line of the file has a number of keys, a space, and their transaction.
+/// The checked keys. Each line of the file is the operation that stores one.
 struct ImportPlan<'a> {
     flags: &'a ImportFlags,
     file: BufWriter<File>,
     failure: Option<io::Error>,
-    /// The operations of the next line, and their size.
-    operations: (Vec<String>, usize),
     /// Hashes of all keys. The keys themselves could fill the memory.
     seen: HashSet<u64>,
     /// The first key with a lease, and the number of such keys.
@@ -153,33 +151,7 @@ impl ImportPlan<'_> {
         if let Some(ttl) = entry.ttl_ms {
             put["ttl_ms"] = ttl.max(*limits::KEY_TTL_MS.start()).into();
         }
-        let json = put.to_string();
-        self.operations.1 += json.len();
-        self.operations.0.push(json);
-        if self.operations.0.len() == limits::OPS_PER_REQUEST
-            || self.operations.1 >= TRANSACTION_BYTES
-        {
-            self.end_line()
-                .map_err(|error| self.failure.insert(error).to_string())?;
-        }
-        Ok(())
-    }
-
-    fn end_line(&mut self) -> io::Result<()> {
-        match std::mem::take(&mut self.operations).0 {
-            operations if operations.is_empty() => Ok(()),
-            operations => writeln!(
-                self.file,
-                "{} {{\"then\":[{}]}}",
-                operations.len(),
-                operations.join(",")
-            ),
-        }
-    }
-
-    fn into_file(mut self) -> io::Result<File> {
-        self.end_line()?;
-        Ok(self.file.into_inner()?)
+        writeln!(self.file, "{put}").map_err(|error| self.failure.insert(error).to_string())
     }
 }
 
@@ -190,7 +162,7 @@ fn no_space(error: &io::Error) -> ToolError {
     )
 }
 
-/// Returns the file of transactions, and the number of keys.
+/// Returns the file of operations, and the number of keys.
 fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
     let input = open_input(&flags.file)?;
     let file = tempfile::tempfile().or_else(|_no_folder| platform::memory_file());
@@ -198,7 +170,6 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
         flags,
         file: BufWriter::new(file.map_err(|error| no_space(&error))?),
         failure: None,
-        operations: (Vec::new(), 0),
         seen: HashSet::new(),
         leased: None,
     };
@@ -223,19 +194,18 @@ fn check(flags: &ImportFlags) -> Result<(File, u64), ToolError> {
         ));
     }
     let keys = plan.seen.len() as u64;
-    Ok((plan.into_file().map_err(|error| no_space(&error))?, keys))
+    let file = plan.file.into_inner();
+    Ok((file.map_err(|error| no_space(error.error()))?, keys))
 }
 
-/// Reads the transactions from their start, each with its number of keys.
+/// Reads the operations from their start, in a list for each transaction.
 fn transactions(
     mut file: &File,
-) -> Result<impl Iterator<Item = Result<(u64, String), ToolError>>, ToolError> {
+) -> Result<impl Iterator<Item = Result<Vec<String>, ToolError>>, ToolError> {
     file.rewind().map_err(|error| no_space(&error))?;
-    Ok(BufReader::new(file).lines().map(|line| {
-        let line = line.map_err(|error| no_space(&error))?;
-        let (count, transaction) = line.split_once(' ').unwrap_or_default();
-        Ok((count.parse().unwrap_or(0), transaction.to_owned()))
-    }))
+    let mut transactions = ImportTransactions::new(BufReader::new(file));
+    let lists = iter::repeat_with(move || transactions.take_next().map_err(|it| no_space(&it)));
+    Ok(lists.take_while(|list| !list.as_ref().is_ok_and(Vec::is_empty)))
 }
 
 /// Fails if the token may not write every key. The import would stop halfway otherwise.
@@ -244,8 +214,9 @@ async fn check_permissions(
     cluster: &Conclave,
     file: &File,
 ) -> Result<(), ToolError> {
-    for transaction in transactions(file)? {
-        let Err(error) = cluster.transaction(transaction?.1).dry_run().send().await else {
+    for operations in transactions(file)? {
+        let transaction = cluster.transaction(json_of(&operations?));
+        let Err(error) = transaction.dry_run().send().await else {
             continue;
         };
         if flags.dry_run && error.kind() != ErrorKind::Denied {
@@ -266,15 +237,13 @@ async fn check_permissions(
 async fn write(
     flags: &ImportFlags,
     cluster: &Conclave,
-    transaction: String,
+    mut operations: Vec<String>,
 ) -> conclave_client::Result<()> {
-    let transaction = if flags.skip_unchanged {
-        unchanged::leave_out(cluster, transaction).await?
-    } else {
-        Some(transaction)
-    };
-    if let Some(transaction) = transaction {
-        cluster.transaction(transaction).send().await?;
+    if flags.skip_unchanged {
+        operations = unchanged::leave_out(cluster, &operations).await?;
+    }
+    if !operations.is_empty() {
+        cluster.transaction(json_of(&operations)).send().await?;
     }
     Ok(())
 }
@@ -287,17 +256,16 @@ pub(super) async fn run(flags: ImportFlags) -> CommandResult {
     }
     if !flags.dry_run {
         let (bar, mut done) = (progress(keys), 0);
-        for transaction in transactions(&file)? {
-            let (count, transaction) = transaction?;
-            write(&flags, &cluster, transaction)
-                .await
-                .map_err(|error| {
-                    ToolError::after_parts(
-                        error,
-                        done,
-                        &format!("the import ended after {done} of {keys} keys"),
-                    )
-                })?;
+        for operations in transactions(&file)? {
+            let operations = operations?;
+            let count = operations.len() as u64;
+            write(&flags, &cluster, operations).await.map_err(|error| {
+                ToolError::after_parts(
+                    error,
+                    done,
+                    &format!("the import ended after {done} of {keys} keys"),
+                )
+            })?;
             done += count;
             bar.set_position(done);
         }

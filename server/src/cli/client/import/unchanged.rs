@@ -3,12 +3,33 @@
 use conclave_client::{Conclave, Result};
 use serde_json::{Value, json};
 
-/// Returns a transaction of puts without those that the cluster already has, or `None` if none is left.
-pub(super) async fn leave_out(cluster: &Conclave, transaction: String) -> Result<Option<String>> {
-    let parsed: Value = serde_json::from_str(&transaction).unwrap_or_default();
-    let Some(puts) = parsed["then"].as_array() else {
-        return Ok(Some(transaction));
-    };
+/// Returns the puts without those that the cluster already has.
+pub(super) async fn leave_out(cluster: &Conclave, puts: &[String]) -> Result<Vec<String>> {
+    let (mut parts, mut changes) = (vec![puts], Vec::new());
+    while let Some(part) = parts.pop() {
+        let parse = |put: &String| serde_json::from_str(put).unwrap_or_default();
+        let parsed: Vec<Value> = part.iter().map(parse).collect();
+        let Some(stored) = read(cluster, &parsed).await? else {
+            // A single value of that size differs from any that can be imported.
+            if part.len() == 1 {
+                changes.extend_from_slice(part);
+            } else {
+                let (first, second) = part.split_at(part.len() / 2);
+                parts.extend([second, first]);
+            }
+            continue;
+        };
+        for (at, put) in parsed.iter().enumerate() {
+            if !is_same(put, &stored["results"][at]["record"]) {
+                changes.push(part[at].clone());
+            }
+        }
+    }
+    Ok(changes)
+}
+
+/// Reads the keys of the puts. Returns `None` if their values are too large for one response.
+async fn read(cluster: &Conclave, puts: &[Value]) -> Result<Option<Value>> {
     let gets: Vec<_> = puts
         .iter()
         .map(|put| match put.get("key_base64") {
@@ -17,17 +38,10 @@ pub(super) async fn leave_out(cluster: &Conclave, transaction: String) -> Result
         })
         .collect();
     let read = cluster.transaction(json!({"then": gets}).to_string());
-    let stored: Value = match read.dry_run().send().await {
-        // The stored values are too large for one response, and so much larger than the new ones.
-        Err(error) if error.status() == Some(413) => return Ok(Some(transaction)),
-        read => serde_json::from_str(&read?.json).unwrap_or_default(),
-    };
-    let changes = puts
-        .iter()
-        .enumerate()
-        .filter(|(at, put)| !is_same(put, &stored["results"][at]["record"]));
-    let changes: Vec<_> = changes.map(|(_, put)| put).collect();
-    Ok((!changes.is_empty()).then(|| json!({"then": changes}).to_string()))
+    match read.dry_run().send().await {
+        Err(error) if error.status() == Some(413) => Ok(None),
+        read => Ok(Some(serde_json::from_str(&read?.json).unwrap_or_default())),
+    }
 }
 
 fn is_same(put: &Value, record: &Value) -> bool {

@@ -6,7 +6,9 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::panic::resume_unwind;
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::MirrorFiles;
@@ -16,8 +18,12 @@ use crate::platform::files;
 use crate::runtime::clock;
 
 pub(super) const LIST_EXTENSION: &str = "files";
-/// Above this number of new files and directories, the whole file system is synced at once.
-const SINGLE_SYNCS: usize = 64;
+/// Above this number of new files, or of directories, the whole file system is synced at once. That
+/// also waits for the writes of all other programs.
+const MAX_FILE_SYNCS: usize = 64;
+const MAX_DIRECTORY_SYNCS: usize = 4_096;
+/// Most syncs that run at a time. The drive serves them with few flushes of its cache.
+const SYNC_THREADS: usize = 16;
 
 #[derive(PartialEq, Eq)]
 pub(super) struct FileTree(pub(super) PathBuf);
@@ -84,12 +90,13 @@ impl FileTree {
                 added => added?,
             }
         }
-        if unsynced.len() > SINGLE_SYNCS && platform::sync_file_system(&list)? {
+        // Each tree has new directories, even if only one file has changed.
+        let new_files = unsynced.len() - directories.len() - 1;
+        let is_large = new_files > MAX_FILE_SYNCS || directories.len() > MAX_DIRECTORY_SYNCS;
+        if is_large && platform::sync_file_system(&list)? {
             return Ok(());
         }
-        for path in &unsynced {
-            files::write_to_drive(&File::open(path)?)?;
-        }
+        sync_each(&unsynced)?;
         // On macOS, only this slow sync empties the drive's cache.
         list.sync_all()
     }
@@ -148,6 +155,28 @@ impl FileTree {
         }
         removed.and(fs::remove_dir(self.path_of(prefix)))
     }
+}
+
+fn sync_each(paths: &[PathBuf]) -> io::Result<()> {
+    let sync = |part: &[PathBuf]| {
+        part.iter()
+            .try_for_each(|path| files::write_to_drive(&File::open(path)?))
+    };
+    if paths.len() <= SYNC_THREADS {
+        return sync(paths);
+    }
+    thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for part in paths.chunks(paths.len().div_ceil(SYNC_THREADS)) {
+            match thread::Builder::new().spawn_scoped(scope, move || sync(part)) {
+                Ok(thread) => threads.push(thread),
+                Err(_no_thread) => sync(part)?,
+            }
+        }
+        threads
+            .into_iter()
+            .try_for_each(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic)))
+    })
 }
 
 fn names(list: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use rustix::io::Errno;
-use rustix::process::{self, Pid, Signal};
+use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions};
 
 use crate::platform::processes::{ProcessEntry, list_processes, tracks_children};
 
@@ -22,6 +22,10 @@ impl Descendants {
 
     /// Leaves out the processes that match, with all their descendants.
     pub(super) fn without(is_left_out: impl Fn(&ProcessEntry) -> bool) -> Self {
+        // The search reads every process of the machine. Orphans count as children.
+        if tracks_children() && has_no_child() {
+            return Self(Vec::new());
+        }
         let mut children: HashMap<Pid, Vec<ProcessEntry>> = HashMap::new();
         for entry in list_processes().into_iter().filter(|it| !is_left_out(it)) {
             children.entry(entry.parent).or_default().push(entry);
@@ -76,6 +80,11 @@ impl Descendants {
         all.map(|it| format!("{} ({})", it.name, it.id.as_raw_nonzero()))
             .collect()
     }
+}
+
+fn has_no_child() -> bool {
+    let only_look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    matches!(process::waitid(WaitId::All, only_look), Err(Errno::CHILD))
 }
 
 fn is_protected(entry: &ProcessEntry) -> bool {
