@@ -347,6 +347,7 @@ mod tests {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn status(keys: u64) -> NodeStatus {
         NodeStatus {
             node: "node0".to_owned(),

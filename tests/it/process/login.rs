@@ -76,7 +76,7 @@ async fn a_hanging_provider_delays_no_other_request() {
     let request = Request::post("/api/login", body.to_string()).token("");
     let have_ended = Cell::new(false);
     let logins = async {
-        let responses = join_all((0..24).map(async |_| {
+        let responses = join_all((0..24).map(|_| async {
             let mut client = node.client().with_timeout(NOTICED_WITHIN);
             client.send(&request).await.expect("a response").status
         }));

@@ -68,6 +68,7 @@ impl Node {
 
     /// Returns this node's status without contacting any peer.
     #[must_use]
+    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     pub fn status(&self) -> NodeStatus {
         let (inner, facts, view) = (&*self.0, self.facts(), self.state_stats());
         let (progress, syncs) = (inner.consensus.progress(), inner.consensus.syncs());
