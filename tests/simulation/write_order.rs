@@ -118,7 +118,7 @@ fn the_backlog_of_a_lost_leader_is_no_overload() {
 /// Returns the milliseconds between the starts of batches that each take `length_ms`.
 fn intervals(length_ms: u64) -> Vec<u128> {
     virtual_time::run(0, async {
-        let pace = BatchPace::new(Duration::from_millis(48));
+        let mut pace = BatchPace::new(Duration::from_millis(48));
         let mut intervals = Vec::new();
         for _ in 0..18 {
             let began = clock::now();

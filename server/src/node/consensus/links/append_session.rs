@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::{AppendReplies, AppendReply, AppendRequest, AppendSink, RpcError, broken, unreachable};
 use crate::node::consensus::QueuedProposals;
-use crate::runtime::clock;
+use crate::runtime::{self, clock};
 
 /// Maximum in-flight requests per append connection.
 const IN_FLIGHT: usize = 64;
@@ -37,15 +37,18 @@ impl PendingAppends {
     }
 }
 
+/// Returns whether a request has only a commit index, which covers every sent entry. The leader's
+/// running batch then ends, and its next one starts.
+fn ends_batch(request: &AppendRequest) -> bool {
+    request.entries.is_empty() && request.leader_commit >= request.prev_log_id
+}
+
 /// Returns whether a request has only a commit index, and a request with entries is about to carry
 /// that index too. Waiting for it saves one request per follower and batch.
 fn is_followed_by_entries(request: &AppendRequest, queued: &QueuedProposals) -> bool {
-    // With every sent entry committed, the leader's running batch ends, and its next one starts.
-    let ends_batch = request.entries.is_empty() && request.leader_commit >= request.prev_log_id;
-
     // A proposal that is only expected does not count. It may come from a follower's client that
     // waits for this very commit, as the next holder of a lock does.
-    ends_batch && !queued.is_empty()
+    ends_batch(request) && !queued.is_empty()
 }
 
 /// Sends openraft's append requests until the input stream ends or the connection breaks.
@@ -74,6 +77,9 @@ async fn send_appends(
                 next = input.next() => request = next.unwrap_or(request),
                 () = alone.as_mut() => {}
             }
+        } else if ends_batch(&request) {
+            // The batch's writers are answered first. No time passes unless this thread has work.
+            runtime::yield_until_idle().await;
         }
         if let Err(error) = sink.send(request).await {
             if error.kind() == io::ErrorKind::InvalidInput {
@@ -155,26 +161,58 @@ impl AppendSession {
 
 #[cfg(test)]
 mod tests {
+    use futures::channel::mpsc;
+    use futures::stream;
 
     use super::*;
     use crate::raft::{Entry, LogId, Payload, Vote};
 
-    /// Returns whether a request after entry 5 waits.
-    fn waits(entries: u64, committed: u64, proposals: usize) -> bool {
+    /// Returns a request that follows entry 5.
+    fn request(entries: u64, committed: u64) -> AppendRequest {
         let log_id = |index| LogId::new_term_index(3, index);
         let blank = |index| Entry {
             log_id: log_id(index),
             payload: Payload::Blank,
         };
-        let request = AppendRequest {
+        AppendRequest {
             vote: Vote::new_committed(3, 1),
             prev_log_id: Some(log_id(5)),
             entries: (6..6 + entries).map(blank).collect(),
             leader_commit: Some(log_id(committed)),
-        };
+        }
+    }
+
+    fn waits(entries: u64, committed: u64, proposals: usize) -> bool {
         let queued = QueuedProposals::default();
         let _counted: Vec<_> = (0..proposals).map(|_| queued.count_one()).collect();
-        is_followed_by_entries(&request, &queued)
+        is_followed_by_entries(&request(entries, committed), &queued)
+    }
+
+    /// Returns whether a request is sent before a chain of tasks has run, as applying and answering are.
+    async fn overtakes_answer(request: AppendRequest) -> bool {
+        let (sink, mut sent) = mpsc::channel(1);
+        tokio::spawn(send_appends(
+            stream::iter([request]),
+            Box::pin(sink.sink_map_err(io::Error::other)),
+            Arc::new(Semaphore::new(IN_FLIGHT)),
+            PendingAppends::default(),
+            QueuedProposals::default(),
+        ));
+        let answer = tokio::spawn(async move {
+            for _ in 0..3 {
+                runtime::yield_now().await;
+            }
+            let is_sent = futures::poll!(sent.next()).is_ready();
+            assert!(is_sent || sent.next().await.is_some(), "it is never sent");
+            is_sent
+        });
+        answer.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn writers_are_answered_before_a_commit_index_is_sent() {
+        assert!(!overtakes_answer(request(0, 5)).await);
+        assert!(overtakes_answer(request(1, 5)).await, "entries never wait");
     }
 
     #[test]
